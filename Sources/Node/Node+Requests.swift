@@ -31,7 +31,7 @@ extension Node {
     if let replica = replica(request.shard) {
       if case .follower = request.operation { return admitFollowerRead(replica, request) }
       if replica.isLeader, request.operation.isReadOfRows, replica.canRead(at: now), isHere(request),
-        !isBeingDropped(replica, request),
+        replica === system ? !isBeingDropped(replica, request) : !replica.machine.isClosed,
         !isOfUnsureMoment(replica, request), serveNow(replica, request)
       {
         return

@@ -20,7 +20,7 @@ extension ShardMachine {
     try stagePut(
       SystemTables.settings, [.string(SystemTables.nextTableSetting)],
       [.json(Array(String(table.id.rawValue + 1).utf8))], version, store)
-    staging.catalogChanges.append(.added(table, home))
+    room.staging.catalogChanges.append(.added(table, home))
     return .tableCreated(description)
   }
 
@@ -55,7 +55,7 @@ extension ShardMachine {
     guard let table = catalog.table(id), var home = catalog.home(id), !home.isLeaving else { return .tableNotFound }
     home.isLeaving = true
     guard try stagePut(table, home, version, store) else { return .malformed }
-    staging.catalogChanges.append(.leaving(id))
+    room.staging.catalogChanges.append(.leaving(id))
     return .tableDropped(id)
   }
 
@@ -67,14 +67,14 @@ extension ShardMachine {
     let id = TableID(number)
     guard let table = catalog.table(id), catalog.home(id)?.isLeaving == true else { return .tableNotFound }
     try stageDelete(SystemTables.tables, [.text(table.nameBytes)], version, store)
-    staging.catalogChanges.append(.removed(id))
+    room.staging.catalogChanges.append(.removed(id))
     return .tableRemoved(id)
   }
 
   /// In a table's own shard: nothing is found there from here on.
   func close(_ reader: ByteReader) -> Reply {
     guard !catalog.isOfSystem, reader.isAtEnd else { return .malformed }
-    for table in catalog.allTables { staging.catalogChanges.append(.removed(table.id)) }
+    for table in catalog.allTables { room.staging.catalogChanges.append(.removed(table.id)) }
     return .closed
   }
 
@@ -85,7 +85,7 @@ extension ShardMachine {
     try stagePut(
       SystemTables.revoked, [.string(revocation.kind.name), .string(revocation.serial)],
       [expires.map { .timestamp($0) } ?? .null], version, store)
-    staging.catalogChanges.append(.revoked(revocation))
+    room.staging.catalogChanges.append(.revoked(revocation))
     return .revoked
   }
 
@@ -106,7 +106,7 @@ extension ShardMachine {
     guard let record = nodeRecord(&reader), reader.isAtEnd else { return .malformed }
     guard catalog.node(record.node) != nil || catalog.nodes.count < TableLimits.nodesMax else { return .tooManyNodes }
     try stagePut(SystemTables.nodes, record.key, record.row, version, store)
-    staging.catalogChanges.append(.nodeSet(record))
+    room.staging.catalogChanges.append(.nodeSet(record))
     return .nodeSet
   }
 
@@ -123,9 +123,9 @@ extension ShardMachine {
     try stateKey.withBytes { (stateKey) throws(PrepareFailure) in
       let found = try find(stateKey, store)
       let (previous, kept) = displace(found, version)
-      let start = staging.beginValue(version, previous: previous)
-      table.row(row).withBytes { staging.appendValue($0) }
-      try staging.put(stateKey, valueStart: start, old: found?.hash, keeping: kept, shard: shard, store: store)
+      let start = room.staging.beginValue(version, previous: previous)
+      table.row(row).withBytes { room.staging.appendValue($0) }
+      try room.staging.put(stateKey, valueStart: start, old: found?.hash, keeping: kept, shard: shard, store: store)
     }
   }
 

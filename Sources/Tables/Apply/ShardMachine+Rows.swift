@@ -17,7 +17,7 @@ extension ShardMachine {
     guard let count = number(&reader, as: UInt16.self) else { return .malformed }
     var outcomes: [RowOutcome] = []
     outcomes.reserveCapacity(Int(count))
-    staging.isBatch = true
+    room.staging.isBatch = true
     for index in 0..<Int(count) {
       guard let view = operationView(&reader) else { return abandoned(.malformed) }
       let outcome = try stage(view, version, store)
@@ -29,7 +29,7 @@ extension ShardMachine {
   }
 
   private func abandoned(_ reply: Reply) -> Reply {
-    staging.abandon(totals.history)
+    room.staging.abandon(totals.history)
     return reply
   }
 
@@ -51,7 +51,7 @@ extension ShardMachine {
     guard !table.id.isSystem else { return .reserved }
     guard table.schema == view.schema else { return .schemaChanged }
     guard table.isValidKey(view.key) else { return .malformed }
-    if staging.isBatch, try !isWithinBatch(view, store) { return .batchTooLarge }
+    if room.staging.isBatch, try !isWithinBatch(view, store) { return .batchTooLarge }
     let found = try find(view.stateKey, store)
     switch view.condition {
     case .none: break
@@ -73,12 +73,12 @@ extension ShardMachine {
 
   /// Before the old row is loaded: its leaf knows how long it is.
   private func isWithinBatch(_ view: OperationView, _ store: Store) throws(PrepareFailure) -> Bool {
-    if staging.step(view.stateKey) == nil {
-      do throws(PageMissing) { staging.rowBytes += try store.valueCountToWrite(shard, view.stateKey) } catch {
+    if room.staging.step(view.stateKey) == nil {
+      do throws(PageMissing) { room.staging.rowBytes += try store.valueCountToWrite(shard, view.stateKey) } catch {
         throw .missing(error)
       }
     }
-    return staging.rowBytes <= TableLimits.batchRowBytesMax
+    return room.staging.rowBytes <= TableLimits.batchRowBytesMax
   }
 
   private func put(
@@ -86,10 +86,10 @@ extension ShardMachine {
   ) throws(PrepareFailure) -> RowOutcome {
     guard RowView(view.body, table).isValid() else { return .malformed }
     let (previous, kept) = displace(found, version)
-    let start = staging.beginValue(version, previous: previous)
-    staging.appendValue(view.body)
-    staging.rowBytes += view.body.count
-    try staging.put(view.stateKey, valueStart: start, old: found?.hash, keeping: kept, shard: shard, store: store)
+    let start = room.staging.beginValue(version, previous: previous)
+    room.staging.appendValue(view.body)
+    room.staging.rowBytes += view.body.count
+    try room.staging.put(view.stateKey, valueStart: start, old: found?.hash, keeping: kept, shard: shard, store: store)
     return found == nil ? .created(version) : .replaced(version)
   }
 
@@ -98,18 +98,18 @@ extension ShardMachine {
   ) throws(PrepareFailure) -> RowOutcome {
     guard let found else { return .rowNotFound }
     let (previous, kept) = displace(found, version)
-    let start = staging.beginValue(version, previous: previous)
+    let start = room.staging.beginValue(version, previous: previous)
     let count: Int?
     switch found.stored {
     case .tree(let stored): count = appendPatched(view.body, table, StoredValue.row(stored))
     case .staged(let range):
-      let copy = Array(staging.bytes[range])
+      let copy = Array(room.staging.bytes[range])
       count = copy.withBytes { appendPatched(view.body, table, StoredValue.row($0)) }
     }
     guard let count else { return .malformed }
     guard count <= TableLimits.rowBytesMax else { return .rowTooLarge(UInt64(count)) }
-    staging.rowBytes += count
-    try staging.put(view.stateKey, valueStart: start, old: found.hash, keeping: kept, shard: shard, store: store)
+    room.staging.rowBytes += count
+    try room.staging.put(view.stateKey, valueStart: start, old: found.hash, keeping: kept, shard: shard, store: store)
     return .patched(version)
   }
 
@@ -118,11 +118,11 @@ extension ShardMachine {
     _ patch: UnsafeRawBufferPointer, _ table: Table, _ row: UnsafeRawBufferPointer
   ) -> Int? {
     let nothing = UnsafeRawBufferPointer(start: nil, count: 0)
-    staging.builder.begin(RowView(row, table))
+    room.staging.builder.begin(RowView(row, table))
     let isPatch = PatchFormat.forEach(patch, table) { plan, part in
-      staging.builder.set(plan, nullOffset: table.nullOffset, to: part, input: patch, scratch: nothing)
+      room.staging.builder.set(plan, nullOffset: table.nullOffset, to: part, input: patch, scratch: nothing)
     }
-    return isPatch ? staging.appendBuiltRow(input: patch, kept: row) : nil
+    return isPatch ? room.staging.appendBuiltRow(input: patch, kept: row) : nil
   }
 
   // MARK: Finding
@@ -145,7 +145,7 @@ extension ShardMachine {
   }
 
   func find(_ stateKey: UnsafeRawBufferPointer, _ store: Store) throws(PrepareFailure) -> Found? {
-    if let step = staging.step(stateKey) { return staged(step) }
+    if let step = room.staging.step(stateKey) { return staged(step) }
     let value: UnsafeRawBufferPointer?
     do throws(PageMissing) { value = try store.getToWrite(shard, stateKey) } catch { throw .missing(error) }
     guard let value else { return nil }
@@ -156,7 +156,7 @@ extension ShardMachine {
 
   private func staged(_ step: Staging.Step) -> Found? {
     guard let range = step.value, let hash = step.newHash else { return nil }
-    return staging.bytes.withBytes {
+    return room.staging.bytes.withBytes {
       let value = $0.part(range.lowerBound, range.count)
       return Found(
         version: StoredValue.version(value), previous: StoredValue.previous(value), hash: hash, stored: .staged(range))

@@ -17,7 +17,7 @@ package final class ShardMachine {
   @exclusivity(unchecked) package private(set) var totals: ShardTotals
   /// Rises with every command that has changed the tree.
   @exclusivity(unchecked) package private(set) var changes: UInt64 = 0
-  private let room: StagingRoom
+  let room: StagingRoom
   @exclusivity(unchecked) var usual: UsualTable?
 
   /// Of the system's shard. `totals` as they were kept with the applied position. Call `restore` before anything else.
@@ -38,16 +38,11 @@ package final class ShardMachine {
     room = neighbour?.room ?? StagingRoom()
   }
 
-  var staging: Staging {
-    _read { yield room.staging }
-    _modify { yield &room.staging }
-  }
-
   /// Gives back memory that the next command would use again.
-  package func rest() { if !staging.isNew { staging = Staging() } }
+  package func rest() { if !room.staging.isNew { room.staging = Staging() } }
 
   /// A table's shard that takes no commands any more.
-  package var isClosed: Bool { catalog.allTables.isEmpty }
+  package var isClosed: Bool { catalog.hasNoTables }
 
   /// Reads the catalog of the system's shard from the tree. Throws until its pages are there; call it again then.
   package func restore(_ store: Store) throws(PageMissing) { try restore(store, from: shard) }
@@ -66,7 +61,7 @@ package final class ShardMachine {
   ) throws(PrepareFailure) -> Reply {
     precondition(version > .zero, "version 0 stands for no row")
     if let reply = try putAtOnce(command, version, store, ahead) { return reply }
-    staging.begin(totals.history)
+    room.staging.begin(totals.history)
     do throws(PrepareFailure) {
       let reply = try decide(command, version, store)
       commit(store)
@@ -116,10 +111,10 @@ package final class ShardMachine {
   // MARK: Pass two
 
   private func commit(_ store: Store) {
-    staging.carryOut(shard, store, &totals)
-    if !staging.steps.isEmpty { changes += 1 }
-    if staging.isStoreTouched { store.endWrite() }
-    for change in staging.catalogChanges { catalog.take(change) }
+    room.staging.carryOut(shard, store, &totals)
+    if !room.staging.steps.isEmpty { changes += 1 }
+    if room.staging.isStoreTouched { store.endWrite() }
+    for change in room.staging.catalogChanges { catalog.take(change) }
   }
 }
 

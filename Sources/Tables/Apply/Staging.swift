@@ -202,7 +202,8 @@ struct Staging {
   }
 }
 
-/// Where the machines of one thread stage their commands, each in its turn: thousands of shards need no room of their own.
+/// Where the machines of one thread stage their commands, each in its turn: thousands of shards need no room of their own. They name it
+/// (`room.staging`): an accessor that yields it would copy it, and the compiler (6.3.1) reads the copy after it was freed.
 final class StagingRoom {
   @exclusivity(unchecked) var staging = Staging()
 }

@@ -14,8 +14,8 @@ extension ShardMachine {
   func displace(_ found: Found?, _ version: Timestamp) -> (previous: UInt16, kept: KeptVersion?) {
     guard let found else { return (StoredValue.noPrevious, nil) }
     guard case .tree(let stored) = found.stored else { return (found.previous, nil) }
-    guard staging.history.isKept else { return (StoredValue.noPrevious, nil) }
-    let kept = staging.keep(stored, until: version)
+    guard room.staging.history.isKept else { return (StoredValue.noPrevious, nil) }
+    let kept = room.staging.keep(stored, until: version)
     return (kept.ordinal, kept)
   }
 
@@ -25,7 +25,7 @@ extension ShardMachine {
     _ stateKey: UnsafeRawBufferPointer, _ found: Found, _ version: Timestamp, _ store: Store
   ) throws(PrepareFailure) {
     let (previous, kept) = displace(found, version)
-    try staging.delete(stateKey, old: found.hash, keeping: kept, shard: shard, store: store)
+    try room.staging.delete(stateKey, old: found.hash, keeping: kept, shard: shard, store: store)
     guard previous != StoredValue.noPrevious else { return }
     var key: [UInt8] = []
     HistoryKey.appendDeleted(stateKey, version, to: &key)
@@ -38,9 +38,9 @@ extension ShardMachine {
   private func note(
     _ key: [UInt8], _ store: Store, _ append: (inout [UInt8]) -> Void
   ) throws(PrepareFailure) {
-    let start = staging.appendNote(append)
+    let start = room.staging.appendNote(append)
     try key.withBytes { (key) throws(PrepareFailure) in
-      try staging.put(key, valueStart: start, old: nil, isRow: false, shard: shard, store: store)
+      try room.staging.put(key, valueStart: start, old: nil, isRow: false, shard: shard, store: store)
     }
   }
 
@@ -52,22 +52,22 @@ extension ShardMachine {
     guard let elapsed = number(&reader, as: UInt32.self), let retention = number(&reader, as: UInt32.self),
       let pinnedElsewhere = number(&reader, as: UInt64.self), reader.isAtEnd
     else { return .malformed }
-    staging.history.clock += UInt64(min(elapsed, TableLimits.advanceMax))
+    room.staging.history.clock += UInt64(min(elapsed, TableLimits.advanceMax))
     let told = pinnedElsewhere == 0 ? nil : Timestamp(pinnedElsewhere)
     let pinned = try settlePins(keeping: retention > 0, told, version, store)
     let isClosed = try closeChunk(version, store)
     let isFinished = try dropOldest(UInt64(retention), pinned, store)
-    staging.isHistoryUnfinished = !isFinished || (isClosed && !staging.history.isKept)
-    return .advanced(isFinished: !staging.isHistoryUnfinished)
+    room.staging.isHistoryUnfinished = !isFinished || (isClosed && !room.staging.history.isKept)
+    return .advanced(isFinished: !room.staging.isHistoryUnfinished)
   }
 
   private func closeChunk(_ version: Timestamp, _ store: Store) throws(PrepareFailure) -> Bool {
-    let history = staging.history
+    let history = room.staging.history
     guard history.open.records > 0 else { return false }
     var key: [UInt8] = []
     HistoryKey.appendChunk(version, to: &key)
     try note(key, store) { HistoryChunk(clock: history.clock, history.open).append(to: &$0) }
-    staging.history.open = HistoryTotals.Open()
+    room.staging.history.open = HistoryTotals.Open()
     return true
   }
 
@@ -80,10 +80,11 @@ extension ShardMachine {
     guard let end = oldest.key.withBytes({ HistoryKey.version($0, of: HistoryKey.chunkKind) }),
       let chunk = oldest.value.withBytes({ HistoryChunk($0) })
     else { preconditionFailure("a chunk is what its key says") }
-    guard chunk.clock + retention <= staging.history.clock, end <= pinned ?? end, !staging.history.isHeld else {
+    guard chunk.clock + retention <= room.staging.history.clock, end <= pinned ?? end, !room.staging.history.isHeld
+    else {
       return true
     }
-    staging.history.horizon = max(staging.history.horizon, end)
+    room.staging.history.horizon = max(room.staging.history.horizon, end)
     guard try dropDeletions(through: end, store) else { return false }
     try dropKept(through: end, chunk, store)
     try remove(oldest, store)
@@ -109,15 +110,15 @@ extension ShardMachine {
   private func dropKept(through end: Timestamp, _ chunk: HistoryChunk, _ store: Store) throws(PrepareFailure) {
     var behind: [UInt8] = []
     HistoryKey.appendKept(Timestamp(end.rawValue + 1), 0, to: &behind)
-    try staging.dropRange(from: [HistoryKey.keptKind], to: behind, chunk, shard: shard, store: store)
-    staging.history.records -= chunk.records
-    staging.history.bytes -= chunk.bytes
+    try room.staging.dropRange(from: [HistoryKey.keptKind], to: behind, chunk, shard: shard, store: store)
+    room.staging.history.records -= chunk.records
+    room.staging.history.bytes -= chunk.bytes
   }
 
   private func remove(_ entry: Entry, _ store: Store) throws(PrepareFailure) {
     try entry.key.withBytes { (key) throws(PrepareFailure) in
       let hash = entry.value.withBytes { entryHash(key: key, value: $0) }
-      try staging.delete(key, old: hash, isRow: false, shard: shard, store: store)
+      try room.staging.delete(key, old: hash, isRow: false, shard: shard, store: store)
     }
   }
 

@@ -14,11 +14,11 @@ extension ShardMachine {
       (1...TableLimits.pinMillisecondsMax).contains(keep)
     else { return .malformed }
     guard catalog.pins.count < TableLimits.pinsMax else { return .tooManyPins }
-    let clock = staging.history.clock
+    let clock = room.staging.history.clock
     let pin = SnapshotPin(version: version, owner: owner, since: clock, until: clock + UInt64(keep))
     keepVersions(true, from: version)
     try stagePut(SystemTables.snapshots, pin.key, pin.row, version, store)
-    staging.catalogChanges.append(.pinned(pin))
+    room.staging.catalogChanges.append(.pinned(pin))
     return .pinned(pin)
   }
 
@@ -38,7 +38,7 @@ extension ShardMachine {
 
   private func release(_ pin: SnapshotPin, _ version: Timestamp, _ store: Store) throws(PrepareFailure) {
     try stageDelete(SystemTables.snapshots, pin.key, version, store)
-    staging.catalogChanges.append(.released(pin.version))
+    room.staging.catalogChanges.append(.released(pin.version))
   }
 
   func hold(_ reader: inout ByteReader, _ version: Timestamp) -> Reply {
@@ -46,10 +46,10 @@ extension ShardMachine {
       return .malformed
     }
     guard time > 0 else {
-      staging.history.heldUntil = 0
+      room.staging.history.heldUntil = 0
       return .held
     }
-    staging.history.heldUntil = max(staging.history.heldUntil, staging.history.clock + UInt64(time))
+    room.staging.history.heldUntil = max(room.staging.history.heldUntil, room.staging.history.clock + UInt64(time))
     keepVersions(true, from: version)
     return .held
   }
@@ -59,15 +59,15 @@ extension ShardMachine {
   func settlePins(
     keeping isWanted: Bool, _ told: Timestamp?, _ version: Timestamp, _ store: Store
   ) throws(PrepareFailure) -> Timestamp? {
-    let clock = staging.history.clock
+    let clock = room.staging.history.clock
     let oldest = catalog.pins.first { $0.until > clock }?.version ?? told
-    keepVersions(isWanted || oldest != nil || staging.history.isHeld, from: version)
+    keepVersions(isWanted || oldest != nil || room.staging.history.isHeld, from: version)
     for pin in catalog.pins where pin.until <= clock { try release(pin, version, store) }
     return oldest
   }
 
   private func keepVersions(_ isKept: Bool, from version: Timestamp) {
-    if isKept, !staging.history.isKept { staging.history.horizon = version }
-    staging.history.isKept = isKept
+    if isKept, !room.staging.history.isKept { room.staging.history.horizon = version }
+    room.staging.history.isKept = isKept
   }
 }

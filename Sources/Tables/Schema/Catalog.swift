@@ -141,6 +141,7 @@ package struct Catalog: Sendable {
   package var userTables: [Table] { byName.filter { !$0.id.isSystem } }
   /// All tables, by id.
   package var allTables: [Table] { byID }
+  package var hasNoTables: Bool { byID.isEmpty }
 
   /// Where a user's table is, also while it is being dropped.
   package func home(_ id: TableID) -> TableHome? {
