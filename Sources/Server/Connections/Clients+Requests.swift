@@ -62,14 +62,16 @@ extension Clients {
   private func requested(_ handle: StreamHandle, _ connection: Connection, _ session: HTTP2ServerSession) {
     guard let view = session.request(handle) else { return }
     let head = RequestHead(view)
-    if Router.probe(head.target) == nil, let problem = identityProblem(view, connection) {
-      answer(problem, to: handle, session)
-      if connection.remembered.failures > limits.tokenFailuresMax {
-        session.terminate("a client sends wrong tokens without end")
+    if Router.probe(head.target) == nil {
+      if let problem = identityProblem(view, connection) {
+        answer(problem, to: handle, session)
+        if connection.remembered.failures > limits.tokenFailuresMax {
+          session.terminate("a client sends wrong tokens without end")
+        }
+        return
       }
-      return
+      connection.isKnown = true
     }
-    connection.isKnown = true
     switch Router.route(head) {
     case .operation(.pinSnapshot(_, let milliseconds)):
       let user = authenticator.user(view.header(.authorization), connection.transport.identity, connection.remembered)

@@ -294,7 +294,7 @@ package final class Clients {
   /// When more answers wait than may, everybody's reads are refused. So whoever hardly takes any of his makes room, the one with most first.
   private func cutOffGreedy() {
     var slow: [Connection] = []
-    for case let connection? in connections where !connection.isEnding {
+    for case let connection? in connections where !connection.isEnding && connection.peer == nil {
       let sent = connection.transport.http2?.bodyBytesSent ?? 0
       let isSlow =
         connection.waitingBytes > limits.connectionWaitingBytesMax

@@ -11,7 +11,7 @@ final class Connection {
   let socket: SocketPump
   let acceptedAt: Instant
   var isOpened = false
-  /// A request of it had an identity, or needed none.
+  /// A request of it had an identity.
   var isKnown = false
   var lastReceived: Instant
   /// When the last send was submitted; only while one is in flight.
