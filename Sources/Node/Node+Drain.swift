@@ -44,6 +44,7 @@ extension Node {
     isClosing = true
     isDraining = true
     for handle in requests.handles(where: { !$0.operation.isAboutNodes }) { finishAtClose(handle) }
+    if admission.writeAt != .never { admission.writeAt = now }
     journalStep(.shutdown)
   }
 

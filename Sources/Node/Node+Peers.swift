@@ -22,8 +22,10 @@ struct Peer {
 
   init(node: NodeID) { self.node = node }
 
-  mutating func takePayloads(of me: Incarnation, boot: UInt64, _ use: ([UInt8]) -> Void) {
-    outbox.take(PayloadEnvelope(incarnation: me, session: boot << 24 | opened, sequence: 0), sent: &sent, use)
+  mutating func takePayloads(of me: Incarnation, at mark: DirectoryMark, _ use: ([UInt8]) -> Void) {
+    var envelope = PayloadEnvelope(incarnation: me, session: mark.boot << 24 | opened & 0xFF_FFFF, sequence: 0)
+    (envelope.nonce, envelope.blockSequence) = (mark.nonce, mark.sequence)
+    outbox.take(envelope, sent: &sent, use)
   }
 }
 
@@ -99,7 +101,7 @@ extension Node {
   func sendOutboxes() {
     for index in peers.indices where !peers[index].outbox.isEmpty {
       let node = peers[index].node
-      peers[index].takePayloads(of: settings.me.incarnation, boot: boot) { effects.sends.append((node, $0)) }
+      peers[index].takePayloads(of: settings.me.incarnation, at: admission.own) { effects.sends.append((node, $0)) }
     }
   }
 
@@ -111,6 +113,7 @@ extension Node {
     peers[index].sentBefore = 0
     peers[index].openedAt = now
     peers[index].isSilent = false
+    tellStarts(to: node)
     tellGroups(of: node) { .reachable($0) }
     routeWaiting()
   }
@@ -146,8 +149,9 @@ extension Node {
     guard isOpen, let index = peerIndex(node) else { return }
     do throws(DecodeError) {
       let envelope = try PayloadEnvelope(payload)
-      let isNew = peers[index].received.accept(envelope)
       let messages = try PeerMessage.decodeAll(payload, from: PayloadEnvelope.byteCount)
+      guard admits(envelope, messages, from: node) else { return }
+      let isNew = peers[index].received.accept(envelope)
       if messages.contains(where: \.isSignOfLife) { heard(node) }
       for message in messages {
         // Raft's messages may come twice; a client's request must not.
@@ -183,6 +187,7 @@ extension Node {
     case .snapshot(let shard, let message): replica(shard).map { snapshotSaid($0, message, from: node) }
     case .stateHash(let shard, let state): replica(shard).map { stateHashSaid($0, state, by: node) }
     case .alive: break
+    case .admission(let message): admissionSaid(message, by: node)
     case .checkpointing(let time):
       checkpoint.turns.heard(node, writesFor: min(time, settings.limits.checkpointTurnMax), at: now)
     }

@@ -61,6 +61,7 @@ extension Node {
     switch effect {
     case .write, .prepare, .remove, .read: effects.journal.append(effect)
     case .persisted(let shard, let id):
+      admission.own.sequence = journal.watermark
       if let replica = replica(shard) { stepRaft(replica, .persisted(id)) } else { persistedOfGone(shard, id) }
     case .loaded(let order, let entries):
       guard let replica = replica(order.shard) else { return }

@@ -75,6 +75,7 @@ package final class Node {
   /// Those of it but for this one, in order of node; and those that were of it.
   var peers: [Peer]
   var formerPeers: [Peer] = []
+  var admission: Admission
   var pages = PageWaits()
   var checkpoint: CheckpointState
   var statusRounds: [StatusRound] = []
@@ -121,9 +122,11 @@ package final class Node {
   var spareJournalEffects = JournalEffects()
   var effects = NodeEffects()
 
-  init(settings: NodeSettings, boot: UInt64, store: Store, journal: Journal, opened: OpenedShards, now: Instant) {
+  init(settings: NodeSettings, start: NumberedStart, store: Store, journal: Journal, opened: OpenedShards, now: Instant)
+  {
     self.settings = settings
-    self.boot = boot
+    boot = start.boot.number
+    admission = Admission(start, foundSequence: journal.watermark)
     self.store = store
     self.journal = journal
     replicas = opened.replicas
@@ -183,6 +186,7 @@ package final class Node {
     case .checkpoint(let event): checkpointStep(event)
     case .pageReadFailed(let read, let errno): pageReadFailed(read, errno)
     case .scrubReadFailed(let read, let errno): scrubReadFailed(read, errno)
+    case .peerMemoryWritten(let isDurable): peersRemembered(isDurable: isDurable)
     case .drainRequested: drain()
     case .closeRequested: close()
     case .memoryMeasured(let status): memory = status
@@ -199,7 +203,7 @@ package final class Node {
     var earliest = min(journal.nextDeadline, wheel.nextDeadline, checkpoint.growAgainAt)
     if isOpen, !isClosing {
       earliest = min(earliest, checkpoint.paceAt, scrub.nextAt, attention.nextDeadline)
-      if !peers.isEmpty { earliest = min(earliest, signs.dueAt) }
+      if !peers.isEmpty { earliest = min(earliest, signs.dueAt, admission.nextDeadline) }
     }
     if hasMoreToApply || hasMoreToReclaim { earliest = min(earliest, now) }
     for round in statusRounds { earliest = min(earliest, round.deadline) }
@@ -249,6 +253,7 @@ package final class Node {
     }
     applyRoom = settings.limits.applyBytesMax
     answerBytes = 0
+    rememberPeers()
     reportDrained()
     sendOutboxes()
   }

@@ -20,6 +20,8 @@ package enum NodeEvent {
   case pageReadFailed(PageRead, errno: Int32)
   /// The same of a scrubbing read; its bytes come by `scrubbed` otherwise.
   case scrubReadFailed(ScrubRead, errno: Int32)
+  /// The write of `NodeEffects.peerMemory` has ended.
+  case peerMemoryWritten(isDurable: Bool)
   /// What the process uses of memory, now and then, for whoever asks how the node is.
   case memoryMeasured(MemoryStatus)
   /// Stop gracefully: hand over leadership, take no new requests.
@@ -41,6 +43,8 @@ package struct NodeEffects {
   package var checkpoint: [CheckpointEffect] = []
   package var pageReads: [PageRead] = []
   package var scrubReads: [ScrubRead] = []
+  /// To the file `peers`; one at a time.
+  package var peerMemory: PeerMemory.Write?
   /// The node will acknowledge nothing more, and why. Told once.
   package var failed: NodeFault?
   /// Answer to `drainRequested`: nothing waits any more.
@@ -70,6 +74,8 @@ package enum Notice: Equatable, Sendable {
   case checkpointFinished(shards: Int, pages: Int)
   case checkpointFailed(String)
   case undecodable(from: NodeID, String)
+  /// That node runs on an old copy of its data directory, and is not heard.
+  case peerOutdated(NodeID)
   /// This leader offers the leadership to a node that is better off.
   case handsOver(ShardID, to: NodeID, HandOverReason)
   /// Writes are refused, and why; nil: they are taken again.

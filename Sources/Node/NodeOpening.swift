@@ -24,6 +24,7 @@ package enum OpenRefusal: Error, Sendable, CustomStringConvertible {
   case record(String)
   case anotherNode(found: NodeID, expected: NodeID)
   case anotherCluster(found: String, expected: String)
+  case outdated(by: NodeID, me: NodeID)
 
   package var description: String {
     switch self {
@@ -35,6 +36,9 @@ package enum OpenRefusal: Error, Sendable, CustomStringConvertible {
     case .record(let text): "the shard's record cannot be read: \(text)"
     case .anotherNode(let found, let expected): "it belongs to node \(found), this is \(expected)"
     case .anotherCluster(let found, let expected): "it belongs to cluster \(found), this is \(expected)"
+    case .outdated(let node, let me):
+      "\(node) knows a later state of it, so it is an old copy or a clone, or its disk lost writes. Stop the node, move its "
+        + "directory away, and let it come back as a learner: `fscluster join --name \(me)`"
     }
   }
 }
@@ -88,15 +92,16 @@ extension Node {
   /// Opens a lane: newest superblock, the shards' records, the catalog, the log behind it. `settings.me` gets the incarnation of the
   /// directory.
   ///
-  /// `boot` must be durable before the node's first step, and not before this has accepted the directory. `opened` is the last
-  /// start that has its start block (`Boots`). Before recovery the driver flushes every segment.
+  /// `start` must be durable, with the block that it found (`Boots.noteFound`), before the node's first step, and not before this
+  /// has accepted the directory. Before recovery the driver flushes every segment.
   package static func open(
-    _ settings: NodeSettings, identity: StoreIdentity, boot: Boots.Boot, opened: OpenedStart?, files: some LaneFiles,
+    _ settings: NodeSettings, identity: StoreIdentity, start: NumberedStart, files: some LaneFiles,
     storeLimits: StoreLimits, journalSettings: JournalSettings, now: Instant
   ) throws(OpenRefusal) -> Node {
+    if let node = start.peers.refusedBy { throw .outdated(by: node, me: identity.node) }
     func open(doesWithout: Bool) throws(OpenRefusal) -> Node {
       try self.open(
-        settings, identity, boot, opened, files, storeLimits, journalSettings, doesWithout: doesWithout, now)
+        settings, identity, start, files, storeLimits, journalSettings, doesWithout: doesWithout, now)
     }
     do throws(OpenRefusal) { return try open(doesWithout: false) } catch {
       guard case .journal(.damage) = error else { throw error }
@@ -108,7 +113,7 @@ extension Node {
   }
 
   private static func open(
-    _ settings: NodeSettings, _ identity: StoreIdentity, _ boot: Boots.Boot, _ opened: OpenedStart?,
+    _ settings: NodeSettings, _ identity: StoreIdentity, _ start: NumberedStart,
     _ files: some LaneFiles, _ storeLimits: StoreLimits, _ journalSettings: JournalSettings, doesWithout: Bool,
     _ now: Instant
   ) throws(OpenRefusal) -> Node {
@@ -118,16 +123,16 @@ extension Node {
     var settings = settings
     settings.me = Member(node: settings.me.node, incarnation: identity.incarnation)
     let stored = try StoredShards(store, files)
-    let journalIdentity = JournalIdentity(directory: identity.directory, lane: identity.lane, boot: boot.number)
+    let journalIdentity = JournalIdentity(directory: identity.directory, lane: identity.lane, boot: start.boot.number)
     let early = EarlyApply(stored.shards, stored.system, settings.me, store) { missing in
       do throws(OpenRefusal) { try loadPage(missing, store, files) } catch { return false }  // the loop will say why
       return true
     }
-    let recovered = try recover(files, journalIdentity, stored, opened, settings, doesWithout ? nil : early)
+    let recovered = try recover(files, journalIdentity, stored, start.opened, settings, doesWithout ? nil : early)
     let journal = Journal(
       recovered: recovered, identity: journalIdentity, settings: journalSettings, memory: storeLimits.memory)
     let shards = try openShards(settings, stored, early, recovered, store, files, now)
-    return Node(settings: settings, boot: boot.number, store: store, journal: journal, opened: shards, now: now)
+    return Node(settings: settings, start: start, store: store, journal: journal, opened: shards, now: now)
   }
 
   private static func openStore(

@@ -7,11 +7,17 @@ import Primitives
 ///          0     8  session
 ///          8     8  sequence in the session, from 1
 ///         16     8  incarnation of the data directory: a node that got an empty one counts its boots from 1 again
+///         24     8  nonce of the start
+///         32     8  sequence of the block through which the start relies on its log
 struct PayloadEnvelope: Equatable, Sendable {
-  static let byteCount = 24
+  static let byteCount = 40
   var incarnation: Incarnation
   var session: UInt64
   var sequence: UInt64
+  var nonce: UInt64 = 0
+  var blockSequence: UInt64 = 0
+
+  var mark: DirectoryMark { DirectoryMark(boot: session >> 24, nonce: nonce, sequence: blockSequence) }
 
   init(incarnation: Incarnation, session: UInt64, sequence: UInt64) {
     self.incarnation = incarnation
@@ -22,7 +28,7 @@ struct PayloadEnvelope: Equatable, Sendable {
   /// Leaves its place at the beginning of a payload.
   static func reserve(in writer: inout ByteWriter) {
     precondition(writer.count == 0, "an envelope stands first")
-    for _ in 0..<3 { writer.write(UInt64(0)) }
+    for _ in 0..<5 { writer.write(UInt64(0)) }
   }
 
   /// Fills the place that was left.
@@ -30,6 +36,8 @@ struct PayloadEnvelope: Equatable, Sendable {
     payload.patch(session, at: 0)
     payload.patch(sequence, at: 8)
     payload.patch(incarnation.rawValue, at: 16)
+    payload.patch(nonce, at: 24)
+    payload.patch(blockSequence, at: 32)
   }
 
   init(_ payload: [UInt8]) throws(DecodeError) {
@@ -39,6 +47,7 @@ struct PayloadEnvelope: Equatable, Sendable {
     }
     (session, sequence) = (number(0), number(8))
     incarnation = Incarnation(number(16))
+    (nonce, blockSequence) = (number(24), number(32))
   }
 }
 

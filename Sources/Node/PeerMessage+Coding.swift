@@ -19,7 +19,7 @@ enum PeerLimits {
 
 private enum Kind: UInt8 {
   case raft = 1
-  case forward, forwardReply, statusRequest, statusReply, snapshot, stateHash, checkpointing, alive
+  case forward, forwardReply, statusRequest, statusReply, snapshot, stateHash, checkpointing, alive, admission
 }
 
 extension PeerMessage {
@@ -51,6 +51,7 @@ extension PeerMessage {
       writer.write(state.hash)
     case .checkpointing(let time): writer.write(time.rawValue)
     case .alive: break
+    case .admission(let message): message.encode(into: &writer)
     }
     writer.patch(UInt32(writer.count - lengthAt - 4), at: lengthAt)
   }
@@ -66,13 +67,16 @@ extension PeerMessage {
     case .stateHash: .stateHash
     case .checkpointing: .checkpointing
     case .alive: .alive
+    case .admission: .admission
     }
   }
 
   /// A node that failed says what it is, and nothing else.
   var isSignOfLife: Bool {
-    if case .statusReply = self { return false }
-    return true
+    switch self {
+    case .statusReply, .admission: false
+    default: true
+    }
   }
 
   /// Taking it again does no harm. An answer is to one forward, and the same request may be forwarded again since.
@@ -124,6 +128,7 @@ extension PeerMessage {
       return .stateHash(shard, StateHash(index: LogIndex(try body.read()), hash: try body.read()))
     case .checkpointing: return .checkpointing(Nanoseconds(try body.read()))
     case .alive: return .alive
+    case .admission: return .admission(try AdmissionMessage(from: &body))
     }
   }
 }

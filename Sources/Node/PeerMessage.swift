@@ -20,6 +20,7 @@ package enum PeerMessage: Equatable, Sendable {
   case checkpointing(Nanoseconds)
   /// Nothing else was to be said for a while.
   case alive
+  case admission(AdmissionMessage)
 }
 
 extension PeerMessage {

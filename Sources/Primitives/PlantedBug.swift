@@ -45,6 +45,8 @@
     case applyTwice = "apply-twice"
     /// A follower of a quiescent group never doubts its leader.
     case lostWakeUp = "lost-wake-up"
+    /// Whoever has the incarnation of a member is heard, though it runs on an old copy of its disk.
+    case oldCopyAdmitted = "old-copy-admitted"
 
     /// The bug of this process. Set once, before anything runs.
     nonisolated(unsafe) package static var planted: PlantedBug?

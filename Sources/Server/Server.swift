@@ -57,6 +57,7 @@ package final class Server {
   let links: LinkTable
   let logFiles: LogFiles
   let pageFile: PageFile
+  private let peersFile: PeersFile
   let arrivals: PeerArrivals
   private let signals: SignalReader
   /// Locked as long as the server lives.
@@ -105,6 +106,7 @@ package final class Server {
     links = parts.links
     logFiles = parts.logFiles
     pageFile = parts.pageFile
+    peersFile = parts.peersFile
     arrivals = parts.arrivals
     signals = parts.signals
     directory = parts.directory
@@ -229,6 +231,7 @@ package final class Server {
     case .pageSync: paged(pageFile.synchronizeCompleted(result))
     case .pageScrub: scrubbed(pageFile.scrubCompleted(index, result))
     case .logScrub: scrubbed(logFiles.scrubCompleted(index, result))
+    case .peersWrite: remembered(peersFile.writeCompleted(result))
     case .signal: signalled(result)
     case nil: preconditionFailure("a completion carries a token of ours")
     }
@@ -263,6 +266,13 @@ package final class Server {
     }
   }
 
+  private func remembered(_ outcome: Transfer.Outcome) {
+    if case .failed(let errno) = outcome {
+      log.warning("the file `peers` could not be written", metadata: ["reason": "\(systemText(errno))"])
+    }
+    if outcome != .goesOn { step(.peerMemoryWritten(isDurable: outcome == .complete)) }
+  }
+
   // MARK: - Effects
 
   /// Performs what the node ordered. What fails at once goes to the inbox, for the next turn.
@@ -272,6 +282,7 @@ package final class Server {
     for effect in effects.checkpoint { perform(effect) }
     for order in effects.pageReads { pageFile.read(order) }
     for read in effects.scrubReads { perform(read) }
+    if let order = effects.peerMemory { peersFile.write(order) }
     for (peer, payload) in effects.sends { links.link(to: peer)?.send(payload) }
     for (id, reply) in effects.replies { clients.reply(id, reply) }
     for notice in effects.notices { report(notice) }
@@ -349,6 +360,8 @@ package final class Server {
     case .checkpointFailed(let text): log.error("checkpoint failed", metadata: ["reason": "\(text)"])
     case .undecodable(let node, let text):
       log.error("a peer's payload cannot be read", metadata: ["peer": "\(node)", "reason": "\(text)"])
+    case .peerOutdated(let node):
+      log.error("a peer runs on an old copy of its data directory and is not heard", metadata: ["peer": "\(node)"])
     case .shortage(.cap): log.warning("the log is full: writes are refused until a checkpoint has shortened it")
     case .handsOver(let shard, let node, let reason):
       log.warning(
@@ -498,6 +511,7 @@ extension NodeEffects {
     pageReads.removeAll(keepingCapacity: true)
     scrubReads.removeAll(keepingCapacity: true)
     notices.removeAll(keepingCapacity: true)
+    peerMemory = nil
     failed = nil
     drained = false
   }

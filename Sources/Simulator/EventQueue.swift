@@ -89,4 +89,5 @@ enum DiskCompletion {
   case pageRead(PageRead)
   case scrubRead(ScrubRead)
   case checkpointWrite(CheckpointWrite)
+  case peersWritten(PeerMemory.Write)
 }

@@ -66,6 +66,7 @@ extension Simulation {
     machine.disk.install(
       Machine.pagesName, formatLane(identity: identity, founders: isFounder ? cluster.founders : .unknown))
     machine.disk.install(Simulation.bootsName, Boots(directory: identity.directory).encoded())
+    machine.disk.create(Machine.peersName, bytes: PeerMemory.fileBytes)
   }
 
   /// Starts a process on what its disk holds. That it opens is one of the promises checked.
@@ -75,15 +76,16 @@ extension Simulation {
       let files = DiskFiles(machine.disk)
       let identity = try readIdentity(files)
       var boots = try Boots(decoding: machine.disk.read(Simulation.bootsName, offset: 0, count: 1 << 20))
-      let boot = boots.add(nonce: random.next())
+      let start = boots.begin(nonce: random.next(), peers: machine.peerMemory)
       machine.node = try Node.open(
-        settings(machine), identity: identity, boot: boot, opened: boots.opened, files: files,
+        settings(machine), identity: identity, start: start, files: files,
         storeLimits: storeLimits(),
         journalSettings: journalSettings(), now: machine.clock(now))
+      boots.noteFound(machine.node?.durableSequence ?? 0)
       machine.disk.install(Simulation.bootsName, boots.encoded())
       machine.boots = boots
       if machine.node?.beganWithSnapshot == true { counters.count(.startWithSnapshot) }
-      try find(machine, identity, boot, files)
+      try find(machine, identity, start.boot, files)
       observe(machine)
       keepOrRestoreLog(machine)
     } catch OpenRefusal.journal where restoreLog(machine) {

@@ -69,6 +69,8 @@ final class Machine {
     linksUp = Array(repeating: false, count: nodes)
   }
 
+  /// As it stands on its disk.
+  var peerMemory: PeerMemory { PeerMemory(file: disk.read(Self.peersName, offset: 0, count: PeerMemory.fileBytes)) }
   var isUp: Bool { node != nil }
 
   /// The machine's own CLOCK_BOOTTIME at a moment of the world.
@@ -104,4 +106,5 @@ final class Machine {
 
   static func logName(_ file: UInt32) -> String { "log/\(file)" }
   static let pagesName = "pages"
+  static let peersName = "peers"
 }

@@ -104,6 +104,10 @@ extension Simulation {
     for order in effects.checkpoint { performCheckpoint(order, of: machine) }
     for read in effects.pageReads { orderPageRead(read, of: machine) }
     for read in effects.scrubReads { complete(.scrubRead(read), of: machine) }
+    if let write = effects.peerMemory {
+      machine.inFlight.append((Machine.peersName, write.offset, write.bytes, UInt64.max - 1))
+      complete(.peersWritten(write), of: machine)
+    }
     for (to, payload) in effects.sends { send(payload, from: machine, to: Int(to.rawValue) - 1) }
     if !effects.sends.isEmpty { sent(machine) }
     for (id, reply) in effects.replies { sendReply(reply, number: id.rawValue, from: machine) }
@@ -184,6 +188,10 @@ extension Simulation {
       scheduleTurn(machine)
     case .scrubRead(let read): scrubRead(machine, node, read)
     case .checkpointWrite(let write): checkpointWritten(machine, write)
+    case .peersWritten(let write):
+      machine.inFlight.removeAll { $0.name == Machine.peersName }
+      machine.disk.write(Machine.peersName, offset: write.offset, write.bytes, durable: true)
+      tell(machine, .peerMemoryWritten(isDurable: true))
     }
   }
 

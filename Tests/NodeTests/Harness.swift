@@ -17,7 +17,17 @@ final class MemoryFiles: LaneFiles {
   var pages: [UInt8]
   var segments: [(number: UInt32, bytes: [UInt8])] = []
 
+  var boots = Boots(directory: 0)
+  var peers = [UInt8](repeating: 0, count: PeerMemory.fileBytes)
+
   init(pages: [UInt8]) { self.pages = pages }
+
+  /// A backup.
+  func copied() -> MemoryFiles {
+    let copy = MemoryFiles(pages: pages)
+    (copy.segments, copy.boots, copy.peers) = (segments, boots, peers)
+    return copy
+  }
 
   var pagesBytes: UInt64 { UInt64(pages.count) }
   var files: [JournalFile] { segments.map { JournalFile(file: $0.number, bytes: UInt64($0.bytes.count)) } }
@@ -52,7 +62,7 @@ final class MemoryFiles: LaneFiles {
 final class Harness {
   final class Machine {
     let identity: StoreIdentity
-    let files: MemoryFiles
+    var files: MemoryFiles
     var node: Node
     var effects = NodeEffects()
     /// Log writes are ordered, but do not complete.
@@ -133,7 +143,7 @@ final class Harness {
   }
 
   static func open(
-    _ files: MemoryFiles, _ identity: StoreIdentity, of count: Int, boot: UInt64, opened: OpenedStart? = nil,
+    _ files: MemoryFiles, _ identity: StoreIdentity, of count: Int, nonce: UInt64,
     now: Instant, _ limits: NodeLimits = NodeLimits(), _ room: Room = Room(), _ retention: Nanoseconds = .zero
   ) throws(OpenRefusal) -> Node {
     var journal = JournalSettings()
@@ -146,9 +156,14 @@ final class Harness {
     settings.historyRetention = retention
     settings.scrubEvery = room.scrubEvery
     settings.raft.cacheBytesMax = room.cacheBytesMax
-    return try Node.open(
-      settings, identity: identity, boot: Boots.Boot(number: boot, nonce: boot), opened: opened, files: files,
+    var boots = files.boots
+    let node = try Node.open(
+      settings, identity: identity, start: boots.begin(nonce: nonce, peers: PeerMemory(file: files.peers)),
+      files: files,
       storeLimits: store, journalSettings: journal, now: now)
+    boots.noteFound(node.durableSequence)
+    files.boots = boots
+    return node
   }
 
   init(
@@ -161,7 +176,7 @@ final class Harness {
       let identity = Harness.identity(number)
       let files = MemoryFiles(pages: formatLane(identity: identity, founders: Harness.founders(count)))
       boots += 1
-      let node = try Harness.open(files, identity, of: count, boot: boots, now: now, limits, room, retention)
+      let node = try Harness.open(files, identity, of: count, nonce: boots, now: now, limits, room, retention)
       machines.append(Machine(identity: identity, files: files, node: node))
     }
     for machine in machines { tell(machine, .turnEnded) }
@@ -188,7 +203,7 @@ final class Harness {
     machine.effects = NodeEffects()
     machine.reads = []
     machine.node = try Harness.open(
-      machine.files, machine.identity, of: machines.count, boot: boots, opened: machine.node.openedStart, now: now,
+      machine.files, machine.identity, of: machines.count, nonce: boots, now: now,
       limits, room, retention)
     tell(machine, .turnEnded)
     connect()
@@ -206,7 +221,7 @@ final class Harness {
     boots += 1
     machines.removeAll { $0.identity.node.rawValue == number }
     let node = try Harness.open(
-      files, identity, of: max(Int(number), machines.count), boot: boots, now: now, limits, room, retention)
+      files, identity, of: max(Int(number), machines.count), nonce: boots, now: now, limits, room, retention)
     let machine = Machine(identity: identity, files: files, node: node)
     machines.append(machine)
     tell(machine, .turnEnded)
@@ -248,6 +263,11 @@ final class Harness {
       let bytes = Array(machine.files.pages[start..<start + read.count])
       bytes.withUnsafeBytes { machine.node.pageLoaded(read, bytes: $0, at: now, into: &machine.effects) }
     }
+    if let start = machine.node.openedStart { machine.files.boots.noteOpened(start) }
+    if let write = effects.peerMemory {
+      machine.files.peers.replaceSubrange(Int(write.offset)..<Int(write.offset) + write.bytes.count, with: write.bytes)
+      tell(machine, .peerMemoryWritten(isDurable: true))
+    }
     for (to, payload) in effects.sends where !isCut(machine.identity.node, to) {
       guard let target = machines.first(where: { $0.identity.node == to }) else { continue }
       let came = (try? tampers?(to, payload)) ?? payload
@@ -257,7 +277,7 @@ final class Harness {
     if effects.drained { machine.drained = true }
     machine.notices += effects.notices
     return !effects.journal.isEmpty || !effects.checkpoint.isEmpty || !effects.pageReads.isEmpty
-      || !effects.sends.isEmpty || !effects.scrubReads.isEmpty
+      || !effects.sends.isEmpty || !effects.scrubReads.isEmpty || effects.peerMemory != nil
   }
 
   private func performScrub(_ read: ScrubRead, _ machine: Machine) {

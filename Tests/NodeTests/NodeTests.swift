@@ -200,7 +200,7 @@ import Testing
   private var image: [UInt8] { formatLane(identity: identity, founders: Harness.founders(3)) }
 
   private func open(_ pages: [UInt8], as other: StoreIdentity? = nil) throws(OpenRefusal) -> Node {
-    try Harness.open(MemoryFiles(pages: pages), other ?? identity, of: 3, boot: 1, now: Instant(nanoseconds: 1))
+    try Harness.open(MemoryFiles(pages: pages), other ?? identity, of: 3, nonce: 1, now: Instant(nanoseconds: 1))
   }
 
   private func refusal(_ body: () throws(OpenRefusal) -> Node) -> OpenRefusal? {

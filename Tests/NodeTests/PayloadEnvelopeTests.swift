@@ -5,14 +5,16 @@ import Testing
 
 @Suite struct PayloadEnvelopeTests {
   @Test func anEnvelopeHasItsGoldenBytes() throws {
-    let envelope = PayloadEnvelope(
+    var envelope = PayloadEnvelope(
       incarnation: Incarnation(0x11), session: 0x0102_0304_0506_0708, sequence: 9)
+    (envelope.nonce, envelope.blockSequence) = (0x22, 0x33)
     var payload = ByteWriter()
     PayloadEnvelope.reserve(in: &payload)
     payload.writeBytes([1, 2])
     envelope.patch(into: &payload)
     let golden: [UInt8] = [8, 7, 6, 5, 4, 3, 2, 1, 9, 0, 0, 0, 0, 0, 0, 0, 0x11, 0, 0, 0, 0, 0, 0, 0]
-    #expect(payload.bytes == golden + [1, 2])
+    let mark: [UInt8] = [0x22, 0, 0, 0, 0, 0, 0, 0, 0x33, 0, 0, 0, 0, 0, 0, 0]
+    #expect(payload.bytes == golden + mark + [1, 2])
     #expect(try PayloadEnvelope(payload.bytes) == envelope)
   }
 

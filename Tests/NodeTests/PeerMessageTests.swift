@@ -118,6 +118,8 @@ enum PeerSamples {
       + [
         .statusRequest(id: 1), .statusReply(id: 1, status),
         .stateHash(ShardID(1), StateHash(index: LogIndex(512), hash: 0xABCD)), .checkpointing(.seconds(5)), .alive,
+        .admission(.starts([Boots.Boot(number: 3, nonce: 4)])), .admission(.startsWanted),
+        .admission(.outdated(nonce: 4)),
       ] + snapshots.map { .snapshot(ShardID(1), $0) }
   }
 

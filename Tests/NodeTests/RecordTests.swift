@@ -10,11 +10,12 @@ import Testing
   @Test func theListOfStartsHasItsGoldenBytes() {
     var boots = Boots(directory: 0x0A0B)
     _ = boots.add(nonce: 0xFF)
+    boots.noteFound(9)
     boots.noteOpened(OpenedStart(boot: 1, file: 3))
     let body: [UInt8] =
-      Array("FSboots2".utf8) + [0x0B, 0x0A, 0, 0, 0, 0, 0, 0]
+      Array("FSboots3".utf8) + [0x0B, 0x0A, 0, 0, 0, 0, 0, 0]
       + [1, 0, 0, 0, 0, 0, 0, 0, 3, 0, 0, 0, 1, 0, 0, 0]
-      + [1, 0, 0, 0, 0, 0, 0, 0, 0xFF, 0, 0, 0, 0, 0, 0, 0]
+      + [1, 0, 0, 0, 0, 0, 0, 0, 0xFF, 0, 0, 0, 0, 0, 0, 0, 9, 0, 0, 0, 0, 0, 0, 0]
     let checksum = crc32c(body)
     #expect(boots.encoded() == body + (0..<4).map { UInt8(truncatingIfNeeded: checksum >> (8 * UInt32($0))) })
   }
@@ -49,7 +50,7 @@ import Testing
 
   @Test func anotherFormatOfTheListIsRefusedByName() {
     var bytes = Array(Boots(directory: 7).encoded().dropLast(4))
-    bytes[7] = UInt8(ascii: "3")
+    bytes[7] = UInt8(ascii: "4")
     let sum = crc32c(bytes)
     bytes += (0..<4).map { UInt8(truncatingIfNeeded: sum >> (8 * UInt32($0))) }
     #expect(throws: DecodeError.invalid("a list of starts of another format")) { try Boots(decoding: bytes) }
@@ -85,6 +86,7 @@ import Testing
       for number in numbers {
         writer.write(number)
         writer.write(UInt64(5))
+        writer.write(UInt64(0))
       }
       writer.write(crc32c(writer.bytes))
       #expect(throws: DecodeError.invalid("starts that do not rise")) { try Boots(decoding: writer.bytes) }

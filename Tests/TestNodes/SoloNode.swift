@@ -43,18 +43,18 @@ package final class SoloNode {
     guard boots.directory == SoloNode.identity.directory else {
       throw .boots("of another directory")
     }
-    let opened = boots.opened
-    let boot = boots.add(nonce: 7)
+    let start = boots.begin(nonce: 7, peers: PeerMemory())
     do throws(OpenRefusal) {
       let found = try readIdentity(files)
       guard found.node == SoloNode.identity.node, found.cluster == SoloNode.identity.cluster else {
         throw .anotherNode(found: found.node, expected: SoloNode.identity.node)
       }
       node = try Node.open(
-        SoloNode.settings, identity: found, boot: boot, opened: opened, files: files,
+        SoloNode.settings, identity: found, start: start, files: files,
         storeLimits: SoloNode.storeLimits,
         journalSettings: SoloNode.journalSettings, now: now)
     } catch { throw .open(error) }
+    boots.noteFound(node.durableSequence)
     disk?.perform(.boots(boots.encoded()))
     turn()
     if let start = node.openedStart {

@@ -146,6 +146,28 @@ import Testing
     #expect(directory.joiningNodes == [])
   }
 
+  @Test func aNodeThatWasRestoredFromABackupIsRefusedAndJoinsAgain() throws {
+    let cluster = try started()
+    defer { end(cluster) }
+    let here = ["--directory", cluster.directory]
+    let directory = try ClusterDirectory(cluster.directory)
+    let (data, files) = (directory.data(of: "n3"), FileManager.default)
+    cluster.stop("n3")
+    try files.copyItem(atPath: data, toPath: data + ".backup")
+    #expect(try run(Start.self, ["n3"] + here).error == nil)
+    #expect(try run(Stop.self, ["n3"] + here).error == nil)
+    try files.removeItem(atPath: data)
+    try files.moveItem(atPath: data + ".backup", toPath: data)
+    _ = try? NodeStarter(directory: directory).start(["n3"], until: .answering)
+    let log = directory.inside("n3", "log")
+    #expect(try waitUntil { try String(contentsOfFile: log, encoding: .utf8).contains("knows a later state of it") })
+    #expect(try run(Stop.self, ["n3"] + here).error == nil)
+    #expect(try run(Start.self, ["n3"] + here).error != nil, "it remembers")
+    try files.removeItem(atPath: data)
+    #expect(try run(Join.self, here + ["--name", "n3"]).error == nil)
+    #expect(try voters(cluster, avoiding: "n3") == ["n1", "n2", "n3"])
+  }
+
   /// Its settings are of the time of the first three nodes, none of which is there any more but itself.
   @Test func aNodeThatLostItsDataFindsNodesThatCameLater() throws {
     let cluster = try started()

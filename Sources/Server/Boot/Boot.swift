@@ -20,6 +20,7 @@ struct ServerParts {
   let links: LinkTable
   let logFiles: LogFiles
   let pageFile: PageFile
+  let peersFile: PeersFile
   let arrivals: PeerArrivals
   let signals: SignalReader
   let directory: DataDirectory
@@ -71,7 +72,7 @@ package enum Boot {
     let began = ring.now()
     let (node, memory) = try open(configuration, identity, found, start, directory, log, now: began)
     if let lost = directory.lostKeyRefusal { throw lost }
-    try directory.countStart()
+    try directory.countStart(found: node.durableSequence)
     try encryption?.begin(epoch: node.durableEpoch, sequence: node.durableSequence)
     directory.clean()
     directory.endRecovery()
@@ -198,7 +199,7 @@ package enum Boot {
     limits.framesAtStart = Int(Configuration.memoryMin) / Store.pageBytes
     do throws(OpenRefusal) {
       let node = try Node.open(
-        settings, identity: found, boot: start.boot, opened: start.opened, files: directory, storeLimits: limits,
+        settings, identity: found, start: start, files: directory, storeLimits: limits,
         journalSettings: journalSettings, now: now)
       for damage in node.losses {
         log.error("the start does without a part of the log", metadata: ["damage": "\(directory.words(damage))"])
@@ -236,10 +237,12 @@ package enum Boot {
           path: directory.pagesPath, ring: ring, sealer: encryption?.sealer, frames: node.lendFrames(PageFile.readsMax))
       )
     }
+    let peersFile = try reading { () throws(SystemError) in try PeersFile(path: directory.peersPath, ring: ring) }
     return Server(
       ServerParts(
         configuration: configuration, ring: ring, log: log, node: node, memory: memory, inbox: inbox, clients: clients,
-        links: links, logFiles: logFiles, pageFile: pageFile, arrivals: arrivals, signals: signals,
+        links: links, logFiles: logFiles, pageFile: pageFile, peersFile: peersFile, arrivals: arrivals,
+        signals: signals,
         directory: directory,
         encryption: encryption))
   }

@@ -12,6 +12,7 @@ import Transport
 ///
 ///     data/LOCK              held while a process uses the directory
 ///     data/boots             the starts, replaced as a whole at each
+///     data/peers             how far the directories of other nodes had come
 ///     data/keys              with encryption, its keys (Encryption.swift)
 ///     data/lane-0/pages      the page file
 ///     data/lane-0/log/       the log's segments
@@ -37,6 +38,7 @@ package final class DataDirectory: LaneFiles {
   private lazy var reader: ParallelRead? = Self.makeReader()
 
   private var bootsPath: String { path + "/boots" }
+  var peersPath: String { path + "/peers" }
   var pagesPath: String { path + "/lane-0/pages" }
   package var logPath: String { path + "/lane-0/log" }
 
@@ -113,8 +115,11 @@ package final class DataDirectory: LaneFiles {
     }
   }
 
-  /// Makes the start durable. Before anybody hears of it, and before its first write.
-  package func countStart() throws(StartRefusal) { try writeBoots() }
+  /// Makes the start durable, with the sequence of the last block that it `found`. Before anybody hears of it, and before its first write.
+  package func countStart(found: UInt64) throws(StartRefusal) {
+    boots?.noteFound(found)
+    try writeBoots()
+  }
 
   /// The start block is durable: a log that lacks it from now on has lost a file. Before anything is taken from anybody.
   package func noteOpened(_ start: OpenedStart) throws(StartRefusal) {
@@ -142,9 +147,10 @@ package final class DataDirectory: LaneFiles {
         throw SystemError("the list of starts is of another directory", file, code: EINVAL)
       }
     }
-    let boot = boots.add(nonce: Entropy.number())
+    let peers = PeerMemory(file: FileSystem.exists(peersPath) ? try FileSystem.read(peersPath) : [])
+    let start = boots.begin(nonce: Entropy.number(), peers: peers)
     self.boots = boots
-    return NumberedStart(boot: boot, opened: boots.opened)
+    return start
   }
 
   private func readBytes(_ file: String) throws(DecodeError) -> [UInt8] {
@@ -263,12 +269,6 @@ package final class DataDirectory: LaneFiles {
     case .missingStart: "the last start of this node began its log in it, and that is not there"
     }
   }
-}
-
-/// A start that has its number, and the last one before it that has its start block.
-package struct NumberedStart {
-  package let boot: Boots.Boot
-  package let opened: OpenedStart?
 }
 
 /// Why a node does not start. One line for people; the process ends with 1.

@@ -12,6 +12,7 @@ package enum TokenKind: UInt8 {
   case logWrite, logRead, segment
   case pageRead, pageWrite, superblockWrite, pageGrow, pageSync
   case pageScrub, logScrub
+  case peersWrite
 }
 
 package struct Token {

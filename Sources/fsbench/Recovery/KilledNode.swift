@@ -49,7 +49,7 @@ final class KilledNode {
     let directory = try DataDirectory.opened(path)
     let identity = JournalIdentity(
       directory: directory.identity.directory, lane: directory.identity.lane, boot: directory.start.boot.number)
-    try directory.count()
+    try directory.count(found: 0)
     let driver = try LogDriver(
       directory: directory.files.logPath, identity: identity, settings: journalSettings, frees: false,
       after: after)
@@ -110,8 +110,8 @@ struct TakenDirectory {
   let start: NumberedStart
 
   /// When all was accepted.
-  func count() throws(BenchError) {
-    do throws(StartRefusal) { try files.countStart() } catch { throw .failed("\(error)") }
+  func count(found: UInt64) throws(BenchError) {
+    do throws(StartRefusal) { try files.countStart(found: found) } catch { throw .failed("\(error)") }
   }
 }
 

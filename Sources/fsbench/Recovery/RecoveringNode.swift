@@ -51,10 +51,10 @@ final class RecoveringNode {
       addresses: [(KilledNode.node, "127.0.0.1:1")], version: Boot.version, seed: 1)
     do throws(OpenRefusal) {
       node = try Node.open(
-        settings, identity: taken.identity, boot: taken.start.boot, opened: taken.start.opened, files: taken.files,
+        settings, identity: taken.identity, start: taken.start, files: taken.files,
         storeLimits: RecoveringNode.limits(killed), journalSettings: killed.journalSettings, now: now)
     } catch { throw .failed("\(taken.files.refusal(error))") }
-    try taken.count()
+    try taken.count(found: node.durableSequence)
     taken.files.clean()
     taken.files.endRecovery()
   }

@@ -59,7 +59,9 @@ extension FuzzTarget {
     let boots = try Boots(decoding: bytes)
     var next = boots
     require(next.add(nonce: 1).number > boots.last?.number ?? 0, "a start is counted")
-    return boots.encoded()
+    require((try? Boots(decoding: boots.encoded())) == boots, "it is written as it was read")
+    // The format before is read, and not written.
+    return bytes[7] == UInt8(ascii: "2") ? bytes : boots.encoded()
   }
 
   /// The payload of an entry, taken apart and put together again. A builder takes so many bytes only.

@@ -1,0 +1,119 @@
+import Primitives
+import Raft
+import Testing
+
+@testable import Node
+
+/// A node on an old copy of its data directory is not heard, and learns why.
+@Suite struct AdmissionTests {
+  private let world: Harness
+  private let leader: Harness.Machine
+  private let follower: Int
+  private let other: Int
+
+  init() throws {
+    let world = try Harness(3)
+    world.request(try world.elect(), Harness.createTable)
+    let leader = try world.elect()
+    let followers = world.machines.indices.filter { world.machines[$0] !== leader }
+    (self.world, self.leader, follower, other) = (world, leader, followers[0], followers[1])
+  }
+
+  private func put(_ value: Int) throws {
+    let reply = try #require(world.reply(world.request(leader, Harness.put(value))))
+    #expect(reply.problem == nil)
+    world.pass(.seconds(2))
+  }
+
+  private func restore(_ backup: MemoryFiles) throws {
+    world.machines[follower].files = backup
+    try world.restart(follower)
+    world.pass(.seconds(3))
+  }
+
+  private var isRefused: Bool { world.machines[follower].node.failure?.text.contains("an old copy") == true }
+
+  @Test func aCopyOfARunningNodeIsRefusedAndNeverStartsAgain() throws {
+    let backup = world.machines[follower].files.copied()
+    try put(1)
+    try restore(backup)
+    #expect(isRefused)
+    try put(2)
+    #expect(throws: OpenRefusal.self) { try world.restart(follower) }
+  }
+
+  @Test func aCloneIsRefusedHoweverOftenItHasStarted() throws {
+    let clone = world.machines[follower].files.copied()
+    try world.restart(follower)
+    world.pass(.seconds(1))
+    world.isolated = [UInt32(follower + 1)]
+    for _ in 0..<3 { try restore(clone) }
+    world.isolated = []
+    world.pass(.seconds(1))
+    #expect(isRefused)
+  }
+
+  /// The two would be a majority, of which nobody has the write.
+  @Test func aCopyElectsNobodyWhoLacksWhatTheOriginalAcknowledged() throws {
+    let backup = world.machines[follower].files.copied()
+    world.machines[other].holdsLog = true
+    try put(1)
+    world.isolated = [leader.identity.node.rawValue, UInt32(follower + 1)]
+    world.machines[other].holdsLog = false
+    try world.restart(other)
+    world.isolated = [leader.identity.node.rawValue]
+    try restore(backup)
+    #expect(isRefused && !world.machines[other].node.rows.isLeader)
+    world.isolated = []
+    let reply = world.reply(world.request(try world.elect(), Harness.get))
+    #expect(reply?.status == 200)
+  }
+
+  @Test func aDirectoryThatWasMovedAndStartsThatNobodySawAreAdmitted() throws {
+    try put(1)
+    world.isolated = [UInt32(follower + 1)]
+    for _ in 0..<3 { try restore(world.machines[follower].files.copied()) }
+    world.isolated = []
+    try put(2)
+    #expect(!isRefused && world.machines[follower].node.rows.appliedIndex == leader.node.rows.appliedIndex)
+  }
+}
+
+@Suite struct PeerMemoryTests {
+  private let member = Member(node: NodeID(2), incarnation: Incarnation(3))
+
+  @Test func theListOfPeersHasItsGoldenBytes() {
+    var memory = PeerMemory()
+    memory.refusedBy = NodeID(7)
+    memory.noteStart(DirectoryMark(boot: 4, nonce: 5, sequence: 6), of: member)
+    var body = Array("FSpeers1".utf8) + [1, 0, 0, 0, 0, 0, 0, 0, 7, 0, 0, 0, 1, 0, 0, 0, 2, 0, 0, 0]
+    for number: UInt8 in 3...6 { body += [number, 0, 0, 0, 0, 0, 0, 0] }
+    body += withUnsafeBytes(of: crc32c(body).littleEndian) { Array($0) }
+    #expect(memory.nextWrite == PeerMemory.Write(offset: 16384, bytes: body))
+  }
+
+  @Test func aChangedByteOfTheNewerSlotLeavesTheOlderOne() {
+    var (memory, file) = (PeerMemory(), [UInt8](repeating: 0, count: PeerMemory.fileBytes))
+    for boot: UInt64 in 1...2 {
+      memory.noteStart(DirectoryMark(boot: boot, nonce: 5, sequence: 6), of: member)
+      let write = memory.nextWrite
+      file.replaceSubrange(Int(write.offset)..<Int(write.offset) + write.bytes.count, with: write.bytes)
+      memory.generation += 1
+    }
+    #expect(PeerMemory(file: file) == memory)
+    for place in memory.nextWrite.bytes.indices {
+      var torn = file
+      torn[place] ^= 1
+      #expect(PeerMemory(file: torn).mark(of: member)?.boot == 1)
+    }
+  }
+
+  @Test func theLongestListFitsItsSlot() {
+    var memory = PeerMemory()
+    for number: UInt64 in 0..<500 {
+      memory.noteStart(
+        DirectoryMark(boot: 1, nonce: 1, sequence: 1), of: Member(node: NodeID(2), incarnation: Incarnation(number)))
+    }
+    #expect(memory.mark(of: member) == nil && memory.nextWrite.bytes.count <= PeerMemory.fileBytes / 2)
+  }
+}
