@@ -14,8 +14,9 @@ import Store
 // The same happens to a state that is another one than the majority's (Node+StateHashes.swift). Checkpoints say so of it, since nothing
 // else would tell at the next start.
 //
-// What it does not do: put a state together when every replica has lost some of it. Damage of the directory of trees, which is nobody's
-// in particular, and of the only replica ends the node.
+// Where no snapshot comes, as when every replica has lost some pages, it puts one together itself (Node+Salvage.swift).
+//
+// What it does not do: damage of the directory of trees, which is nobody's in particular, and of the only replica ends the node.
 
 /// Why a replica cannot use what it has of its shard's state.
 struct LostState {
@@ -26,6 +27,11 @@ struct LostState {
   var askAt: Instant
   /// A line of the node's log says so.
   var isTold = false
+  /// Those of its tree that are known to be damaged.
+  var pages: [PageID] = []
+  /// When it begins to put a state together, and how often it has.
+  var salvageAt = Instant.never
+  var salvages = 0
 }
 
 /// Whoever told this leader that its state is lost. It says so again and again.
@@ -65,8 +71,10 @@ extension Node {
       guard !isOfDirectory(missing.page, shard) else { return fail(text) }
       // Its table is gone.
       guard let replica = replica(shard.receiving) else { return }
+      touch(replica)
       guard !shard.isIncoming else { return replica.receiving.giveUp() }
       loseState(of: replica, text)
+      if replica.lost?.pages.contains(missing.page) == false { replica.lost?.pages.append(missing.page) }
     }
   }
 
@@ -82,7 +90,7 @@ extension Node {
     (replica.awaitedPage, replica.applyStall) = (nil, nil)
     guard !replica.hasLostState else { return }
     guard replica.raft.configuration.voters.contains(where: { $0 != settings.me }) else { return fail(text) }
-    replica.lost = LostState(text: text, isWrong: isWrong, askAt: now)
+    replica.lost = LostState(text: text, isWrong: isWrong, askAt: now, salvageAt: now + Self.salvageAfter)
     attention.lostStates += 1
     endSending(replica)
     stepRaft(replica, .roomChanged(roomLevel(of: replica)))
@@ -106,6 +114,7 @@ extension Node {
     }
     guard now >= lost.askAt else { return }
     replica.lost?.askAt = now + Self.askInterval
+    salvageWhenDue(replica, lost)
     if replica.isLeader { return offerLeadership(replica, because: .lostState) }
     guard let leader = replica.raft.leader?.node else { return }
     send(.snapshot(replica.shard, .needed(neededPosition(of: replica))), to: leader)

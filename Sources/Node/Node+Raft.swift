@@ -64,11 +64,11 @@ extension Node {
       admission.own.sequence = journal.watermark
       if let replica = replica(shard) { stepRaft(replica, .persisted(id)) } else { persistedOfGone(shard, id) }
     case .loaded(let order, let entries):
-      guard let replica = replica(order.shard) else { return }
+      guard let replica = replica(order.shard), !takeToReplay(entries, order, replica) else { return }
       guard replica.backlog.take(entries, order) else { return stepRaft(replica, .entriesLoaded(order, entries)) }
       applyCommitted(replica)
     case .loadFailed(let order, .notHere):
-      guard let replica = replica(order.shard) else { return }
+      guard let replica = replica(order.shard), !takeToReplay([], order, replica) else { return }
       if replica.backlog.awaits(order) {
         return fail("the log lacks the committed entry \(order.from) of shard \(order.shard.rawValue)")
       }
@@ -140,13 +140,18 @@ extension Node {
     }
   }
 
-  /// Everything appended may or may not become committed by another leader; everything else was not executed.
-  private func lostLeadership(_ replica: Replica) {
-    let why = "The leader lost its leadership after it had appended the request."
+  /// This node will not learn what became of the commands that it has appended.
+  func abandonAppended(_ replica: Replica, _ why: String) {
     for entry in replica.appended {
+      replica.patchedPages -= entry.patchedPages
       for case .some(let handle) in entry.handles { finish(handle, Reply(.outcomeUnknown(why))) }
     }
     replica.appended.removeAll()
+  }
+
+  /// Everything appended may or may not become committed by another leader; everything else was not executed.
+  private func lostLeadership(_ replica: Replica) {
+    abandonAppended(replica, "The leader lost its leadership after it had appended the request.")
     (replica.patchedPages, replica.batchPatchedPages) = (0, 0)
     if replica === system { lostSystem() }
     replica.forgetClock()

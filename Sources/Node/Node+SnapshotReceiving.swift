@@ -40,6 +40,8 @@ struct IncomingSnapshot {
   var audit: StateAudit
   var entries: UInt64 = 0
   var bytes: UInt64 = 0
+  /// Of one that this node makes for itself.
+  var salvage: Salvage?
 
   var position: LogPosition { LogPosition(index: offer.record.appliedIndex, term: offer.record.appliedTerm) }
 }
@@ -150,6 +152,8 @@ extension Node {
       snapshotRequested(replica, id, after: after, bytesMax: Int(bytesMax), by: node)
     case .needed(let position): snapshotNeeded(replica, position, by: node)
     case .rows(let id, let rows): if replica.receiving.isGetting(id, from: node) { take(replica, rows) }
+    case .rangeWanted(let id, let start, let end): rangeWanted(replica, id, from: start, before: end, by: node)
+    case .range(let id, let start, let range, let point): rangeCame(replica, id, from: start, range, of: point)
     case .gone(let id):
       snapshotRefused(replica, id)
       if replica.receiving.isGetting(id, from: node), !replica.receiving.isSettling { replica.receiving.giveUp() }
@@ -172,20 +176,21 @@ extension Node {
     {
       return
     }
-    var audit = StateAudit()
-    if replica !== system {
-      // One that is closed has its rows until it is gone.
-      guard let table = system.machine.catalog.table(replica.table) else { return }
-      audit = StateAudit(Catalog(only: table))
-    }
+    guard let audit = audit(for: replica) else { return }
     replica.receiving.incoming = IncomingSnapshot(id: offer.id, from: node, offer: offer, audit: audit)
     replica.receiving.stall = nil
     if lacksRoom(for: offer) { return giveUpForRoom(replica, offer) }
     effects.notices.append(.snapshotOffered(replica.shard, from: node, offer.record.appliedIndex, bytes: offer.bytes))
   }
 
+  /// What checks the entries of a shard's state; nil when its table is gone. One that is closed has its rows until then.
+  func audit(for replica: Replica) -> StateAudit? {
+    if replica === system { return StateAudit() }
+    return system.machine.catalog.table(replica.table).map { StateAudit(Catalog(only: $0)) }
+  }
+
   /// It would fill the page file and never end, and no table could be written to meanwhile. For a small one room may come.
-  private func lacksRoom(for offer: SnapshotOffer) -> Bool {
+  func lacksRoom(for offer: SnapshotOffer) -> Bool {
     let room = store.room
     return offer.bytes / UInt64(Store.pageBytes) > UInt64(max(room.high, room.total - room.high))
   }
@@ -226,7 +231,8 @@ extension Node {
     default: replica.receiving.stall = nil
     }
     guard let position = replica.receiving.incoming?.position else { return clearLeftover(replica) }
-    guard wantsSnapshot(replica, endingAt: position) else { return replica.receiving.giveUp() }
+    let isSalvage = replica.receiving.incoming?.salvage != nil
+    guard isSalvage || wantsSnapshot(replica, endingAt: position) else { return replica.receiving.giveUp() }
     switch replica.receiving.incoming?.phase {
     case .clearing:
       if preparing(replica, { () throws(PrepareFailure) in try clear(replica) }) {
@@ -238,8 +244,8 @@ extension Node {
       if isSettled(replica, incoming, finished), !store.isCheckpointing { install(replica) }
     case nil: break
     }
+    if isSalvage { goOnSalvaging(replica) } else { ask(replica) }
     if replica.receiving.wantsCheckpoint { room.mayHaveChanged = true }
-    ask(replica)
   }
 
   /// What only takes a damaged tree's place need not be durable before: until it is, the log leads from the last checkpoint to it.
@@ -274,7 +280,7 @@ extension Node {
     }
   }
 
-  private func stall(_ replica: Replica, by failure: PrepareFailure) {
+  func stall(_ replica: Replica, by failure: PrepareFailure) {
     store.endWrite()
     switch failure {
     case .missing(let missing):
@@ -405,32 +411,45 @@ extension Node {
     var record = ready.offer.record
     record.hardState = replica.raft.hardState
     let machine = machine(of: replica.shard, record)
-    let isDone = preparing(replica) { () throws(PrepareFailure) in
-      do throws(PageMissing) { try machine.restore(store, from: replica.shard.incoming) } catch {
-        throw .missing(error)
-      }
-      try store.prepareReplace(replica.shard, by: replica.shard.incoming)
-      store.replace(replica.shard, by: replica.shard.incoming, metadata: record.encoded())
-      store.endWrite()
+    do throws(PageMissing) { try machine.restore(store, from: replica.shard.incoming) } catch {
+      return stall(replica, by: .missing(error))
     }
-    guard isDone else { return }
-    replica.receiving.incoming = nil
+    guard putInPlace(replica, record) else { return }
     let logGoesOn = canRestore(replica, from: ready.position)
     replica.replaceState(record, machine, logGoesOn: logGoesOn)
-    pages.discard(replica.shard)
     if replica === system {
       nodeDirectory.forgetCatalog()
       tables.catalogSeen = nil
     }
-    replica.applyStall = nil
     statistics.snapshotsInstalled += 1
+    goOnWithState(replica, after: logGoesOn ? nil : SnapshotMark(record))
+  }
+
+  /// The tree that came takes the place of the shard's. False when it is to be tried again.
+  func putInPlace(_ replica: Replica, _ record: ReplicaRecord) -> Bool {
+    guard !store.isCheckpointing else {
+      replica.receiving.stall = .room(now + Self.roomInterval)
+      return false
+    }
+    return preparing(replica) { () throws(PrepareFailure) in
+      try store.prepareReplace(replica.shard, by: replica.shard.incoming)
+      store.replace(replica.shard, by: replica.shard.incoming, metadata: record.encoded())
+      store.endWrite()
+      replica.receiving.incoming = nil
+      pages.discard(replica.shard)
+    }
+  }
+
+  /// The replica has another tree. With a `mark` its log begins anew there; otherwise it goes on.
+  func goOnWithState(_ replica: Replica, after mark: SnapshotMark?) {
+    let applied = replica.appliedIndex
+    replica.applyStall = nil
     effects.notices.append(
-      logGoesOn
-        ? .stateRestored(replica.shard, record.appliedIndex) : .snapshotInstalled(replica.shard, record.appliedIndex))
+      mark == nil ? .stateRestored(replica.shard, applied) : .snapshotInstalled(replica.shard, applied))
     stateCame(replica)
     // Until a checkpoint holds it, a start finds the damage again.
-    if logGoesOn { scrub.checkpointsToBegin = 2 }
-    stepRaft(replica, logGoesOn ? .applied(record.appliedIndex) : .snapshotInstalled(SnapshotMark(record)))
+    if mark == nil { scrub.checkpointsToBegin = 2 }
+    stepRaft(replica, mark.map(RaftEvent.snapshotInstalled) ?? .applied(applied))
     routeWaiting(replica)
     noteFreshness(replica)
     runWaitingReads(replica)

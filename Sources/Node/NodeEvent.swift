@@ -97,6 +97,8 @@ package enum Notice: Equatable, Sendable {
   case stateDiverged(ShardID, NodeID, LogIndex)
   /// This node's copy of the shard's state has a page that cannot be had, described with its place: the leader is asked for another.
   case stateLost(ShardID, String)
+  /// No snapshot has come for a state that is lost: it is put together of what this node and others can read.
+  case salvage(ShardID, SalvageStep)
   /// The other copy is here, and the log goes on behind this entry.
   case stateRestored(ShardID, LogIndex)
   /// Replicas differ, and no majority agrees.
@@ -105,6 +107,14 @@ package enum Notice: Equatable, Sendable {
   case scrubFinished(bytes: UInt64)
   /// Scrubbing found damage, described with place; and what becomes of it.
   case scrubDamage(String, ScrubOutcome)
+}
+
+package enum SalvageStep: Equatable, Sendable {
+  case began
+  /// The pieces are the state that was lost; or a later one, with the log applied to them.
+  case fits, fitsAfterReplay
+  /// It is tried again later.
+  case doesNotFit
 }
 
 /// What keeps a node from leading well.

@@ -149,7 +149,7 @@ final class Replica {
 
   /// Something waits for the end of the checkpoint under way.
   var awaitsCheckpoint: Bool {
-    applyStall != nil || receiving.isSettling || sending.wantsCheckpoint || isWrongUntold
+    applyStall != nil || receiving.isSettling || sending.wantsCheckpoint || hasLostState
   }
 
   /// No checkpoint says yet that the state is wrong: a start would go by it.

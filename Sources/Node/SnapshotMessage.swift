@@ -1,5 +1,6 @@
 import Primitives
 import Raft
+import Store
 
 // What two nodes say to each other about a snapshot of a shard. The receiver asks, so it is never sent more than it has room for,
 // and a message that is lost is asked for again.
@@ -22,6 +23,10 @@ package enum SnapshotMessage: Equatable, Sendable {
   case gone(id: UInt64)
   /// The state is lost: of use is a snapshot that ends with this entry or behind it.
   case needed(LogPosition)
+  /// The entries from this key on, of the tree as it is now: by a replica that cannot read them (Node+Salvage.swift).
+  case rangeWanted(id: UInt64, [UInt8], before: [UInt8]?)
+  /// The first of them. Nil: a page is being read, ask again.
+  case range(id: UInt64, [UInt8], SalvagedRange?, of: StatePoint)
 }
 
 /// A snapshot that can be had.
@@ -53,7 +58,7 @@ package struct SnapshotRows: Equatable, Sendable {
 
 private enum SnapshotKind: UInt8 {
   case offer = 1
-  case request, rows, gone, needed
+  case request, rows, gone, needed, rangeWanted, range
 }
 
 extension SnapshotMessage {
@@ -79,6 +84,21 @@ extension SnapshotMessage {
     case .needed(let position):
       begin(.needed, position.index.rawValue, &writer)
       writer.writeVarint(position.term.rawValue)
+    case .rangeWanted(let id, let start, let end):
+      begin(.rangeWanted, id, &writer)
+      writer.writeSized(start)
+      writer.writeOptional(end)
+    case .range(let id, let start, let range, let point):
+      begin(.range, id, &writer)
+      writer.writeSized(start)
+      writer.write(point.index.rawValue)
+      writer.write(point.ordinal)
+      writer.write(point.hash)
+      writer.write(range != nil)
+      if let range {
+        writer.writeOptional(range.end)
+        writer.writeOptional(range.rows)
+      }
     }
   }
 
@@ -114,6 +134,33 @@ extension SnapshotMessage {
       let term = try reader.readVarint()
       guard id <= PeerLimits.indexMax, term <= PeerLimits.termMax else { throw .invalid("an entry beyond every log") }
       self = .needed(LogPosition(index: LogIndex(id), term: Term(term)))
+    case .rangeWanted:
+      let start = try Self.readStart(&reader)
+      self = .rangeWanted(id: id, start, before: try Self.readEnd(&reader, behind: start))
+    case .range:
+      let start = try Self.readStart(&reader)
+      let point = StatePoint(index: LogIndex(try reader.read()), ordinal: try reader.read(), hash: try reader.read())
+      var range: SalvagedRange?
+      if try reader.readFlag() {
+        let end = try Self.readEnd(&reader, behind: start)
+        let rows = try reader.readFlag() ? try reader.readOwned(limit: PeerLimits.bodyBytesMax) : nil
+        range = SalvagedRange(rows: rows, end: end)
+      }
+      self = .range(id: id, start, range, of: point)
     }
+  }
+
+  /// A key, or the least bytes behind one.
+  private static func readStart(_ reader: inout ByteReader) throws(DecodeError) -> [UInt8] {
+    let start = try reader.readOwned(limit: StoreLimits.keyCountMax + 1)
+    guard !start.isEmpty else { throw .invalid("a range without a beginning") }
+    return start
+  }
+
+  private static func readEnd(_ reader: inout ByteReader, behind start: [UInt8]) throws(DecodeError) -> [UInt8]? {
+    guard try reader.readFlag() else { return nil }
+    let end = try readStart(&reader)
+    guard start.lexicographicallyPrecedes(end) else { throw .invalid("a range that ends before it begins") }
+    return end
   }
 }

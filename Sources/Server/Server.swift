@@ -403,6 +403,7 @@ package final class Server {
       log.error(
         "a copy of a shard's state is damaged: the leader is asked for another",
         metadata: ["shard": "\(shard)", "damage": "\(text)"])
+    case .salvage(let shard, let step): log.warning(step.text, metadata: ["shard": "\(shard)"])
     case .stateRestored(let shard, let index):
       log.info("the copy of the shard's state is whole again", metadata: ["shard": "\(shard)", "applied": "\(index)"])
     case .statesDiffer(let shard, let index):
@@ -543,6 +544,16 @@ extension HandOverReason {
     case .noRoom: "has no room and hands over"
     case .slowDisk: "the disk is slow: hands over"
     case .lostState: "its state is damaged: hands over"
+    }
+  }
+}
+
+extension SalvageStep {
+  fileprivate var text: Logger.Message {
+    switch self {
+    case .began: "nobody has sent a whole copy of the shard: it is put together of pieces"
+    case .fits, .fitsAfterReplay: "the pieces of the shard fit"
+    case .doesNotFit: "the pieces of the shard do not fit here: tried again later, and by the other nodes"
     }
   }
 }

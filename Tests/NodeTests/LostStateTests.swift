@@ -2,6 +2,8 @@ import Primitives
 import Store
 import Testing
 
+import struct Foundation.Data
+
 @testable import Node
 
 /// A replica that cannot read its tree gets the leader's, keeps its log, and answers nothing meanwhile.
@@ -120,6 +122,59 @@ import Testing
     world.pass(.seconds(40))
     #expect(lost(follower) && restored(follower))
     #expect(world.machines.allSatisfy { $0.node.failure == nil && $0.node.lostStates == 0 })
+  }
+
+  /// Turns a bit over in every page of the file that has these bytes, and takes all out of memory.
+  private func rot(_ machine: Harness.Machine, pagesWith text: String) {
+    let mark = Array(text.utf8)
+    for number in 2..<machine.node.storeStatistics.pages {
+      let page = PageID(UInt32(number))
+      if machine.node.isCleanInMemory(page) { machine.node.store.evict(page) }
+      let start = Int(page.fileOffset)
+      if Data(machine.files.pages[start..<start + Store.pageBytes]).range(of: Data(mark)) != nil {
+        machine.files.pages[start + 9000] ^= 16
+      }
+    }
+  }
+
+  /// Rows 20, 120 and 220 get values by which their pages are found, of so many bytes.
+  private func makeMarkedWorld(valueBytes: Int) throws -> Harness {
+    let world = try makeWorld(scrubEvery: .seconds(2))
+    for row in 0..<300 {
+      let body = "{\"v\":\"mark-\(row)-\(String(repeating: "m", count: row % 100 == 20 ? valueBytes : 1000))\"}"
+      world.request(try world.leader(), .put(path(row), body: Array(body.utf8), .none))
+    }
+    for machine in world.machines { machine.node.scrub.checkpointsToBegin = 2 }
+    world.pass(.seconds(3))
+    return world
+  }
+
+  private func saw(_ step: SalvageStep, _ world: Harness) -> Bool {
+    world.machines.contains { $0.notices.contains(.salvage(Harness.rows, step)) }
+  }
+
+  /// In a leaf, and in the pages of a long value.
+  @Test(arguments: [1000, 40_000]) func whereEachReplicaLostAnotherPageTheyPutThemTogether(valueBytes: Int) throws {
+    let world = try makeMarkedWorld(valueBytes: valueBytes)
+    let hash = world.machines[0].node.rows.totals.stateHash
+    for (machine, row) in zip(world.machines, [20, 120, 220]) { rot(machine, pagesWith: "mark-\(row)-") }
+    world.pass(.seconds(15))
+    #expect(world.machines.allSatisfy(lost) && saw(.fits, world))
+    try expectEqual(world)
+    #expect(world.machines[0].node.rows.totals.stateHash == hash)
+    for row in [20, 120, 220] {
+      #expect(world.reply(world.request(try world.leader(), .get(path(row), columns: nil)))?.status == 200)
+    }
+  }
+
+  @Test func whatAllReplicasLostIsNotMadeUp() throws {
+    let world = try makeMarkedWorld(valueBytes: 1000)
+    for machine in world.machines { rot(machine, pagesWith: "mark-120-") }
+    world.pass(.seconds(10))
+    let read = world.request(world.machines[0], .get(path(120), columns: nil), timeout: .seconds(1))
+    world.pass(.seconds(2))
+    #expect(world.reply(read)?.problem?.retry == .later)
+    #expect(saw(.began, world) && world.machines.allSatisfy { $0.node.lostStates == 1 && $0.node.failure == nil })
   }
 
   /// A block of the log that others say was durable.

@@ -1,5 +1,6 @@
 import Primitives
 import Raft
+import Store
 import Tables
 import Testing
 
@@ -126,6 +127,9 @@ enum PeerSamples {
   static let snapshots: [SnapshotMessage] = [
     .offer(SnapshotOffer(id: 1 << 24 | 7, record: record, entries: 300, bytes: 5000)),
     .request(id: 1 << 24 | 7, after: nil, bytesMax: 1 << 20), .request(id: 9, after: [], bytesMax: 1),
+    .rangeWanted(id: 9, [1], before: [2]), .range(id: 9, [1], nil, of: StatePoint(index: .zero, ordinal: 0, hash: 0)),
+    .range(
+      id: 9, [1], SalvagedRange(rows: [1, 1, 0], end: nil), of: StatePoint(index: LogIndex(5), ordinal: 6, hash: 7)),
     .rows(
       id: 1 << 24 | 7,
       SnapshotRows(

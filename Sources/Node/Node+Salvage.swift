@@ -1,0 +1,250 @@
+import DequeModule
+import Primitives
+import Raft
+import Store
+import Tables
+
+// When every replica has lost pages of a shard, nobody has a snapshot to give. Each then makes one for itself, of what it can read and
+// of the ranges that others can (Docs/Decisions/0024).
+//
+//     collecting ── the hash is that of its own state ─────────────────────────────────────────► takes the damaged tree's place
+//          └─ those who gave ranges are ahead ─► replaying the log as far ─► the hash is theirs ──┘
+//
+// Replicas stop where they meet their damage, so a range may come from later in the log. Commands on rows that are ahead of them
+// end in the same rows, as in ZooKeeper's fuzzy snapshots (Hunt et al., 2010, section 4.3). Nothing rests on that: a tree is used only
+// when its hash is one that applying the log has made. Otherwise it is thrown away, and another replica is asked first, later.
+//
+// What it does not do: replay for the system's shard, or over older versions of rows. There a range has to be the same at both.
+
+/// A state between two commands.
+package struct StatePoint: Equatable, Sendable {
+  /// The last entry that is applied whole, and how many commands of the next one are.
+  var index: LogIndex
+  var ordinal: UInt32
+  var hash: UInt64
+
+  func isBefore(_ other: StatePoint) -> Bool { (index, ordinal) < (other.index, other.ordinal) }
+}
+
+/// One attempt to put a state together. It is stored as a snapshot is (`IncomingSnapshot`).
+final class Salvage {
+  /// All before this key is stored; nil: everything. No key of a state is less than the first one.
+  var next: [UInt8]? = [0]
+  /// The range that this replica cannot read, while it is asked for.
+  var gap: SalvagedRange?
+  /// Which of the other members is asked, and whether it has been without answering.
+  var donor: Int
+  var isAsked = false
+  /// The state of this replica, or the latest one that a range came from.
+  var goal: StatePoint
+  var replay: SalvageReplay?
+
+  init(donor: Int, own: StatePoint) { (self.donor, goal) = (donor, own) }
+}
+
+/// The log, applied to a tree that was put together.
+final class SalvageReplay {
+  let machine: ShardMachine
+  /// How far, but for the totals, which the machine has.
+  var record: ReplicaRecord
+  var entries: Deque<Entry> = []
+  var load: LoadOrder?
+  var hasMetGoal = false
+
+  init(_ machine: ShardMachine, _ record: ReplicaRecord) { (self.machine, self.record) = (machine, record) }
+
+  var point: StatePoint {
+    StatePoint(index: record.appliedIndex, ordinal: record.appliedOrdinal, hash: machine.totals.stateHash)
+  }
+}
+
+extension Replica {
+  var point: StatePoint { StatePoint(index: appliedIndex, ordinal: appliedOrdinal, hash: machine.totals.stateHash) }
+}
+
+extension Node {
+  /// So long a leader has to offer a snapshot. Twice as long after each attempt, up to 64 times.
+  static let salvageAfter = Nanoseconds.seconds(3)
+  private static let donorPatience = Nanoseconds.milliseconds(500)
+  private static let salvagePause = Nanoseconds.milliseconds(100)
+
+  /// Asked once a second while the state is lost.
+  func salvageWhenDue(_ replica: Replica, _ lost: LostState) {
+    if let from = replica.receiving.incoming?.from,
+      from == settings.me.node || wasHeard(from, within: Self.salvageAfter)
+    {
+      replica.lost?.salvageAt = now + Nanoseconds(Self.salvageAfter.rawValue << min(6, lost.salvages))
+      return
+    }
+    guard now >= lost.salvageAt, !lost.isWrong, !isDraining, let audit = audit(for: replica),
+      let tree = try? store.statistics(of: replica.shard)
+    else { return }
+    replica.sending.count += 1
+    let offer = SnapshotOffer(
+      id: boot << 24 | replica.sending.count, record: replica.record, entries: tree.rows, bytes: tree.bytes)
+    replica.lost?.salvages += 1
+    replica.lost?.salvageAt = now + Nanoseconds(Self.salvageAfter.rawValue << min(6, lost.salvages))
+    guard !lacksRoom(for: offer) else {
+      return effects.notices.append(.snapshotHasNoRoom(replica.shard, bytes: offer.bytes))
+    }
+    // A read that failed once may not again.
+    replica.lost?.pages = []
+    replica.receiving.stall = nil
+    replica.receiving.incoming = IncomingSnapshot(
+      id: offer.id, from: settings.me.node, offer: offer, audit: audit,
+      salvage: Salvage(donor: lost.salvages, own: replica.point))
+    effects.notices.append(.salvage(replica.shard, .began))
+  }
+
+  /// One step a turn, once the last range is stored.
+  func goOnSalvaging(_ replica: Replica) {
+    guard let incoming = replica.receiving.incoming, let salvage = incoming.salvage, incoming.phase == .receiving,
+      incoming.payload.isEmpty, now >= incoming.askAgainAt
+    else { return }
+    if let replay = salvage.replay { return goOnReplaying(replica, replay, to: salvage.goal) }
+    guard let next = salvage.next else { return collected(replica, incoming, salvage) }
+    if let gap = salvage.gap { return askDonor(replica, salvage, .rangeWanted(id: incoming.id, next, before: gap.end)) }
+    do throws(PageMissing) {
+      let range = try store.salvage(replica.shard, from: next, before: nil, damaged: replica.lost?.pages ?? [])
+      if range.rows == nil { salvage.gap = range } else { take(range, replica, salvage) }
+    } catch {
+      load(error, for: .shard(replica.shard))
+      replica.receiving.stall = .page(error.page)
+    }
+  }
+
+  private func goOn(_ replica: Replica, after time: Nanoseconds) { replica.receiving.incoming?.askAgainAt = now + time }
+
+  private func giveUpSalvage(_ replica: Replica) {
+    replica.receiving.giveUp()
+    effects.notices.append(.salvage(replica.shard, .doesNotFit))
+  }
+
+  // MARK: Collecting
+
+  private func take(_ range: SalvagedRange, _ replica: Replica, _ salvage: Salvage) {
+    salvage.next = range.end
+    if salvage.gap?.end == range.end { salvage.gap = nil }
+    replica.receiving.incoming?.payload = range.rows ?? []
+    replica.receiving.incoming?.offset = 0
+    goOn(replica, after: .zero)
+  }
+
+  private func askDonor(_ replica: Replica, _ salvage: Salvage, _ question: SnapshotMessage) {
+    if salvage.isAsked { salvage.donor += 1 }
+    salvage.isAsked = true
+    goOn(replica, after: Self.donorPatience)
+    let others = Array(replica.raft.configuration.peers(of: settings.me))
+    if !others.isEmpty { send(.snapshot(replica.shard, question), to: others[salvage.donor % others.count].node) }
+  }
+
+  /// Any replica answers, of its tree as it is now, and keeps nothing.
+  func rangeWanted(_ replica: Replica, _ id: UInt64, from start: [UInt8], before end: [UInt8]?, by node: NodeID) {
+    guard !isClosing, replica.lost?.isWrong != true else { return }
+    var range: SalvagedRange?
+    do throws(PageMissing) {
+      range = try store.salvage(replica.shard, from: start, before: end, damaged: replica.lost?.pages ?? [])
+    } catch { load(error, for: .shard(replica.shard)) }
+    send(.snapshot(replica.shard, .range(id: id, start, range, of: replica.point)), to: node)
+  }
+
+  func rangeCame(_ replica: Replica, _ id: UInt64, from start: [UInt8], _ range: SalvagedRange?, of point: StatePoint) {
+    guard let incoming = replica.receiving.incoming, incoming.id == id, let salvage = incoming.salvage, salvage.isAsked,
+      salvage.next == start
+    else { return }
+    salvage.isAsked = false
+    guard let range else { return goOn(replica, after: .milliseconds(1)) }
+    guard range.rows != nil else {
+      salvage.donor += 1
+      return goOn(replica, after: Self.salvagePause)
+    }
+    if salvage.goal.isBefore(point) { salvage.goal = point }
+    take(range, replica, salvage)
+  }
+
+  private func collected(_ replica: Replica, _ all: IncomingSnapshot, _ salvage: Salvage) {
+    if all.audit.differences(from: replica.machine.totals).isEmpty {
+      if putInPlace(replica, replica.record) { salvaged(replica, .fits) }
+      return
+    }
+    var record = replica.record
+    let hasHistory = record.totals.history.records > 0 || all.entries != all.audit.rows
+    guard replica !== system, !hasHistory, replica.point.isBefore(salvage.goal) else { return giveUpSalvage(replica) }
+    (record.totals.stateHash, record.totals.rows) = (all.audit.stateHash, all.audit.rows)
+    let machine = ShardMachine(
+      replica.machine.catalog.table(replica.table), shard: replica.shard.incoming, totals: record.totals,
+      beside: system.machine)
+    salvage.replay = SalvageReplay(machine, record)
+  }
+
+  private func salvaged(_ replica: Replica, _ outcome: SalvageStep) {
+    effects.notices.append(.salvage(replica.shard, outcome))
+    goOnWithState(replica, after: nil)
+  }
+
+  // MARK: Replaying
+
+  private func goOnReplaying(_ replica: Replica, _ replay: SalvageReplay, to goal: StatePoint) {
+    if replay.hasMetGoal, replay.record.appliedOrdinal == 0 { return replayed(replica, replay) }
+    guard replay.hasMetGoal || replay.point.isBefore(goal) else { return giveUpSalvage(replica) }
+    guard let entry = replay.entries.first else { return loadToReplay(replica, replay) }
+    do throws(DecodeError) {
+      if entry.kind == .command, try !apply(entry, replica, replay, goal) { return }
+    } catch { return giveUpSalvage(replica) }
+    replay.entries.removeFirst()
+    (replay.record.appliedIndex, replay.record.appliedTerm, replay.record.appliedOrdinal) = (entry.index, entry.term, 0)
+    if replay.point == goal { replay.hasMetGoal = true }
+  }
+
+  /// False when a page or room is missing.
+  private func apply(
+    _ entry: Entry, _ replica: Replica, _ replay: SalvageReplay, _ goal: StatePoint
+  ) throws(DecodeError) -> Bool {
+    var cursor = try EntryCursor(entry.payload, skipping: replay.record.appliedOrdinal)
+    while !cursor.isAtEnd {
+      let (range, version) = (try cursor.current(), cursor.version)
+      do throws(PrepareFailure) {
+        try entry.payload.withBytes { raw throws(PrepareFailure) in
+          _ = try replay.machine.apply(UnsafeRawBufferPointer(rebasing: raw[range]), version: version, store: store)
+        }
+      } catch {
+        if error != .outOfMemory || !store.allowLargeBatch() { stall(replica, by: error) }
+        return false
+      }
+      cursor.advance(over: range)
+      (replay.record.appliedOrdinal, replay.record.presentVersion) = (cursor.ordinal, version)
+      if replay.point == goal { replay.hasMetGoal = true }
+    }
+    return true
+  }
+
+  private func loadToReplay(_ replica: Replica, _ replay: SalvageReplay) {
+    goOn(replica, after: Self.salvagePause)
+    let (from, through) = (replay.record.appliedIndex.next, min(replica.raft.commitIndex, replica.raft.durableIndex))
+    guard replay.load == nil, from <= through else { return }
+    let order = replica.backlog.order(
+      replica.shard, from: from, through: through, bytesMax: settings.limits.backlogReadBytes)
+    if journal.load(order, into: &journalEffects) != nil { replay.load = order }
+  }
+
+  /// False when the entries are for somebody else.
+  func takeToReplay(_ entries: [Entry], _ order: LoadOrder, _ replica: Replica) -> Bool {
+    guard replica.hasLostState, let replay = replica.receiving.incoming?.salvage?.replay, replay.load == order else {
+      return false
+    }
+    (replay.entries, replay.load) = (Deque(entries), nil)
+    goOn(replica, after: .zero)
+    touch(replica)
+    return true
+  }
+
+  private func replayed(_ replica: Replica, _ replay: SalvageReplay) {
+    var record = replay.record
+    (record.totals, record.isClosed) = (replay.machine.totals, replay.machine.isClosed)
+    guard putInPlace(replica, record) else { return }
+    abandonAppended(replica, "The leader's copy of the table was mended after it had appended the request.")
+    replica.forgetClock()
+    replica.replaceState(record, machine(of: replica.shard, record), logGoesOn: true)
+    salvaged(replica, .fitsAfterReplay)
+  }
+}
