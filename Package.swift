@@ -86,7 +86,7 @@ let package = Package(
       ["Primitives", "Node", "Journal", "Store", "Tables", "Ring", "Transport", "Sealing", deque, yams, logging], hot
     ),
     target("FileStoreClient", ["Primitives", "Tables", "Ring", "Transport"]),
-    target("Simulator", ["Primitives", "Node", "Raft", "Journal", "Store", "Tables", "Checkers"]),
+    target("Simulator", ["Primitives", "Node", "Raft", "Journal", "Store", "Tables", "Checkers"], hot),
 
     // run
     program("filestored", ["Server", argumentParser]),

@@ -293,9 +293,9 @@ package final class Node {
     finish(handle, Reply(executed ? .outcomeUnknown("The node failed: \(text).") : .failed(text)))
   }
 
-  /// Cheap enough for every turn, except for the walk through the logs.
+  /// Cheap enough for every turn, except for the walk through the logs. Without that, of the replicas of the turn that has ended.
   package func checkInvariants(walkingLog: Bool = true) {
-    for replica in replicas {
+    for replica in walkingLog ? replicas : attention.settled {
       replica.raft.checkInvariants(walkingLog: walkingLog)
       precondition(replica.appliedIndex <= replica.raft.commitIndex, "only committed entries are applied")
       precondition(replica.batch.count == replica.batchHandles.count, "every command of the batch has its handle")

@@ -93,9 +93,11 @@ enum Workload {
   static func keyName(_ key: Int) -> String { "key-\(key)" }
   static func path(_ key: Int) -> RowPath { RowPath(table: table, key: Array(keyName(key).utf8)) }
 
+  static let padByte = UInt8(ascii: "x")
+
   static func row(_ value: UInt64, padding: Int) -> [UInt8] {
-    let pad = padding == 0 ? "" : #","pad":""# + String(repeating: "x", count: padding) + #"""#
-    return Array("{\"v\":\(value)\(pad)}".utf8)
+    guard padding > 0 else { return Array("{\"v\":\(value)}".utf8) }
+    return Array("{\"v\":\(value),\"pad\":\"".utf8) + [UInt8](repeating: padByte, count: padding) + Array("\"}".utf8)
   }
 
   /// The number behind `"v":` in a row's JSON. The simulator reads what it wrote; a general parser stands in Tables.

@@ -48,7 +48,7 @@ struct EventQueue {
     var parent = 0
     while true {
       var least = parent
-      for child in [2 * parent + 1, 2 * parent + 2] where child < heap.count && isEarlier(heap[child], heap[least]) {
+      for child in 2 * parent + 1...2 * parent + 2 where child < heap.count && isEarlier(heap[child], heap[least]) {
         least = child
       }
       guard least != parent else { return }
@@ -71,12 +71,12 @@ enum WorldEvent {
   case arrived(at: Int, life: UInt64, from: Int, payload: [UInt8])
   case linkOpened(at: Int, to: Int)
   case linkClosed(at: Int, to: Int)
-  case disk(Int, life: UInt64, DiskCompletion)
+  indirect case disk(Int, life: UInt64, DiskCompletion)
   case clientActs(Int)
-  case requestArrives(ClientRequest)
-  case replyArrives(ClientReply)
+  indirect case requestArrives(ClientRequest)
+  indirect case replyArrives(ClientReply)
   case connectionLost(request: UInt64)
-  case fault(Fault)
+  indirect case fault(Fault)
   case restart(Int)
   case resume(Int)
 }

@@ -44,16 +44,16 @@ final class DiskFiles: LaneFiles {
   }
 
   func read(file: UInt32, offset: UInt64, into target: UnsafeMutableRawBufferPointer) throws(JournalReadError) {
-    try copy(disk.read(Machine.logName(file), offset: offset, count: target.count), into: target)
+    try copy(disk.view(Machine.logName(file), offset: offset, count: target.count), into: target)
   }
 
   func readPages(offset: UInt64, into target: UnsafeMutableRawBufferPointer) throws(JournalReadError) {
-    try copy(disk.read(Machine.pagesName, offset: offset, count: target.count), into: target)
+    try copy(disk.view(Machine.pagesName, offset: offset, count: target.count), into: target)
   }
 
-  private func copy(_ bytes: [UInt8], into target: UnsafeMutableRawBufferPointer) throws(JournalReadError) {
+  private func copy(_ bytes: ArraySlice<UInt8>, into target: UnsafeMutableRawBufferPointer) throws(JournalReadError) {
     guard bytes.count == target.count else { throw JournalReadError(errno: 5) }
-    target.copyBytes(from: bytes)
+    bytes.withUnsafeBytes { target.copyMemory(from: $0) }
   }
 }
 

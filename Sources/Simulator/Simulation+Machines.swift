@@ -64,7 +64,7 @@ extension Simulation {
     machine.turnsSinceWalk += 1
     guard machine.turnsSinceWalk > machine.walkLength else { return false }
     machine.turnsSinceWalk = 0
-    machine.walkLength = node.shards.reduce(0) { sum, shard in
+    machine.walkLength = node.shards.reduce(UInt64(node.shards.count)) { sum, shard in
       sum + (node.view(of: shard).map { $0.raft.lastIndex.rawValue - $0.raft.cacheFloor.rawValue } ?? 0)
     }
     return true
@@ -177,12 +177,12 @@ extension Simulation {
       machine.disk.create(Machine.logName(file), bytes: Int(bytes))
       tell(machine, .journal(.segmentReady(file: file)))
     case .logRead(let id, let file, let offset, let count):
-      let bytes = machine.disk.read(Machine.logName(file), offset: offset, count: count)
+      let bytes = machine.disk.view(Machine.logName(file), offset: offset, count: count)
       bytes.withUnsafeBytes { node.logRead(id, bytes: $0, at: machine.clock(now), into: &machine.effects) }
       observe(machine)
       scheduleTurn(machine)
     case .pageRead(let read):
-      let bytes = machine.disk.read(Machine.pagesName, offset: read.fileOffset, count: read.count)
+      let bytes = machine.disk.view(Machine.pagesName, offset: read.fileOffset, count: read.count)
       bytes.withUnsafeBytes { node.pageLoaded(read, bytes: $0, at: machine.clock(now), into: &machine.effects) }
       observe(machine)
       scheduleTurn(machine)
@@ -201,7 +201,7 @@ extension Simulation {
       case .page(let page): (Machine.pagesName, page.fileOffset, page.count)
       case .log(let piece): (Machine.logName(piece.file), piece.offset, piece.count)
       }
-    let bytes = machine.disk.read(name, offset: offset, count: count)
+    let bytes = machine.disk.view(name, offset: offset, count: count)
     // The file is gone, or shorter.
     guard bytes.count == count else { return tell(machine, .scrubReadFailed(read, errno: 5)) }
     bytes.withUnsafeBytes { node.scrubbed(read, bytes: $0, at: machine.clock(now), into: &machine.effects) }

@@ -110,6 +110,8 @@ extension Simulation {
   func observeMembers(_ sight: Sight) {
     let (machine, raft) = (sight.machine, sight.raft)
     let (before, after) = (sight.seen.configuration, raft.configuration)
+    // Nothing was decided in this step.
+    if before == after, raft.commitIndex == sight.seen.commit, raft.isLeader == sight.seen.isLeader { return }
     guard raft.isLeader || raft.commitIndex > trackers[sight.shard]?.committedThrough ?? .zero else {
       sight.seen.configuration = after
       return

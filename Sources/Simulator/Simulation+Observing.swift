@@ -20,6 +20,8 @@ final class LastSeen {
   /// Of the last configuration that was compared, and whose.
   var votersHash: UInt64 = 0
   var hashed: (index: LogIndex, configuration: Configuration) = (.zero, .unknown)
+  /// The last state that was compared with those of others.
+  var compared: StateHash?
   /// Damage took some of `facts` from it, and it has not got all of that back yet.
   var lacksLog = false
   /// Snapshots that took the state's place in this process.
@@ -82,7 +84,7 @@ extension Simulation {
     seen.durable = seen.lastIndex
     (seen.hardState, seen.isLeader, seen.installed) = (hardState, false, 0)
     (seen.commit, seen.applied) = (applied, applied)
-    seen.configuration = raft.configuration
+    (seen.configuration, seen.compared) = (raft.configuration, nil)
     (seen.life, seen.lacksLog) = (machine.life, lacksLog)
   }
 
@@ -186,6 +188,9 @@ extension Simulation {
       fail("the state hash is that of the applied index", "\(machine.id) \(sight.shard) at \(view.appliedIndex)")
     }
     guard let hash = view.stateHash else { return }
+    let state = StateHash(index: view.appliedIndex, hash: hash)
+    guard state != sight.seen.compared else { return }
+    if view.isBetweenEntries { sight.seen.compared = state }
     let found = equality.observe(node: machine.tracked, shard: sight.shard, applied: view.appliedIndex, stateHash: hash)
     if let found { fail(found.rule, found.detail) }
     compareConfiguration(sight)

@@ -52,11 +52,14 @@ struct VirtualDisk {
     files[index].undo = []
   }
 
-  func read(_ name: String, offset: UInt64, count: Int) -> [UInt8] {
+  func read(_ name: String, offset: UInt64, count: Int) -> [UInt8] { Array(view(name, offset: offset, count: count)) }
+
+  /// The same without a copy; not to be kept over a write.
+  func view(_ name: String, offset: UInt64, count: Int) -> ArraySlice<UInt8> {
     guard let index = index(name) else { return [] }
     let start = min(Int(offset), files[index].bytes.count)
     let end = min(start + count, files[index].bytes.count)
-    return Array(files[index].bytes[start..<end])
+    return files[index].bytes[start..<end]
   }
 
   /// The write is completed. Not durable before a sync unless `durable`.
