@@ -117,7 +117,7 @@ extension Node {
       return transfer(replica, handle, to: target)
     case .changeMembers, .removeNode: return planMembers(replica, handle, request)
     // What this leader does not know yet is not held.
-    case .pinSnapshot where !request.isPrepared && replica.canRead(at: now): return holdTables(handle, request)
+    case .pinSnapshot where !request.isPrepared: return read(replica, handle)
     default: break
     }
     if request.operation.isWrite { return plan(replica, handle, request) }
