@@ -98,7 +98,8 @@ extension Node {
       return send(.forwardReply(id: id, .notLeader(replica.leader)), to: request.origin)
     }
     if system.isNobody { return finish(handle, Reply(.removed)) }
-    guard let leader = replica.leader, leader != settings.me.node, isLinkOpen(leader) else {
+    let detour = if case .timestamps = request.origin { stamping.detour } else { NodeID?.none }
+    guard let leader = detour ?? replica.leader, leader != settings.me.node, isLinkOpen(leader) else {
       return requests.setStage(.waitingForLeader, of: handle)
     }
     requests.setStage(.forwarded(leader), of: handle)
@@ -189,14 +190,14 @@ extension Node {
     _ shard: ShardID, id: UInt64, remaining: Nanoseconds, _ operation: Operation, from node: NodeID
   ) {
     let origin = Origin.peer(node, id: id)
-    guard let replica = replica(shard), replica.isLeader || fault != nil else {
+    guard let replica = replica(shard), replica.isLeader || fault != nil || relays(operation, of: node) else {
       return send(.forwardReply(id: id, .notLeader(self.replica(shard)?.leader)), to: node)
     }
     let remaining = min(remaining, settings.limits.deadlineMax)
-    admit(
-      PendingRequest(
-        origin: origin, deadline: now + remaining, shard: shard, operation: operation,
-        stage: .waitingForLeader))
+    var request = PendingRequest(
+      origin: origin, deadline: now + remaining, shard: shard, operation: operation, stage: .waitingForLeader)
+    request.isPassedOn = !replica.isLeader
+    admit(request)
   }
 
   func receivedForwardReply(id: UInt64, _ outcome: ForwardOutcome, from node: NodeID) {
@@ -209,6 +210,7 @@ extension Node {
     case .notLeader:
       guard target == node else { return }
       requests.setStage(.waitingForLeader, of: handle)
+      if case .timestamps = request.origin, stamping.detour == node { stamping.detour = nil }
       // Asked again when this node learns of a leader; at once if it knows of another one already.
       if let leader = replica(request.shard)?.leader, leader != node { route(handle) }
     }
@@ -230,6 +232,7 @@ extension Node {
   /// The shard has another leader: reads follow it, writes get a short time for the old one's answer. If nothing was heard of that one
   /// for as long as it takes to replace a leader, they do not wait for it: it is cut off, or stands still.
   func leaderChanged(_ replica: Replica, to leader: NodeID) {
+    if replica === system { stamping.detour = nil }
     guard requests.count > 0 else { return }
     routeWaiting(replica)
     let handles = requests.handles { request in

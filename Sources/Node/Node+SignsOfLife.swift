@@ -25,6 +25,7 @@ extension Node {
       }
     }
     forgetWhatWasSaid()
+    findWayToOracle()
   }
 
   /// It said something.

@@ -12,6 +12,9 @@ import Tables
 // One question is under way at a time, and only commands that were there when it was sent get what it brings. So a write that began
 // after another one was acknowledged, anywhere, has the greater timestamp; and what is asked for later is greater than all that
 // this node has heard of. The last one of each answer is for reads of a moment: all that is older stands in the log by then.
+//
+// This node and the oracle's may be cut from each other while both reach a third one, and both go on to lead. So a question that stays
+// without an answer is asked again by way of another node.
 
 struct Stamping {
   /// They have finished batches.
@@ -20,6 +23,13 @@ struct Stamping {
   var askedReads: [RequestHandle] = []
   var reads: [RequestHandle] = []
   var isAsking = false
+  /// When the question under way was last sent.
+  var askedAt = Instant.zero
+  /// Questions go to this node, which passes them on; the direct way is tried again at that time.
+  var detour: NodeID?
+  var directAt = Instant.zero
+  /// How many were tried: each peer has its turn.
+  var detours = 0
 }
 
 extension Node {
@@ -81,12 +91,31 @@ extension Node {
       }
     }
     (stamping.askedReads, stamping.reads) = (stamping.reads, [])
-    stamping.isAsking = true
+    (stamping.isAsking, stamping.askedAt) = (true, now)
     admit(
       PendingRequest(
         origin: .timestamps, deadline: now + .seconds(2), shard: system.shard,
         operation: .takeTimestamps(UInt32(count)),
         stage: .waitingForLeader))
+  }
+
+  /// Once in a heartbeat's time. Whichever answer comes first was given after the question was first sent.
+  func findWayToOracle() {
+    if now >= stamping.directAt, system.leader != nil { stamping.detour = nil }
+    guard stamping.isAsking, !system.isLeader, now - stamping.askedAt >= settings.raft.electionTimeoutMin else {
+      return
+    }
+    let ways = peers.map(\.node).filter { isHeard($0) && $0 != stamping.detour ?? system.leader }
+    stamping.detours += 1
+    stamping.detour = ways.isEmpty ? nil : ways[stamping.detours % ways.count]
+    (stamping.askedAt, stamping.directAt) = (now, now + .seconds(10))
+    for handle in requests.handles(where: { if case .timestamps = $0.origin { true } else { false } }) { route(handle) }
+  }
+
+  /// Whether another node's request is passed on to the oracle. Never in a circle: a leader that is none any more knows of a later one.
+  func relays(_ operation: Operation, of node: NodeID) -> Bool {
+    guard case .takeTimestamps = operation, let leader = system.leader else { return false }
+    return leader != node
   }
 
   /// Leaders that are none any more have given up their batches, and reads that waited too long are answered.
