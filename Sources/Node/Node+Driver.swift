@@ -53,6 +53,8 @@ extension Node {
 
   /// Rot would not lose the page: a tree leads to it, and it is in memory as it is on the disk.
   package func isCleanInMemory(_ page: PageID) -> Bool { store.isCleanInMemory(page) }
+  /// A peer has said that this is an old copy of the data directory.
+  package var isOutdated: Bool { admission.memory.refusedBy != nil }
   /// For observers: shards of which the state is lost here, until it comes anew.
   package var lostStates: Int { attention.lostStates }
   /// Shards of whose logs damage has taken a part that they do not have again yet.

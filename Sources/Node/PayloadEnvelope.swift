@@ -9,8 +9,8 @@ import Primitives
 ///         16     8  incarnation of the data directory: a node that got an empty one counts its boots from 1 again
 ///         24     8  nonce of the start
 ///         32     8  sequence of the block through which the start relies on its log
-struct PayloadEnvelope: Equatable, Sendable {
-  static let byteCount = 40
+package struct PayloadEnvelope: Equatable, Sendable {
+  package static let byteCount = 40
   var incarnation: Incarnation
   var session: UInt64
   var sequence: UInt64

@@ -15,7 +15,7 @@ struct ClientReply {
   var number: UInt64
   var client: Int
   var reply: NodeReply
-  /// When the node gave it.
+  /// When the turn began in which the node gave it.
   var answeredAt: Instant
 }
 

@@ -30,7 +30,15 @@ enum InterestingState: Int, CaseIterable {
   case rotFound, rotRewritten, stateLost, stateRestored, logLost, logDamageTold
   case snapshotMade, snapshotGivenUp, snapshotInstalled, crashBesideSnapshot, startWithSnapshot
   case groupQuiescent, quiescentLeaderDied
-  case jointAppended, learnerAppended, leaderLeft, removedTold, diskReplaced
+  case jointAppended, learnerAppended, leaderLeft, removedTold, diskReplaced, onlyVoter
+  case oldCopyRefused, ledApart, staleLeaderResumed, slowLeaderHandedOver
+  case stateSalvaged, stateReplayed, superblockRotted, snapshotDamaged, divergenceFound, majorityDiedInJoint, overloaded
+
+  /// Drawn plans do not lead there, or seldom.
+  static let ofScenarios: [InterestingState] = [
+    .stateSalvaged, .stateReplayed, .superblockRotted, .snapshotDamaged, .divergenceFound, .majorityDiedInJoint,
+    .overloaded,
+  ]
 
   var name: String {
     switch self {
@@ -68,7 +76,19 @@ enum InterestingState: Int, CaseIterable {
     case .learnerAppended: "members that learn first"
     case .leaderLeft: "leader that is no voter any more"
     case .removedTold: "replica learns that it was removed"
-    case .diskReplaced: "removed machine with an empty disk"
+    case .diskReplaced: "machine with an empty disk"
+    case .onlyVoter: "group of one voter"
+    case .oldCopyRefused: "old copy of a disk refused"
+    case .ledApart: "table led elsewhere than the catalog"
+    case .staleLeaderResumed: "replaced leader that goes on after a pause"
+    case .slowLeaderHandedOver: "leader with a slow disk hands over"
+    case .stateSalvaged: "state put together of ranges"
+    case .stateReplayed: "state put together of ranges and the log"
+    case .superblockRotted: "start on one superblock"
+    case .snapshotDamaged: "rows of a snapshot changed on their way"
+    case .divergenceFound: "replica found with other rows"
+    case .majorityDiedInJoint: "majority dies in a joint configuration"
+    case .overloaded: "request refused as one too many"
     case .followerRead: "a row read from a follower"
     case .snapshotRead: "a moment of the past read again"
     case .snapshotTooOld: "a moment too old to be read again"
@@ -112,6 +132,10 @@ extension SimulationCounters {
   /// A line each, for people.
   package var lines: [String] { named.map { "\($0.name): \($0.count)" } }
 
-  /// What never happened.
-  package var missing: [String] { named.filter { $0.count == 0 }.map(\.name) }
+  /// What never happened, of what the scenario is to show; without one, of all that drawn plans lead to.
+  package func missing(in scenario: Scenario?) -> [String] {
+    if let scenario { return scenario.shows.filter { states[$0.rawValue] == 0 }.map(\.name) }
+    let excused = InterestingState.ofScenarios.map { "state: \($0.name)" }
+    return named.filter { $0.count == 0 && !excused.contains($0.name) }.map(\.name)
+  }
 }

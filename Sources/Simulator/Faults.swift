@@ -39,12 +39,67 @@ enum Fault: Equatable {
   case wipe(Int)
   /// A process that is stopping, or that failed, is gone now at the latest.
   case processEnds(Int, life: UInt64)
+  /// Cut off in part.
+  case sever(Victim, Severance, Nanoseconds)
+  /// Its links go and come several times a second.
+  case flap(Victim, Nanoseconds)
+  /// Nodes are cut off one after the other, and come back in another order (FoundationDB's swizzle-clogging).
+  case swizzle
+  /// Each operation of the disk takes so long.
+  case delayDisk(Victim, by: Nanoseconds, Nanoseconds)
+  /// The process runs for moments only.
+  case starve(Victim, Nanoseconds)
+  /// Its disk is copied; later it is started on the copy, until somebody sees that it is refused.
+  case backUp(Victim, restoreAfter: Nanoseconds)
+  case restore(Int)
+
+  // Of scenarios only.
+  case crashAllAtAcknowledgement
+  /// These crash when the next joint configuration is appended.
+  case crashInJoint([Int])
+  /// A pause in which the machine's clock stands still too; it goes on cut off.
+  case suspend(Victim, Nanoseconds)
+  /// A crash that leaves this damaged; without a victim on all machines, each at another place.
+  case damage(DamagedPart, Victim?)
+  /// The next rows of a snapshot change on their way.
+  case damageSnapshot
+  /// A follower, always the same, stores the next long row otherwise than it was sent.
+  case badMemory
+  /// A voter starts on an empty disk; somebody has it take its own place.
+  case loseDisk(Victim)
+  case takeBack
+  case replace([Victim], by: [Int])
+  case flood(Victim, requests: Int)
+  case createTables(Int)
+}
+
+enum Severance: CaseIterable {
+  /// Nobody hears it; it hears nobody.
+  case outgoing, incoming
+  /// From one other node, while both reach the rest.
+  case oneLink
+  /// With one other node, from the rest.
+  case withAnother
+  /// All its links are closed, and both sides know.
+  case refused
+}
+
+enum DamagedPart { case log, logTail, superblock, leaf }
+
+/// Faults that wait for their moment.
+struct Ambush {
+  var atAcknowledgement: Fault?
+  var inJoint: [Int]?
+  var damagesSnapshot = false
+  var changesRow = false
 }
 
 /// Whom a fault strikes: what is worst is often the leader, and nobody knows beforehand who that will be.
 enum Victim: Equatable {
   case node(Int)
   case leader
+  /// One that leads neither the catalog nor the table.
+  case follower
 }
 
 /// When a process that is to crash does.
@@ -60,12 +115,22 @@ extension Fault {
   /// A name for the counters, in a fixed order.
   static let names = [
     "crash", "crash of all", "pause", "one-way cut", "isolation", "stall", "link break", "slow disk", "disk error",
-    "loss", "transfer", "graceful stop", "full disk", rotName, "change of members", "change given up", "disk wiped",
+    "loss", "transfer", "graceful stop", "partial cut", "flapping", "swizzle", "delayed disk", "starvation", "old copy",
+    "full disk", rotName, "change of members", "change given up", "disk wiped",
   ]
   /// The last of them, which are drawn apart.
   static let drawnApart = 5
   static let rotName = "rot"
 
+  /// It ends another one: that happens also while everything heals.
+  var isEnd: Bool {
+    switch self {
+    case .heal, .diskRecovers, .diskHasRoom, .lossEnds, .processEnds: true
+    default: false
+    }
+  }
+
+  /// Of those that are drawn.
   var name: String? {
     switch self {
     case .crash: "crash"
@@ -85,7 +150,13 @@ extension Fault {
     case .changeMembers: "change of members"
     case .cancelChange: "change given up"
     case .wipe: "disk wiped"
-    case .heal, .diskRecovers, .diskHasRoom, .lossEnds, .processEnds: nil
+    case .sever: "partial cut"
+    case .flap: "flapping"
+    case .swizzle: "swizzle"
+    case .delayDisk: "delayed disk"
+    case .starve: "starvation"
+    case .backUp: "old copy"
+    default: nil
     }
   }
 }
@@ -197,6 +268,13 @@ struct FaultPlan {
     case "disk error": return .diskError(victim)
     case "transfer": return .transfer(to: node)
     case "graceful stop": return .stop(victim, restartAfter: length)
+    case "partial cut":
+      return .sever(victim, Severance.allCases[Int(random.below(UInt64(Severance.allCases.count)))], change(&random))
+    case "flapping": return .flap(victim, change(&random))
+    case "swizzle": return .swizzle
+    case "delayed disk": return .delayDisk(victim, by: .milliseconds(10 << random.below(10)), change(&random))
+    case "starvation": return .starve(victim, change(&random))
+    case "old copy": return .backUp(victim, restoreAfter: .seconds(2) + length)
     default: return .lossy(length)
     }
   }

@@ -43,10 +43,9 @@ extension Simulation {
     clients[client].followed = nil
     guard let staleness = answer.reply.staleness else { return }
     counters.count(.followerRead)
-    // Its age is counted when the row is read; it leaves at the end of the turn.
-    let readAt = answer.answeredAt.nanoseconds - min(answer.answeredAt.nanoseconds, turnMicrosecondsMax * 1000)
-    let problem = freshness.problem(
-      answer.reply.etag, of: key, at: Instant(nanoseconds: readAt), staleness: staleness)
+    // A clock that stood still measures no age.
+    guard !machines.contains(where: \.wasSuspended) else { return }
+    let problem = freshness.problem(answer.reply.etag, of: key, at: answer.answeredAt, staleness: staleness)
     if let problem {
       fail(
         "a follower's read is as fresh as it says",

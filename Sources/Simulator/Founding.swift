@@ -88,6 +88,8 @@ extension Simulation {
       try find(machine, identity, start.boot, files)
       observe(machine)
       keepOrRestoreLog(machine)
+    } catch OpenRefusal.outdated where machine.original != nil {
+      return takeOriginalBack(machine)
     } catch OpenRefusal.journal where restoreLog(machine) {
       counters.count(.logDamageTold)
       story.tell(now, "\(machine.id) does not start on a damaged log")
@@ -135,50 +137,42 @@ extension Simulation {
 
   private func settings(_ machine: Machine) -> NodeSettings {
     var limits = NodeLimits()
-    // In some seeds a checkpoint follows the other.
-    limits.checkpointLogBytes = options.seed % 5 == 2 || appliesSlowly ? 16 << 10 : 192 << 10
+    (limits.checkpointLogBytes, limits.requestsMax) = (traits.checkpointLogBytes, traits.requestsMax)
     limits.compareEvery = 16
-    // In some, a start leaves most of its log on disk.
-    if appliesSlowly { limits.applyBytesMax = 1 }
-    if options.seed % 3 == 0 {
+    if traits.appliesSlowly { limits.applyBytesMax = 1 }
+    if traits.startsOnPartOfTheLog {
       (limits.recoveredBytesMax, limits.backlogReadBytes) = (Int(options.seed % 2) << 12, 700)
     }
-    // In some, nodes that were away for a while find that the log has lost what they lack.
-    if isLogShort { (limits.logKeptBytesMax, limits.snapshotBytesPerSecond) = (0, 200_000 << (options.seed % 6)) }
+    limits.logKeptBytesMax = traits.logBytesMax / 2
+    if traits.isLogShort {
+      (limits.logKeptBytesMax, limits.snapshotBytesPerSecond) = (0, 200_000 << (options.seed % 6))
+    }
     // In most, a checkpoint's pages are written one by one, as log and time go on.
     if options.seed % 4 != 1 { limits.checkpointPagesAtOnce = 1 }
     var settings = NodeSettings(
       clusterName: "simulated", clusterID: "00", node: machine.id,
       addresses: machines.map { (node: $0.id, address: "\($0.id)") }, version: "0", limits: limits, seed: random.next())
-    if isLogShort { settings.raft.cacheBytesMax = 1 << 10 }
+    if traits.isLogShort { settings.raft.cacheBytesMax = 1 << 10 }
     // Quiescent in every longer pause, or only in a lull.
     if options.seed % 2 == 0 { settings.raft.quiesceAfter = .milliseconds(70) }
-    // Not at all in some seeds; otherwise so short that much is dropped, or so long that much is there.
-    settings.historyRetention = .seconds([2, 0, 10, 60][Int(options.seed % 4)])
+    settings.raft.leases = traits.hasLeases
+    settings.historyRetention = traits.historyRetention
     settings.scrubEvery = .seconds(1 + options.seed % 3)
     return settings
   }
 
-  /// A share of seeds without misses, the others with many.
-  var missChance: UInt64 { options.seed % 4 == 0 ? 0 : 20 + options.seed % 7 * 20 }
-
-  /// In some seeds a turn applies one command, and entries have several: a checkpoint begins in the middle of one.
-  var appliesSlowly: Bool { options.seed % 7 == 3 }
-
-  private var isLogShort: Bool { options.seed % 3 == 1 }
-
   private func storeLimits() -> StoreLimits {
-    var limits = StoreLimits(framesMax: 2048, pagesMax: 2048)
+    var limits = StoreLimits(framesMax: 2048, pagesMax: traits.pagesMax)
     limits.growPages = 16
-    limits.missChance = missChance
+    limits.missChance = traits.missChance
     limits.missSeed = random.next()
     return limits
   }
 
   private func journalSettings() -> JournalSettings {
     var settings = JournalSettings()
-    settings.segmentBytes = isLogShort ? 64 << 10 : 512 << 10
-    settings.logBytesMax = 32 << 20
+    settings.segmentBytes = traits.isLogShort ? 64 << 10 : 512 << 10
+    settings.logBytesMax = traits.logBytesMax
     settings.reserveBytes = 2 << 20
     return settings
   }

@@ -18,6 +18,7 @@ final class Machine {
   var life: UInt64 = 0
   var effects = NodeEffects()
   var isTurnScheduled = false
+  var turnBeganAt = Instant.zero
   var pausedUntil: Instant = .zero
   var tickAt: Instant = .never
   /// Ordered and not completed: what a crash may tear.
@@ -36,19 +37,27 @@ final class Machine {
   /// Its log is closed; the process lives on for a moment.
   var isLeaving = false
   var isDiskSlow = false
+  /// Each operation of its disk takes so long, and ends at that moment at the latest.
+  var diskDelay = (each: Nanoseconds.zero, until: Instant.zero)
+  /// A copy of its disk, and how far the directory had come then.
+  var backup: (disk: VirtualDisk, boot: UInt64, sequence: UInt64)?
+  /// Its real disk, while it runs on the copy.
+  var original: VirtualDisk?
   var isDiskFull = false
   var failsNextLogWrite = false
   /// Of its pages, since the process began.
   var rots: [Rot] = []
   /// Writes of the log that are durable, the last ones, and the one that rotted since.
   var logWrites: [DurableLogWrite] = []
-  var logRot: [LogRot]?
+  var logRot: [DiskDamage]?
   /// When the process ended, shards waited for a state in place of a damaged one.
   var lacksStates = false
   /// This machine's clock runs so much faster or slower than the world, in millionths.
   let driftPerMillion: Int64
   /// And started at another moment.
-  let clockOffset: UInt64
+  var clockOffset: UInt64
+  /// Its clock has stood still.
+  var wasSuspended = false
   /// Which other machines' links it takes for open.
   var linksUp: [Bool]
   /// Of each shard.

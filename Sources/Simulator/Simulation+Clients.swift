@@ -25,8 +25,9 @@ extension Simulation {
         historyID: history.invoke(client: UInt32(index), key: Workload.keyName(key), call: call), key: key, call: call)
     }
     clients[index].waiting = (requestNumber, parts)
-    let timeout = Nanoseconds.milliseconds(200 + clients[index].random.below(5000))
-    let node = serving(clients[index].chooseNode(of: machines.count), index)
+    let timeout = Nanoseconds.milliseconds(200 + clients[index].random.below(traits.isPacer(index) ? 1 : 5000))
+    let node = serving(
+      traits.isPacer(index) ? clients[index].node : clients[index].chooseNode(of: machines.count), index)
     let request = ClientRequest(
       number: requestNumber, client: index, node: node, operation: operation, timeout: timeout)
     counters.operations += 1
@@ -35,7 +36,7 @@ extension Simulation {
 
   /// In some seeds all clients are silent at times, long enough for a group to become quiescent; nil: not now.
   private var lullEnd: Instant? {
-    guard !options.killsLeaders, options.seed % 4 == 2 else { return nil }
+    guard traits.hasLulls else { return nil }
     let second = now.nanoseconds / 1_000_000_000
     return second % 8 >= 5 ? Instant(nanoseconds: (second / 8 + 1) * 8_000_000_000) : nil
   }
@@ -47,19 +48,21 @@ extension Simulation {
       return finish(request.number, request.client, nil, executed: false)
     }
     if isPaused(machine) { return queue.add(.requestArrives(request), at: machine.pausedUntil) }
-    underWay.append((request.number, request.client, request.node))
+    let deadline = machine.clock(now) + request.timeout
+    underWay.append((request.number, request.client, request.node, deadline))
     tell(
       machine,
       .requested(
         Request(
-          id: RequestID(request.number), deadline: machine.clock(now) + request.timeout, operation: request.operation)))
+          id: RequestID(request.number), deadline: deadline, operation: request.operation)))
   }
 
   func sendReply(_ reply: NodeReply, number: UInt64, from machine: Machine) {
     guard let request = underWay.first(where: { $0.number == number }) else { return }
     underWay.removeAll { $0.number == number }
     story.feed(now.nanoseconds, number << 16 | UInt64(reply.status))
-    let answer = ClientReply(number: number, client: request.client, reply: reply, answeredAt: now)
+    let answer = ClientReply(number: number, client: request.client, reply: reply, answeredAt: machine.turnBeganAt)
+    if reply.problem?.code == .overloaded { counters.count(.overloaded) }
     queue.add(.replyArrives(answer), at: now + .microseconds(30 + random.below(200)))
   }
 
@@ -97,12 +100,15 @@ extension Simulation {
     }
     guard let waiting = clients[index].waiting, waiting.number == number else { return }
     clients[index].waiting = nil
+    if traits.isRestless(index), reply == nil || reply?.problem?.retry ?? .never != .never {
+      clients[index].node = (clients[index].node + 1) % machines.count
+    }
     if let reply {
       if let problem = reply.problem, problem.code == .internalError {
         fail("no request ends in a bug", problem.detail)
       }
       noteKept(reply)
-      compareMoments(reply, client: index, isScan: waiting.parts.count == options.keys)
+      compareMoments(reply, client: index, isScan: waiting.parts.count == traits.keys)
     }
     (clients[index].snapshot, clients[index].followed) = (nil, nil)
     for (position, part) in waiting.parts.enumerated() {
@@ -115,13 +121,23 @@ extension Simulation {
       note(outcome, part, client: index)
       history.finish(part.historyID, outcome)
     }
-    let pause = options.killsLeaders ? .milliseconds(clients[index].random.below(60)) : clients[index].pause()
+    let pause = traits.isRestless(index) ? .milliseconds(clients[index].random.below(60)) : clients[index].pause()
     queue.add(.clientActs(index), at: now + pause)
   }
 
   private func writeAcknowledged() {
     counters.acknowledgedWrites += 1
     failovers.writeAcknowledged(at: now)
+    checkOutage()
+    acknowledgedAt = now
+    if let fault = ambush.atAcknowledgement.take() { queue.add(.fault(fault), at: now) }
+  }
+
+  func checkOutage() {
+    guard !isHealing, let limit = options.scenario?.outageMax, let since = acknowledgedAt, now - since > limit else {
+      return
+    }
+    fail("writes go on", "none was acknowledged for \((now - since).wholeMilliseconds) ms, from \(since) on")
   }
 
   private func note(_ outcome: Outcome, _ part: Client.Part, client: Int) {

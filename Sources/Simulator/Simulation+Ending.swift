@@ -11,9 +11,11 @@ extension Simulation {
 
   func healAndSettle() {
     isHealing = true
+    ambush = Ambush()
     network.healAll()
     for machine in machines {
       machine.isDiskSlow = false
+      machine.diskDelay.until = .zero
       machine.isDiskFull = false
       machine.failsNextLogWrite = false
       machine.crashesAt = nil
@@ -85,7 +87,7 @@ extension Simulation {
   /// All probes were answered, and every replica has applied the same, all of it: each shard at some moment, since of many one or
   /// another always moves on by itself.
   private var isSettled: Bool {
-    guard machines.allSatisfy(\.isUp) else { return false }
+    guard machines.allSatisfy({ $0.isUp && $0.original == nil }) else { return false }
     guard members.allSatisfy({ probes[$0.index] == 200 || probes[$0.index] == 201 }) else { return false }
     guard allTablesAnswered else { return false }
     let nodes = members.compactMap(\.node)
@@ -120,7 +122,11 @@ extension Simulation {
       checkRot(machine)
       countNode(machine)
     }
-    for key in 0..<options.keys where violation == nil {
+    for request in underWay where request.deadline + .milliseconds(100) < machines[request.node].clock(now) {
+      fail(
+        "every request ends by its deadline", "\(machines[request.node].id) has not answered request \(request.number)")
+    }
+    for key in 0..<traits.keys where violation == nil {
       let name = Workload.keyName(key)
       let operations = history.operations.filter { $0.key == name }
       let verdict = checkLinearizability(operations)

@@ -5,7 +5,7 @@ import Primitives
 
 extension Simulation {
   func strike(_ fault: Fault) {
-    if isHealing, fault.name != nil { return }
+    if isHealing, !fault.isEnd { return }
     if case .rot(let victim) = fault { return rot(machine(victim)) }
     story.tell(now, "fault: \(fault)")
     if let name = fault.name, let index = Fault.names.firstIndex(of: name) { counters.faults[index] += 1 }
@@ -41,16 +41,55 @@ extension Simulation {
     case .wipe(let index): wipe(machines[index])
     case .stop(let victim, let outage): stop(machine(victim), restartAfter: outage)
     case .processEnds(let index, let life): processEnds(machines[index], life)
+    case .sever(let victim, let how, let length): sever(machine(victim).index, how, length)
+    case .flap(let victim, let length):
+      inBursts(for: length, gap: 300) { [node = machine(victim).index] in .isolate(.node(node), $0) }
+    case .starve(let victim, let length):
+      inBursts(for: length, gap: 10) { [node = machine(victim).index] in .pause(.node(node), $0) }
+    case .swizzle: swizzle()
+    case .delayDisk(let victim, let each, let length): machine(victim).diskDelay = (each, now + length)
+    case .backUp(let victim, let wait): backUp(machine(victim), restoreAfter: wait)
+    case .restore(let index): restore(machines[index])
+    case .crashAllAtAcknowledgement: ambush.atAcknowledgement = .crashAll(restartAfter: .milliseconds(100))
+    case .crashInJoint(let victims): ambush.inJoint = victims
+    case .suspend(let victim, let length): suspend(machine(victim), length)
+    case .damage(let part, let victim): damage(part, of: victim.map { [machine($0)] } ?? machines)
+    case .damageSnapshot: ambush.damagesSnapshot = true
+    case .badMemory: (badMachine, ambush.changesRow) = (badMachine ?? machine(.follower), true)
+    case .loseDisk(let victim): replaceDisk(machine(victim))
+    case .takeBack: changeMembers(add: machines.filter { $0.tracked != $0.id }, remove: [])
+    case .replace(let old, let new): changeMembers(add: new.map { machines[$0] }, remove: old.map(machine))
+    case .flood(let victim, let count): flood(machine(victim), count)
+    case .createTables(let count): createTables(count)
     }
   }
 
   private func machine(_ victim: Victim) -> Machine {
     switch victim {
     case .node(let index): return machines[index]
+    case .follower:
+      let others = machines.filter { $0 !== leader(of: Node.systemShard) && $0 !== leader(of: clientShard) }
+      return others[Int(random.below(UInt64(others.count)))]
     case .leader:
       let shard = !options.killsLeaders && random.chance(1, outOf: 2) ? Node.systemShard : clientShard
       return leader(of: shard) ?? machines[Int(random.below(UInt64(machines.count)))]
     }
+  }
+
+  /// One short fault after the other, with up to so many milliseconds between two.
+  private func inBursts(for length: Nanoseconds, gap: UInt64, _ fault: (Nanoseconds) -> Fault) {
+    var at = now
+    while at < now + length {
+      let burst = Nanoseconds.milliseconds(20 + random.below(500))
+      queue.add(.fault(fault(burst)), at: at)
+      at = at + burst + .milliseconds(1 + random.below(gap))
+    }
+  }
+
+  private func flood(_ machine: Machine, _ count: Int) {
+    let put = ClientOperation.put(
+      RowPath(table: Workload.table, key: Array("flood".utf8)), body: Workload.row(1, padding: 0), .none)
+    for _ in 0..<count { ask(put, of: machine, after: .microseconds(random.below(200))) }
   }
 
   // MARK: - Processes
@@ -129,7 +168,18 @@ extension Simulation {
 
   func resume(_ machine: Machine) {
     guard machine.isUp, !isPaused(machine) else { return }
+    if machine.node?.view(of: clientShard)?.isLeader == true, leader(of: clientShard) !== machine {
+      counters.count(.staleLeaderResumed)
+    }
     scheduleTick(machine)
+  }
+
+  /// A node's time never goes back: it stands until the clock is where it was.
+  private func suspend(_ machine: Machine, _ length: Nanoseconds) {
+    pause(machine, length)
+    isolate(machine, length + .seconds(1))
+    machine.clockOffset -= length.rawValue
+    machine.wasSuspended = true
   }
 
   private func slowDisk(_ machine: Machine, _ length: Nanoseconds) {
@@ -187,6 +237,31 @@ extension Simulation {
     for other in machines.indices where other != machine.index {
       cut(machine.index, other, length)
       cut(other, machine.index, length)
+    }
+  }
+
+  private func sever(_ node: Int, _ how: Severance, _ length: Nanoseconds) {
+    let others = machines.indices.filter { $0 != node }
+    let another = others[Int(random.below(UInt64(others.count)))]
+    let pairs =
+      switch how {
+      case .oneLink: [(node, another)]
+      case .withAnother: others.filter { $0 != another }.flatMap { [(node, $0), (another, $0)] }
+      default: others.map { (node, $0) }
+      }
+    for (near, far) in pairs {
+      if how != .incoming { cut(near, far, length) }
+      if how != .outgoing { cut(far, near, length) }
+      guard how == .refused else { continue }
+      queue.add(.linkClosed(at: near, to: far), at: now)
+      queue.add(.linkClosed(at: far, to: near), at: now)
+    }
+  }
+
+  private func swizzle() {
+    for machine in machines where random.chance(2, outOf: 3) {
+      let (from, until) = (random.below(1000), 1000 + random.below(1000))
+      queue.add(.fault(.isolate(.node(machine.index), .milliseconds(until - from))), at: now + .milliseconds(from))
     }
   }
 

@@ -25,7 +25,7 @@ extension Simulation {
         .arrived(at: machine.index, life: life, from: from, payload: payload), at: machine.pausedUntil)
     }
     story.feed(now.nanoseconds, UInt64(payload.count) << 8 | UInt64(from << 4 | machine.index))
-    tell(machine, .received(from: machines[from].id, payload: payload))
+    tell(machine, .received(from: machines[from].id, payload: tampered(payload, at: machine)))
   }
 
   func linkChanged(_ machine: Machine, to: Int, isOpen: Bool) {

@@ -17,13 +17,13 @@ extension Simulation {
 
   func scheduleTurn(_ machine: Machine) {
     guard !machine.isTurnScheduled else { return }
-    machine.isTurnScheduled = true
+    (machine.isTurnScheduled, machine.turnBeganAt) = (true, now)
     let length = Nanoseconds.microseconds(10 + random.below(turnMicrosecondsMax))
     queue.add(.turnEnd(machine.index, life: machine.life), at: now + length)
   }
 
   /// In some seeds nodes are busy: turns are long, and entries hold several commands.
-  var turnMicrosecondsMax: UInt64 { options.seed % 3 == 1 || appliesSlowly ? 4000 : 60 }
+  var turnMicrosecondsMax: UInt64 { options.seed % 3 == 1 || traits.appliesSlowly ? 4000 : 60 }
 
   func isPaused(_ machine: Machine) -> Bool { machine.pausedUntil > now }
 
@@ -70,36 +70,45 @@ extension Simulation {
     return true
   }
 
-  private func perform(_ effects: NodeEffects, of machine: Machine) {
-    for notice in effects.notices {
-      if case .shortage(.some) = notice { counters.count(.writesRefused) }
-      if case .becameLeader(let shard, _) = notice {
-        counters.elections += 1
-        if shard == clientShard { failovers.leaderElected() }
-      }
-      if case .scrubDamage(let text, let outcome) = notice { damageReported(machine, text, outcome) }
-      if case .stateLost(_, let text) = notice { stateLost(machine, text) }
-      if case .stateRestored = notice { counters.count(.stateRestored) }
-      if case .scrubFinished = notice { checkRot(machine) }
-      if case .snapshotMade = notice { counters.count(.snapshotMade) }
-      if case .snapshotOffered = notice, random.chance(1, outOf: 3) { endsSoon(machine, within: 400) }
-      if case .snapshotInstalled = notice, random.chance(1, outOf: 3) { endsSoon(machine, within: 20) }
-      if case .removed = notice { counters.count(.removedTold) }
-      if case .snapshotGivenUp = notice { counters.count(.snapshotGivenUp) }
-      if case .keptSnapshotGivenUp(let snapshot, _) = notice {
-        counters.count(.keptGivenUp)
-        kept.removeAll { $0.snapshot == snapshot }
-      }
-      switch notice {
-      case .stateDiverged, .statesDiffer:
-        fail("replicas find no difference where there is none", "\(machine.id) \(notice)")
-      default: break
-      }
-      if case .snapshotRefused(_, let from, let text) = notice {
-        fail("a snapshot is what its sender promised", "\(machine.id), from \(from): \(text)")
-      }
-      story.tell(now, "\(machine.id) \(notice)")
+  private func noticed(_ notice: Notice, by machine: Machine) {
+    story.tell(now, "\(machine.id) \(notice)")
+    switch notice {
+    case .shortage(.some): counters.count(.writesRefused)
+    case .becameLeader(let shard, _): elected(machine, in: shard)
+    case .handsOver(_, _, .slowDisk): counters.count(.slowLeaderHandedOver)
+    case .scrubDamage(let text, let outcome): damageReported(machine, text, outcome)
+    case .stateLost(_, let text): stateLost(machine, text)
+    case .stateRestored: counters.count(.stateRestored)
+    case .salvage(_, .fits): counters.count(.stateSalvaged)
+    case .salvage(_, .fitsAfterReplay): counters.count(.stateReplayed)
+    case .scrubFinished: checkRot(machine)
+    case .snapshotMade: counters.count(.snapshotMade)
+    case .snapshotOffered: if random.chance(1, outOf: 3) { endsSoon(machine, within: 400) }
+    case .snapshotInstalled: if random.chance(1, outOf: 3) { endsSoon(machine, within: 20) }
+    case .removed: counters.count(.removedTold)
+    case .snapshotGivenUp: counters.count(.snapshotGivenUp)
+    case .undecodable: counters.count(.snapshotDamaged)
+    case .keptSnapshotGivenUp(let snapshot, _):
+      counters.count(.keptGivenUp)
+      kept.removeAll { $0.snapshot == snapshot }
+    case .stateDiverged(_, let node, _) where node == badMachine?.id: counters.count(.divergenceFound)
+    case .stateDiverged, .statesDiffer:
+      fail("replicas find no difference where there is none", "\(machine.id) \(notice)")
+    case .snapshotRefused(_, let from, let text):
+      fail("a snapshot is what its sender promised", "\(machine.id), from \(from): \(text)")
+    default: break
     }
+  }
+
+  private func elected(_ machine: Machine, in shard: ShardID) {
+    counters.elections += 1
+    guard shard == clientShard else { return }
+    failovers.leaderElected()
+    if leader(of: Node.systemShard) !== machine { counters.count(.ledApart) }
+  }
+
+  private func perform(_ effects: NodeEffects, of machine: Machine) {
+    for notice in effects.notices { noticed(notice, by: machine) }
     for order in effects.journal { performJournal(order, of: machine) }
     for order in effects.checkpoint { performCheckpoint(order, of: machine) }
     for read in effects.pageReads { orderPageRead(read, of: machine) }
@@ -114,6 +123,7 @@ extension Simulation {
     if let failed = effects.failed {
       story.tell(now, "\(machine.id) failed: \(failed.text)")
       counters.count(.nodeFailed)
+      if machine.original == nil, machine.node?.isOutdated == true { fail("only an old copy is refused", failed.text) }
       // Somebody looks after it in a while and starts it again.
       machine.outage = .milliseconds(500)
       queue.add(.fault(.processEnds(machine.index, life: machine.life)), at: now + .seconds(1))
@@ -122,7 +132,7 @@ extension Simulation {
 
   /// A crash seldom meets by chance the moments that matter most.
   func endsSoon(_ machine: Machine, within milliseconds: UInt64) {
-    guard !isHealing else { return }
+    guard !isHealing, traits.hasMishaps else { return }
     machine.outage = .milliseconds(100 + random.below(900))
     let at = now + .microseconds(1 + random.below(milliseconds * 1000))
     queue.add(.fault(.processEnds(machine.index, life: machine.life)), at: at)
@@ -158,6 +168,7 @@ extension Simulation {
   func complete(_ completion: DiskCompletion, of machine: Machine) {
     var latency = Nanoseconds.microseconds(30 + random.below(120))
     if machine.isDiskSlow { latency = .milliseconds(5 + random.below(250)) }
+    if now < machine.diskDelay.until { latency = latency + min(machine.diskDelay.each, machine.diskDelay.until - now) }
     queue.add(.disk(machine.index, life: machine.life, completion), at: now + latency)
   }
 

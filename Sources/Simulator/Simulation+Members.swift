@@ -40,12 +40,19 @@ extension Simulation {
     let others = machines.filter { !configuration.voters.contains(member($0)) }
     let kind = random.below(3)
     let add = kind == 1 ? [] : drawn(from: others)
-    let remove = kind == 0 ? [] : drawn(from: voters).map(\.id)
+    changeMembers(add: add, remove: kind == 0 ? [] : drawn(from: voters))
+  }
+
+  /// In a scenario the operator knows who leads.
+  func changeMembers(add: [Machine], remove: [Machine]) {
+    let asked = options.scenario == nil ? nil : leader(of: Node.systemShard)
     for machine in add {
       let record = NodeRecord(node: machine.id, incarnation: member(machine).incarnation, address: "\(machine.id)")
-      ask(.setNode(record), after: .microseconds(100))
+      ask(.setNode(record), of: asked, after: .microseconds(100))
     }
-    ask(.changeMembers(.nodes(add: add.map(\.id), remove: remove)), after: .milliseconds(20 + random.below(400)))
+    ask(
+      .changeMembers(.nodes(add: add.map(\.id), remove: remove.map(\.id))), of: asked,
+      after: .milliseconds(20 + random.below(400)))
   }
 
   /// One, or two at once: of three voters then a majority changes.
@@ -65,7 +72,10 @@ extension Simulation {
       guard let node = machine.node else { return true }
       return node.shards.contains { node.view(of: $0)?.raft.mayCount(old) ?? true }
     }
-    guard !mayCount else { return }
+    if !mayCount { replaceDisk(machine) }
+  }
+
+  func replaceDisk(_ machine: Machine) {
     counters.count(.diskReplaced)
     crash(machine, restartAfter: .milliseconds(50 + random.below(1000)))
     var identity = cluster.identities[machine.index]
@@ -95,7 +105,7 @@ extension Simulation {
 
   /// A client stays away from nodes that say that they do not serve, mostly.
   func serving(_ node: Int, _ client: Int) -> Int {
-    guard hasChurn || options.killsLeaders, machines[node].node?.isReady != true,
+    guard hasChurn || traits.isRestless(client), machines[node].node?.isReady != true,
       !clients[client].random.chance(1, outOf: 10)
     else {
       return node
@@ -123,9 +133,20 @@ extension Simulation {
     if before.isKnown, !sets(before).quorumsMeet(those: sets(after)) {
       fail("QuorumsMeet", "\(machine.id) in \(raft.term): \(after) follows \(before)")
     }
-    if !after.outgoing.isEmpty { counters.count(.jointAppended) }
+    if !after.outgoing.isEmpty { jointAppended() }
+    if after.isSettled, after.voters.count == 1 { counters.count(.onlyVoter) }
     if !after.goal.isEmpty { counters.count(.learnerAppended) }
     if !after.voters.contains(member(machine)) { counters.count(.leaderLeft) }
+  }
+
+  private func jointAppended() {
+    counters.count(.jointAppended)
+    guard let victims = ambush.inJoint.take() else { return }
+    counters.count(.majorityDiedInJoint)
+    for victim in victims {
+      queue.add(
+        .fault(.crash(.node(victim), .atOnce, restartAfter: .seconds(10))), at: now + .microseconds(random.below(400)))
+    }
   }
 
   func sets(_ configuration: Configuration) -> VoterSets {

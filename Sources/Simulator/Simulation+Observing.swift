@@ -50,6 +50,7 @@ extension Simulation {
   /// After a step of the node: tells the trackers what changed.
   func observe(_ machine: Machine) {
     guard let node = machine.node, violation == nil else { return }
+    guard machine.original == nil else { return observeOldCopy(machine, node) }
     for shard in node.activeShards {
       guard let view = node.view(of: shard) else { continue }
       let seen = machine.seen[shard] ?? LastSeen()
@@ -187,7 +188,7 @@ extension Simulation {
     if view.isBetweenEntries, view.stateHash != view.totals.stateHash {
       fail("the state hash is that of the applied index", "\(machine.id) \(sight.shard) at \(view.appliedIndex)")
     }
-    guard let hash = view.stateHash else { return }
+    guard let hash = view.stateHash, machine !== badMachine else { return }
     let state = StateHash(index: view.appliedIndex, hash: hash)
     guard state != sight.seen.compared else { return }
     if view.isBetweenEntries { sight.seen.compared = state }
@@ -221,6 +222,7 @@ extension Simulation {
   }
 
   private func fact(_ entry: Entry) -> LogFact {
+    if traits.hasBadMemory { return LogFact(term: entry.term, checksum: UInt64(entry.payload.count)) }
     let checksum = entry.payload.withUnsafeBytes { stableHash($0, seed: UInt64(entry.kind.rawValue)) }
     return LogFact(term: entry.term, checksum: checksum)
   }

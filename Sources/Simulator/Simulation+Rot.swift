@@ -2,7 +2,7 @@ import Node
 import Primitives
 import Store
 
-// Rot: a bit of a page at rest turns over, without anybody writing there.
+// Rot: a page at rest is not what was written (`VirtualDisk.damage`).
 //
 // Pages whose content is in memory are rewritten from there. They rot in seeds in which no page is dropped from memory; and what no
 // pass has found when the process ends is as it was.
@@ -13,8 +13,7 @@ import Store
 /// A page that rotted.
 struct Rot {
   let page: PageID
-  let offset: Int
-  let mask: UInt8
+  let damage: DiskDamage
   /// All of the page, as it is since then.
   let image: [UInt8]
   /// Passes of scrubbing that had ended.
@@ -22,6 +21,10 @@ struct Rot {
   /// Whose state is lost by it; nil when it is in memory.
   var shard: ShardID?
   var isFound = false
+
+  var isSuperblock: Bool { page.rawValue < 2 }
+  /// Over the end of the process.
+  var stays: Bool { isSuperblock || shard != nil && shard != Node.systemShard }
 }
 
 /// A write of the log that is durable, with the number that the journal gave it: they rise.
@@ -30,13 +33,6 @@ struct DurableLogWrite {
   let offset: Int
   let count: Int
   let id: UInt64
-}
-
-/// A bit of the log that turned over while no process ran.
-struct LogRot {
-  let name: String
-  let offset: Int
-  let mask: UInt8
 }
 
 extension Simulation {
@@ -52,6 +48,7 @@ extension Simulation {
   /// Not where members change: of two voters one may have what the other never had.
   func rotLog(_ machine: Machine) {
     defer { machine.logWrites = [] }
+    guard traits.hasMishaps, machine.original == nil else { return }
     guard !hasChurn, machines.contains(where: { $0 !== machine && hasAll($0, that: machine) }) else { return }
     guard random.chance(1, outOf: 6), let last = machine.logWrites.map(\.id).max() else { return }
     let older = machine.logWrites.filter { $0.id + Self.logWritesInFlight < last }.sorted { $0.id < $1.id }
@@ -59,16 +56,14 @@ extension Simulation {
     // The last ones matter most: checkpoints do not hold what is in them. More than two in a row are too many to do without.
     let end = random.chance(1, outOf: 2) ? older.count - 1 : Int(random.below(UInt64(older.count)))
     let count = random.chance(1, outOf: 4) ? 1 + Int(random.below(4)) : 1
-    let rots = older[max(0, end + 1 - count)...end].map { write in
-      LogRot(
-        name: Machine.logName(write.file), offset: write.offset + Int(random.below(UInt64(write.count))),
-        mask: UInt8(1) << UInt8(random.below(8)))
+    rot(Array(older[max(0, end + 1 - count)...end]), of: machine)
+  }
+
+  func rot(_ writes: [DurableLogWrite], of machine: Machine) {
+    machine.logRot = writes.map { write in
+      story.tell(now, "\(machine.id) \(Machine.logName(write.file)) rots at \(write.offset)")
+      return machine.disk.damage(Machine.logName(write.file), write.offset..<write.offset + write.count, &random)
     }
-    for rot in rots {
-      machine.disk.flip(rot.name, rot.offset, rot.mask)
-      story.tell(now, "\(machine.id) \(rot.name) rots at \(rot.offset)")
-    }
-    machine.logRot = rots
   }
 
   /// Its states and logs are whole, and it can lead all shards whatever others are without.
@@ -84,12 +79,12 @@ extension Simulation {
   }
 
   /// More than the journal ever has.
-  private static let logWritesInFlight: UInt64 = 16
+  static let logWritesInFlight: UInt64 = 16
 
   /// A start said no, or went well: somebody has the disk's content back as it was. True: the log had rotted.
   func restoreLog(_ machine: Machine) -> Bool {
     guard let rots = machine.logRot else { return false }
-    for rot in rots { machine.disk.flip(rot.name, rot.offset, rot.mask) }
+    for rot in rots { machine.disk.undo(rot) }
     machine.logRot = nil
     return true
   }
@@ -105,14 +100,14 @@ extension Simulation {
 
   /// One after the other through the file from a drawn place; nothing when no page may rot.
   func rot(_ machine: Machine) {
-    guard let node = machine.node, node.isOpen, node.failure == nil else { return }
-    if missChance > 0 || random.chance(1, outOf: 3) { return rotBeyondMemory(machine, node) }
+    guard let node = machine.node, node.isOpen, node.failure == nil, machine.original == nil else { return }
+    if traits.missChance > 0 || random.chance(1, outOf: 3) { return rotBeyondMemory(machine, node) }
     let pages = UInt64(node.storeStatistics.pages)
     let first = random.below(pages)
     for step in 0..<pages {
       let page = PageID(UInt32((first + step) % pages))
       guard node.isCleanInMemory(page), !machine.rots.contains(where: { $0.page == page }) else { continue }
-      return rot(machine, node, page)
+      return rot(machine, page)
     }
   }
 
@@ -123,24 +118,24 @@ extension Simulation {
     guard let (shard, page) = node.pageOnDiskOnly(after: Int(random.below(64))),
       let raft = node.view(of: shard)?.raft, raft.configuration.isSettled, raft.configuration.voters.count > 2
     else { return }
-    rot(machine, node, page, of: shard)
+    rot(machine, page, of: shard)
   }
 
-  private func hasItsStates(_ machine: Machine) -> Bool {
+  func hasItsStates(_ machine: Machine) -> Bool {
+    guard machine.original == nil else { return false }
     guard machine.node.map({ $0.lostStates + $0.lostLogs == 0 }) ?? !machine.lacksStates, machine.logRot == nil else {
       return false
     }
     return !machine.rots.contains { $0.shard != nil && !$0.isFound && image(machine, $0.page) == $0.image }
   }
 
-  private func rot(_ machine: Machine, _ node: Node, _ page: PageID, of shard: ShardID? = nil) {
-    let (offset, mask) = (Int(random.below(UInt64(Store.pageBytes))), UInt8(1) << UInt8(random.below(8)))
-    machine.disk.flip(Machine.pagesName, Int(page.fileOffset) + offset, mask)
-    machine.rots.append(
-      Rot(
-        page: page, offset: offset, mask: mask, image: image(machine, page), passes: node.statistics.scrubPasses,
-        shard: shard))
-    story.tell(now, "\(machine.id) \(page) rots at \(offset)\(shard.map { ", of shard \($0)" } ?? "")")
+  func rot(_ machine: Machine, _ page: PageID, of shard: ShardID? = nil) {
+    guard !machine.rots.contains(where: { $0.page == page && image(machine, page) == $0.image }) else { return }
+    let start = Int(page.fileOffset)
+    let damage = machine.disk.damage(Machine.pagesName, start..<start + Store.pageBytes, &random)
+    let passes = machine.node?.statistics.scrubPasses ?? 0
+    machine.rots.append(Rot(page: page, damage: damage, image: image(machine, page), passes: passes, shard: shard))
+    story.tell(now, "\(machine.id) \(page) rots\(shard.map { ", of shard \($0)" } ?? "")")
     if let index = Fault.names.firstIndex(of: Fault.rotName) { counters.faults[index] += 1 }
   }
 
@@ -149,11 +144,14 @@ extension Simulation {
   }
 
   private func rotted(_ machine: Machine, _ text: String) -> Int? {
-    machine.rots.firstIndex { text.hasPrefix("page \($0.page.rawValue) at offset \($0.page.fileOffset) ") }
+    machine.rots.lastIndex {
+      text.hasPrefix("\($0.isSuperblock ? "superblock" : "page") \($0.page.rawValue) at offset \($0.page.fileOffset) ")
+    }
   }
 
   /// A node says that a shard's state is lost there.
   func stateLost(_ machine: Machine, _ text: String) {
+    guard machine !== badMachine else { return }
     guard let place = rotted(machine, text) else {
       return fail("a state is lost only where something rotted", "\(machine.id): \(text)")
     }
@@ -187,10 +185,7 @@ extension Simulation {
 
   /// The process has ended.
   func undoRot(_ machine: Machine) {
-    for rot in machine.rots where image(machine, rot.page) == rot.image {
-      if let shard = rot.shard, shard != Node.systemShard { continue }
-      machine.disk.flip(Machine.pagesName, Int(rot.page.fileOffset) + rot.offset, rot.mask)
-    }
-    machine.rots.removeAll { $0.shard == nil || $0.shard == Node.systemShard }
+    for rot in machine.rots where !rot.stays && image(machine, rot.page) == rot.image { machine.disk.undo(rot.damage) }
+    machine.rots.removeAll { !$0.stays }
   }
 }

@@ -5,17 +5,20 @@ import Primitives
 // Each has a shard of its own. In the end all replicas of all of them are equal, and each takes a write.
 
 extension Simulation {
-  /// How many names clients choose from; 0: they do not.
-  private var tablesMax: UInt64 {
-    if options.killsLeaders { return 0 }
-    return options.seed % 25 == 7 ? 300 : options.seed % 3 == 2 ? 5 : 0
+  /// A hundred at once, five times a second.
+  func createTables(_ count: Int) {
+    for number in 0..<count {
+      ask(
+        .createTable(body: Array(Workload.description(of: "t\(number)").utf8)),
+        after: .milliseconds(UInt64(number / 100) * 200))
+    }
   }
 
   /// Nil when it is something else's turn.
   func drawTableOperation(_ index: Int) -> ClientOperation? {
-    let isCrowd = tablesMax > 100
-    guard tablesMax > 0, clients[index].random.chance(isCrowd ? 30 : 10, outOf: 100) else { return nil }
-    let name = "t\(clients[index].random.below(tablesMax))"
+    let isCrowd = traits.tablesMax > 100
+    guard traits.tablesMax > 0, clients[index].random.chance(isCrowd ? 30 : 10, outOf: 100) else { return nil }
+    let name = "t\(clients[index].random.below(traits.tablesMax))"
     let path = RowPath(table: name, key: Array("key".utf8))
     switch clients[index].random.below(isCrowd ? 20 : 8) {
     case 0: return .dropTable(name)

@@ -7,13 +7,17 @@ import Primitives
 extension Simulation {
   /// A random request, as the API takes it, and what it means for each key.
   func drawOperation(_ index: Int) -> (ClientOperation, [(key: Int, call: Call)]) {
-    let key = clients[index].chooseKey(of: options.keys)
+    let key = clients[index].chooseKey(of: traits.keys)
     let path = Workload.path(key)
+    if traits.isPacer(index) {
+      nextValue += 1
+      return (.put(path, body: Workload.row(nextValue, padding: 0), .none), [(key, .put(value: nextValue))])
+    }
     if let operation = drawTableOperation(index) { return (operation, []) }
     if clients[index].random.chance(clients[index].habits.moreReads, outOf: 100) {
       return (.get(path, columns: nil), [(key, .get)])
     }
-    switch clients[index].random.below(100) {
+    switch clients[index].random.below(traits.readsThePast ? 100 : 96) {
     case 0..<40: return (.get(path, columns: nil), [(key, .get)])
     case 40..<68:
       let (value, body) = drawRow(index)
@@ -40,7 +44,7 @@ extension Simulation {
       return (.snapshot(snapshot, .scan(ScanQuery(table: Workload.table))), [])
     case 98:
       return (.pinSnapshot(owner: "client \(index)", milliseconds: Simulation.keptFor.wholeMilliseconds), [])
-    default: return (.scan(ScanQuery(table: Workload.table)), (0..<options.keys).map { ($0, .get) })
+    default: return (.scan(ScanQuery(table: Workload.table)), (0..<traits.keys).map { ($0, .get) })
     }
   }
 
@@ -56,13 +60,14 @@ extension Simulation {
       switch clients[index].random.below(40) {
       case 0: 20_000 + Int(clients[index].random.below(60_000))
       case 1..<10: Int(clients[index].random.below(2000))
-      default: 0
+      // Many keys are to fill many leaves.
+      default: traits.keys > 100 ? 1000 : 0
       }
     return (nextValue, Workload.row(nextValue, padding: padding))
   }
 
   private func drawBatch(_ index: Int, first: Int) -> (ClientOperation, [(key: Int, call: Call)]) {
-    let second = (first + 1 + Int(clients[index].random.below(UInt64(options.keys - 1)))) % options.keys
+    let second = (first + 1 + Int(clients[index].random.below(UInt64(traits.keys - 1)))) % traits.keys
     var calls: [(key: Int, call: Call)] = []
     var texts: [String] = []
     for key in [first, second] {

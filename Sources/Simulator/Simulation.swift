@@ -18,6 +18,8 @@
 // In a fifth of the seeds there are five nodes. In two fifths two more machines than founders stand ready, and somebody has members join, leave and replaced all the time;
 // who was removed and knows it may get an empty disk.
 //
+// `Traits` says which seed has what. A `Scenario` is one failure mode by name, in place of the drawn plan.
+//
 // In a build of its own (`PLANTED_BUGS`) `simulate --bug NAME` plants a bug, to show that the weather is bad enough.
 //
 // # What is checked
@@ -29,9 +31,8 @@
 //
 // # What it does not do
 //
-// The edge (sockets, TLS, HTTP) is not simulated: ChaosTests and the API tests run it for real. Disks lose, tear and
-// refuse writes. Pages rot only where their content is in memory, and logs between two processes, of which the next one must say
-// that it does not start: nobody gives them back yet, so it is undone.
+// The edge (sockets, TLS, HTTP) is not simulated: ChaosTests and the API tests run it for real. Drawn plans leave one
+// replica of each shard undamaged; damage on all of them has scenarios. Damage by which a node refuses to start is undone.
 
 import Checkers
 import Journal
@@ -42,14 +43,14 @@ import Store
 
 package struct SimulationOptions: Sendable {
   package var seed: UInt64
-  package var nodes = 3
   package var clients = 6
-  package var keys = 10
   package var duration = Nanoseconds.seconds(60)
   package var operationsMin: UInt64 = 2000
   package var tellsStory = false
   /// In place of drawn faults: see Failovers.swift.
   package var killsLeaders = false
+  /// Likewise.
+  package var scenario: Scenario?
   /// Of the faults that the seed draws, only these, by number; nil: all. See Shrinking.swift.
   package var faults: Set<Int>?
   package init(seed: UInt64) { self.seed = seed }
@@ -85,7 +86,7 @@ final class Simulation {
   var failovers = Failovers()
   var violation: Violation?
   /// Which node holds each request that is under way.
-  var underWay: [(number: UInt64, client: Int, node: Int)] = []
+  var underWay: [(number: UInt64, client: Int, node: Int, deadline: Instant)] = []
   var requestNumber: UInt64 = 0
   var nextValue: UInt64 = 0
   var freshness: FreshnessCheck
@@ -104,31 +105,37 @@ final class Simulation {
   var tableProbes: [UInt64: String] = [:]
   var answeredTables: Set<String> = []
   var cluster: FoundedCluster
-  let hasChurn: Bool
+  let traits: Traits
+  var hasChurn: Bool { traits.hasChurn }
+  var ambush = Ambush()
+  /// The one of `Traits.hasBadMemory`.
+  var badMachine: Machine?
+  /// Of the last write.
+  var acknowledgedAt: Instant?
   /// By incarnation: under which name a replica is checked.
   var trackedNames: [Incarnation: NodeID] = [:]
 
   init(_ options: SimulationOptions) {
     self.options = options
     random = SeededRandom(seed: options.seed)
-    hasChurn = !options.killsLeaders && (options.seed % 5 == 0 || options.seed % 5 == 3)
-    let founders = options.seed % 5 == 4 ? options.nodes + 2 : options.nodes
-    let count = founders + (hasChurn ? 2 : 0)
+    traits = Traits(options)
+    let founders = traits.founders
+    let count = founders + (traits.hasChurn ? 2 : 0)
     network = Network(nodes: count)
-    freshness = FreshnessCheck(keys: options.keys)
+    freshness = FreshnessCheck(keys: traits.keys)
     story = Story(isTold: options.tellsStory)
     cluster = FoundedCluster(founders: founders, nodes: count, random: &random)
     for identity in cluster.identities { trackedNames[identity.incarnation] = identity.node }
     for index in 0..<count {
       let drift = Int64(random.below(20_000)) - 10_000
       machines.append(
-        Machine(index: index, nodes: count, driftPerMillion: drift, clockOffset: random.below(1 << 40)))
+        Machine(index: index, nodes: count, driftPerMillion: drift, clockOffset: 1 << 44 + random.below(1 << 44)))
     }
     for index in 0..<options.clients {
       clients.append(
         Client(
           index: index, random: random.fork(), habits: Client.Habits(&random), node: index % founders,
-          versions: Array(repeating: nil, count: options.keys)))
+          versions: Array(repeating: nil, count: traits.keys)))
     }
   }
 
@@ -147,16 +154,19 @@ final class Simulation {
     for machine in machines { start(machine) }
     createTable()
     if options.killsLeaders { return FaultPlan(killingLeadersFor: options.duration, random: &random) }
+    if let scenario = options.scenario { return FaultPlan(scenario, random: &random, duration: options.duration) }
     return FaultPlan(random: &random, nodes: machines.count, duration: options.duration, changesMembers: hasChurn)
   }
 
   private func runToEnd() {
-    for (number, (time, fault)) in found().faults.enumerated() where options.faults?.contains(number) ?? true {
+    let plan = found()
+    for (number, (time, fault)) in plan.faults.enumerated() where options.faults?.contains(number) ?? true {
       queue.add(.fault(fault), at: time)
     }
     for client in clients.indices { queue.add(.clientActs(client), at: .zero + .milliseconds(1500)) }
-    let end = Instant.zero + options.duration
+    let end = max(.zero + options.duration, plan.faults.last?.time ?? .zero)
     runWhile { self.now < end || self.counters.operations < self.options.operationsMin }
+    checkOutage()
     healAndSettle()
     if violation == nil { checkAtTheEnd() }
   }

@@ -4,6 +4,8 @@ import Primitives
 package enum SimulatorProgram {
   /// Runs of so many seeds must have seen every kind of fault and every interesting state.
   package static let seedsForCoverage: UInt64 = 100
+  /// And those of a scenario all that it is to show.
+  package static let seedsForScenario: UInt64 = 8
 
   /// The bugs that this build can plant: none, but in a build of its own.
   package static var bugs: [String] {
@@ -32,35 +34,44 @@ package enum SimulatorProgram {
     Simulation(options).found().faults.map { "\($0.time) \($0.fault)" }
   }
 
-  /// Runs seeds one after the other; false when a checker failed.
+  /// Runs so many seeds one after the other, from that of the options on; false when a checker failed.
   package static func run(
-    first: UInt64, count: UInt64, seconds: UInt64, operations: UInt64, faults: Set<Int>?, trace: Bool,
-    needsCoverage: Bool, starting: (UInt64) -> Void = { _ in }
+    _ first: SimulationOptions, count: UInt64, needsCoverage: Bool, starting: (UInt64) -> Void = { _ in }
   ) -> Bool {
-    var total = SimulationCounters()
-    for seed in first..<first + count {
+    var (total, options) = (SimulationCounters(), first)
+    let name = options.scenario?.name
+    for seed in first.seed..<first.seed + count {
       starting(seed)
-      var options = SimulationOptions(seed: seed)
-      options.duration = .seconds(seconds)
-      options.operationsMin = operations
-      options.faults = faults
-      options.tellsStory = trace
+      options.seed = seed
       let result = Simulation.run(options)
-      if trace { for line in result.story { print(line) } }
+      for line in result.story { print(line) }
       total.add(result.counters)
       if let violation = result.violation {
         print("\(violation)")
-        print("seed \(seed) failed: \(violation.rule); replay: simulate --seed \(seed) --trace")
+        print("seed \(seed) failed: \(violation.rule); replay: \(options.command) --trace")
         return false
       }
       if count == 1 { print("seed \(seed) passed, trace hash \(String(result.traceHash, radix: 16))") }
     }
-    for line in total.lines { print("  \(line)") }
-    if needsCoverage, count >= seedsForCoverage, !total.missing.isEmpty {
-      print("never happened in \(count) seeds: \(total.missing.joined(separator: ", "))")
+    if name == nil || count == 1 { for line in total.lines { print("  \(line)") } }
+    let (missing, label) = (total.missing(in: options.scenario), name.map { "\($0): " } ?? "")
+    if needsCoverage, count >= (name == nil ? seedsForCoverage : seedsForScenario), !missing.isEmpty {
+      print("\(label)never happened in \(count) seeds: \(missing.joined(separator: ", "))")
       return false
     }
-    print("\(count) seeds passed (\(first)...\(first + count - 1))")
+    print("\(label)\(count) seeds passed (\(first.seed)...\(first.seed + count - 1))")
     return true
+  }
+}
+
+extension SimulationOptions {
+  /// What replays the run.
+  package var command: String {
+    let usual = SimulationOptions(seed: seed)
+    var words = ["simulate --seed \(seed)"]
+    if let scenario { words.append("--scenario \(scenario.name)") }
+    if duration != usual.duration { words.append("--seconds \(duration.rawValue / 1_000_000_000)") }
+    if operationsMin != usual.operationsMin { words.append("--operations \(operationsMin)") }
+    return words.joined(separator: " ")
   }
 }

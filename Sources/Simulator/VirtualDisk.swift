@@ -78,6 +78,26 @@ struct VirtualDisk {
     files[index].bytes[offset] ^= mask
   }
 
+  /// What a write of these bytes may have left that the disk called done: one bit of it turned over; nothing of its second half, or
+  /// of all of it; or what was meant for the place before. Never the same bytes.
+  mutating func damage(_ name: String, _ place: Range<Int>, _ random: inout SeededRandom) -> DiskDamage {
+    let sound = read(name, offset: UInt64(place.lowerBound), count: place.count)
+    var bytes = sound
+    switch random.below(6) {
+    case 0: for index in bytes.count / 2..<bytes.count { bytes[index] = 0 }
+    case 1: bytes = [UInt8](repeating: 0, count: bytes.count)
+    case 2: bytes = read(name, offset: UInt64(max(0, place.lowerBound - bytes.count)), count: bytes.count)
+    default: break
+    }
+    write(name, offset: UInt64(place.lowerBound), bytes, durable: true)
+    if bytes == sound {
+      flip(name, place.lowerBound + Int(random.below(UInt64(place.count))), 1 << UInt8(random.below(8)))
+    }
+    return DiskDamage(name: name, offset: UInt64(place.lowerBound), sound: sound)
+  }
+
+  mutating func undo(_ damage: DiskDamage) { write(damage.name, offset: damage.offset, damage.sound, durable: true) }
+
   /// What was not synced behind the new end is nobody's any more.
   mutating func shrink(_ name: String, to count: Int) {
     guard let index = index(name), files[index].bytes.count > count else { return }
@@ -129,4 +149,11 @@ struct VirtualDisk {
     guard files[index].bytes.count < count else { return }
     files[index].bytes.append(contentsOf: [UInt8](repeating: 0, count: count - files[index].bytes.count))
   }
+}
+
+/// A place of a disk that has other bytes than were written there.
+struct DiskDamage {
+  let name: String
+  let offset: UInt64
+  let sound: [UInt8]
 }

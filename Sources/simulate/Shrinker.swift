@@ -4,15 +4,11 @@ import Simulator
 
 /// Runs a seed that fails again and again, each time in a process of its own since a trap ends it, with fewer faults.
 struct Shrinker {
-  let seed: UInt64
-  let seconds: UInt64
-  let operations: UInt64
+  let options: SimulationOptions
   let bug: String?
+  private var seed: UInt64 { options.seed }
 
   func run() throws {
-    var options = SimulationOptions(seed: seed)
-    options.duration = .seconds(seconds)
-    options.operationsMin = operations
     let faults = SimulatorProgram.faults(options)
     guard let rule = try failure(Array(faults.indices)) else {
       print("seed \(seed) passes: there is nothing to shrink")
@@ -27,8 +23,7 @@ struct Shrinker {
 
   private func command(_ faults: [Int]) -> String {
     let list = faults.isEmpty ? "''" : faults.map(String.init).joined(separator: ",")
-    return "simulate --seed \(seed) --seconds \(seconds) --operations \(operations)"
-      + (bug.map { " --bug \($0)" } ?? "") + " --faults \(list)"
+    return options.command + (bug.map { " --bug \($0)" } ?? "") + " --faults \(list)"
   }
 
   /// What failed with these faults alone; nil when nothing did.

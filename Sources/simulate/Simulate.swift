@@ -18,6 +18,8 @@ struct Simulate: ParsableCommand {
   @Option(help: "Virtual seconds of load, at least.") var seconds: UInt64 = 60
   @Option(help: "Requests of clients, at least: a run goes on until they were sent.") var operations: UInt64 = 2000
   @Option(help: "Only kill so many leaders under steady writes, and say how long these waited.") var kills: Int?
+  @Option(help: "In place of drawn faults: this failure mode, again and again.") var scenario: String?
+  @Flag(help: "List the scenarios, one a line, behind the number of its failure mode.") var listScenarios = false
   @Flag(help: "Tell the story of each run.") var trace = false
   @Option(help: "Of the faults that the seed draws, only these, by number, as 3,17.") var faults: String?
   @Flag(help: "With --seed, of one that fails: find the faults that it needs to fail.") var shrink = false
@@ -29,24 +31,42 @@ struct Simulate: ParsableCommand {
       for name in SimulatorProgram.bugs { print(name) }
       return
     }
+    if listScenarios {
+      for scenario in Scenario.all { print(scenario.mode, scenario.name) }
+      return
+    }
     if let bug, let refusal = SimulatorProgram.plant(bug) { throw refuse(refusal) }
-    let numbers = try faults.map(numbers)
+    let options = try options()
     if shrink {
-      guard let seed else { throw refuse("--shrink is for one seed: name it by --seed") }
-      return try Shrinker(seed: seed, seconds: seconds, operations: operations, bug: bug).run()
+      guard seed != nil else { throw refuse("--shrink is for one seed: name it by --seed") }
+      return try Shrinker(options: options, bug: bug).run()
     }
     Traps.watch()
+    func starting(_ seed: UInt64) {
+      var running = options
+      running.seed = seed
+      Traps.running(seed, command: running.command)
+    }
     if let kills {
-      guard SimulatorProgram.runKills(max(1, kills), first: seed ?? firstSeed, starting: Traps.running) else {
+      guard SimulatorProgram.runKills(max(1, kills), first: options.seed, starting: starting) else {
         throw ExitCode(1)
       }
       return
     }
     let passed = SimulatorProgram.run(
-      first: seed ?? firstSeed, count: seed == nil ? seeds : 1, seconds: seconds, operations: operations,
-      faults: numbers,
-      trace: trace, needsCoverage: bug == nil, starting: Traps.running)
+      options, count: seed == nil ? seeds : 1, needsCoverage: bug == nil, starting: starting)
     if !passed { throw ExitCode(1) }
+  }
+
+  private func options() throws -> SimulationOptions {
+    var options = SimulationOptions(seed: seed ?? firstSeed)
+    (options.duration, options.operationsMin, options.tellsStory) = (.seconds(seconds), operations, trace)
+    options.faults = try faults.map(numbers)
+    options.scenario = Scenario.all.first { $0.name == scenario }
+    if let scenario, options.scenario == nil {
+      throw refuse("there is no scenario \(scenario); --list-scenarios names them")
+    }
+    return options
   }
 
   /// Their numbers; none of them for an empty list.

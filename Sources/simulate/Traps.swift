@@ -4,7 +4,7 @@ import Glibc
 /// which prints where it happened and ends the process.
 enum Traps {
   /// What to say, ready before it is needed: a signal handler may not allocate.
-  nonisolated(unsafe) private static let line = UnsafeMutableRawBufferPointer.allocate(byteCount: 128, alignment: 1)
+  nonisolated(unsafe) private static let line = UnsafeMutableRawBufferPointer.allocate(byteCount: 256, alignment: 1)
   nonisolated(unsafe) private static var count = 0
   /// The handlers of SIGILL and SIGTRAP before. On the heap: as a variable of its own Swift 6.3 gives a `sigaction` 148 bytes,
   /// the system writes 152, and what stood behind it was overwritten.
@@ -17,8 +17,8 @@ enum Traps {
     sigaction(SIGTRAP, &action, previous + 1)
   }
 
-  static func running(_ seed: UInt64) {
-    let text = Array("seed \(seed) trapped; replay: simulate --seed \(seed) --trace\n".utf8)
+  static func running(_ seed: UInt64, command: String) {
+    let text = Array("seed \(seed) trapped; replay: \(command) --trace\n".utf8)
     count = min(text.count, line.count)
     line.copyBytes(from: text.prefix(count))
   }

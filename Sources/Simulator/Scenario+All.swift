@@ -1,0 +1,172 @@
+import Primitives
+
+// The failure modes of Docs/Testing.md, each as a scenario or several.
+
+extension Scenario {
+  package static let all = (damage + identity + network + time + members + resources).sorted { $0.mode < $1.mode }
+
+  /// Somebody notices, and another one leads.
+  private static let failover = Nanoseconds.seconds(2)
+  /// Nobody has to be elected; clients may wait for the node that suffers.
+  private static let undisturbed = Nanoseconds.seconds(1)
+
+  private static let damage: [Scenario] = [
+    Scenario(1, "power-loss", shows: [.tornWrite]) { $0.every(3, .crashAllAtAcknowledgement) },
+    Scenario(
+      2, "damaged-pages", shows: [.rotRewritten, .stateRestored], traits: { ($0.keys, $0.readsThePast) = (300, false) }
+    ) { $0.every(1, .rot(.leader), .rot(.follower)) },
+    Scenario(2, "damaged-log", shows: [.logLost]) { $0.every(6, .damage(.log, .leader), .damage(.log, .follower)) },
+    Scenario(2, "damaged-superblocks", shows: [.superblockRotted]) { $0.every(8, .damage(.superblock, nil)) },
+    Scenario(
+      2, "damaged-pages-everywhere", shows: [.stateReplayed],
+      traits: {
+        ($0.keys, $0.isSteady, $0.readsThePast, $0.historyRetention) = (300, true, false, .zero)
+        ($0.checkpointLogBytes, $0.isLogShort) = (3 << 20, false)
+      }, script: { $0.at(40, .damage(.leaf, nil)) }),
+    Scenario(
+      2, "damaged-logs-everywhere", shows: [.logLost],
+      traits: { ($0.checkpointLogBytes, $0.isLogShort, $0.startsOnPartOfTheLog) = (1 << 30, false, false) },
+      script: { $0.at(12, .damage(.log, nil)) }),
+    Scenario(2, "damaged-snapshot", shows: [.snapshotDamaged, .snapshotInstalled], traits: { $0.isLogShort = true }) {
+      $0.every(10, .crash(.follower, .atOnce, restartAfter: .seconds(6)))
+      $0.every(10, .damageSnapshot)
+    },
+    Scenario(3, "damaged-tail-of-leader", shows: [.logLost, .leaderDeposed]) {
+      $0.every(4, .damage(.logTail, .leader), .isolate(.leader, .seconds(1)))
+    },
+    Scenario(4, "flush-fails-once", shows: [.nodeFailed], outageMax: failover) {
+      $0.every(5, .diskError(.leader), .diskError(.follower))
+    },
+    Scenario(39, "divergence", shows: [.divergenceFound, .stateRestored], traits: { $0.hasBadMemory = true }) {
+      for second: UInt64 in [6, 12, 18, 24, 30] { $0.at(second, .badMemory) }
+    },
+  ]
+
+  private static let identity: [Scenario] = [
+    Scenario(5, "wiped-disk-returns", shows: [.diskReplaced, .learnerAppended], traits: { $0.hasChurn = true }) {
+      $0.at(10, .loseDisk(.leader))
+      $0.at(14, .crash(.leader, .atOnce, restartAfter: .seconds(3)))
+      for second: UInt64 in [22, 30] { $0.at(second, .takeBack) }
+    },
+    Scenario(6, "old-copy-returns", shows: [.oldCopyRefused]) {
+      $0.every(9, .backUp(.leader, restoreAfter: .seconds(4)), .backUp(.follower, restoreAfter: .seconds(4)))
+      $0.every(14, .isolate(.leader, .seconds(2)))
+    },
+    // What a node sees of a certificate that has expired or is of another authority; a new one comes with a restart.
+    Scenario(35, "certificate-refused", shows: [.cleanStop], outageMax: failover) {
+      $0.every(10, .sever(.leader, .refused, .seconds(7)), .stop(.follower, restartAfter: .milliseconds(200)))
+    },
+  ]
+
+  private static let network: [Scenario] = [
+    Scenario(8, "leader-cut-one-way", shows: [.leaderDeposed], outageMax: failover) {
+      $0.every(7, .sever(.leader, .outgoing, .seconds(5)), .sever(.leader, .incoming, .seconds(5)))
+    },
+    Scenario(8, "leader-without-quorum", shows: [.leaderDeposed], outageMax: failover, traits: { $0.founders = 5 }) {
+      $0.every(7, .isolate(.leader, .seconds(5)), .sever(.leader, .withAnother, .seconds(5)))
+    },
+    Scenario(8, "two-cut-from-each-other", shows: [.ledApart], outageMax: failover) {
+      $0.every(4, .transfer(to: 0), .sever(.leader, .oneLink, .seconds(5)), .transfer(to: 1))
+    },
+    Scenario(9, "flapping-link", shows: [.leaderDeposed]) { $0.every(6, .flap(.leader, .seconds(5)), .swizzle) },
+    Scenario(25, "lost-and-repeated-packets", shows: [.duplicate]) {
+      $0.every(4, .lossy(.seconds(3)))
+      $0.every(3, .linkBreaks(0, 1), .linkBreaks(1, 2), .crash(.leader, .logWrites(2), restartAfter: .seconds(1)))
+    },
+  ]
+
+  private static let time: [Scenario] = [
+    Scenario(10, "long-pause", shows: [.staleLeaderResumed]) {
+      $0.at(5, .stall(.leader, .seconds(10), isolated: .seconds(12)))
+      $0.at(20, .stall(.leader, .seconds(60), isolated: .seconds(62)))
+      $0.at(85, .transfer(to: 0))
+    },
+    // Every run has clocks that drift and are far apart; a node knows no wall clock.
+    Scenario(11, "clock-stands-still", shows: [.staleLeaderResumed], traits: { $0.hasLeases = false }) {
+      $0.every(4, .suspend(.leader, .seconds(2)))
+    },
+    Scenario(12, "read-during-hand-over", shows: [.ledApart], outageMax: undisturbed) {
+      $0.every(1, .transfer(to: 0), .transfer(to: 1), .transfer(to: 2))
+    },
+  ]
+
+  private static let members: [Scenario] = [
+    Scenario(7, "removed-member-returns", shows: [.removedTold], outageMax: failover, traits: { $0.hasChurn = true }) {
+      $0.at(5, .crash(.node(2), .atOnce, restartAfter: .seconds(20)))
+      $0.at(8, .replace([.node(2)], by: [3]))
+    },
+    Scenario(14, "old-majority-dies-in-joint", shows: [.majorityDiedInJoint], traits: { $0.hasChurn = true }) {
+      $0.at(5, .crashInJoint([0, 1]))
+      $0.at(8, .replace([.node(0), .node(1)], by: [3, 4]))
+    },
+    Scenario(14, "new-majority-dies-in-joint", shows: [.majorityDiedInJoint], traits: { $0.hasChurn = true }) {
+      $0.at(5, .crashInJoint([3, 4]))
+      $0.at(8, .replace([.node(0), .node(1)], by: [3, 4]))
+    },
+    Scenario(
+      15, "leader-removes-itself", shows: [.leaderLeft, .onlyVoter], outageMax: failover,
+      traits: { $0.hasChurn = true },
+      script: { $0.every(10, .replace([.leader], by: [])) }),
+    Scenario(
+      16, "removed-member-campaigns", shows: [.jointAppended], outageMax: failover, traits: { $0.hasChurn = true }
+    ) {
+      $0.at(5, .sever(.node(2), .incoming, $0.duration))
+      $0.at(8, .replace([.node(2)], by: []))
+    },
+  ]
+
+  private static let resources: [Scenario] = [
+    Scenario(
+      18, "crash-beside-snapshot", shows: [.crashBesideSnapshot, .startWithSnapshot],
+      traits: { ($0.isLogShort, $0.hasMishaps) = (true, true) },
+      script: { $0.every(5, .isolate(.follower, .seconds(3))) }),
+    Scenario(19, "log-is-gone", shows: [.snapshotInstalled], outageMax: failover, traits: { $0.isLogShort = true }) {
+      $0.every(8, .crash(.node(2), .atOnce, restartAfter: .seconds(4)))
+    },
+    Scenario(
+      20, "restart-storm", shows: [.startOnPartOfTheLog, .segmentReused, .crashInCheckpoint],
+      traits: { ($0.checkpointLogBytes, $0.logBytesMax, $0.isSteady) = (1 << 30, 8 << 20, true) },
+      script: {
+        $0.every(2, .crashAll(restartAfter: .milliseconds(20)))
+        $0.every(1, .crash(.follower, .checkpointOrders(3), restartAfter: .milliseconds(20)))
+      }),
+    Scenario(
+      21, "full-disks", shows: [.segmentRefused, .growthRefused, .writesRefused], traits: { $0.isSteady = true }
+    ) {
+      $0.at(1, .fullDisks([0, 1, 2], .seconds(10)))
+      $0.at(14, .fullDisks([0, 1], .seconds(15)))
+      $0.at(32, .fullDisks([2], .seconds(20)))
+      $0.every(15, .isolate(.node(2), .seconds(5)))
+    },
+    Scenario(22, "slow-disk", shows: [.slowLeaderHandedOver], outageMax: failover) {
+      for (second, delay): (UInt64, UInt64) in [(5, 10), (19, 100), (33, 10_000), (47, 3_600_000)] {
+        $0.at(second, .delayDisk(.leader, by: .milliseconds(delay), .seconds(12)))
+      }
+    },
+    Scenario(23, "starved-processor", shows: [.leaderDeposed]) {
+      $0.every(10, .starve(.leader, .seconds(8)), .starve(.follower, .seconds(8)))
+    },
+    Scenario(23, "memory-limit", shows: [.overloaded], traits: { $0.requestsMax = 8 }) {
+      $0.every(5, .slowDisk(.leader, .seconds(3)), .isolate(.leader, .seconds(3)))
+      $0.every(2, .flood(.leader, requests: 20))
+    },
+    // As long as the run is: `--seconds 7200` for hours.
+    Scenario(24, "slow-follower", shows: [.segmentReused], outageMax: undisturbed) {
+      $0.at(5, .delayDisk(.follower, by: .milliseconds(700), $0.duration))
+    },
+    // What is left of a flood behind HTTP/2, which is not simulated.
+    Scenario(36, "flood", shows: [.overloaded], outageMax: undisturbed, traits: { $0.requestsMax = 64 }) {
+      $0.every(10, .flood(.leader, requests: 300), .flood(.follower, requests: 300))
+    },
+    Scenario(
+      38, "thousands-of-idle-groups", shows: [.groupQuiescent],
+      traits: {
+        ($0.pagesMax, $0.readsThePast, $0.historyRetention, $0.missChance) = (16_384, false, .zero, 0)
+        ($0.isLogShort, $0.checkpointLogBytes) = (false, 4 << 20)
+      },
+      script: {
+        $0.at(3, .createTables(2000))
+        $0.at(35, .crash(.leader, .atOnce, restartAfter: .seconds(5)))
+      }),
+  ]
+}

@@ -1,0 +1,57 @@
+import Node
+import Primitives
+import Store
+
+// Damage that scenarios aim: at one part of the disk, also on all machines at once; and at what is on its way.
+
+extension Simulation {
+  func damage(_ part: DamagedPart, of victims: [Machine]) {
+    guard machines.allSatisfy({ $0.isUp && hasItsStates($0) }) else { return }
+    let shard = clientShard
+    for machine in victims {
+      let (writes, isCheckpointing) = (machine.logWrites.sorted { $0.id < $1.id }, machine.isCheckpointing)
+      crash(machine, restartAfter: .milliseconds(20 + random.below(300)))
+      switch part {
+      // Machines write about the same, block by block.
+      case .log: rot(writes.dropLast(8 + 20 * machine.index).suffix(1), of: machine)
+      // No more than four are in flight: a later one says that it was durable.
+      case .logTail: rot(writes.dropLast(4).suffix(1), of: machine)
+      case .superblock:
+        // The other one has to be sound.
+        guard !isCheckpointing, !machine.rots.contains(where: \.isSuperblock) else { continue }
+        rot(machine, PageID(UInt32(random.below(2))))
+        counters.count(.superblockRotted)
+      // The first one has the keys on which clients crowd.
+      case .leaf: rotLeaves(with: ["key-10", "key-20", "key-29"][machine.index], of: shard, machine)
+      }
+    }
+  }
+
+  private static let padding = [UInt8](repeating: Workload.padByte, count: 64)
+
+  private func rotLeaves(with key: String, of shard: ShardID, _ machine: Machine) {
+    for number in 2..<machine.disk.size(Machine.pagesName) / Store.pageBytes {
+      let page = PageID(UInt32(number))
+      let bytes = machine.disk.read(Machine.pagesName, offset: page.fileOffset, count: Store.pageBytes)[...]
+      if [Array(key.utf8), Self.padding].allSatisfy({ Workload.firstRange(of: $0, in: bytes) != nil }) {
+        rot(machine, page, of: shard)
+      }
+    }
+  }
+
+  /// What a machine finds in its memory of a payload that has arrived.
+  func tampered(_ payload: [UInt8], at machine: Machine) -> [UInt8] {
+    guard ambush.damagesSnapshot || ambush.changesRow && machine === badMachine,
+      let place = Workload.firstRange(of: Self.padding, in: payload[...]),
+      let messages = try? PeerMessage.decodeAll(payload, from: PayloadEnvelope.byteCount), messages.count == 1
+    else { return payload }
+    switch messages[0] {
+    case .snapshot where ambush.damagesSnapshot: ambush.damagesSnapshot = false
+    case .raft where ambush.changesRow: ambush.changesRow = false
+    default: return payload
+    }
+    var changed = payload
+    changed[place + Self.padding.count / 2] ^= 1
+    return changed
+  }
+}
