@@ -4,16 +4,23 @@ import Store
 // The catalog from the tree, at start. What commands have changed step by step must equal what is read here.
 
 func loadCatalog(_ shard: ShardID, _ store: Store) throws(PageMissing) -> Catalog {
-  var catalog = Catalog()
+  // Each page that is missing makes all of this begin again: nothing is parsed before everything is there.
+  var stored: [(table: Table, key: [UInt8], value: [UInt8])] = []
   for table in SystemTables.all {
-    try forEachRow(table, shard, store) { key, row in catalog.take(table, key, row) }
+    try forEachRow(table, shard, store) { stored.append((table, $0, $1)) }
+  }
+  var catalog = Catalog()
+  for (table, key, value) in stored {
+    catalog.take(
+      table, key.withBytes { table.values(key: $0.rest(StateKey.rowPrefixBytes)) },
+      value.withBytes { table.values(row: StoredValue.row($0)) })
   }
   return catalog
 }
 
-/// Calls `body` with the values of every row's key and other columns.
+/// Calls `body` with every row's key and value, as the tree has them.
 private func forEachRow(
-  _ table: Table, _ shard: ShardID, _ store: Store, _ body: ([Value], [Value]) -> Void
+  _ table: Table, _ shard: ShardID, _ store: Store, _ body: ([UInt8], [UInt8]) -> Void
 ) throws(PageMissing) {
   let prefix = StateKey.rowPrefix(table.id)
   let cursor = try store.cursor(shard)
@@ -21,8 +28,7 @@ private func forEachRow(
   while isOnRow {
     let key = Array(try cursor.key())
     guard key.starts(with: prefix) else { return }
-    let values = table.values(row: StoredValue.row(try cursor.value()))
-    body(key.withBytes { table.values(key: $0.rest(prefix.count)) }, values)
+    body(key, Array(try cursor.value()))
     isOnRow = try cursor.next()
   }
 }
