@@ -76,13 +76,16 @@ extension Node {
       admitStart(mark, of: member)
       return true
     }
-    // Two nodes may doubt each other.
-    for case .admission(let message) in messages { admissionSaid(message, by: member.node) }
+    // Two nodes may doubt each other. But what a copy thinks of others counts as little as anything else that it says.
+    if messages.contains(.admission(.startsWanted)) { tellStarts(to: member.node) }
     guard fault == nil else { return false }
     if starts != nil { effects.notices.append(.peerOutdated(member.node)) }
-    // What a process said that has ended since is refused as well: its successor has another nonce, and does not mind.
-    let isUndecided = starts == nil && mark.boot > known.boot
-    send(.admission(isUndecided ? .startsWanted : .outdated(nonce: mark.nonce)), to: member.node)
+    if starts == nil, mark.boot > known.boot {
+      send(.admission(.startsWanted), to: member.node)
+    } else if !messages.contains(.admission(.outdated(nonce: admission.own.nonce))) {
+      // What a process said that has ended since is refused as well: its successor has another nonce, and does not mind.
+      send(.admission(.outdated(nonce: mark.nonce)), to: member.node)
+    }
     return false
   }
 
@@ -103,6 +106,9 @@ extension Node {
       fail("its data directory is refused: \(OpenRefusal.outdated(by: node, me: settings.me.node))")
     }
   }
+
+  /// A process that stops waits for that.
+  package var isWritingPeerMemory: Bool { admission.isWriting }
 
   /// At the end of a turn.
   func rememberPeers() {

@@ -106,7 +106,7 @@ package final class Server {
     links = parts.links
     logFiles = parts.logFiles
     pageFile = parts.pageFile
-    peersFile = parts.peersFile
+    peersFile = PeersFile(path: parts.directory.peersPath, ring: parts.ring)
     arrivals = parts.arrivals
     signals = parts.signals
     directory = parts.directory
@@ -270,7 +270,7 @@ package final class Server {
     if case .failed(let errno) = outcome {
       log.warning("the file `peers` could not be written", metadata: ["reason": "\(systemText(errno))"])
     }
-    if outcome != .goesOn { step(.peerMemoryWritten(isDurable: outcome == .complete)) }
+    if outcome != .goesOn { inbox.put(.peerMemoryWritten(isDurable: outcome == .complete)) }
   }
 
   // MARK: - Effects
@@ -282,7 +282,7 @@ package final class Server {
     for effect in effects.checkpoint { perform(effect) }
     for order in effects.pageReads { pageFile.read(order) }
     for read in effects.scrubReads { perform(read) }
-    if let order = effects.peerMemory { peersFile.write(order) }
+    if let order = effects.peerMemory { remembered(peersFile.write(order)) }
     for (peer, payload) in effects.sends { links.link(to: peer)?.send(payload) }
     for (id, reply) in effects.replies { clients.reply(id, reply) }
     for notice in effects.notices { report(notice) }
@@ -492,7 +492,7 @@ package final class Server {
     case .draining(let until) where now >= until:
       log.warning("not everything was answered in 30 s", metadata: ["waiting": "\(node.waitingRequests)"])
       beginClosing()
-    case .closing(let until) where node.isClosed || node.failure != nil || now >= until:
+    case .closing(let until) where (node.isClosed || node.failure != nil) && !node.isWritingPeerMemory || now >= until:
       phase = .leaving(until: now + .milliseconds(500))
       clients.finishAll()
       links.finish()

@@ -53,6 +53,21 @@ import Testing
     #expect(isRefused)
   }
 
+  /// It was started beside copies of the others, as in a drill, and takes the real ones for outdated.
+  @Test func whatACopyThinksOfOthersStopsNobody() throws {
+    let drill = try Harness(3)
+    for index in drill.machines.indices { drill.machines[index].files = world.machines[index].files.copied() }
+    drill.isolated = [1, 2, 3]
+    for index in drill.machines.indices { try drill.restart(index) }
+    drill.isolated = []
+    drill.pass(.seconds(2))
+    try put(1)
+    try restore(drill.machines[follower].files)
+    try put(2)
+    #expect(leader.node.failure == nil && world.machines[other].node.failure == nil)
+    #expect(leader.notices.contains(.peerOutdated(NodeID(UInt32(follower + 1)))))
+  }
+
   /// The two would be a majority, of which nobody has the write.
   @Test func aCopyElectsNobodyWhoLacksWhatTheOriginalAcknowledged() throws {
     let backup = world.machines[follower].files.copied()

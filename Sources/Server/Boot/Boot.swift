@@ -20,7 +20,6 @@ struct ServerParts {
   let links: LinkTable
   let logFiles: LogFiles
   let pageFile: PageFile
-  let peersFile: PeersFile
   let arrivals: PeerArrivals
   let signals: SignalReader
   let directory: DataDirectory
@@ -237,11 +236,10 @@ package enum Boot {
           path: directory.pagesPath, ring: ring, sealer: encryption?.sealer, frames: node.lendFrames(PageFile.readsMax))
       )
     }
-    let peersFile = try reading { () throws(SystemError) in try PeersFile(path: directory.peersPath, ring: ring) }
     return Server(
       ServerParts(
         configuration: configuration, ring: ring, log: log, node: node, memory: memory, inbox: inbox, clients: clients,
-        links: links, logFiles: logFiles, pageFile: pageFile, peersFile: peersFile, arrivals: arrivals,
+        links: links, logFiles: logFiles, pageFile: pageFile, arrivals: arrivals,
         signals: signals,
         directory: directory,
         encryption: encryption))
