@@ -202,7 +202,11 @@ extension Node {
       guard let older = replica.checkpointFinished() else { continue }
       journalStep(.checkpointed(replica.shard, older.appliedIndex, older.hardState))
     }
-    for replica in attention.moving { replica.receiving.checkpointFinished() }
+    for replica in attention.moving {
+      replica.receiving.checkpointFinished()
+      // A tree takes another's place between two checkpoints, and the next one may begin in this turn.
+      if replica.receiving.hasIncoming { touch(replica) }
+    }
     forgetMoved()
     for replica in attention.unapplied where replica.applyStall == .room { replica.checkpointsForRoom += 1 }
     (attention.checkpointed, attention.checkpointing) = (attention.checkpointing, [])

@@ -88,7 +88,12 @@ extension Node {
 
   func loseState(of replica: Replica, _ text: String, isWrong: Bool = false) {
     (replica.awaitedPage, replica.applyStall) = (nil, nil)
-    guard !replica.hasLostState else { return }
+    guard !replica.hasLostState else {
+      // What is wrong is not to be put together again.
+      if isWrong { replica.lost?.isWrong = true }
+      if isWrong, replica.receiving.incoming?.salvage != nil { replica.receiving.giveUp() }
+      return touch(replica)
+    }
     guard replica.raft.configuration.voters.contains(where: { $0 != settings.me }) else { return fail(text) }
     replica.lost = LostState(text: text, isWrong: isWrong, askAt: now, salvageAt: now + Self.salvageAfter)
     attention.lostStates += 1

@@ -35,6 +35,8 @@ final class Salvage {
   /// Which of the other members is asked, and whether it has been without answering.
   var donor: Int
   var isAsked = false
+  /// Unless some of the gap has come by then, nobody can read it.
+  var giveUpAt = Instant.never
   /// The state of this replica, or the latest one that a range came from.
   var goal: StatePoint
   var replay: SalvageReplay?
@@ -66,12 +68,13 @@ extension Node {
   /// So long a leader has to offer a snapshot. Twice as long after each attempt, up to 64 times.
   static let salvageAfter = Nanoseconds.seconds(3)
   private static let donorPatience = Nanoseconds.milliseconds(500)
+  private static let gapPatience = Nanoseconds.seconds(10)
   private static let salvagePause = Nanoseconds.milliseconds(100)
 
   /// Asked once a second while the state is lost.
   func salvageWhenDue(_ replica: Replica, _ lost: LostState) {
     if let from = replica.receiving.incoming?.from,
-      from == settings.me.node || wasHeard(from, within: Self.salvageAfter)
+      from == settings.me.node || replica.receiving.isSettling || wasHeard(from, within: Self.salvageAfter)
     {
       replica.lost?.salvageAt = now + Nanoseconds(Self.salvageAfter.rawValue << min(6, lost.salvages))
       return
@@ -123,7 +126,7 @@ extension Node {
   // MARK: Collecting
 
   private func take(_ range: SalvagedRange, _ replica: Replica, _ salvage: Salvage) {
-    salvage.next = range.end
+    (salvage.next, salvage.giveUpAt) = (range.end, .never)
     if salvage.gap?.end == range.end { salvage.gap = nil }
     replica.receiving.incoming?.payload = range.rows ?? []
     replica.receiving.incoming?.offset = 0
@@ -131,6 +134,8 @@ extension Node {
   }
 
   private func askDonor(_ replica: Replica, _ salvage: Salvage, _ question: SnapshotMessage) {
+    salvage.giveUpAt = min(salvage.giveUpAt, now + Self.gapPatience)
+    guard now < salvage.giveUpAt else { return giveUpSalvage(replica) }
     if salvage.isAsked { salvage.donor += 1 }
     salvage.isAsked = true
     goOn(replica, after: Self.donorPatience)
@@ -140,7 +145,7 @@ extension Node {
 
   /// Any replica answers, of its tree as it is now, and keeps nothing.
   func rangeWanted(_ replica: Replica, _ id: UInt64, from start: [UInt8], before end: [UInt8]?, by node: NodeID) {
-    guard !isClosing, replica.lost?.isWrong != true else { return }
+    guard !isClosing, replica.lost?.isWrong != true, isStateTrusted(replica) else { return }
     var range: SalvagedRange?
     do throws(PageMissing) {
       range = try store.salvage(replica.shard, from: start, before: end, damaged: replica.lost?.pages ?? [])
@@ -169,7 +174,9 @@ extension Node {
     }
     var record = replica.record
     let hasHistory = record.totals.history.records > 0 || all.entries != all.audit.rows
-    guard replica !== system, !hasHistory, replica.point.isBefore(salvage.goal) else { return giveUpSalvage(replica) }
+    guard replica !== system, !hasHistory, isStateTrusted(replica), replica.point.isBefore(salvage.goal) else {
+      return giveUpSalvage(replica)
+    }
     (record.totals.stateHash, record.totals.rows) = (all.audit.stateHash, all.audit.rows)
     let machine = ShardMachine(
       replica.machine.catalog.table(replica.table), shard: replica.shard.incoming, totals: record.totals,

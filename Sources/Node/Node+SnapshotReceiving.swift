@@ -92,6 +92,7 @@ struct SnapshotReceiving {
   }
 
   mutating func checkpointFinished() {
+    if case .room = stall { stall = nil }
     guard case .settling(let begun, let finished) = incoming?.phase, begun > finished else { return }
     incoming?.phase = .settling(begun: begun, finished: finished + 1)
   }

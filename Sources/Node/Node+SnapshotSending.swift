@@ -113,7 +113,7 @@ extension Node {
 
   /// While replicas differ without a majority nobody is given a state, but by somebody's decision: who changes the members then has
   /// chosen who leads, and nothing else would end it.
-  private func isStateTrusted(_ replica: Replica) -> Bool {
+  func isStateTrusted(_ replica: Replica) -> Bool {
     replica.comparison.undecidedAt == nil || !replica.raft.configuration.isSettled
   }
 

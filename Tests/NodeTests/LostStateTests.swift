@@ -167,7 +167,7 @@ import struct Foundation.Data
     }
   }
 
-  @Test func whatAllReplicasLostIsNotMadeUp() throws {
+  @Test func whatAllReplicasLostIsNotMadeUpAndIsReadAgainLater() throws {
     let world = try makeMarkedWorld(valueBytes: 1000)
     for machine in world.machines { rot(machine, pagesWith: "mark-120-") }
     world.pass(.seconds(10))
@@ -175,6 +175,11 @@ import struct Foundation.Data
     world.pass(.seconds(2))
     #expect(world.reply(read)?.problem?.retry == .later)
     #expect(saw(.began, world) && world.machines.allSatisfy { $0.node.lostStates == 1 && $0.node.failure == nil })
+    // The same bit turns back.
+    rot(world.machines[1], pagesWith: "mark-120-")
+    world.pass(.seconds(20))
+    #expect(saw(.doesNotFit, world))
+    try expectEqual(world)
   }
 
   /// A block of the log that others say was durable.
