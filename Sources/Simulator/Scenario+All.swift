@@ -14,7 +14,10 @@ extension Scenario {
     Scenario(1, "power-loss", shows: [.tornWrite]) { $0.every(3, .crashAllAtAcknowledgement) },
     Scenario(
       2, "damaged-pages", shows: [.rotRewritten, .stateRestored], traits: { ($0.keys, $0.readsThePast) = (300, false) }
-    ) { $0.every(1, .rot(.leader), .rot(.follower)) },
+    ) {
+      $0.every(1, .rot(.leader), .rot(.follower))
+      $0.every(9, .damage(.leaf, .leader), .damage(.leaf, .follower))
+    },
     Scenario(2, "damaged-log", shows: [.logLost]) { $0.every(6, .damage(.log, .leader), .damage(.log, .follower)) },
     Scenario(2, "damaged-superblocks", shows: [.superblockRotted]) { $0.every(8, .damage(.superblock, nil)) },
     Scenario(

@@ -44,6 +44,26 @@ import Testing
     #expect(result.counters.restarts >= 3)
   }
 
+  @Test(arguments: ["old-copy-returns", "two-cut-from-each-other", "damaged-log", "leader-removes-itself"])
+  func theBeginningOfAScenarioPasses(name: String) throws {
+    var options = SimulationOptions(seed: 8)
+    (options.duration, options.operationsMin) = (.seconds(15), 50)
+    options.scenario = Scenario.all.first { $0.name == name }
+    try #require(options.scenario != nil)
+    let result = Simulation.run(options)
+    #expect(result.violation == nil && result.counters.acknowledgedWrites > 0)
+  }
+
+  @Test func everyFailureModeOfReplicationHasAScenario() {
+    let modes = Array(1...12) + Array(14...16) + Array(18...25) + [35, 36, 38, 39]
+    #expect(Set(Scenario.all.map(\.mode)) == Set(modes))
+    #expect(Set(Scenario.all.map(\.name)).count == Scenario.all.count)
+    for scenario in Scenario.all {
+      var random = SeededRandom(seed: 1)
+      #expect(!FaultPlan(scenario, random: &random, duration: .seconds(60)).faults.isEmpty, "\(scenario.name)")
+    }
+  }
+
   #if !PLANTED_BUGS
     @Test func anOrdinaryBuildPlantsNoBug() {
       #expect(SimulatorProgram.bugs.isEmpty)
