@@ -103,6 +103,22 @@ final class ClusterView {
     return nil
   }
 
+  /// Waits until somebody leads and these nodes have applied all that is committed now.
+  func awaitCatchUp(of nodes: [String]) throws(ChaosError) {
+    var goal: UInt64?
+    var last = "no node answered"
+    let time = wait(.seconds(30)) { answer in
+      last = answer.summary
+      guard let leader = answer.leader else { return false }
+      let index = goal ?? leader.replica.commitIndex
+      goal = index
+      return nodes.allSatisfy { (answer.applied($0) ?? 0) >= index }
+    }
+    guard time != nil else {
+      throw ChaosError(message: "\(nodes.joined(separator: ", ")) did not catch up within 30 s: \(last)")
+    }
+  }
+
   func leader() throws(ChaosError) -> String { try leadership().node }
 
   /// Who leads the shard that is written to, and which that is.

@@ -14,24 +14,15 @@ struct ClockScenario {
   let seed: UInt64
 
   func run() throws(ChaosError) {
-    let view = try ClusterView(cluster)
-    try ChaosTable.create(cluster.client())
-    let crew = Crew.start(cluster, scenario: Self.name, seed: seed)
-    var marks: [Mark] = []
-    do throws(ChaosError) {
-      guard crew.awaitProgress(500, limit: .seconds(15)) else { throw ChaosError(message: "no load") }
-      for isLeader in [true, false] { marks += try turn(crew, view, isLeader) }
-    } catch {
-      report.tellTroubles(crew.finish())
-      throw error
-    }
-    let log = crew.finish()
-    report.draw(Self.name, log, marks)
-    report.add(try Examination(cluster, scenario: Self.name, log: log, view: view), scenario: Self.name)
-    report.tellTroubles(log)
+    let trial = try Trial.run(Self.name, cluster, report, load: Crew.Load(seed: seed), harm: turnBoth)
+    try trial.conclude(marks: trial.outcome)
   }
 
-  private func turn(_ crew: Crew, _ view: ClusterView, _ isLeader: Bool) throws(ChaosError) -> [Mark] {
+  private func turnBoth(_ crew: Crew, _ view: ClusterView) throws(ChaosError) -> [Mark] {
+    try turn(crew, view, isLeader: true) + turn(crew, view, isLeader: false)
+  }
+
+  private func turn(_ crew: Crew, _ view: ClusterView, isLeader: Bool) throws(ChaosError) -> [Mark] {
     let leader = try view.leader()
     let victim = isLeader ? leader : LocalCluster.nodes.first { $0 != leader } ?? leader
     let before = crew.rate(over: Self.measured)

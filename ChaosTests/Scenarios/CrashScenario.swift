@@ -12,26 +12,17 @@ struct CrashScenario {
 
   func run() throws(ChaosError) {
     guard crashes > 0 else { return }
-    let view = try ClusterView(cluster)
-    try ChaosTable.create(cluster.client())
     let flushes = FlushCounter(directory: cluster.directory)
     let flushed = flushes?.read()
-    let crew = Crew.start(cluster, scenario: "crash", seed: seed &+ 1)
-    let pauses: [Double]
-    do throws(ChaosError) { pauses = try crashAll(crew) } catch {
-      report.tellTroubles(crew.finish())
-      throw error
-    }
-    let log = crew.finish()
-    report.addFlushes(flushes, before: flushed, log: log, scenario: Self.name)
+    let trial = try Trial.run(Self.name, cluster, report, load: Crew.Load(seed: seed &+ 1), harm: crashAll)
+    report.addFlushes(flushes, before: flushed, log: trial.log, scenario: Self.name)
     report.add("\(Self.name)/count", Double(crashes), "crashes")
-    report.add("\(Self.name)/restart-max", pauses.max() ?? 0, "s")
-    report.add(try Examination(cluster, scenario: "crash", log: log, view: view), scenario: Self.name)
-    report.tellTroubles(log)
+    report.add("\(Self.name)/restart-max", trial.outcome.max() ?? 0, "s")
+    try trial.conclude()
   }
 
   /// The times from each start command to the next acknowledged write.
-  private func crashAll(_ crew: Crew) throws(ChaosError) -> [Double] {
+  private func crashAll(_ crew: Crew, _ view: ClusterView) throws(ChaosError) -> [Double] {
     var random = SeededRandom(seed: seed &+ 1)
     var pauses: [Double] = []
     for crash in 1...crashes {

@@ -15,7 +15,6 @@ struct FailoverScenario {
 
   static let medianMax = 0.5
   static let slowestMax = 1.5
-  private static let backWithin = Nanoseconds.seconds(30)
 
   let cluster: LocalCluster
   let report: Report
@@ -26,26 +25,17 @@ struct FailoverScenario {
   private var name: String { "failover/\(way)" }
 
   func run() throws(ChaosError) {
-    let view = try ClusterView(cluster)
-    try ChaosTable.create(cluster.client())
-    let crew = Crew.start(cluster, scenario: way.rawValue, seed: seed)
-    let faults: [Fault]
-    do throws(ChaosError) { faults = try takeAll(crew, view) } catch {
-      report.tellTroubles(crew.finish())
-      throw error
-    }
-    let log = crew.finish()
-    let times = Failover(kills: faults.map(\.at), acknowledged: log.acknowledged)
+    let trial = try Trial.run(name, cluster, report, load: Crew.Load(seed: seed), harm: takeAll)
+    let faults = trial.outcome
+    let times = Failover(kills: faults.map(\.at), acknowledged: trial.log.acknowledged)
     for (fault, time) in zip(faults, times.times) {
       report.tell("\(fault.text): \(time.map { "\($0.rawValue / 1_000_000) ms" } ?? "never written again")")
     }
-    report.draw(name, log, faults.map { Mark(at: $0.at, until: $0.until, text: $0.text) })
     report.add("\(name)/count", Double(times.times.count), "faults", .atLeast(Double(count)))
     report.add("\(name)/p50", times.median, "s", .atMost(Self.medianMax))
     report.add("\(name)/max", times.max, "s", .atMost(Self.slowestMax))
     report.add("\(name)/unanswered", Double(times.unanswered), "faults", .atMost(0))
-    report.add(try Examination(cluster, scenario: way.rawValue, log: log, view: view), scenario: name)
-    report.tellTroubles(log)
+    try trial.conclude(marks: faults.map { Mark(at: $0.at, until: $0.until, text: $0.text) })
   }
 
   private struct Fault {
@@ -57,17 +47,13 @@ struct FailoverScenario {
   private func takeAll(_ crew: Crew, _ view: ClusterView) throws(ChaosError) -> [Fault] {
     var random = SeededRandom(seed: seed)
     var faults: [Fault] = []
-    guard crew.awaitProgress(200, limit: .seconds(15)) else { throw ChaosError(message: "no load before the faults") }
     while faults.count < count {
       Clock.sleep(random.milliseconds(300...1200))
       let leader = try view.leader()
       let length = random.milliseconds(1000...2500)
       faults.append(try harm(leader, faults.count, length))
       faults[faults.count - 1].until = Clock.now()
-      let goal = view.look()?.leader?.replica.commitIndex ?? 0
-      guard view.wait(Self.backWithin, until: { ($0.applied(leader) ?? 0) >= goal && $0.leader != nil }) != nil else {
-        throw ChaosError(message: "\(leader) did not catch up within \(Self.backWithin.seconds) s")
-      }
+      try view.awaitCatchUp(of: [leader])
       guard crew.awaitProgress(50, limit: .seconds(15)) else { throw ChaosError(message: "no write for 15 s") }
     }
     return faults

@@ -14,28 +14,10 @@ struct HandOverScenario {
   let seed: UInt64
 
   func run() throws(ChaosError) {
-    let view = try ClusterView(cluster)
-    try ChaosTable.create(cluster.client())
     // A few clients that wait for each answer: with more, writes wait for each other.
-    let crew = Crew()
-    for number in 0..<4 {
-      let writer = RowWriter(cluster: cluster, scenario: "handover", number: number)
-      crew.add { writer.run($0) }
-    }
-    var moments: [Instant] = []
-    do throws(ChaosError) {
-      var random = SeededRandom(seed: seed)
-      guard crew.awaitProgress(200, limit: .seconds(15)) else { throw ChaosError(message: "no load") }
-      for _ in 0..<count {
-        Clock.sleep(random.milliseconds(500...900))
-        moments.append(try handOver(view.leadership()))
-      }
-      Clock.sleep(Self.window)
-    } catch {
-      report.tellTroubles(crew.finish())
-      throw error
-    }
-    let log = crew.finish()
+    let load = Crew.Load(rowWriters: 4, sharers: 0, seed: seed)
+    let trial = try Trial.run(Self.name, cluster, report, load: load, harm: handOverAll)
+    let (moments, log) = (trial.outcome, trial.log)
     let longest = moments.map { moment in
       log.acknowledged.filter { $0.ended >= moment && $0.begun <= moment + Self.window }
         .map { ($0.ended - $0.begun).seconds }.max() ?? 0
@@ -43,9 +25,18 @@ struct HandOverScenario {
     report.tell("handed over \(count) times; the longest write each time: \(longest.map { Int($0 * 1000) }) ms")
     report.add("\(Self.name)/count", Double(moments.count), "times", .atLeast(Double(count)))
     report.add("\(Self.name)/longest-write", longest.max() ?? 0, "s", .atMost(Self.longestMax))
-    report.add(
-      try Examination(cluster, scenario: "handover", log: log, view: view), scenario: Self.name, hasSharers: false)
-    report.tellTroubles(log)
+    try trial.conclude()
+  }
+
+  private func handOverAll(_ crew: Crew, _ view: ClusterView) throws(ChaosError) -> [Instant] {
+    var random = SeededRandom(seed: seed)
+    var moments: [Instant] = []
+    for _ in 0..<count {
+      Clock.sleep(random.milliseconds(500...900))
+      moments.append(try handOver(view.leadership()))
+    }
+    Clock.sleep(Self.window)
+    return moments
   }
 
   private func handOver(_ leader: (node: String, shard: UInt64)) throws(ChaosError) -> Instant {

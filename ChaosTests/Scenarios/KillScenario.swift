@@ -31,32 +31,22 @@ struct KillScenario {
 
   func run() throws(ChaosError) {
     guard leaderKills > 0 else { return }
-    let view = try ClusterView(cluster)
-    try ChaosTable.create(cluster.client())
     let flushes = FlushCounter(directory: cluster.directory)
     let (flushed, begun) = (flushes?.read(), Clock.now())
-    let crew = Crew.start(cluster, scenario: "kill", seed: seed)
-    let kills: [Kill]
-    do throws(ChaosError) { kills = try killAll(crew, view, begun) } catch {
-      report.tellTroubles(crew.finish())
-      throw error
-    }
-    let log = crew.finish()
+    let trial = try Trial.run(Self.name, cluster, report, load: Crew.Load(seed: seed), harm: killAll)
+    let (kills, log) = (trial.outcome, trial.log)
     report.addFlushes(flushes, before: flushed, log: log, scenario: Self.name)
     tell(kills, log, begun)
-    report.draw(
-      Self.name, log, kills.map { Mark(at: $0.at, until: $0.at + $0.down, text: "\($0.node) is dead") })
     addTimes(kills, log)
-    report.add(try Examination(cluster, scenario: "kill", log: log, view: view), scenario: Self.name)
-    report.tellTroubles(log)
+    try trial.conclude(marks: kills.map { Mark(at: $0.at, until: $0.at + $0.down, text: "\($0.node) is dead") })
   }
 
   // MARK: harm
 
-  private func killAll(_ crew: Crew, _ view: ClusterView, _ begun: Instant) throws(ChaosError) -> [Kill] {
+  private func killAll(_ crew: Crew, _ view: ClusterView) throws(ChaosError) -> [Kill] {
     var random = SeededRandom(seed: seed)
     var kills: [Kill] = []
-    guard crew.awaitProgress(200, limit: .seconds(15)) else { throw ChaosError(message: "no load before the kills") }
+    let begun = Clock.now()
     while kills.count(where: \.wasLeader) < leaderKills || (Clock.now() - begun).seconds < secondsMin {
       Clock.sleep(random.milliseconds(200...1500))
       kills.append(try killOne(&random, view))

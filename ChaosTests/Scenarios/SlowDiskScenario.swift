@@ -13,23 +13,16 @@ struct SlowDiskScenario {
   let seed: UInt64
 
   func run() throws(ChaosError) {
-    let view = try ClusterView(cluster)
-    try ChaosTable.create(cluster.client())
-    let crew = Crew.start(cluster, scenario: "slow", seed: seed)
+    let trial = try Trial.run(Self.name, cluster, report, load: Crew.Load(seed: seed), harm: measureAll)
+    try trial.conclude(marks: trial.outcome)
+  }
+
+  private func measureAll(_ crew: Crew, _ view: ClusterView) throws(ChaosError) -> [Mark] {
     var marks: [Mark] = []
-    do throws(ChaosError) {
-      guard crew.awaitProgress(500, limit: .seconds(15)) else { throw ChaosError(message: "no load") }
-      for isLeader in [true, false] {
-        for delay in [10, 100, 10_000] { marks.append(try measure(crew, view, delay, isLeader)) }
-      }
-    } catch {
-      report.tellTroubles(crew.finish())
-      throw error
+    for isLeader in [true, false] {
+      for delay in [10, 100, 10_000] { marks.append(try measure(crew, view, delay, isLeader)) }
     }
-    let log = crew.finish()
-    report.draw(Self.name, log, marks)
-    report.add(try Examination(cluster, scenario: "slow", log: log, view: view), scenario: Self.name)
-    report.tellTroubles(log)
+    return marks
   }
 
   /// Beside what was written just before and just after, on healthy disks.

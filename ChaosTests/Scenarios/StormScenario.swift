@@ -12,26 +12,19 @@ struct StormScenario {
   let seed: UInt64
 
   func run() throws(ChaosError) {
-    let view = try ClusterView(cluster)
-    try ChaosTable.create(cluster.client())
-    let crew = Crew.start(cluster, scenario: Self.name, seed: seed)
+    let trial = try Trial.run(Self.name, cluster, report, load: Crew.Load(seed: seed), harm: strikeAll)
+    report.add("\(Self.name)/rounds", Double(trial.outcome.count), "rounds", .atLeast(Double(rounds)))
+    try trial.conclude(marks: trial.outcome)
+  }
+
+  private func strikeAll(_ crew: Crew, _ view: ClusterView) throws(ChaosError) -> [Mark] {
+    var random = SeededRandom(seed: seed)
     var marks: [Mark] = []
-    do throws(ChaosError) {
-      var random = SeededRandom(seed: seed)
-      guard crew.awaitProgress(200, limit: Self.answerWithin) else { throw ChaosError(message: "no load") }
-      for _ in 0..<rounds { marks.append(try strike(&random)) }
-      guard crew.awaitProgress(500, limit: Self.answerWithin) else {
-        throw ChaosError(message: "no load within \(Self.answerWithin.seconds) s after the storm")
-      }
-    } catch {
-      report.tellTroubles(crew.finish())
-      throw error
+    for _ in 0..<rounds { marks.append(try strike(&random)) }
+    guard crew.awaitProgress(500, limit: Self.answerWithin) else {
+      throw ChaosError(message: "no load within \(Self.answerWithin.seconds) s after the storm")
     }
-    let log = crew.finish()
-    report.draw(Self.name, log, marks)
-    report.add("\(Self.name)/rounds", Double(marks.count), "rounds", .atLeast(Double(rounds)))
-    report.add(try Examination(cluster, scenario: Self.name, log: log, view: view), scenario: Self.name)
-    report.tellTroubles(log)
+    return marks
   }
 
   private func strike(_ random: inout SeededRandom) throws(ChaosError) -> Mark {

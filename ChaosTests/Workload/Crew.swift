@@ -76,19 +76,22 @@ final class Crew: Sendable {
 }
 
 extension Crew {
-  static let rowWriters = 16
-  static let sharers = 6
+  /// The load under which nodes are harmed: writers of rows of their own, and clients that share hot keys.
+  struct Load {
+    var rowWriters = 16
+    var sharers = 6
+    var seed: UInt64
+  }
 
-  /// The load under which nodes are killed: sixteen writers of rows of their own, six clients that share hot keys.
-  static func start(_ cluster: LocalCluster, scenario: String, seed: UInt64) -> Crew {
+  static func start(_ load: Load, _ cluster: LocalCluster, scenario: String) -> Crew {
     let crew = Crew()
     let begun = Clock.now()
-    for number in 0..<rowWriters {
+    for number in 0..<load.rowWriters {
       let writer = RowWriter(cluster: cluster, scenario: scenario, number: number)
       crew.add { writer.run($0) }
     }
-    for number in 0..<sharers {
-      let sharer = Sharer(cluster: cluster, scenario: scenario, number: number, begun: begun, seed: seed)
+    for number in 0..<load.sharers {
+      let sharer = Sharer(cluster: cluster, scenario: scenario, number: number, begun: begun, seed: load.seed)
       crew.add { sharer.run($0) }
     }
     return crew
