@@ -116,6 +116,15 @@ import Transport
     #expect(refusal(.get, "/v1/faults") == .methodNotAllowed)
   }
 
+  @Test func disksBreakAndFillAndTheNetworkGetsSlowOnOrder() {
+    #expect(route(.put, "/v1/faults", body: #"{"disk_error":"on"}"#) == .faults(FaultOrder(isDiskBroken: true)))
+    let both = FaultOrder(isDiskFull: false, networkDelay: .milliseconds(50))
+    #expect(route(.put, "/v1/faults", body: #"{"disk_full":"off","network_delay":"50ms"}"#) == .faults(both))
+    for body in [#"{"disk_error":"yes"}"#, #"{"disk_full":""}"#, #"{"network_delay":"60001ms"}"#] {
+      #expect(refusal(.put, "/v1/faults", body: body) == .invalidArgument, "\(body)")
+    }
+  }
+
   @Test func whatIsNotBuiltIsRefusedAsSuchAndWhatIsUnknownAsWrong() {
     #expect(refusal(.get, "/v1/tables", [.fsRead: "follower"]) == .invalidArgument)
     #expect(refusal(.get, "/v1/tables", [.fsRead: "snapshot=12"]) == .invalidArgument)

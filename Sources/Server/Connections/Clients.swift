@@ -45,7 +45,9 @@ package final class Clients {
   /// Until the next sweep no connection is taken in.
   private var isAcceptPaused = false
   /// Nil but with the setting `faults`.
-  var faults: InjectedFaults?
+  var faults: InjectedFaults? {
+    didSet { faults?.isPeer = { [weak self] slot in self?.connections[slot]?.peer != nil } }
+  }
   /// Answers `/metrics`; set by the server.
   var metrics: () -> [UInt8] = { [] }
   /// Of this turn.

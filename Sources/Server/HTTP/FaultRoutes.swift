@@ -4,25 +4,37 @@ import Primitives
 /// `PUT /v1/faults`: a node that was started with `faults: on` harms itself, for tests.
 enum FaultRoutes {
   private static let aheadMax: UInt64 = 10 * 365 * 86_400
+  private static let names = ["disk_delay", "disk_error", "disk_full", "network_delay", "clock_ahead"]
 
-  /// `{"disk_delay":"100ms"}`, `{"clock_ahead":"-3600s"}`; `0ms` and `0s` heal it.
+  /// `{"disk_delay":"100ms"}`, `{"disk_full":"on"}`, `{"clock_ahead":"-3600s"}`; `0ms`, `off` and `0s` heal it.
   static func route(_ head: RequestHead, _ target: Target) -> Route {
     guard head.method == .put else { return Router.notAllowed("PUT") }
     if let problem = Router.refusesOrder(head, target) { return .refused(problem) }
     do throws(Problem) {
-      let object = try FlatObject(head.body, names: ["disk_delay", "clock_ahead"])
+      let object = try FlatObject(head.body, names: names)
       let order = FaultOrder(
-        diskDelay: try object["disk_delay"].map(delay), clockAhead: try object["clock_ahead"].map(ahead))
+        diskDelay: try delay("disk_delay", object), isDiskBroken: try isOn("disk_error", object),
+        isDiskFull: try isOn("disk_full", object), networkDelay: try delay("network_delay", object),
+        clockAhead: try object["clock_ahead"].map(ahead))
       guard order != FaultOrder() else {
-        throw Problem(.invalidArgument, "Name a fault: `disk_delay` or `clock_ahead`.")
+        throw Problem(.invalidArgument, "Name a fault: \(names.joined(separator: ", ")).")
       }
       return .faults(order)
     } catch { return .refused(error) }
   }
 
-  private static func delay(_ text: String) throws(Problem) -> Nanoseconds {
+  private static func isOn(_ name: String, _ object: FlatObject) throws(Problem) -> Bool? {
+    guard let text = object[name] else { return nil }
+    guard text == "on" || text == "off" else {
+      throw Problem(.invalidArgument, "`\(name)` is on or off, and not `\(text)`.")
+    }
+    return text == "on"
+  }
+
+  private static func delay(_ name: String, _ object: FlatObject) throws(Problem) -> Nanoseconds? {
+    guard let text = object[name] else { return nil }
     guard text.hasSuffix("ms"), let milliseconds = UInt64(text.dropLast(2)), milliseconds <= 60_000 else {
-      throw Problem(.invalidArgument, "`disk_delay` is 0ms to 60000ms, and not `\(text)`.")
+      throw Problem(.invalidArgument, "`\(name)` is 0ms to 60000ms, and not `\(text)`.")
     }
     return .milliseconds(milliseconds)
   }

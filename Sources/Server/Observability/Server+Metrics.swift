@@ -13,6 +13,9 @@ extension Server {
     addEdge(&page)
     addLinks(&page)
     addProcess(&page)
+    if let faults = clients.faults {
+      page.counter("faults_injected_total", "Times that the node harmed itself (setting faults).", faults.injected)
+    }
     return page.bytes
   }
 
