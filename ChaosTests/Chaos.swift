@@ -23,6 +23,9 @@ import Foundation
 ///   within their budgets.
 /// - `SoakScenario`: half of the peak rate for minutes; memory, descriptors and log must stay flat. Then idleness.
 ///
+/// Where links are cut, each node has a network namespace (`Network`). Without root the nodes' fault layer cuts them
+/// (`FaultLayerCutter`); the report says which it was, and only a run in namespaces counts for the bars.
+///
 /// **What it shows.** Acknowledged writes survive; refused ones ("not executed") never appear; keys shared by several
 /// clients are linearizable through all failovers; the pause after a leader's death is short; replicas end equal.
 ///
@@ -53,7 +56,7 @@ struct Chaos: ParsableCommand {
   var mixed: Int?
   @Option(
     help: ArgumentHelp(
-      "Instead: so many times each the leader is killed, stopped, and cut off (which takes root).", valueName: "count"))
+      "Instead: so many times each the leader is killed, stopped, and cut off.", valueName: "count"))
   var failover: Int?
   @Flag(help: "Instead: one node's disk gets slow, by 10 ms to 10 s for each write.") var slowDisk = false
   @Flag(help: "Instead: one node's wall clock jumps by minutes and hours .") var clocks = false
@@ -73,6 +76,12 @@ struct Chaos: ParsableCommand {
   @Option(help: "Chooses victims and moments (default: drawn, and printed).") var seed: UInt64?
   @Option(help: ArgumentHelp("Where filestored and fscluster stand (default: beside this).", valueName: "dir"))
   var binaries: String?
+  @Flag(
+    inversion: .prefixedNo,
+    help:
+      "Cut links in network namespaces, which takes root, or else by the fault layer (default: namespaces if possible)."
+  )
+  var namespaces: Bool?
   @Flag(help: "Leave the cluster's directory with its logs behind.") var keep = false
 
   func validate() throws {
@@ -100,19 +109,45 @@ struct Chaos: ParsableCommand {
     let seed = seed ?? UInt64.random(in: 0..<1_000_000)
     let report = Report(seed: seed, directory: report)
     do throws(ChaosError) {
-      let cluster = try LocalCluster.make(
-        binaries: binaries ?? Self.ownDirectory, seed: seed,
-        settings: mixed != nil ? MixedScenario.settings : slowDisk || clocks ? Faults.settings : [],
-        isCuttable: failover != nil)
+      let cluster = try makeCluster(report, seed)
       endOnSignal(cluster)
       try execute(cluster, report, seed)
       cluster.dispose(keepFiles: keep || report.hasViolations)
     } catch {
       report.fail(error.message)
-      if error.isUsage { throw ExitCode(2) }
+      if error.isUsage {
+        say(error.message)
+        throw ExitCode(2)
+      }
     }
     report.print()
     if !report.allBarsMet { throw ExitCode(1) }
+  }
+
+  private func makeCluster(_ report: Report, _ seed: UInt64) throws(ChaosError) -> LocalCluster {
+    let cutsLinks = failover != nil
+    let network = cutsLinks ? try makeNetwork() : nil
+    if cutsLinks { report.noteCuts(inNamespaces: network != nil) }
+    var settings: [String] = []
+    if slowDisk || clocks || (cutsLinks && network == nil) { settings = Faults.settings }
+    if mixed != nil { settings = MixedScenario.settings }
+    do throws(ChaosError) {
+      return try LocalCluster.make(
+        binaries: binaries ?? Self.ownDirectory, seed: seed, settings: settings, network: network)
+    } catch {
+      network?.remove()
+      throw error
+    }
+  }
+
+  /// Nil: the fault layer has to do.
+  private func makeNetwork() throws(ChaosError) -> Network? {
+    if namespaces == false { return nil }
+    do throws(ChaosError) { return try Network.make(LocalCluster.nodes) } catch {
+      if namespaces == true { throw error }
+      say(error.message)
+      return nil
+    }
   }
 
   private func execute(_ cluster: LocalCluster, _ report: Report, _ seed: UInt64) throws(ChaosError) {

@@ -7,6 +7,7 @@ import Synchronization
 /// reported as started here are ever killed, by their pids.
 final class LocalCluster: Sendable {
   static let nodes = ["n1", "n2", "n3"]
+  static func nodes(but node: String) -> [String] { nodes.filter { $0 != node } }
 
   let directory: String
   private let binaries: String
@@ -27,9 +28,10 @@ final class LocalCluster: Sendable {
     self.network = network
   }
 
-  /// `settings` are lines for the nodes' files, in place of those of the same names. `isCuttable`: links can be cut.
+  /// `settings` are lines for the nodes' files, in place of those of the same names.
+  /// `network` is removed with the cluster, once that is made.
   static func make(
-    binaries: String, seed: UInt64, settings: [String] = [], isCuttable: Bool = false
+    binaries: String, seed: UInt64, settings: [String] = [], network: Network? = nil
   ) throws(ChaosError) -> LocalCluster {
     let fscluster = binaries + "/fscluster"
     guard access(fscluster, X_OK) == 0, access(binaries + "/filestored", X_OK) == 0 else {
@@ -44,9 +46,7 @@ final class LocalCluster: Sendable {
       throw ChaosError(message: "\(parent) cannot be made: \(String(cString: strerror(errno)))", isUsage: true)
     }
     let directory = parent + "/cluster"
-    var network: Network?
     do throws(ChaosError) {
-      network = isCuttable ? try Network.make(nodes) : nil
       let addresses =
         if let network { nodes.map { "\(network.address($0)):7101" } } else {
           try FreePorts.choose(nodes.count, seed: seed).map { "127.0.0.1:\($0)" }
@@ -59,7 +59,6 @@ final class LocalCluster: Sendable {
         directory: directory, binaries: binaries, addresses: addresses,
         token: token.trimmingCharacters(in: .whitespacesAndNewlines), network: network)
     } catch {
-      network?.remove()
       try? FileManager.default.removeItem(atPath: parent)
       throw error
     }

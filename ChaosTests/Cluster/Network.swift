@@ -9,17 +9,7 @@ import Synchronization
 ///     fscPIDn3  198.18.X.3 ──┘
 ///
 /// 198.18.0.0/15 is for tests of networks (RFC 2544). It takes root, `ip` and `nft`.
-final class Network: Sendable {
-  /// What cannot be reached any more.
-  enum Cut: CaseIterable {
-    /// The node and everybody else, clients too.
-    case everybody
-    /// The node and the other nodes; clients still reach it.
-    case nodes
-    /// The other nodes hear nothing of it, and it hears them.
-    case outgoing
-  }
-
+final class Network: Cutter, Sendable {
   private let bridge: String
   private let prefix: String
   private let nodes: [String]
@@ -37,7 +27,7 @@ final class Network: Sendable {
     do throws(ChaosError) { try network.setUp() } catch {
       network.remove()
       throw ChaosError(
-        message: "no network namespaces, without which nothing can be cut (root, iproute2, nftables): \(error.message)",
+        message: "no network namespaces (root, iproute2, nftables): \(error.message)",
         isUsage: true)
     }
     return network
@@ -75,19 +65,18 @@ final class Network: Sendable {
   // MARK: Cuts
 
   /// Packets are thrown away from one moment on: by one change of the node's own rules.
-  func cut(_ node: String, from cut: Cut) throws(ChaosError) {
-    let others = nodes.filter { $0 != node }.map(address).joined(separator: ", ")
-    let rules =
-      switch cut {
-      case .everybody:
-        "add rule inet cut in ip saddr != \(address(node)) drop; add rule inet cut out ip daddr != \(address(node)) drop"
-      case .nodes: "add rule inet cut in ip saddr { \(others) } drop; add rule inet cut out ip daddr { \(others) } drop"
-      case .outgoing: "add rule inet cut out ip daddr { \(others) } drop"
-      }
-    try filter(node, rules)
+  func cut(_ cut: Cut) throws(ChaosError) {
+    let clients = cut.includesClients ? ["\(prefix).254"] : []
+    let incoming = (cut.unheard.map(address) + clients).map { "in ip saddr \($0)" }
+    let outgoing = (cut.unreached.map(address) + clients).map { "out ip daddr \($0)" }
+    try drop(incoming + outgoing, at: cut.node)
   }
 
   func heal() throws(ChaosError) { for node in nodes { try filter(node, "flush table inet cut") } }
+
+  private func drop(_ matches: [String], at node: String) throws(ChaosError) {
+    try filter(node, matches.map { "add rule inet cut \($0) drop" }.joined(separator: "; "))
+  }
 
   private func namespace(_ node: String) -> String { bridge + node }
 

@@ -57,6 +57,7 @@ final class Report {
   private var figures: [Figure] = []
   private var violations: [Violation] = []
   private var failure: String?
+  private var countsForBars = true
   /// Where what is printed is kept as well, with drawings. Nil: nowhere.
   private let directory: String?
   private var lines: [String] = []
@@ -80,6 +81,13 @@ final class Report {
   func add(_ found: [Violation]) { violations += found }
   func fail(_ reason: String) { failure = reason }
 
+  /// How links are cut in this run.
+  func noteCuts(inNamespaces: Bool) {
+    countsForBars = inNamespaces
+    tell(inNamespaces ? "links are cut in network namespaces" : "links are cut by the nodes' fault layer")
+    add("namespaces", inNamespaces ? Double(LocalCluster.nodes.count) : 0, "namespaces")
+  }
+
   func print() {
     let now = MachineSample()
     out("")
@@ -95,6 +103,7 @@ final class Report {
     if violations.count > 40 { out("and \(violations.count - 40) more violations") }
     if let failure { out("FAILED \(failure)") }
     out(allBarsMet ? "All bars are met." : "Bars are missed.")
+    if !countsForBars { out("This run had no network namespaces: it does not count for the bars.") }
     for figure in figures { out(figure.json) }
     keep("report.txt", lines.joined(separator: "\n") + "\n")
   }

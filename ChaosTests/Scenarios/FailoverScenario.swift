@@ -73,12 +73,16 @@ struct FailoverScenario {
       _ = try cluster.signal(SIGCONT, node)
       return Fault(text: "stopped \(node) for \(length.rawValue / 1_000_000) ms", at: moment)
     case .cut:
-      guard let network = cluster.network else { throw ChaosError(message: "nothing can be cut", isUsage: true) }
-      let shape = Network.Cut.allCases[number % Network.Cut.allCases.count]
-      try network.cut(node, from: shape)
+      let shapes = [
+        ("everybody", Cut.isolating(node, includesClients: true)), ("nodes", Cut.isolating(node)),
+        ("outgoing", Cut(node: node, unreached: LocalCluster.nodes(but: node))),
+      ]
+      let (shape, cut) = shapes[number % shapes.count]
+      let cutter = cluster.makeCutter()
+      try cutter.cut(cut)
       let moment = Clock.now()
       Clock.sleep(length)
-      try network.heal()
+      try cutter.heal()
       return Fault(text: "cut \(node) off (\(shape)) for \(length.rawValue / 1_000_000) ms", at: moment)
     }
   }

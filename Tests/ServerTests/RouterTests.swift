@@ -125,6 +125,13 @@ import Transport
     }
   }
 
+  @Test func aNodeIsMadeDeafToNodesByTheirNames() {
+    let order = FaultOrder(deafTo: [NodeID(2), NodeID(3)])
+    #expect(route(.put, "/v1/faults", body: #"{"deaf_to":"n2,n3"}"#) == .faults(order))
+    #expect(route(.put, "/v1/faults", body: #"{"deaf_to":""}"#) == .faults(FaultOrder(deafTo: [])))
+    #expect(refusal(.put, "/v1/faults", body: #"{"deaf_to":"n2,all"}"#) == .invalidArgument)
+  }
+
   @Test func whatIsNotBuiltIsRefusedAsSuchAndWhatIsUnknownAsWrong() {
     #expect(refusal(.get, "/v1/tables", [.fsRead: "follower"]) == .invalidArgument)
     #expect(refusal(.get, "/v1/tables", [.fsRead: "snapshot=12"]) == .invalidArgument)

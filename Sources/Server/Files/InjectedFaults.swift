@@ -9,6 +9,7 @@ package struct FaultOrder: Equatable {
   var isDiskBroken: Bool?
   var isDiskFull: Bool?
   var networkDelay: Nanoseconds?
+  var deafTo: [NodeID]?
   /// In seconds, below zero when it is behind.
   var clockAhead: Int64?
 
@@ -19,6 +20,7 @@ package struct FaultOrder: Equatable {
     if let isDiskBroken { fields["disk_error"] = isDiskBroken ? "on" : "off" }
     if let isDiskFull { fields["disk_full"] = isDiskFull ? "on" : "off" }
     if let networkDelay { fields["network_delay"] = "\(networkDelay.wholeMilliseconds)ms" }
+    if let deafTo { fields["deaf_to"] = "\(deafTo)" }
     if let clockAhead { fields["clock_ahead"] = "\(clockAhead)s" }
     return fields
   }
@@ -34,6 +36,7 @@ final class InjectedFaults: FaultLayer {
   private var isDiskFull = false
   /// By so much each receive from another node completes later. What arrives meanwhile waits for the next one: up to twice as long.
   private var networkDelay = Nanoseconds.zero
+  private var deafTo: [NodeID] = []
   private var clockAhead: Int64 = 0
   /// How often something was harmed: by this a test knows that its fault was met.
   private(set) var injected: UInt64 = 0
@@ -45,11 +48,19 @@ final class InjectedFaults: FaultLayer {
     isDiskBroken = order.isDiskBroken ?? isDiskBroken
     isDiskFull = order.isDiskFull ?? isDiskFull
     networkDelay = order.networkDelay ?? networkDelay
+    deafTo = order.deafTo ?? deafTo
     clockAhead = order.clockAhead ?? clockAhead
   }
 
   /// Seconds since 1970, as the node believes.
   func wallSeconds(_ seconds: UInt64) -> UInt64 { UInt64(clamping: Int64(clamping: seconds) + clockAhead) }
+
+  /// Whether a greeting, ping or payload that just came from this node is lost. Nobody tells the sender.
+  func drops(from peer: NodeID) -> Bool {
+    guard deafTo.contains(peer) else { return false }
+    injected += 1
+    return true
+  }
 
   func decide(_ operation: RingOperation, descriptor: Int32, token: UInt64, count: Int) -> Int32? {
     guard isDiskBroken || (isDiskFull && operation == .allocate), Self.changesDisk(token) else { return nil }

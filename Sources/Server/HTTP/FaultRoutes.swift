@@ -4,7 +4,7 @@ import Primitives
 /// `PUT /v1/faults`: a node that was started with `faults: on` harms itself, for tests.
 enum FaultRoutes {
   private static let aheadMax: UInt64 = 10 * 365 * 86_400
-  private static let names = ["disk_delay", "disk_error", "disk_full", "network_delay", "clock_ahead"]
+  private static let names = ["disk_delay", "disk_error", "disk_full", "network_delay", "deaf_to", "clock_ahead"]
 
   /// `{"disk_delay":"100ms"}`, `{"disk_full":"on"}`, `{"clock_ahead":"-3600s"}`; `0ms`, `off` and `0s` heal it.
   static func route(_ head: RequestHead, _ target: Target) -> Route {
@@ -15,7 +15,7 @@ enum FaultRoutes {
       let order = FaultOrder(
         diskDelay: try delay("disk_delay", object), isDiskBroken: try isOn("disk_error", object),
         isDiskFull: try isOn("disk_full", object), networkDelay: try delay("network_delay", object),
-        clockAhead: try object["clock_ahead"].map(ahead))
+        deafTo: try object["deaf_to"].map(nodes), clockAhead: try object["clock_ahead"].map(ahead))
       guard order != FaultOrder() else {
         throw Problem(.invalidArgument, "Name a fault: \(names.joined(separator: ", ")).")
       }
@@ -37,6 +37,15 @@ enum FaultRoutes {
       throw Problem(.invalidArgument, "`\(name)` is 0ms to 60000ms, and not `\(text)`.")
     }
     return .milliseconds(milliseconds)
+  }
+
+  private static func nodes(_ text: String) throws(Problem) -> [NodeID] {
+    let names = text.split(separator: ",")
+    let nodes = names.compactMap { NodeID(name: $0) }
+    guard nodes.count == names.count else {
+      throw Problem(.invalidArgument, "`deaf_to` names nodes, like n2,n3, or is empty, and not `\(text)`.")
+    }
+    return nodes
   }
 
   private static func ahead(_ text: String) throws(Problem) -> Int64 {

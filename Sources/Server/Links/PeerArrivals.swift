@@ -70,10 +70,13 @@ package final class PeerArrivals {
       return try greet(try Hello(decoding: body), connection, clients)
     }
     switch kind {
-    case .ping: [LinkFrame.Kind.pong.rawValue].withUnsafeBytes { connection.transport.sendFrame($0) }
+    case .ping:
+      if clients.faults?.drops(from: peer) == true { return }
+      [LinkFrame.Kind.pong.rawValue].withUnsafeBytes { connection.transport.sendFrame($0) }
     case .hello, .pong: throw .invalid("a frame out of its place")
     case .payload, .part, .lastPart:
       guard let payload = try connection.peerReader.take(kind, body) else { return }
+      if clients.faults?.drops(from: peer) == true { return }
       payloads += 1
       inbox.put(.received(from: peer, payload: payload))
     }
@@ -86,6 +89,7 @@ package final class PeerArrivals {
     if case .node(_, let id, _, _) = connection.transport.identity, id != theirs.node {
       throw .invalid("its certificate is that of \(id), its hello that of \(theirs.node)")
     }
+    if clients.faults?.drops(from: theirs.node) == true { return }
     connection.isOpened = true
     connection.peer = theirs.node
     if let older = speaking.updateValue(connection.number, forKey: theirs.node) { clients.endConnection(older) }

@@ -43,7 +43,7 @@ struct FailoverCommand: ParsableCommand {
     }
     let pipe = Pipe()
     let child = try Child(
-      program, ["--failover", "\(count)", "--seed", "\(seed)", "--binaries", directory],
+      program, ["--failover", "\(count)", "--namespaces", "--seed", "\(seed)", "--binaries", directory],
       output: pipe.fileHandleForWriting.fileDescriptor)
     try? pipe.fileHandleForWriting.close()
     let text = String(decoding: pipe.fileHandleForReading.readDataToEndOfFile(), as: UTF8.self)
