@@ -17,6 +17,7 @@ import Foundation
 /// - `SlowDiskScenario`: one node's disk gets slow, and the others go on.
 /// - `ClockScenario`: one node's wall clock jumps, and nobody minds.
 /// - `StormScenario`: one, two or all nodes die and start again without a pause.
+/// - `NemesisScenario`: every kind of fault (`Blows/`) of processes, links, disks and clocks, one after the other.
 /// - `RollingScenario`: every node is stopped and started in turn, as for an upgrade.
 /// - `CatchUpScenario`: a node is away for minutes, and comes back beside the load.
 /// - `MixedScenario`: all kinds of requests for minutes, on nodes with little memory: memory, descriptors and disk stay
@@ -40,7 +41,7 @@ struct Chaos: ParsableCommand {
     commandName: "ChaosTests/run",
     abstract: "Kills nodes of a cluster of real processes under load, and checks that nothing is lost.")
 
-  @Flag(help: "Five kills of a leader instead of twenty, one crash of all nodes instead of three; no bars on times.")
+  @Flag(help: "Five kills of a leader, one crash of all nodes, short faults of --nemesis; no bars on times.")
   var quick = false
   @Option(help: ArgumentHelp("Kills of a leader (default: 20).", valueName: "count")) var kills: Int?
   @Option(help: ArgumentHelp("Crashes of all nodes at once (default: 3).", valueName: "count")) var crashes: Int?
@@ -67,6 +68,8 @@ struct Chaos: ParsableCommand {
       "Instead: so many times in quick succession some of the nodes, or all, are killed and started.",
       valueName: "count"))
   var storm: Int?
+  @Option(help: ArgumentHelp("Instead: so many rounds, each with every kind of fault once.", valueName: "rounds"))
+  var nemesis: Int?
   @Option(
     help: ArgumentHelp(
       "Instead: a node is away for so many minutes, under a quarter of the peak load.", valueName: "minutes"))
@@ -94,13 +97,15 @@ struct Chaos: ParsableCommand {
     if let failover, !(1...1000).contains(failover) { throw ValidationError("--failover takes a number, 1 to 1000.") }
     if let rolling, !(1...1000).contains(rolling) { throw ValidationError("--rolling takes a number, 1 to 1000.") }
     if let storm, !(1...1000).contains(storm) { throw ValidationError("--storm takes a number, 1 to 1000.") }
+    if let nemesis, !(1...100).contains(nemesis) { throw ValidationError("--nemesis takes a number, 1 to 100.") }
     if let catchUp, !(1...1440).contains(catchUp) { throw ValidationError("--catch-up takes minutes, 1 to 1440.") }
     let chosen = [
-      mixed != nil, soak != nil, failover != nil, rolling != nil, storm != nil, catchUp != nil, slowDisk, clocks,
+      mixed != nil, soak != nil, failover != nil, rolling != nil, storm != nil, nemesis != nil, catchUp != nil,
+      slowDisk, clocks,
     ]
     if chosen.count(where: { $0 }) > 1 {
       throw ValidationError(
-        "One of --mixed, --soak, --failover, --rolling, --storm, --catch-up, --slow-disk and --clocks.")
+        "One of --mixed, --soak, --failover, --rolling, --storm, --nemesis, --catch-up, --slow-disk and --clocks.")
     }
     if !(0...86_400).contains(seconds) { throw ValidationError("--seconds takes a number up to 86400.") }
   }
@@ -125,11 +130,12 @@ struct Chaos: ParsableCommand {
   }
 
   private func makeCluster(_ report: Report, _ seed: UInt64) throws(ChaosError) -> LocalCluster {
-    let cutsLinks = failover != nil
+    let cutsLinks = failover != nil || nemesis != nil
     let network = cutsLinks ? try makeNetwork() : nil
     if cutsLinks { report.noteCuts(inNamespaces: network != nil) }
     var settings: [String] = []
     if slowDisk || clocks || (cutsLinks && network == nil) { settings = Faults.settings }
+    if nemesis != nil { settings = NemesisScenario.settings }
     if mixed != nil { settings = MixedScenario.settings }
     do throws(ChaosError) {
       return try LocalCluster.make(
@@ -164,6 +170,8 @@ struct Chaos: ParsableCommand {
         try RollingScenario(cluster: cluster, report: report, rounds: rolling, seed: seed).run()
       } else if let storm {
         try StormScenario(cluster: cluster, report: report, rounds: storm, seed: seed).run()
+      } else if let nemesis {
+        try NemesisScenario(cluster: cluster, report: report, rounds: nemesis, seed: seed, isQuick: quick).run()
       } else if let catchUp {
         try CatchUpScenario(cluster: cluster, report: report, minutes: catchUp).run()
       } else if slowDisk {

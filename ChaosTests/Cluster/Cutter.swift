@@ -19,6 +19,8 @@ struct Cut {
 protocol Cutter {
   func cut(_ cut: Cut) throws(ChaosError)
   func heal() throws(ChaosError)
+  /// A count that grows with all that is thrown away.
+  func dropped() throws(ChaosError) -> Int
 }
 
 /// Cuts without privilege: the nodes' fault layer throws away what arrives. TCP notices nothing of it, so its retransmissions and
@@ -39,6 +41,8 @@ final class FaultLayerCutter: Cutter {
     unheard = [:]
     try tellNodes()
   }
+
+  func dropped() throws(ChaosError) -> Int { try Faults.injected(cluster) }
 
   private func tellNodes() throws(ChaosError) {
     for node in LocalCluster.nodes {

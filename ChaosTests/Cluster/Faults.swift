@@ -4,6 +4,13 @@ import FileStoreClient
 enum Faults {
   static let settings = ["faults: on"]
 
+  /// How often all nodes together have failed, held back or dropped something since they were started.
+  static func injected(_ cluster: LocalCluster) throws(ChaosError) -> Int {
+    var sum = 0
+    for node in LocalCluster.nodes { sum += Int(try cluster.metric("faults_injected_total", of: node)) }
+    return sum
+  }
+
   /// `PUT /v1/faults` at one node.
   static func set(_ name: String, _ value: String, of node: String, _ cluster: LocalCluster) throws(ChaosError) {
     var request = ClientRequest(.put, "/v1/faults", body: Array("{\"\(name)\":\"\(value)\"}".utf8))

@@ -182,12 +182,18 @@ final class LocalCluster: Sendable {
 
   // MARK: clients
 
+  /// `expires`: such as `1h`.
+  func makeToken(expires: String) throws(ChaosError) -> String {
+    let arguments = ["token", "--user", "chaos", "--expires", expires, "--directory", directory]
+    return try Program.run(binaries + "/fscluster", arguments).trimmingCharacters(in: .whitespacesAndNewlines)
+  }
+
   /// A client that asks node `first` before the others.
-  func client(first: Int = 0) throws(ChaosError) -> Client {
+  func client(first: Int = 0, token: String? = nil) throws(ChaosError) -> Client {
     let order = (0..<addresses.count).map { addresses[($0 + first) % addresses.count] }
     let configuration = ClientConfiguration(
       endpoints: order.compactMap { Endpoint("https://" + $0) }, authority: directory + "/ca/nodes.pem",
-      identity: .token(token))
+      identity: .token(token ?? self.token))
     do throws(ClientError) { return try Client(configuration) } catch {
       throw ChaosError(message: "no client can be made: \(error)")
     }

@@ -48,7 +48,7 @@ final class Network: Cutter, Sendable {
       try filter(
         node,
         "add table inet cut; add chain inet cut in { type filter hook input priority 0; }; "
-          + "add chain inet cut out { type filter hook output priority 0; }")
+          + "add chain inet cut out { type filter hook output priority 0; }; add counter inet cut dropped")
     }
   }
 
@@ -74,14 +74,34 @@ final class Network: Cutter, Sendable {
 
   func heal() throws(ChaosError) { for node in nodes { try filter(node, "flush table inet cut") } }
 
+  /// Of the packets between this node and the others. They are lost where they arrive: a sender would notice it at once.
+  func lose(percent: UInt64, of node: String) throws(ChaosError) {
+    for other in nodes where other != node {
+      for (from, to) in [(node, other), (other, node)] {
+        try drop(["in ip saddr \(address(from)) numgen random mod 100 < \(percent)"], at: to)
+      }
+    }
+  }
+
+  /// Packets, since the network was made.
+  func dropped() throws(ChaosError) -> Int {
+    var sum = 0
+    for node in nodes {
+      let text = try filter(node, "list counter inet cut dropped")
+      sum += text.firstMatch(of: /packets (\d+)/).flatMap { Int($0.1) } ?? 0
+    }
+    return sum
+  }
+
   private func drop(_ matches: [String], at node: String) throws(ChaosError) {
-    try filter(node, matches.map { "add rule inet cut \($0) drop" }.joined(separator: "; "))
+    try filter(node, matches.map { "add rule inet cut \($0) counter name dropped drop" }.joined(separator: "; "))
   }
 
   private func namespace(_ node: String) -> String { bridge + node }
 
-  private func filter(_ node: String, _ rules: String) throws(ChaosError) {
-    _ = try Program.run("/usr/bin/env", command(node) + ["nft", rules])
+  @discardableResult
+  private func filter(_ node: String, _ rules: String) throws(ChaosError) -> String {
+    try Program.run("/usr/bin/env", command(node) + ["nft", rules])
   }
 
   private func ip(_ arguments: String...) throws(ChaosError) { _ = try Program.run("/usr/bin/env", ["ip"] + arguments) }

@@ -1,4 +1,3 @@
-import FileStoreClient
 import Primitives
 
 /// Leadership is handed over as an operator would, before maintenance: no write may wait long for it.
@@ -42,15 +41,6 @@ struct HandOverScenario {
   private func handOver(_ leader: (node: String, shard: UInt64)) throws(ChaosError) -> Instant {
     let nodes = LocalCluster.nodes
     let next = nodes[((nodes.firstIndex(of: leader.node) ?? 0) + 1) % nodes.count]
-    let path = "/v1/shards/\(leader.shard)/leader"
-    var request = ClientRequest(.post, path, body: Array("{\"to\":\"\(next)\"}".utf8), mayRepeat: true)
-    request.headers = [Header("content-type", "application/json")]
-    let client = try cluster.client()
-    let moment = Clock.now()
-    let result = Result { () throws(ClientError) in try client.send(request) }
-    guard case .success(let response) = result, response.isSuccess else {
-      throw ChaosError(message: "\(next) did not take over: \(result)")
-    }
-    return moment
+    return try cluster.handOver(shard: leader.shard, to: next)
   }
 }

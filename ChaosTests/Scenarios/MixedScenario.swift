@@ -120,21 +120,7 @@ struct MixedScenario {
   /// What each node says that it may use, in bytes.
   private func readBudgets() throws(ChaosError) -> [String: Double] {
     var budgets: [String: Double] = [:]
-    for (number, node) in LocalCluster.nodes.enumerated() {
-      var request = ClientRequest(.get, "/metrics")
-      request.endpoint = 0
-      let client = try cluster.client(first: number)
-      let result = Result { () throws(ClientError) in try client.send(request) }
-      guard case .success(let response) = result else {
-        throw ChaosError(message: "\(node) gives no metrics: \(result)")
-      }
-      let line = String(decoding: response.body, as: UTF8.self).split(separator: "\n")
-        .first { $0.hasPrefix("filestore_memory_budget_bytes ") }
-      guard let budget = line?.split(separator: " ").last.flatMap({ Double($0) }), budget > 0 else {
-        throw ChaosError(message: "\(node) names no budget")
-      }
-      budgets[node] = budget
-    }
+    for node in LocalCluster.nodes { budgets[node] = try cluster.metric("memory_budget_bytes", of: node) }
     return budgets
   }
 

@@ -62,10 +62,13 @@ final class Crew: Sendable {
     running.enter()
     Thread { [self] in
       let result = work(self)
-      log.withLock { $0.merge(result) }
+      adopt(result)
       running.leave()
     }.start()
   }
+
+  /// What somebody saw becomes part of what `finish` returns.
+  func adopt(_ other: Log) { log.withLock { $0.merge(other) } }
 
   /// Tells all to stop, waits for them, and returns what they saw.
   func finish() -> Log {

@@ -67,7 +67,7 @@ enum ChaosTable {
 
   private static let filler = String(repeating: "x", count: 64)
 
-  static func put(_ key: String, _ value: UInt64, mayRepeat: Bool) -> ClientRequest {
+  static func put(_ key: String, _ value: UInt64, filler: String = filler, mayRepeat: Bool) -> ClientRequest {
     let body = "{\"value\":\(value),\"filler\":\"\(filler)\"}"
     var request = ClientRequest(.put, path(key), body: Array(body.utf8), mayRepeat: mayRepeat)
     request.headers = [Header("content-type", "application/json")]

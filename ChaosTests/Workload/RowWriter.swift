@@ -7,6 +7,8 @@ struct RowWriter: Sendable {
   let cluster: LocalCluster
   let scenario: String
   let number: Int
+  /// It asks no other node than this, and gives a row up after a second: it tells when that node takes writes.
+  var only: String?
 
   /// `kill-3-41`: writer 3's row 41 of the scenario.
   static func key(_ scenario: String, _ value: UInt64) -> String {
@@ -16,7 +18,7 @@ struct RowWriter: Sendable {
   func run(_ crew: Crew) -> Log {
     var log = Log()
     do throws(ChaosError) {
-      let client = try cluster.client(first: number)
+      let client = try cluster.client(first: only.flatMap(LocalCluster.nodes.firstIndex) ?? number)
       var value = UInt64(number) << 40
       while !crew.isStopping {
         value += 1
@@ -27,7 +29,8 @@ struct RowWriter: Sendable {
   }
 
   private func write(_ value: UInt64, _ client: Client, _ crew: Crew, _ log: inout Log) {
-    let request = ChaosTable.put(Self.key(scenario, value), value, mayRepeat: true)
+    var request = ChaosTable.put(Self.key(scenario, value), value, mayRepeat: true)
+    if only != nil { (request.endpoint, request.timeoutMilliseconds) = (0, 1000) }
     let begun = Clock.now()
     let ending = Ending(Result { () throws(ClientError) in try client.send(request) })
     switch ending {
@@ -41,6 +44,8 @@ struct RowWriter: Sendable {
     case .notExecuted(let reason):
       log.rows.append(RowRecord(value: value, outcome: .notExecuted))
       log.trouble("not executed: \(reason)")
+      // A refusal comes at once when there is no time left to wait as it asks.
+      Clock.sleep(.milliseconds(10))
     case .unknown(let reason):
       log.rows.append(RowRecord(value: value, outcome: .unknown))
       log.trouble("unknown: \(reason)")
