@@ -18,7 +18,10 @@ extension RaftGroup {
     case .readRequested(let id): handleReadRequested(id, into: &effects)
     case .transferRequested(let target): handleTransferRequested(target, into: &effects)
     case .roomChanged(let level):
+      let hasRoomAgain = !room.isEnough && level.isEnough
       room = level
+      // A leader that sleeps would go on to refuse writes by what it heard last.
+      if hasRoomAgain { wakeFollower(into: &effects) }
       // The journal keeps no damaged log any more when that is in its way.
       if !level.isEnough, let position = beginsAnew { (unsavedInstalled, beginsAnew) = (position, nil) }
       maybeTakeEntriesAgain(into: &effects)

@@ -59,6 +59,20 @@ import Testing
     #expect(world.machines.allSatisfy { $0.node.failure == nil })
   }
 
+  @Test func aTableThatFellAsleepWhileDisksWereFullTakesWritesAgain() throws {
+    let world = try Harness(3)
+    world.request(try world.elect(), Self.createWide)
+    let leader = try world.elect()
+    let followers = world.machines.filter { $0 !== leader }
+    for machine in followers { machine.node.stepRaft(machine.node.rows, .roomChanged(.scarce)) }
+    world.pass(.seconds(3))
+    #expect(world.reply(world.request(leader, Self.wide(1)))?.problem?.code == .diskFull)
+    #expect(leader.node.rows.raft.isQuiescent)
+    for machine in followers { machine.node.stepRaft(machine.node.rows, .roomChanged(.ample)) }
+    world.pass(.milliseconds(100))
+    #expect(world.reply(world.request(leader, Self.wide(1)))?.status == 201)
+  }
+
   /// It is in the log: it has to be applied, on the smallest node too.
   @Test(arguments: [Nanoseconds.zero, .seconds(60)])
   func aBatchThatWantsMoreMemoryThanThereIsIsApplied(retention: Nanoseconds) throws {
