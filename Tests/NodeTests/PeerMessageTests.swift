@@ -158,7 +158,7 @@ private func encoded(_ messages: [PeerMessage]) -> [UInt8] {
 
   @Test func rowsOfASnapshotHaveTheirGoldenBytes() {
     #expect(
-      encoded([.snapshot(ShardID(1), PeerSamples.snapshots[3])])
+      encoded([.snapshot(ShardID(1), PeerSamples.snapshots[6])])
         == [
           6, 32, 0, 0, 0,  // kind, length
           1, 0, 0, 0, 0, 0, 0, 0,  // shard
@@ -171,7 +171,7 @@ private func encoded(_ messages: [PeerMessage]) -> [UInt8] {
   }
 
   @Test func rowsThatWereChangedOnTheirWayAreRefused() {
-    var bytes = encoded([.snapshot(ShardID(1), PeerSamples.snapshots[3])])
+    var bytes = encoded([.snapshot(ShardID(1), PeerSamples.snapshots[6])])
     bytes[bytes.count - 1] ^= 1
     #expect(throws: DecodeError.self) { try PeerMessage.decodeAll(bytes) }
   }
@@ -247,7 +247,7 @@ private func encoded(_ messages: [PeerMessage]) -> [UInt8] {
 
   /// Those of every kind that stand in no other test: any byte that changes changes this.
   @Test func allSamplesHaveTheirGoldenChecksum() {
-    #expect(crc32c(encoded(PeerSamples.all)) == 0x47E2_1924)
+    #expect(crc32c(encoded(PeerSamples.all)) == 0x2F6B_7EE5)
   }
 
   @Test func aTruncatedPayloadIsRefusedAtEveryLength() {

@@ -147,12 +147,12 @@ import Testing
   }
 
   @Test func aNodeThatWasRestoredFromABackupIsRefusedAndJoinsAgain() throws {
-    let cluster = try started()
+    let cluster = try LocalCluster()
+    try cluster.start("n1", "n2")
     defer { end(cluster) }
     let here = ["--directory", cluster.directory]
     let directory = try ClusterDirectory(cluster.directory)
     let (data, files) = (directory.data(of: "n3"), FileManager.default)
-    cluster.stop("n3")
     try files.copyItem(atPath: data, toPath: data + ".backup")
     #expect(try run(Start.self, ["n3"] + here).error == nil)
     #expect(try run(Stop.self, ["n3"] + here).error == nil)
