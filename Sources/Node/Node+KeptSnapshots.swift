@@ -64,8 +64,8 @@ extension Node {
 
   /// What is kept for somebody is not worth that everybody's writes are refused: while room is short the oldest goes, then the next.
   func giveUpKeptWhenShort(_ replica: Replica) {
-    guard let oldest = replica.machine.catalog.pins.first, replica.isLeader, now >= replica.giveUpKeptAt,
-      isShortOfPages(replica), !replica.raft.isTransferring,
+    guard isShortOfPages(replica), let oldest = replica.machine.catalog.pins.first, replica.isLeader,
+      now >= replica.giveUpKeptAt, !replica.raft.isTransferring,
       hasRoomForOwnWork(of: replica)
     else { return }
     replica.giveUpKeptAt = now + Self.giveUpInterval

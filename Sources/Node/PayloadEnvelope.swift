@@ -28,16 +28,19 @@ package struct PayloadEnvelope: Equatable, Sendable {
   /// Leaves its place at the beginning of a payload.
   static func reserve(in writer: inout ByteWriter) {
     precondition(writer.count == 0, "an envelope stands first")
-    for _ in 0..<5 { writer.write(UInt64(0)) }
+    writer.bytes.append(contentsOf: repeatElement(0, count: byteCount))
   }
 
   /// Fills the place that was left.
   func patch(into payload: inout ByteWriter) {
-    payload.patch(session, at: 0)
-    payload.patch(sequence, at: 8)
-    payload.patch(incarnation.rawValue, at: 16)
-    payload.patch(nonce, at: 24)
-    payload.patch(blockSequence, at: 32)
+    precondition(payload.count >= Self.byteCount, "its place was left")
+    payload.bytes.withUnsafeMutableBytes { raw in
+      raw.storeBytes(of: session.littleEndian, toByteOffset: 0, as: UInt64.self)
+      raw.storeBytes(of: sequence.littleEndian, toByteOffset: 8, as: UInt64.self)
+      raw.storeBytes(of: incarnation.rawValue.littleEndian, toByteOffset: 16, as: UInt64.self)
+      raw.storeBytes(of: nonce.littleEndian, toByteOffset: 24, as: UInt64.self)
+      raw.storeBytes(of: blockSequence.littleEndian, toByteOffset: 32, as: UInt64.self)
+    }
   }
 
   init(_ payload: [UInt8]) throws(DecodeError) {
