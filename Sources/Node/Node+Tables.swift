@@ -116,6 +116,8 @@ extension Node {
         route(handle)
       }
     }
+    // Those wait there that came when its name was nobody's already.
+    routeWaiting(system)
   }
 
   /// Its log is needed as long as a superblock speaks of the shard. One that is being written may.

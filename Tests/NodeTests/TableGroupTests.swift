@@ -46,6 +46,16 @@ import Testing
     return try #require(machine.node.replica(table.id.shard)).raft
   }
 
+  /// The followers hear that the table is gone only with the next heartbeat.
+  @Test func aTableThatWasJustDroppedIsNotFoundAtAnyNode() {
+    create("t")
+    let dropped = world.request(world.machines[0], .dropTable("t"))
+    for _ in 0..<20 where world.reply(dropped) == nil { world.pass(.milliseconds(5)) }
+    let asked = world.machines.map { world.request($0, Harness.put(1)) }
+    world.pass(.milliseconds(500))
+    #expect(asked.allSatisfy { world.reply($0)?.problem?.code == .tableNotFound })
+  }
+
   @Test func aTableCanBeUsedEverywhereOnceItIsCreated() {
     for (number, name) in ["a", "b", "c"].enumerated() {
       create(name, at: number)
