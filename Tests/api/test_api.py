@@ -869,7 +869,7 @@ class A7_Members(Case):
 
 
 def damage_log(directory):
-    """Turns over a bit of the tenth block before the end of the newest segment."""
+    """Turns over a bit of the tenth block before the end of the log; the first one of a segment is not counted."""
 
     def blocks(path):
         with open(path, "rb") as file:
@@ -882,10 +882,9 @@ def damage_log(directory):
             offset += length
         return found
 
-    segments = {path: blocks(path) for path in glob.glob(f"{directory}/*.log")}
-    path = max((path for path, found in segments.items() if found), key=lambda path: segments[path][0])
+    _, offset, path = sorted((*block, path) for path in glob.glob(f"{directory}/*.log") for block in blocks(path)[1:])[-10]
     with open(path, "r+b") as file:
-        file.seek(segments[path][-10][1] + 300)
+        file.seek(offset + 300)
         byte = file.read(1)[0]
         file.seek(-1, 1)
         file.write(bytes([byte ^ 4]))
