@@ -48,7 +48,8 @@ extension Node {
   }
 
   private func canApply(_ replica: Replica) -> Bool {
-    fault == nil && !isClosing && replica.awaitedPage == nil && replica.applyStall == nil && !replica.hasLostState
+    fault == nil && !isClosing && !replica.isGone && replica.awaitedPage == nil && replica.applyStall == nil
+      && !replica.hasLostState
   }
 
   /// A checkpoint that speaks of an entry waits until the log has it, and a full log may wait for the checkpoint: so what is applied
