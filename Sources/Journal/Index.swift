@@ -236,7 +236,7 @@ struct ShardLog: Sendable {
 /// All shards of the journal; a slot is a shard's position here and never changes.
 struct ShardTable: Sendable {
   var logs: [ShardLog] = []
-  private var slots: [ShardID: Int] = [:]
+  private var slots = ShardMap<Int>()
   private var forgotten: [Int] = []
 
   func slot(of shard: ShardID) -> Int? {

@@ -60,9 +60,7 @@ package final class Node {
   let journal: Journal
   /// In the order in which they were made.
   private(set) var replicas: [Replica]
-  /// The same by number, and their numbers: halving thousands of those costs less than hashing one.
-  private var byShard: [Replica]
-  private var shardNumbers: [UInt64]
+  private var byShard = ShardMap<Replica>()
   /// The first of them, which has the catalog.
   let system: Replica
   var attention = Attention()
@@ -133,8 +131,7 @@ package final class Node {
     self.journal = journal
     replicas = opened.replicas
     system = opened.replicas[0]
-    byShard = opened.replicas.sorted { $0.shard < $1.shard }
-    shardNumbers = byShard.map(\.shard.rawValue)
+    for replica in opened.replicas { byShard[replica.shard] = replica }
     beganWithSnapshot = opened.hadSnapshot
     losses = opened.losses
     tables = TableWork(opened)
@@ -155,35 +152,19 @@ package final class Node {
     attention.checkpointed = replicas.filter { $0.checkpointed != nil }
   }
 
-  func replica(_ shard: ShardID) -> Replica? {
-    let place = place(of: shard)
-    return place < shardNumbers.count && shardNumbers[place] == shard.rawValue ? byShard[place] : nil
-  }
-
-  private func place(of shard: ShardID) -> Int {
-    var (low, high) = (0, shardNumbers.count)
-    while low < high {
-      let middle = (low + high) >> 1
-      if shardNumbers[middle] < shard.rawValue { low = middle + 1 } else { high = middle }
-    }
-    return low
-  }
+  func replica(_ shard: ShardID) -> Replica? { byShard[shard] }
 
   func add(_ replica: Replica) {
     if replica.hasLostState { attention.lostStates += 1 }
     if !canGetLog(of: replica) { fail("the log of shard \(replica.shard.rawValue) is damaged, and nobody else has it") }
     replicas.append(replica)
-    let place = place(of: replica.shard)
-    byShard.insert(replica, at: place)
-    shardNumbers.insert(replica.shard.rawValue, at: place)
+    byShard[replica.shard] = replica
     touch(replica)
   }
 
   func remove(_ replica: Replica) {
     replicas.removeAll { $0 === replica }
-    let place = place(of: replica.shard)
-    byShard.remove(at: place)
-    shardNumbers.remove(at: place)
+    byShard[replica.shard] = nil
   }
 
   /// Takes one event. Effects are appended to `output`; performing them is the driver's, after `.turnEnded`.

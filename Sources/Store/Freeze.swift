@@ -12,7 +12,7 @@ extension Store {
     state.pointee.allowsLargeBatch = false
     // A page of a discarded tree still names children that are freed already: they stay below the end until it is gone itself.
     if !mayHaveDiscarded { trim() }
-    for state in shardStates where state.pointee.touched == epoch { writeRecord(of: state) }
+    for state in shardStates.values where state.pointee.touched == epoch { writeRecord(of: state) }
     moveBitmaps()
     checkpoint.superblock = superblockOfNow()
     listWrites()

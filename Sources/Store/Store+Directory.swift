@@ -101,10 +101,9 @@ extension Store {
   }
 
   private func findSlowly(_ shard: ShardID) throws(PageMissing) -> UnsafeMutablePointer<ShardState>? {
-    let place = place(of: shard)
-    if place < shardStates.count, shardStates[place].pointee.shard == shard {
-      lastShard = shardStates[place]
-      return lastShard
+    if let state = shardStates[shard] {
+      lastShard = state
+      return state
     }
     guard let record = try directoryRecord(shard) else { return nil }
     return addState(shard, record, touched: Epoch(0))
@@ -121,15 +120,6 @@ extension Store {
     return record
   }
 
-  private func place(of shard: ShardID) -> Int {
-    var (low, high) = (0, shardStates.count)
-    while low < high {
-      let middle = (low + high) / 2
-      if shardStates[middle].pointee.shard < shard { low = middle + 1 } else { high = middle }
-    }
-    return low
-  }
-
   private func addState(
     _ shard: ShardID, _ record: DirectoryRecord, touched: Epoch
   ) -> UnsafeMutablePointer<ShardState> {
@@ -137,7 +127,7 @@ extension Store {
     tree.initialize(to: record.tree)
     let state = UnsafeMutablePointer<ShardState>.allocate(capacity: 1)
     state.initialize(to: ShardState(shard: shard, tree: tree, metadata: record.metadata, touched: touched))
-    shardStates.insert(state, at: place(of: shard))
+    shardStates[shard] = state
     lastShard = state
     return state
   }
@@ -177,7 +167,7 @@ extension Store {
     var key = shard.rawValue.bigEndian
     let removed = withUnsafeBytes(of: &key) { delete(directory, $0) }
     precondition(removed || state.pointee.touched == Epoch(0), "a shard stands in the directory")
-    shardStates.remove(at: place(of: shard))
+    shardStates[shard] = nil
     lastShard = nil
     Store.deallocate(state)
     changeCount += 1

@@ -83,7 +83,7 @@ package final class Store {
 
   // Trees: Store+Directory.swift
   let directory: UnsafeMutablePointer<Tree>
-  var shardStates: [UnsafeMutablePointer<ShardState>] = []
+  var shardStates = ShardMap<UnsafeMutablePointer<ShardState>>()
   let path: UnsafeMutablePointer<PathStep>
   /// Key of the last walk: Tree+Walk.swift.
   let walkedKey: UnsafeMutableRawPointer
@@ -158,7 +158,7 @@ package final class Store {
     state.deallocate()
     frames.pointee.deallocate()
     frames.deinitialize(count: 1).deallocate()
-    for state in shardStates { Store.deallocate(state) }
+    for state in shardStates.values { Store.deallocate(state) }
     directory.deallocate()
     path.deallocate()
     scratchPage.deallocate()
