@@ -319,6 +319,8 @@ extension Journal {
   }
 
   package var isFull: Bool { shortage != nil }
+  /// A whole segment more may be written before that.
+  package var isSegmentBeforeFull: Bool { !isDiskFull && freeBytes >= settings.reserveBytes + settings.segmentBytes }
 
   /// Orders wait and cannot be written before a segment is ready.
   package var isStalled: Bool {

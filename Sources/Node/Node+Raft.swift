@@ -82,7 +82,8 @@ extension Node {
 
   /// Entries that every voter has need not be kept for anybody. When the log is longer than its share, or the disk has had no room for
   /// more of it for a while, a leader keeps what those lack that answer or get a snapshot, as long as it may be half as long again
-  /// and takes deletes; beyond that nothing.
+  /// and takes deletes; beyond that nothing. But where one snapshot has followed another, that was too little: then it keeps all that
+  /// costs nobody a write.
   func tellLogHeld(_ replica: Replica) {
     var held = replica.raft.retainedFrom.previous
     if room.isDiskFull || journal.isLonger(than: settings.limits.logKeptBytesMax) {
@@ -96,9 +97,10 @@ extension Node {
   }
 
   private func neededByLive(_ replica: Replica) -> LogIndex? {
-    guard !journal.isLonger(than: settings.limits.logKeptBytesMax / 2 * 3), journal.hasRoomForDeletes else {
-      return nil
-    }
+    let isKept =
+      !journal.isLonger(than: settings.limits.logKeptBytesMax / 2 * 3)
+      || replica.sending.isRepeated(at: now) && journal.isSegmentBeforeFull
+    guard isKept, journal.hasRoomForDeletes else { return nil }
     let needed = [replica.sending.outgoing?.record.appliedIndex, replica.raft.matchOfLive].compactMap { $0 }.min()
     return needed.map { $0 == .zero ? .zero : $0.previous }
   }

@@ -44,12 +44,19 @@ struct SnapshotSending {
   var count: UInt64 = 0
   /// Not before this time another one is made.
   var againAt = Instant.zero
+  /// Until then its receivers may be getting the log behind the last one; and whether that was made in this time of the one before.
+  var catchingUpUntil = Instant.zero
+  var followsAnother = false
+
+  /// One that followed another is being sent, or the log behind it.
+  func isRepeated(at now: Instant) -> Bool { followsAnother && (hasOutgoing || now < catchingUpUntil) }
 }
 
 extension Node {
   private static let offerInterval = Nanoseconds.milliseconds(300)
   private static let askedInterval = Nanoseconds.seconds(2)
   private static let againInterval = Nanoseconds.seconds(5)
+  private static let catchingUpTime = Nanoseconds.seconds(30)
   private static let awayMax = Nanoseconds.seconds(10)
 
   /// When sending has something to do, if nothing happens.
@@ -101,6 +108,7 @@ extension Node {
     do throws(PageMissing) {
       let tree = try store.keep(replica.shard)
       replica.sending.count += 1
+      replica.sending.followsAnother = now < replica.sending.catchingUpUntil
       var kept = record
       kept.hardState = HardState()
       replica.sending.outgoing = OutgoingSnapshot(id: boot << 24 | replica.sending.count, record: kept, tree: tree)
@@ -163,6 +171,7 @@ extension Node {
     }
     store.letGo(outgoing.tree)
     replica.sending.outgoing = nil
+    replica.sending.catchingUpUntil = now + Self.catchingUpTime
     roomCameBack()
     for receiver in outgoing.receivers { send(.snapshot(replica.shard, .gone(id: outgoing.id)), to: receiver.node) }
   }

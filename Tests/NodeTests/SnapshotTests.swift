@@ -237,6 +237,16 @@ import Testing
     #expect(world.machines.allSatisfy { $0.node.store.heldBytes == 0 })
   }
 
+  /// The log behind the first one is gone before it has come; behind the second it is kept.
+  @Test func oneSnapshotDoesNotFollowTheOtherUnderSteadyWrites() throws {
+    let world = try makeWorld { $0.snapshotBytesPerSecond = 10_000 }
+    let away = try leaveBehind(world)
+    world.isolated = []
+    for _ in 0..<50 { try put(world, 0..<10) }
+    #expect(installed(away) == 2)
+    #expect(try away.node.rows.appliedIndex == world.leader().node.rows.appliedIndex)
+  }
+
   @Test func aFullLogRefusesNoWritesForANodeThatIsAway() throws {
     let world = try makeWorld { $0.logKeptBytesMax = 512 << 10 }
     let leader = try world.elect()
