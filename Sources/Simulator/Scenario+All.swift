@@ -11,7 +11,10 @@ extension Scenario {
   private static let undisturbed = Nanoseconds.seconds(1)
 
   private static let damage: [Scenario] = [
-    Scenario(1, "power-loss", shows: [.tornWrite]) { $0.every(3, .crashAllAtAcknowledgement) },
+    Scenario(1, "power-loss", shows: [.tornWrite]) {
+      $0.every(3, .crashAllAtAcknowledgement)
+      $0.every(2, .crash(.follower, .logWrites(1), restartAfter: .milliseconds(20)))
+    },
     Scenario(
       2, "damaged-pages", shows: [.rotRewritten, .stateRestored], traits: { ($0.keys, $0.readsThePast) = (300, false) }
     ) {
