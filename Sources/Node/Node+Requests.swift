@@ -193,6 +193,8 @@ extension Node {
     guard let replica = replica(shard), replica.isLeader || fault != nil || relays(operation, of: node) else {
       return send(.forwardReply(id: id, .notLeader(self.replica(shard)?.leader)), to: node)
     }
+    // A read there waits to hear what is committed.
+    if case .presentVersion = operation, replica !== system { stepRaft(replica, .commitUrgent) }
     let remaining = min(remaining, settings.limits.deadlineMax)
     var request = PendingRequest(
       origin: origin, deadline: now + remaining, shard: shard, operation: operation, stage: .waitingForLeader)

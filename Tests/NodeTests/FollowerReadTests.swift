@@ -14,8 +14,7 @@ import Testing
     let leader = try world.elect()
     world.request(leader, Harness.createTable)
     world.request(leader, Harness.put(1))
-    // The followers hear that it is committed with the next heartbeat.
-    world.pass(.milliseconds(100))
+    // The followers have not heard yet that it is committed.
     return (world, leader, try #require(world.machines.first { $0 !== leader }))
   }
 
