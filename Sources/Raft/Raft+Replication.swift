@@ -56,7 +56,7 @@ extension RaftGroup {
 
   /// Entries stand in for a heartbeat as long as everybody answers them as soon as one. Who left is to be forgotten with the next.
   private var areAnswersFresh: Bool {
-    let since = settings.heartbeatInterval
+    let since = settings.pauseAfterEntries
     return leadership?.followers.allSatisfy { $0.leftAt == nil && !$0.isProbing && $0.answeredSentAt + since >= clock }
       ?? false
   }
@@ -99,7 +99,7 @@ extension RaftGroup {
     let before = effects.messages.count
     for i in 0..<followerCount { feed(i, into: &effects) }
     guard effects.messages.count - before >= followerCount, areAnswersFresh else { return }
-    leadership?.heartbeatAt = clock + settings.heartbeatInterval
+    leadership?.heartbeatAt = clock + settings.pauseAfterEntries
   }
 
   /// Sends follower `i` all that it may be sent now; orders from disk what is not in memory.

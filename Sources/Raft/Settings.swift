@@ -16,7 +16,7 @@ package final class SharedRaftSettings: Sendable {
 }
 
 package struct RaftSettings: Equatable, Sendable {
-  /// A leader sends to every follower at least this often. Candidates repeat unanswered requests as often.
+  /// A leader sends to every follower at least this often, but see `pauseAfterEntries`. Candidates repeat unanswered requests as often.
   package var heartbeatInterval = Nanoseconds.milliseconds(60)
   /// An election timeout is drawn uniformly from min ... max. The minimum is also how long a voter stands by a leader
   /// that it has heard from.
@@ -56,6 +56,13 @@ package struct RaftSettings: Equatable, Sendable {
   /// How long a leader may serve reads after sending what a quorum answered: what a voter stands by, less the drift.
   package var leaseDuration: Nanoseconds {
     Nanoseconds(electionTimeoutMin.rawValue / 100 * (100 - clockDriftPercent))
+  }
+
+  /// How long entries stand in for heartbeats. Groups that may be quiescent come by the thousand: with ten writes a second each, every
+  /// write would be followed by a round of heartbeats. So theirs stand in for two, if three more fit into an election timeout.
+  var pauseAfterEntries: Nanoseconds {
+    let isLong = quiesceAfter != nil && heartbeatInterval.rawValue * 5 <= electionTimeoutMin.rawValue
+    return isLong ? heartbeatInterval + heartbeatInterval : heartbeatInterval
   }
 
   /// What the entries of one append message cost at most.
