@@ -89,18 +89,13 @@ extension Node {
     }
   }
 
-  private static let systemCacheBytes = 64 << 10
-
   /// Ends the turn for those to whom something happened.
   func settleTouched() {
     for replica in attention.touched {
       replica.isTouched = false
       guard !replica.isGone else { continue }
       if replica.raft.isQuiescent { replica.rest() }
-      // This group never sleeps. What everybody has of its log nobody asks for.
-      if replica === system, replica.raft.retainedFrom == replica.raft.lastIndex {
-        replica.raft.trimCache(to: Self.systemCacheBytes)
-      }
+      replica.raft.evictHeldByAll()
       noteClaim(of: replica)
       noteMoving(replica)
       attention.schedule(replica, at: nextDeadline(replica))

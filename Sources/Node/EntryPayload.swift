@@ -67,7 +67,7 @@ package struct EntryBuilder: Sendable {
     precondition(count > 0, "an entry holds a command")
     writer.patch(UInt32(count), at: 1)
     count = 0
-    if writer.bytes.capacity - writer.count <= writer.count / 8 { return takeBuffer() }
+    if writer.bytes.capacity - writer.count <= max(16, writer.count / 8) { return takeBuffer() }
     let payload = writer.bytes.withUnsafeBytes { grown in
       [UInt8](unsafeUninitializedCapacity: grown.count) { exact, used in
         UnsafeMutableRawBufferPointer(exact).copyMemory(from: grown)

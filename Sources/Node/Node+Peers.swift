@@ -35,6 +35,8 @@ struct Outbox {
   private var payloads: [ByteWriter] = []
   /// Of the messages that wait.
   private(set) var bytes = 0
+  /// Of the last payload, within bounds: the next one is mostly like it.
+  private var lastBytes = 0
 
   var isEmpty: Bool { bytes == 0 }
 
@@ -47,12 +49,13 @@ struct Outbox {
   }
 
   private mutating func begin(_ message: PeerMessage) {
-    writer = ByteWriter(capacity: PayloadEnvelope.byteCount + message.byteCountGuess)
+    writer = ByteWriter(capacity: max(PayloadEnvelope.byteCount + message.byteCountGuess, lastBytes))
     PayloadEnvelope.reserve(in: &writer)
   }
 
   private mutating func seal() {
     guard writer.count > 0 else { return }
+    lastBytes = min(writer.count, 32 << 10)
     payloads.append(writer)
     writer = ByteWriter()
   }

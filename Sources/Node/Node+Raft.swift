@@ -17,10 +17,7 @@ extension Node {
   /// effects are then carried out at once. The lists that were taken are the next ones to be filled, so that they keep their memory.
   func carryOutRaft(_ replica: Replica) {
     touch(replica)
-    if !raftEffects.isEmpty {
-      var taken = RaftEffects()
-      swap(&taken, &spareRaftEffects)
-      swap(&taken, &raftEffects)
+    if var taken = raftEffects.take(leaving: &spareRaftEffects) {
       for order in taken.persist { journal.append(shard: replica.shard, order: order) }
       for message in taken.messages { send(.raft(message), to: message.to.node) }
       for order in taken.loads { journal.load(order, into: &journalEffects) }

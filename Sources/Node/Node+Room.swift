@@ -76,7 +76,7 @@ extension Node {
     guard room.isDiskFull || journal.isLonger(than: settings.limits.logKeptBytesMax), now >= room.lookAtLogsAt else {
       return
     }
-    room.lookAtLogsAt = now + Self.votersInterval
+    room.lookAtLogsAt = now + Self.logsInterval
     for replica in replicas { tellLogHeld(replica) }
   }
 
@@ -91,7 +91,8 @@ extension Node {
     room.isDiskFull = hasLasted || journal.isDiskFull && !journal.hasRoomForDeletes
   }
 
-  private static let votersInterval = Nanoseconds.milliseconds(10)
+  private static let logsInterval = Nanoseconds.milliseconds(10)
+  private static let votersInterval = Nanoseconds.milliseconds(250)
 
   /// Looks again how much room there is, and tells Raft, which tells the leader.
   func noteRoom() {

@@ -140,7 +140,7 @@ extension Node {
       replica.unstamped.append(
         UnstampedBatch(
           payload: replica.batch.finish(), handles: replica.batchHandles, patchedPages: replica.batchPatchedPages))
-      replica.batchHandles.removeAll(keepingCapacity: true)
+      replica.batchHandles.removeAll(keepingCapacity: replica.batchHandles.count > 1)
       replica.patchedPages += replica.batchPatchedPages
       replica.batchPatchedPages = 0
     }

@@ -203,7 +203,7 @@ final class Replica {
     if backlog.isEmpty { _ = committed.popFirst() } else { backlog.removeFirst() }
   }
 
-  var isLeader: Bool { if case .leader = raft.role { true } else { false } }
+  var isLeader: Bool { raft.isLeader }
   /// Who leads, as far as this node knows.
   var leader: NodeID? { raft.leader?.node }
   var leaderName: String? { leader?.description }

@@ -65,7 +65,7 @@ struct Progress: Sendable {
   }
 
   var inflightCount: Int { inflight.count }
-  var isProbing: Bool { state != .replicate }
+  var isProbing: Bool { if case .replicate = state { false } else { true } }
   var awaitsSnapshot: Bool { if case .snapshot = state { true } else { false } }
   /// Who has left gets none.
   var isToGetSnapshot: Bool { awaitsSnapshot && leftAt == nil }
@@ -160,5 +160,13 @@ struct Progress: Sendable {
     next = index
     inflight.removeAll()
     inflightBytes = 0
+  }
+}
+
+extension [Progress] {
+  /// Something that is known of a member; zero of any other.
+  @inline(__always) func value(of member: Member, _ read: (borrowing Progress) -> UInt64) -> UInt64 {
+    for i in indices where self[i].member == member { return read(self[i]) }
+    return 0
   }
 }

@@ -5,14 +5,14 @@ import Primitives
 extension RaftGroup {
   /// Commits what a quorum holds durably, this replica's own disk being one of them.
   func maybeCommit(into effects: inout RaftEffects) {
-    guard leadership != nil else { return }
-    let reached = LogIndex(configuration.quorumValue(above: log.commitIndex.rawValue) { match(of: $0).rawValue })
+    guard leadership != nil, heldByAll < log.lastIndex else { return }
+    let reached = LogIndex(configuration.quorumValue(above: log.commitIndex.rawValue) { match(of: $0) })
     if reached > log.commitIndex, mayCommit(log.term(at: reached)) {
       commit(through: reached, into: &effects)
       maybeAnswerReads(into: &effects)
     }
     // Learners too: while one gets a snapshot, what follows it is kept.
-    let held = LogIndex(configuration.allMembersValue { match(of: $0).rawValue })
+    let held = LogIndex(configuration.allMembersValue { match(of: $0) })
     heldByAll = max(heldByAll, min(held, log.commitIndex))
   }
 
@@ -23,11 +23,11 @@ extension RaftGroup {
     return entryTerm == term
   }
 
-  private func match(of member: Member) -> LogIndex {
+  private func match(of member: Member) -> UInt64 {
     #if PLANTED_BUGS
-      if PlantedBug.leaderCountsUnflushed.isPlanted, member == me { return log.lastIndex }
+      if PlantedBug.leaderCountsUnflushed.isPlanted, member == me { return log.lastIndex.rawValue }
     #endif
-    return member == me ? log.durableIndex : (progress(of: member)?.match ?? .zero)
+    return member == me ? log.durableIndex.rawValue : leadership?.followers.value(of: member) { $0.match.rawValue } ?? 0
   }
 
   /// Hands out everything up to `index` that is in memory for applying.

@@ -16,7 +16,7 @@ extension RaftGroup {
     precondition(isMembershipMoving || configuration.voters.contains(me) && configuration.isSettled, "a change moves")
     precondition(persistedOrder <= lastOrder, "orders are numbered")
     if lastOrder > 0 {
-      precondition(unsavedFrom == nil && !hardStateChanged, "each step orders what it changed")
+      precondition(unsaved.isEmpty && !hardStateChanged, "each step orders what it changed")
       precondition(hardStateOrder <= lastOrder, "the hard state is in an order")
     }
     checkRole()

@@ -69,7 +69,7 @@ extension RaftGroup {
 
   /// Answers all under the lease, or those whose round a quorum confirmed; then starts the next round.
   func maybeAnswerReads(into effects: inout RaftEffects) {
-    guard let reads = leadership?.reads, reads.count > 0, hasCommittedInTerm else { return }
+    guard leadership?.reads.count != 0, let reads = leadership?.reads, hasCommittedInTerm else { return }
     if canServeRead(at: clock) {
       leadership?.reads.removeAll()
       return answer(reads.all, at: log.commitIndex, into: &effects)

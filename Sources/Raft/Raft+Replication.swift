@@ -71,8 +71,9 @@ extension RaftGroup {
   /// A quorum has answered something sent at this time or later; the leader itself always has. Kept, since every leased
   /// read asks for it.
   func refreshQuorumSentAt() {
+    guard let followers = leadership?.followers else { return }
     let sentAt = configuration.quorumValue { member in
-      member == me ? Instant.never.nanoseconds : (progress(of: member)?.answeredSentAt.nanoseconds ?? 0)
+      member == me ? Instant.never.nanoseconds : followers.value(of: member) { $0.answeredSentAt.nanoseconds }
     }
     leadership?.quorumSentAt = Instant(nanoseconds: sentAt)
   }
@@ -106,17 +107,17 @@ extension RaftGroup {
   func feed(_ i: Int, into effects: inout RaftEffects) {
     while let next = nextToSend(i) {
       guard let previousTerm = previousTerm(i), next > log.floor else { return feedFromDisk(i, into: &effects) }
-      let entries = log.entries(from: next, bytesMax: settings.appendBytesMax)
+      let isNewest = unsaved.count == 1 && next == log.lastIndex
+      let entries = isNewest ? unsaved : log.entries(from: next, bytesMax: settings.appendBytesMax)
       sendAppend(i, previousTerm, entries, into: &effects)
     }
   }
 
   /// The next index for follower `i`, if something may and need be sent.
   private func nextToSend(_ i: Int) -> LogIndex? {
-    guard let next = leadership?.followers[i].next, leadership?.followers[i].load == nil,
-      leadership?.followers[i].maySend(settings) == true
+    guard let next = leadership?.followers[i].next, next <= log.lastIndex || leadership?.followers[i].isProbing == true
     else { return nil }
-    return next <= log.lastIndex || leadership?.followers[i].isProbing == true ? next : nil
+    return leadership?.followers[i].load == nil && leadership?.followers[i].maySend(settings) == true ? next : nil
   }
 
   /// The term of the entry before the next one for follower `i`, if it is known.
@@ -214,7 +215,7 @@ extension RaftGroup {
     guard reply.sentAt <= clock else { return }
     let provenAt = provenTime(reply)
     leadership?.followers[i].heard(sentAt: provenAt, readRound: reply.readRound, room: reply.room)
-    refreshQuorumSentAt()
+    if provenAt > leadership?.quorumSentAt ?? .zero { refreshQuorumSentAt() }
     heardOfQuiescence(i, reply, into: &effects)
     switch reply.outcome {
     case .accepted(let match, let received):

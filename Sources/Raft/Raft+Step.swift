@@ -132,7 +132,7 @@ extension RaftGroup {
     }
     log.append(entries, order: lastOrder + 1)
     for entry in entries where entry.kind == .configuration { adopt(entry) }
-    unsavedFrom = min(unsavedFrom ?? first.index, first.index)
+    unsaved = unsaved.isEmpty ? Array(entries) : unsaved.filter { $0.index < first.index } + entries
   }
 
   /// A configuration is in force from the moment it is appended.
@@ -194,16 +194,15 @@ extension RaftGroup {
   func finish(into effects: inout RaftEffects) {
     if isMembershipMoving { advanceMembership(into: &effects) }
     if hardState.promised != nil { maybeKeepPromise(into: &effects) }
-    if hardStateChanged || unsavedFrom != nil || unsavedInstalled != nil {
+    if hardStateChanged || !unsaved.isEmpty || unsavedInstalled != nil {
       lastOrder += 1
-      let entries = unsavedFrom.map { log.entries(from: $0, through: log.lastIndex) } ?? []
       effects.persist.append(
         PersistOrder(
           id: lastOrder, hardState: hardStateChanged ? writtenHardState : nil, installed: unsavedInstalled,
-          entries: entries))
+          entries: unsaved))
       hardStateChanged = false
       unsavedInstalled = nil
-      unsavedFrom = nil
+      unsaved = []
     }
     if leader != announcedLeader || term != announcedTerm {
       (announcedLeader, announcedTerm) = (leader, term)

@@ -124,8 +124,8 @@ package final class RaftGroup {
   /// The order that makes the present hard state durable.
   var hardStateOrder: PersistID = 0
   var hardStateChanged = false
-  /// The first entry that this step appended.
-  var unsavedFrom: LogIndex?
+  /// The entries that this step appended: the end of the log. Its order and its messages share them.
+  var unsaved: [Entry] = []
   /// Where this step let the log begin anew.
   var unsavedInstalled: LogPosition?
   /// Messages that speak of a hard state that is not durable yet.
@@ -224,6 +224,8 @@ extension RaftGroup {
   package var cachedBytes: Int { log.cachedBytes }
   /// The oldest entries leave the memory as soon as they are applied and durable, but for so many bytes.
   package func trimCache(to bytes: Int) { log.evict(cacheBytesMax: bytes) }
+  /// So do those that every member has: nobody asks for them, and the next entry gets memory that the processor has at hand.
+  package func evictHeldByAll() { log.evict(cacheBytesMax: 0, through: heldByAll) }
   package var unappliedBytes: Int { log.unappliedBytes }
   /// The oldest entry that some voter may need: the last one held by all, whose term a follower may be asked for. Zero or one
   /// while nothing is known. A caller that drops later ones has to be ready to send a snapshot.

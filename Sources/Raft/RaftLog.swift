@@ -73,7 +73,7 @@ struct RaftLog: Sendable {
   }
 
   /// The same, appended to a list.
-  func appendEntries(from: LogIndex, through: LogIndex, to list: inout [Entry]) {
+  @inline(__always) func appendEntries(from: LogIndex, through: LogIndex, to list: inout [Entry]) {
     guard from <= through else { return }
     precondition(from > floor && through <= lastIndex, "entries in memory")
     for position in offset(of: from)...offset(of: through) { list.append(entries[position]) }
@@ -172,8 +172,8 @@ extension RaftLog {
   }
 
   /// Drops entries that are applied and durable from memory, oldest first, until the rest is within the budget.
-  mutating func evict(cacheBytesMax: Int) {
-    let limit = min(appliedIndex, durableIndex)
+  mutating func evict(cacheBytesMax: Int, through last: LogIndex = LogIndex(.max)) {
+    let limit = min(appliedIndex, durableIndex, last)
     while cachedBytes > cacheBytesMax, floor < limit, let entry = entries.popFirst() {
       cachedBytes -= entry.cost
       floor = floor.next
