@@ -121,6 +121,7 @@ extension Node {
     )
     if replica.hasLostState { earliest = min(earliest, replica.lost?.askAt ?? .never) }
     if replica.isLeader, isHistoryAging(replica) { earliest = min(earliest, replica.advanceAt) }
+    if replica.hasKeysToExpire { earliest = min(earliest, replica.expiry.deadline) }
     return earliest
   }
 

@@ -156,7 +156,7 @@ extension Node {
   /// What the node itself proposes is no client's command.
   private func count(_ outcome: Tables.Reply) {
     switch outcome {
-    case .advanced, .tableRemoved: statistics.ownCommandsApplied += 1
+    case .advanced, .expired, .tableRemoved: statistics.ownCommandsApplied += 1
     default: statistics.commandsApplied += 1
     }
   }

@@ -139,6 +139,7 @@ extension Node {
   /// Answers and forgets a request; nothing happens when it was answered already.
   func finish(_ handle: RequestHandle, _ reply: Reply) {
     guard let request = requests.remove(handle) else { return }
+    if request.isResent { return answer(request.origin, reply.afterResending) }
     answer(request.origin, reply)
   }
 
@@ -218,10 +219,10 @@ extension Node {
     }
   }
 
-  /// A write that was sent and not answered is never sent again; a read is.
+  /// A write that was sent and not answered is sent again only with an idempotency key; a read is.
   func abandonForwards(to node: NodeID) {
     for handle in requests.handles(where: { $0.stage == .forwarded(node) }) {
-      guard let request = requests[handle] else { continue }
+      guard let request = requests[handle], !maybeResend(handle, request) else { continue }
       if request.operation.isWrite {
         finish(handle, Reply(.outcomeUnknown("The connection to \(node) broke after the request was sent to it.")))
       } else {
@@ -242,7 +243,8 @@ extension Node {
       return false
     }
     for handle in handles {
-      guard let request = requests[handle], case .forwarded(let old) = request.stage else { continue }
+      guard let request = requests[handle], case .forwarded(let old) = request.stage, !maybeResend(handle, request)
+      else { continue }
       guard request.operation.isWrite else {
         route(handle)
         continue

@@ -173,11 +173,12 @@ extension Node {
       return
     }
     var record = replica.record
-    let hasHistory = record.totals.history.records > 0 || all.entries != all.audit.rows
+    let hasHistory = record.totals.history.records > 0 || all.entries != all.audit.rows + all.audit.idempotency.entries
     guard replica !== system, !hasHistory, isStateTrusted(replica), replica.point.isBefore(salvage.goal) else {
       return giveUpSalvage(replica)
     }
     (record.totals.stateHash, record.totals.rows) = (all.audit.stateHash, all.audit.rows)
+    record.totals.idempotency.bytes = all.audit.idempotency.bytes
     let machine = ShardMachine(
       replica.machine.catalog.table(replica.table), shard: replica.shard.incoming, totals: record.totals,
       beside: system.machine)

@@ -54,6 +54,9 @@ extension Node {
       do throws(Refusal) {
         try withBytes(body, []) { (body, _) throws(Refusal) in try commands.batch(json: body, catalog: catalog) }
       } catch { throw crossShard(replica, error) ?? error }
+    case .once(let key, let write):
+      try encode(replica, write)
+      makeOnce(key)
     default: try encodeCatalogChange(replica, operation, catalog)
     }
   }
@@ -234,6 +237,7 @@ extension Node {
     case .advanced(let isFinished):
       replica.advanceInFlight = false
       if !isFinished { replica.advanceAt = now }
+    case .expired(let isFinished): replica.expiry.isUnfinished = !isFinished
     case .tableRemoved(let table): tableRemoved(table)
     case .tableNotFound: tables.closing.removeAll()
     default: break
@@ -257,7 +261,16 @@ extension Node {
   }
 
   private func reply(_ outcome: Tables.Reply, to operation: Operation) -> Reply {
+    if case .once(_, let write) = operation { return reply(outcome, to: write) }
     switch outcome {
+    case .replayed(let first):
+      statistics.writesReplayed += 1
+      var reply = reply(first, to: operation)
+      reply.isReplayed = true
+      return reply
+    case .keyMismatch, .superseded, .tooManyKeys:
+      guard let refusal = outcome.refusal(table: operation.table) else { preconditionFailure("these are refusals") }
+      return Reply(problem(refusal, of: operation))
     case .row(let row): return reply(row, to: operation)
     case .batch(let rows):
       var reply = Reply(status: 200)
@@ -278,7 +291,7 @@ extension Node {
     case .tooManyTables: return Reply(Problem(.tooLarge, "The limit of tables is reached. Drop one first."))
     case .tooManyNodes:
       return Reply(Problem(.tooLarge, "The limit of recorded nodes is reached. Use the number of a removed one."))
-    case .advanced, .malformed:
+    case .advanced, .expired, .malformed:
       return Reply(Problem(.internalError, "The command was not understood. Please report this with the request id."))
     }
   }
@@ -314,6 +327,7 @@ extension Node {
 extension Node {
   /// What Tables refused, as the API says it; of a batch with the row that it is about.
   func problem(_ refusal: Refusal, of operation: Operation) -> Problem {
+    if case .once(_, let write) = operation { return self.problem(refusal, of: write) }
     var problem = Problem(refusal, of: operation)
     guard let position = refusal.operation, let place = place(position, in: operation) else { return problem }
     problem.table = place.table
@@ -344,6 +358,7 @@ extension Operation {
     case .get(let path, _), .put(let path, _, _), .patch(let path, _, _), .delete(let path, _): path.table
     case .scan(let query): query.table
     case .snapshot(_, let read), .follower(let read): read.table
+    case .once(_, let write): write.table
     case .describeTable(let name), .dropTable(let name): name
     default: nil
     }
@@ -408,6 +423,8 @@ extension ErrorCode {
     case .internal: self = .internalError
     case .snapshotTooOld: self = .snapshotTooOld
     case .crossShard: self = .crossShard
+    case .idempotencyMismatch: self = .idempotencyMismatch
+    case .overloaded: self = .overloaded
     }
   }
 }

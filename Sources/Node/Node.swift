@@ -264,6 +264,7 @@ package final class Node {
     forEachTouched {
       proposeBatch($0)
       proposeAdvance($0)
+      if $0.hasKeysToExpire { proposeExpiry($0) }
       followMembers($0)
     }
     askForTimestamps()
@@ -311,6 +312,8 @@ package struct NodeStatistics: Sendable {
   /// Commands of clients, and those that the leader itself proposes in the background.
   package var commandsApplied: UInt64 = 0
   package var ownCommandsApplied: UInt64 = 0
+  /// Answered from the record of their idempotency key.
+  package var writesReplayed: UInt64 = 0
   package var entriesApplied: UInt64 = 0
   package var reads: UInt64 = 0
   package var readRounds: UInt64 = 0

@@ -107,6 +107,9 @@ package struct NodeLimits: Sendable {
   package var statusWait = Nanoseconds.milliseconds(700)
   /// How long a forwarded write may go on when its leader was replaced.
   package var forwardGrace = Nanoseconds.seconds(1)
+  /// The outcome of a write with an idempotency key is kept at least so long, in at most so many bytes of each shard.
+  package var idempotencyTime = Nanoseconds.seconds(24 * 3600)
+  package var idempotencyBytesMax: UInt64 = 1 << 30
   /// Deadlines of clients are cut to this.
   package var deadlineMax = Nanoseconds.seconds(120)
 

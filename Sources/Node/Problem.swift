@@ -18,6 +18,7 @@ package enum ErrorCode: UInt8, CaseIterable, Sendable {
   case deadlineExceeded
   case snapshotTooOld
   case crossShard
+  case idempotencyMismatch
 
   package var name: String {
     switch self {
@@ -51,6 +52,7 @@ package enum ErrorCode: UInt8, CaseIterable, Sendable {
     case .deadlineExceeded: "deadline-exceeded"
     case .snapshotTooOld: "snapshot-too-old"
     case .crossShard: "cross-shard"
+    case .idempotencyMismatch: "idempotency-mismatch"
     }
   }
 
@@ -68,6 +70,7 @@ package enum ErrorCode: UInt8, CaseIterable, Sendable {
     case .tooLarge: 413
     case .unsupportedType: 415
     case .wrongNode: 421
+    case .idempotencyMismatch: 422
     case .overloaded: 429
     case .internalError: 500
     case .notSupported: 501
@@ -108,6 +111,7 @@ package enum ErrorCode: UInt8, CaseIterable, Sendable {
     case .deadlineExceeded: "The deadline passed"
     case .snapshotTooOld: "The snapshot is no longer kept"
     case .crossShard: "The request is about several shards"
+    case .idempotencyMismatch: "The idempotency key belongs to another request"
     }
   }
 

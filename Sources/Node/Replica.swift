@@ -88,6 +88,7 @@ final class Replica {
   /// An advance command of ours is in the log; when the next one is due; up to when the log knows that time has passed.
   var advanceInFlight = false
   var advanceAt = Instant.zero
+  var expiry = KeyExpiry()
   /// The index at which the system's shard got the voters that this one has, too; and when it is looked at again.
   var membersFollowed = LogIndex.zero
   var membersAt = Instant.never
@@ -243,6 +244,7 @@ final class Replica {
     clockAt = nil
     advanceInFlight = false
     advanceAt = .zero
+    expiry = KeyExpiry()
   }
 
   /// Nothing new gets a timestamp up to `moment` any more, and what has one stands in the log through `index`.

@@ -14,10 +14,11 @@ import Tables
 ///        118     8  index of the configuration
 ///        126     4  length of the configuration, then the configuration
 ///          …     1  flags: 1 the shard is closed, its table was dropped; 2 the rows are not those of the majority;
-///                        4 there is a promise
+///                        4 there is a promise; 8 there have been idempotency keys
 ///          …     8  term of the hard state
 ///          …     1  1 if a vote was cast; then node u32, incarnation u64
 ///          …    16  a promise: index, term (see `HardState`)
+///          …    16  of idempotency keys: clock, bytes
 package struct ReplicaRecord: Equatable, Sendable {
   package var appliedIndex: LogIndex
   /// Commands of the entry behind `appliedIndex` that are applied too.
@@ -48,7 +49,9 @@ package struct ReplicaRecord: Equatable, Sendable {
     writer.write(configurationIndex.rawValue)
     writer.write(UInt32(configuration.count))
     writer.writeBytes(configuration)
-    writer.write(UInt8((isClosed ? 1 : 0) | (isWrong ? 2 : 0) | (hardState.promised == nil ? 0 : 4)))
+    let hasKeys = totals.idempotency != IdempotencyTotals()
+    let flags = UInt8((isClosed ? 1 : 0) | (isWrong ? 2 : 0) | (hardState.promised == nil ? 0 : 4))
+    writer.write(hasKeys ? flags | 8 : flags)
     writer.write(hardState.term.rawValue)
     writer.write(UInt8(hardState.vote == nil ? 0 : 1))
     if let vote = hardState.vote {
@@ -58,6 +61,10 @@ package struct ReplicaRecord: Equatable, Sendable {
     if let promised = hardState.promised {
       writer.write(promised.index.rawValue)
       writer.write(promised.term.rawValue)
+    }
+    if hasKeys {
+      writer.write(totals.idempotency.clock)
+      writer.write(totals.idempotency.bytes)
     }
     return writer.bytes
   }
@@ -93,7 +100,7 @@ package struct ReplicaRecord: Equatable, Sendable {
     let count: UInt32 = try reader.read()
     configuration = try Configuration(decoding: [UInt8](try reader.readBytes(Int(count))))
     let flags: UInt8 = try reader.read()
-    guard flags <= 7 else { throw .invalid("a shard record with unknown flags") }
+    guard flags <= 15 else { throw .invalid("a shard record with unknown flags") }
     (isClosed, isWrong) = (flags & 1 != 0, flags & 2 != 0)
     let term = try ReplicaRecord.term(&reader)
     let voted = try reader.readFlag()
@@ -105,6 +112,11 @@ package struct ReplicaRecord: Equatable, Sendable {
     hardState = HardState(term: term, vote: vote)
     if flags & 4 != 0 {
       hardState.promised = LogPosition(index: try ReplicaRecord.index(&reader), term: try ReplicaRecord.term(&reader))
+    }
+    guard flags & 8 != 0 else { return }
+    (totals.idempotency.clock, totals.idempotency.bytes) = (try reader.read(), try reader.read())
+    guard totals.idempotency != IdempotencyTotals(), totals.idempotency.clock < 1 << 63 else {
+      throw .invalid("totals of idempotency keys that no shard has")
     }
   }
 

@@ -87,11 +87,17 @@ extension Operation {
     case .listShards(let table):
       writer.write(UInt8(25))
       writer.writeOptional(table)
+    case .once(let key, let write):
+      writer.write(UInt8(26))
+      writer.writeSized(key.user)
+      writer.writeSized(key.key)
+      writer.writeVarint(key.sequence)
+      write.encode(into: &writer)
     case .follower, .clusterStatus, .nodesStatus: preconditionFailure("every node answers these itself")
     }
   }
 
-  init(from reader: inout ByteReader, isOfSnapshot: Bool = false) throws(DecodeError) {
+  init(from reader: inout ByteReader, isInner: Bool = false) throws(DecodeError) {
     let kind: UInt8 = try reader.read()
     switch kind {
     case 1: self = .get(try RowPath(from: &reader), columns: try reader.readOptionalBytes())
@@ -121,9 +127,9 @@ extension Operation {
       self = .transferLeadership(shard, to: NodeID(UInt32(node)))
     case 14:
       // A snapshot of a snapshot would nest as deep as a message is long.
-      guard !isOfSnapshot else { throw .invalid("a snapshot of a snapshot") }
+      guard !isInner else { throw .invalid("a snapshot of a snapshot") }
       let version = Timestamp(try reader.read())
-      let read = try Operation(from: &reader, isOfSnapshot: true)
+      let read = try Operation(from: &reader, isInner: true)
       guard read.hasSnapshots else { throw .invalid("a snapshot of what has none") }
       self = .snapshot(version, read)
     case 15: self = .setNode(try NodeRecord(from: &reader))
@@ -148,6 +154,14 @@ extension Operation {
       self = .holdVersions(table, milliseconds: milliseconds)
     case 24: self = .closeTable(TableID(try reader.readNumber()))
     case 25: self = .listShards(table: try reader.readOptionalText())
+    case 26 where !isInner:
+      let key = IdempotencyKey(
+        user: try reader.readText(limit: PeerLimits.textBytesMax),
+        key: try reader.readOwned(limit: IdempotencyKey.bytesMax),
+        sequence: try reader.readVarint())
+      let write = try Operation(from: &reader, isInner: true)
+      guard write.isWriteOfRows else { throw .invalid("an idempotency key of what takes none") }
+      self = .once(key, write)
     default: throw .invalid("an unknown operation")
     }
   }
@@ -294,7 +308,7 @@ extension Reply {
     // Zero is a moment: that of a table to which nothing was ever written.
     writer.write(snapshot?.rawValue ?? .max)
     writer.writeSized(body)
-    writer.write(problem != nil)
+    writer.write(UInt8((problem == nil ? 0 : 1) | (isReplayed ? 2 : 0)))
     problem?.encode(into: &writer)
   }
   init(from reader: inout ByteReader) throws(DecodeError) {
@@ -306,7 +320,10 @@ extension Reply {
     let moment: UInt64 = try reader.read()
     snapshot = moment == .max ? nil : Timestamp(moment)
     body = try reader.readOwned(limit: PeerLimits.bodyBytesMax)
-    problem = try reader.readFlag() ? try Problem(from: &reader) : nil
+    let flags: UInt8 = try reader.read()
+    guard flags <= 3 else { throw .invalid("a reply with unknown flags") }
+    isReplayed = flags & 2 != 0
+    problem = flags & 1 != 0 ? try Problem(from: &reader) : nil
   }
 }
 

@@ -46,6 +46,8 @@ package enum Operation: Equatable, Sendable {
   indirect case snapshot(Timestamp, Operation)
   /// A get, scan or lookup of the rows as the node that is asked has them, with how old they can be.
   indirect case follower(Operation)
+  /// A put, patch, delete or batch that takes effect once, however often it is sent.
+  indirect case once(IdempotencyKey, Operation)
   /// The version of the last command that the leader has applied.
   case presentVersion
   /// So many timestamps that follow each other. Of the system's shard.
@@ -78,7 +80,7 @@ package enum Operation: Equatable, Sendable {
   case clusterStatus
   case nodesStatus
 
-  /// Writes are never sent twice: after a lost connection their outcome is unknown.
+  /// Writes are not sent twice, but for `once`: after a lost connection their outcome is unknown.
   package var isWrite: Bool {
     switch self {
     case .get, .scan, .lookup, .snapshot, .follower, .presentVersion, .takeTimestamps, .listTables, .describeTable,
@@ -104,6 +106,14 @@ package enum Operation: Equatable, Sendable {
     }
   }
 
+  /// Whether it can have an idempotency key.
+  package var isWriteOfRows: Bool {
+    switch self {
+    case .put, .patch, .delete, .batch: true
+    default: false
+    }
+  }
+
   /// Bytes that the request holds while it waits, for the budget.
   package var byteCount: Int {
     switch self {
@@ -112,6 +122,7 @@ package enum Operation: Equatable, Sendable {
     case .lookup(let body), .batch(let body), .createTable(let body): body.count + 64
     case .scan(let query): (query.start?.count ?? 0) + (query.end?.count ?? 0) + (query.cursor?.count ?? 0) + 128
     case .snapshot(_, let read), .follower(let read): read.byteCount
+    case .once(let key, let write): write.byteCount + key.key.count + 64
     case .setNode(let record): record.address.utf8.count + 64
     case .pinSnapshot(let owner, _): owner.utf8.count + 64
     default: 64
@@ -133,6 +144,8 @@ package struct Request: Equatable, Sendable {
 /// A finished answer. `body` is JSON (or lines of it); headers stand in fields of their own.
 package struct Reply: Equatable, Sendable {
   package var status: UInt16
+  /// It is the answer to an earlier request with the same idempotency key.
+  package var isReplayed = false
   package var etag: Timestamp?
   package var location: [UInt8]?
   /// Where a scan goes on; only with `lines`, otherwise it stands in the body.

@@ -79,6 +79,8 @@ struct PendingRequest {
   var isPassedOn = false
   /// Other shards have done what comes first; or it is known what is the newest moment.
   var isPrepared = false
+  /// A write that was sent to a leader, whose answer is not waited for any more.
+  var isResent = false
 }
 
 /// Names one request for its life: 16 bits of the start's number, 28 bits of how often the slot was used, 20 bits of slot.
@@ -176,6 +178,11 @@ struct RequestTable {
   mutating func setPrepared(_ handle: RequestHandle, _ isPrepared: Bool = true) {
     guard holds(handle) else { return }
     slots[handle.slot].request?.isPrepared = isPrepared
+  }
+
+  mutating func setResent(_ handle: RequestHandle) {
+    guard holds(handle) else { return }
+    slots[handle.slot].request?.isResent = true
   }
 
   /// It is about another shard than was thought.

@@ -47,6 +47,10 @@
     case lostWakeUp = "lost-wake-up"
     /// Whoever has the incarnation of a member is heard, though it runs on an old copy of its disk.
     case oldCopyAdmitted = "old-copy-admitted"
+    /// The outcome of a write with an idempotency key is not kept.
+    case keyNotRecorded = "key-not-recorded"
+    /// A node that has sent a write twice takes the refusal of the second for that of both.
+    case resendForgotten = "resend-forgotten"
 
     /// The bug of this process. Set once, before anything runs.
     nonisolated(unsafe) package static var planted: PlantedBug?

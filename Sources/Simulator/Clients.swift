@@ -33,6 +33,7 @@ struct Client {
   var node: Int
   /// The request that it waits for, and the history's operations that it stands for.
   var waiting: (number: UInt64, parts: [Part])?
+  var keyed: KeyedWrite?
   /// The moment of the past that it asked for.
   var snapshot: Timestamp?
   /// The key that it asked a follower for.

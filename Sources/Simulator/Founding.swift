@@ -139,6 +139,7 @@ extension Simulation {
     var limits = NodeLimits()
     (limits.checkpointLogBytes, limits.requestsMax) = (traits.checkpointLogBytes, traits.requestsMax)
     limits.compareEvery = 16
+    limits.idempotencyTime = traits.idempotencyTime
     if traits.appliesSlowly { limits.applyBytesMax = 1 }
     if traits.startsOnPartOfTheLog {
       (limits.recoveredBytesMax, limits.backlogReadBytes) = (Int(options.seed % 2) << 12, 700)

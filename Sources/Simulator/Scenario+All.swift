@@ -75,7 +75,10 @@ extension Scenario {
       $0.every(4, .transfer(to: 0), .sever(.leader, .oneLink, .seconds(5)), .transfer(to: 1))
     },
     Scenario(9, "flapping-link", shows: [.leaderDeposed]) { $0.every(6, .flap(.leader, .seconds(5)), .swizzle) },
-    Scenario(25, "lost-and-repeated-packets", shows: [.duplicate]) {
+    Scenario(
+      25, "lost-and-repeated-packets", shows: [.duplicate, .answerReplayed, .doubtResolved],
+      traits: { ($0.hasIdempotencyKeys, $0.idempotencyTime) = (true, .seconds(15)) }
+    ) {
       $0.every(4, .lossy(.seconds(3)))
       $0.every(3, .linkBreaks(0, 1), .linkBreaks(1, 2), .crash(.leader, .logWrites(2), restartAfter: .seconds(1)))
     },

@@ -25,13 +25,17 @@ extension Simulation {
         historyID: history.invoke(client: UInt32(index), key: Workload.keyName(key), call: call), key: key, call: call)
     }
     clients[index].waiting = (requestNumber, parts)
+    counters.operations += 1
+    send(calls.isEmpty ? operation : withKey(operation, of: index), of: index, after: .zero)
+  }
+
+  func send(_ operation: ClientOperation, of index: Int, after pause: Nanoseconds) {
     let timeout = Nanoseconds.milliseconds(200 + clients[index].random.below(traits.isPacer(index) ? 1 : 5000))
     let node = serving(
       traits.isPacer(index) ? clients[index].node : clients[index].chooseNode(of: machines.count), index)
     let request = ClientRequest(
       number: requestNumber, client: index, node: node, operation: operation, timeout: timeout)
-    counters.operations += 1
-    queue.add(.requestArrives(request), at: now + .microseconds(30 + random.below(200)))
+    queue.add(.requestArrives(request), at: now + pause + .microseconds(30 + random.below(200)))
   }
 
   /// In some seeds all clients are silent at times, long enough for a group to become quiescent; nil: not now.
@@ -99,10 +103,12 @@ extension Simulation {
       return
     }
     guard let waiting = clients[index].waiting, waiting.number == number else { return }
-    clients[index].waiting = nil
     if traits.isRestless(index), reply == nil || reply?.problem?.retry ?? .never != .never {
       clients[index].node = (clients[index].node + 1) % machines.count
     }
+    if triesAgain(index, reply, executed: executed) { return }
+    clients[index].waiting = nil
+    let isInDoubt = clients[index].keyed.take()?.isInDoubt ?? false
     if let reply {
       if let problem = reply.problem, problem.code == .internalError {
         fail("no request ends in a bug", problem.detail)
@@ -113,12 +119,14 @@ extension Simulation {
     (clients[index].snapshot, clients[index].followed) = (nil, nil)
     for (position, part) in waiting.parts.enumerated() {
       let outcome: Outcome =
-        if let reply {
+        if isInDoubt {
+          .unknown
+        } else if let reply {
           outcomeOf(part, position: position, of: waiting.parts.count, reply)
         } else {
           executed == false || part.call == .get ? .failed : .unknown
         }
-      note(outcome, part, client: index)
+      if reply?.isReplayed != true { note(outcome, part, client: index) }
       history.finish(part.historyID, outcome)
     }
     let pause = traits.isRestless(index) ? .milliseconds(clients[index].random.below(60)) : clients[index].pause()

@@ -22,6 +22,8 @@ struct Traits {
   var hasPacer = false
   /// They scan, have snapshots kept and read them.
   var readsThePast = true
+  /// Half of them send writes again, by idempotency keys.
+  var hasIdempotencyKeys: Bool
 
   // Nodes
   /// A turn applies one command, and entries have several: a checkpoint begins in the middle of one.
@@ -38,6 +40,8 @@ struct Traits {
   var requestsMax = 16_384
   /// None; or so short that much is dropped, or so long that much is there.
   var historyRetention: Nanoseconds
+  /// Shorter than a run only where no request can be held up for as long.
+  var idempotencyTime = Nanoseconds.seconds(3600)
   /// One machine's memory changes what it is sent.
   var hasBadMemory = false
 
@@ -50,6 +54,7 @@ struct Traits {
     hasChurn = seed % 5 == 0 || seed % 5 == 3
     hasLeases = seed % 13 != 12
     tablesMax = seed % 25 == 7 ? 300 : seed % 3 == 2 ? 5 : 0
+    hasIdempotencyKeys = seed % 11 < 5
     hasLulls = seed % 4 == 2
     appliesSlowly = seed % 7 == 3
     isLogShort = seed % 3 == 1

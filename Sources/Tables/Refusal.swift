@@ -18,6 +18,8 @@ package struct Refusal: Error, Equatable, Sendable {
     case `internal` = 15
     case snapshotTooOld = 16
     case crossShard = 17
+    case idempotencyMismatch = 18
+    case overloaded = 19
   }
 
   package var code: Code
@@ -78,6 +80,8 @@ extension Refusal.Code {
     case .internal: "internal"
     case .snapshotTooOld: "snapshot-too-old"
     case .crossShard: "cross-shard"
+    case .idempotencyMismatch: "idempotency-mismatch"
+    case .overloaded: "overloaded"
     }
   }
 
@@ -91,6 +95,8 @@ extension Refusal.Code {
     case .snapshotTooOld: 410
     case .conditionFailed: 412
     case .tooLarge: 413
+    case .idempotencyMismatch: 422
+    case .overloaded: 429
     case .internal: 500
     case .notSupported: 501
     }

@@ -29,6 +29,7 @@
 //   system's own in the first one, one of a user's in each other. (`Schema/`)
 // - *State key*: kind byte, table id, key. *Stored value*: version, row. (`Schema/StateKey.swift`)
 // - *Command* and *Reply*: binary, with a format version. (`Commands/`)
+// - *Idempotency record*: the outcome of a write that may be sent again. (`Idempotency/`)
 //
 // The byte layouts stand in Docs/Formats-tables.md; golden-bytes tests fail when they change.
 //
@@ -81,6 +82,8 @@ package enum TableLimits {
   package static let foundersMax = 64
   /// Older versions, and notes of deletions, that one advance command drops.
   static let advanceStepsMax = 256
+  /// Outcomes of writes that one expire command looks at. They are no neighbours: each may take pages of its own.
+  static let expireStepsMax = 8
   /// A shard's clock moves at most so far with one command, in milliseconds: an hour.
   package static let advanceMax: UInt32 = 3_600_000
   package static let serialBytesMax = 128

@@ -4,7 +4,7 @@ import Glibc
 @usableFromInline package enum KnownHeader: Int, CaseIterable, Sendable {
   case te, accept, expect, fsRead, ifMatch, fsRoute, userAgent, traceparent, contentType, requestID, grpcTimeout,
     authorization, ifNoneMatch, fsTimeout, grpcEncoding, contentLength, fsTransaction, idempotencyKey, acceptEncoding,
-    grpcAcceptEncoding
+    grpcAcceptEncoding, fsSequence
 
   package var name: StaticString {
     switch self {
@@ -26,6 +26,7 @@ import Glibc
     case .contentLength: "content-length"
     case .fsTransaction: "fs-transaction"
     case .idempotencyKey: "idempotency-key"
+    case .fsSequence: "fs-sequence"
     case .acceptEncoding: "accept-encoding"
     case .grpcAcceptEncoding: "grpc-accept-encoding"
     }
@@ -47,7 +48,7 @@ import Glibc
       case 7: first(.fsRead)
       case 8: first(.ifMatch, .fsRoute)
       case 10: first(.userAgent)
-      case 11: first(.traceparent)
+      case 11: first(.traceparent, .fsSequence)
       case 12: first(.contentType, .requestID, .grpcTimeout)
       case 13: first(.authorization, .fsTimeout, .ifNoneMatch)
       case 14: first(.contentLength, .fsTransaction)

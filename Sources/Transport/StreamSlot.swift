@@ -43,7 +43,7 @@ struct StreamSlot: SlabSlot {
   var path = HeaderRange()
   var authority = HeaderRange()
   var unknownFS = HeaderRange()
-  var known = InlineArray<20, HeaderRange>(repeating: HeaderRange())
+  var known = InlineArray<21, HeaderRange>(repeating: HeaderRange())
   /// Counted as HTTP/2 does: name, value and 32 for each field.
   var headerBytes = 0
   var contentLength: UInt64?

@@ -132,6 +132,19 @@ import Transport
     #expect(refusal(.put, "/v1/faults", body: #"{"deaf_to":"n2,all"}"#) == .invalidArgument)
   }
 
+  @Test func anIdempotencyKeyBelongsToAWriteOfRows() {
+    let key = IdempotencyKey(user: "", key: Array("x".utf8), sequence: 7)
+    #expect(
+      route(.post, "/v1/batch", [.idempotencyKey: "x", .fsSequence: "7"]) == .operation(.once(key, .batch(body: []))))
+    let wrong: [[KnownHeader: String]] = [
+      [.idempotencyKey: ""], [.idempotencyKey: "a b"], [.idempotencyKey: String(repeating: "x", count: 65)],
+      [.fsSequence: "1"],
+      [.idempotencyKey: "x", .fsSequence: "0"], [.idempotencyKey: "x", .fsSequence: "-1"],
+    ]
+    for headers in wrong { #expect(refusal(.post, "/v1/batch", headers) == .invalidArgument, "\(headers)") }
+    #expect(refusal(.post, "/v1/tables", [.idempotencyKey: "x"]) == .invalidArgument)
+  }
+
   @Test func whatIsNotBuiltIsRefusedAsSuchAndWhatIsUnknownAsWrong() {
     #expect(refusal(.get, "/v1/tables", [.fsRead: "follower"]) == .invalidArgument)
     #expect(refusal(.get, "/v1/tables", [.fsRead: "snapshot=12"]) == .invalidArgument)
@@ -139,7 +152,6 @@ import Transport
     #expect(refusal(.get, "/v1/tables", [.fsRead: "linearizable"]) == nil)
     #expect(refusal(.get, "/v1/tables", [.fsRoute: "direct"]) == .notSupported)
     #expect(refusal(.get, "/v1/tables", [.fsTransaction: "1"]) == .notSupported)
-    #expect(refusal(.put, "/v1/tables/t/rows/a", [.idempotencyKey: "x"]) == .notSupported)
     #expect(refusal(.get, "/v1/tables", unknown: "fs-nonsense") == .invalidArgument)
     #expect(refusal(.patch, "/v1/tables/t", body: "{}") == .notSupported)
     for path in [

@@ -37,6 +37,7 @@ func withRequest<R>(
   head.route = value(.fsRoute)
   head.transaction = value(.fsTransaction)
   head.idempotencyKey = value(.idempotencyKey)
+  head.sequence = value(.fsSequence)
   return use(head)
 }
 

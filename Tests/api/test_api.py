@@ -24,7 +24,6 @@ deadline-exceeded""".split()
 NOT_MET = {
     "internal": "always a bug",
     "wrong-node": "needs fs-route: direct", "stale-route": "needs fs-route: direct",
-    "idempotency-mismatch": "no idempotency keys yet",
     "job-not-found": "no jobs yet", "node-in-use": "a node that has a replica is a conflict",
     "transaction-not-found": "no transactions yet", "transaction-expired": "no transactions yet",
     "deadlock": "no transactions yet", "write-conflict": "no transactions yet",
@@ -153,8 +152,7 @@ class A1_Tables(Case):
         self.expect(501, "not-supported", "PATCH", "/v1/tables/t", {})
         for path in ("/v1/shards?watch=true", "/v1/jobs", "/v1/events", "/v1/sql", "/v1/transactions"):
             self.expect(501, "not-supported", "GET", path)
-        for name, value in (("fs-route", "direct"), ("fs-transaction", "1"),
-                            ("idempotency-key", "a")):
+        for name, value in (("fs-route", "direct"), ("fs-transaction", "1")):
             self.expect(501, "not-supported", "GET", "/v1/tables/t/rows/a", headers={name: value})
 
     def test_kept_snapshots(self):
@@ -236,6 +234,21 @@ class A1_Tables(Case):
 
 
 class A2_Rows(Case):
+    def test_a_write_with_an_idempotency_key_takes_effect_once(self):
+        path, keyed = "/v1/tables/t/rows/once", {"idempotency-key": "first", "if-none-match": "*"}
+        first = self.ask("PUT", path, {"r": 1}, keyed)
+        self.assertEqual((first.status, first.headers.get("fs-replayed")), (201, None))
+        other = cluster.make_token("other")
+        self.expect(412, "condition-failed", "PUT", path, {"r": 1}, keyed, token=other)
+        self.assertEqual(self.ask("DELETE", path).status, 204)
+        for node in (1, 2, 3):
+            again = self.ask("PUT", path, {"r": 1}, keyed, node=node)
+            self.assertEqual((again.status, again.headers["etag"], again.headers["fs-replayed"]), (201, first.headers["etag"], "true"))
+            refused = self.expect(412, "condition-failed", "PUT", path, {"r": 1}, keyed, node=node, token=other)
+            self.assertEqual(refused.headers["fs-replayed"], "true")
+        self.expect(422, "idempotency-mismatch", "PUT", path, {"r": 2}, keyed)
+        self.expect(404, "row-not-found", "GET", path)
+
     def test_a_row_is_written_read_changed_and_deleted_on_any_node(self):
         path = "/v1/tables/t/rows/" + "g++%2C%C3%A9"
         made = self.ask("PUT", path, {"r": 1, "s": "x"}, node=1)

@@ -26,9 +26,10 @@ package final class Answers {
   /// Answers with a reply of the node. Returns the request id when it was a problem.
   @discardableResult
   func send(_ reply: Reply, to handle: StreamHandle, of session: HTTP2ServerSession) -> String? {
-    if let problem = reply.problem { return send(problem, to: handle, of: session) }
+    if let problem = reply.problem { return send(problem, isReplayed: reply.isReplayed, to: handle, of: session) }
     head.answer(Int(reply.status))
     if let etag = reply.etag { addETag(etag) }
+    if reply.isReplayed { head.add("fs-replayed", "true") }
     if let snapshot = reply.snapshot { head.add("fs-snapshot", snapshot.rawValue) }
     if let staleness = reply.staleness { head.add("fs-staleness-ms", (staleness.rawValue + 999_999) / 1_000_000) }
     if let location = reply.location { location.withUnsafeBytes { head.add("location", $0) } }
@@ -43,11 +44,14 @@ package final class Answers {
 
   /// Answers with a problem; returns the request id that it carries.
   @discardableResult
-  func send(_ problem: Problem, allow: String? = nil, to handle: StreamHandle, of session: HTTP2ServerSession) -> String
-  {
+  func send(
+    _ problem: Problem, allow: String? = nil, isReplayed: Bool = false, to handle: StreamHandle,
+    of session: HTTP2ServerSession
+  ) -> String {
     let id = nextRequestID()
     head.answer(Int(problem.code.status))
     head.add("content-type", "application/problem+json")
+    if isReplayed { head.add("fs-replayed", "true") }
     if let allow { head.add("allow", allow) }
     if let etag = problem.currentETag { addETag(etag) }
     if let seconds = problem.retryAfterSeconds { head.add("retry-after", UInt64(seconds)) }

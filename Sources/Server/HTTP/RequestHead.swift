@@ -17,6 +17,7 @@ package struct RequestHead {
   package var route: UnsafeRawBufferPointer?
   package var transaction: UnsafeRawBufferPointer?
   package var idempotencyKey: UnsafeRawBufferPointer?
+  package var sequence: UnsafeRawBufferPointer?
   package var unknownHeader: UnsafeRawBufferPointer?
   /// A header with a meaning that came twice.
   package var repeated: KnownHeader?
@@ -36,6 +37,7 @@ package struct RequestHead {
     route = view.header(.fsRoute)
     transaction = view.header(.fsTransaction)
     idempotencyKey = view.header(.idempotencyKey)
+    sequence = view.header(.fsSequence)
     unknownHeader = view.unknownFSHeader
     repeated = view.repeatedHeader
   }

@@ -20,7 +20,9 @@ extension Router {
     }
     if head.route != nil { return notSupported("fs-route") }
     if head.transaction != nil { return notSupported("fs-transaction") }
-    if head.idempotencyKey != nil { return notSupported("idempotency-key") }
+    if head.sequence != nil, head.idempotencyKey == nil {
+      return Problem(.invalidArgument, "`fs-sequence` counts the uses of an `idempotency-key`: send both.")
+    }
     if let read = head.read, !read.equals("linearizable"), !read.equals("follower") {
       guard snapshot(read) != nil else {
         return Problem(
@@ -38,7 +40,7 @@ extension Router {
   private static func isMeaningful(_ name: KnownHeader) -> Bool {
     switch name {
     case .ifMatch, .ifNoneMatch, .fsTimeout, .fsRead, .fsRoute, .fsTransaction, .idempotencyKey, .authorization,
-      .contentType:
+      .contentType, .fsSequence:
       true
     default: false
     }
@@ -50,6 +52,26 @@ extension Router {
       version > .zero, version.rawValue < .max
     else { return nil }
     return version
+  }
+
+  /// The same write, to take effect once. Its user is for the caller to fill in.
+  static func once(_ key: UnsafeRawBufferPointer, _ head: RequestHead, _ route: Route) -> Route {
+    if case .refused = route { return route }
+    guard case .operation(let write) = route, write.isWriteOfRows else {
+      return .refused(
+        Problem(.invalidArgument, "`idempotency-key` belongs to PUT, PATCH and DELETE of a row, and to batches."))
+    }
+    guard (1...IdempotencyKey.bytesMax).contains(key.count), key.allSatisfy({ (0x21...0x7E).contains($0) }) else {
+      return .refused(
+        Problem(
+          .invalidArgument,
+          "`idempotency-key` has 1 to \(IdempotencyKey.bytesMax) visible characters of ASCII: a UUID, for one."))
+    }
+    let sequence = head.sequence?.decimal ?? 0
+    guard head.sequence == nil || sequence > 0 else {
+      return .refused(Problem(.invalidArgument, "`fs-sequence` is a number from 1 on, of at most 18 digits."))
+    }
+    return .operation(.once(IdempotencyKey(user: "", key: Array(key), sequence: sequence), write))
   }
 
   /// The same read, by whoever is asked.

@@ -38,6 +38,11 @@ package enum Router {
     }
     let target = Target(head.target)
     guard target.isWellFormed, target.count >= 2, target[0].equals("v1") else { return unknownPath(head) }
+    guard let key = head.idempotencyKey else { return placeWithRead(head, target) }
+    return once(key, head, placeWithRead(head, target))
+  }
+
+  @inline(__always) private static func placeWithRead(_ head: RequestHead, _ target: Target) -> Route {
     guard let read = head.read, !read.equals("linearizable") else { return place(head, target) }
     return read.equals("follower") ? byFollower(place(head, target)) : atSnapshot(read, place(head, target))
   }

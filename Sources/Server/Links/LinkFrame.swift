@@ -28,7 +28,7 @@ enum LinkFrame {
 /// Who opens or accepts a link, and whom it takes the other side for.
 ///
 ///     offset  size  field (behind the kind)
-///          0     2  version of the peer protocol, 2
+///          0     2  version of the peer protocol, 3
 ///          2    16  cluster id
 ///         18     4  the speaker's node
 ///         22     4  the node it means to speak to
@@ -36,7 +36,7 @@ enum LinkFrame {
 ///         34     8  boot number of the speaker's start
 ///         42     8  nonce of that start
 package struct Hello: Equatable {
-  static let version: UInt16 = 2
+  static let version: UInt16 = 3
 
   var cluster: [UInt8]
   var node: NodeID

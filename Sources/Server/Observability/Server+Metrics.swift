@@ -26,6 +26,8 @@ extension Server {
     page.counter("requests_total", "Requests that the node took.", statistics.requests)
     page.counter("replies_total", "Requests that the node answered.", statistics.replies)
     page.counter("forwarded_total", "Requests sent on to the leader.", statistics.forwarded)
+    page.counter(
+      "writes_replayed_total", "Writes answered from the record of their idempotency key.", statistics.writesReplayed)
     page.counter("commands_applied_total", "Commands of clients applied by this replica.", statistics.commandsApplied)
     page.counter(
       "own_commands_applied_total", "Commands of the cluster's own applied: what is dropped, older versions.",

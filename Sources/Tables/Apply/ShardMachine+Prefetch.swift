@@ -8,8 +8,10 @@ extension ShardMachine {
   package func missingPages(
     for command: UnsafeRawBufferPointer, store: Store, limit: Int = 64
   ) -> [PageMissing] {
-    var reader = ByteReader(command)
+    let once = OnceView(command)
+    var reader = ByteReader(once?.write ?? command)
     var result: [PageMissing] = []
+    if let page = once?.recordKey.withBytes({ missing($0, store) }) { result.append(page) }
     do throws(DecodeError) {
       let format: UInt8 = try reader.read()
       let kind: UInt8 = try reader.read()
@@ -28,7 +30,7 @@ extension ShardMachine {
 
   /// Bytes of the rows that the patches of `command` find. One that cannot be looked up at once counts as the longest.
   package func patchedBytes(of command: UnsafeRawBufferPointer, store: Store) -> Int {
-    var reader = ByteReader(command)
+    var reader = ByteReader(OnceView(command)?.write ?? command)
     var bytes = 0
     do throws(DecodeError) {
       _ = try reader.read(UInt8.self)

@@ -61,7 +61,7 @@ package final class ShardMachine {
   ) throws(PrepareFailure) -> Reply {
     precondition(version > .zero, "version 0 stands for no row")
     if let reply = try putAtOnce(command, version, store, ahead) { return reply }
-    room.staging.begin(totals.history)
+    room.staging.begin(totals)
     do throws(PrepareFailure) {
       let reply = try decide(command, version, store)
       commit(store)
@@ -72,7 +72,7 @@ package final class ShardMachine {
     }
   }
 
-  private func decide(
+  func decide(
     _ command: UnsafeRawBufferPointer, _ version: Timestamp, _ store: Store
   ) throws(PrepareFailure) -> Reply {
     var reader = ByteReader(command)
@@ -83,6 +83,10 @@ package final class ShardMachine {
     case .createTable: return try createTable(&reader, version, store)
     case .dropTable: return try dropTable(&reader, version, store)
     case .removeTable: return try removeTable(&reader, version, store)
+    case .once:
+      guard let view = OnceView(command) else { return .malformed }
+      return try once(view, version, store)
+    case .expire: return try expire(&reader, store)
     case .close: return close(reader)
     case .hold: return hold(&reader, version)
     case .revoke: return try revoke(&reader, version, store)
@@ -139,7 +143,7 @@ extension Staging {
       }
     }
     totals.stateHash &+= keptHash
-    totals.history = history
+    (totals.history, totals.idempotency) = (history, idempotency)
   }
 
   private static func carryOut(_ step: Step, _ bytes: UnsafeRawBufferPointer, _ shard: ShardID, _ store: Store) {

@@ -46,6 +46,7 @@ struct Staging {
   var catalogChanges: [CatalogChange] = []
   /// The history's totals as the command leaves them.
   var history = HistoryTotals()
+  var idempotency = IdempotencyTotals()
   /// More of the history is due to be dropped.
   var isHistoryUnfinished = false
   /// Versions that this command keeps, and what they add to the state hash.
@@ -64,8 +65,8 @@ struct Staging {
   /// Its arrays hold no memory.
   var isNew: Bool { steps.capacity + bytes.capacity + catalogChanges.capacity == 0 }
 
-  mutating func begin(_ history: HistoryTotals) {
-    self.history = history
+  mutating func begin(_ totals: ShardTotals) {
+    (history, idempotency) = (totals.history, totals.idempotency)
     isHistoryUnfinished = false
     keptCount = 0
     keptHash = 0
@@ -84,6 +85,7 @@ struct Staging {
     self.history = history
     keptHash = 0
     steps.removeAll(keepingCapacity: true)
+    latest.removeAll(keepingCapacity: true)
     ranges.removeAll(keepingCapacity: true)
     catalogChanges.removeAll(keepingCapacity: true)
   }
@@ -122,7 +124,7 @@ struct Staging {
     builder.append(input: input, scratch: UnsafeRawBufferPointer(start: nil, count: 0), kept: kept, to: &bytes)
   }
 
-  /// Lets the store prepare a put of what was appended since `valueStart`, and notes it. What is no row is a note of a
+  /// Lets the store prepare a put of what was appended since `valueStart`, and notes it. What is no row may belong to a
   /// deletion, and has its room.
   mutating func put(
     _ key: UnsafeRawBufferPointer, valueStart: Int, old: UInt64?, keeping kept: KeptVersion? = nil, isRow: Bool = true,

@@ -4,7 +4,7 @@ import Primitives
 //
 //     format     1        1
 //     kind       1        1 operation, 2 batch, 3 create table, 4 drop table, 5 remove table, 6 revoke, 7 advance, 8 set node,
-//                         9 pin, 10 release, 11 close, 12 hold
+//                         9 pin, 10 release, 11 close, 12 hold, 13 once, 14 expire
 //
 //     operation:          one operation
 //     batch:     2, …     count, so many operations
@@ -19,6 +19,9 @@ import Primitives
 //     release:   8        the pinned moment
 //     close:              nothing
 //     hold:      4        milliseconds that all versions are kept from here on
+//     once:      16, 8, 4, 8, …  name, sequence, milliseconds that the outcome is kept, bytes that all records may have; a whole
+//                         command of the kind operation or batch
+//     expire:    4        milliseconds that have passed
 //
 //     an operation:
 //     op         1        1 put, 2 patch, 3 delete, 4 check
@@ -45,6 +48,8 @@ enum CommandKind: UInt8 {
   case release = 10
   case close = 11
   case hold = 12
+  case once = 13
+  case expire = 14
 }
 
 package enum OperationKind: UInt8, Sendable, CaseIterable {

@@ -2,7 +2,7 @@ import Primitives
 
 /// Makes commands from requests. One command at a time stands in `bytes`; keep the writer and use it again.
 ///
-/// Every method starts a new command; when it throws, `bytes` holds no command.
+/// Every method but `makeOnce` starts a new command; when it throws, `bytes` holds no command.
 package struct CommandWriter {
   package private(set) var bytes: [UInt8] = []
   private var encoder = RowEncoder()
@@ -11,6 +11,9 @@ package struct CommandWriter {
   package private(set) var takesIn = false
   /// The bytes do not say how much there will be: a patch makes a row of what is there.
   package private(set) var hasPatches = false
+
+  /// What the store may ask for to keep its outcome.
+  private var recordPages = 0
 
   package init() {}
 
@@ -21,7 +24,7 @@ package struct CommandWriter {
   /// a row that goes leaves its last one and two notes of that behind.
   package func pagesMax(keepingHistory: Bool) -> Int {
     let perRow = keepingHistory ? (takesIn ? 12 : 20) : (takesIn ? 8 : 3)
-    return 16 + operations * perRow + bytes.count / 8192
+    return 16 + recordPages + operations * perRow + bytes.count / 8192
   }
   /// The same of the cluster's own commands, whose rows are neighbours.
   package static let pagesOfOwnMax = 96
@@ -142,6 +145,27 @@ package struct CommandWriter {
     return table
   }
 
+  // MARK: Exactly once
+
+  /// The operation or batch in `bytes` is to take effect once. Its outcome is kept for so many milliseconds; it is refused while the
+  /// shard's records have `bytesMax`.
+  package mutating func makeOnce(_ key: IdempotencyKey, keepMilliseconds: UInt32, bytesMax: UInt64) {
+    var header = [CommandFormat.version, CommandKind.once.rawValue]
+    header.reserveCapacity(OnceView.headerBytes)
+    key.appendName(to: &header)
+    header.appendLittleEndian(key.sequence)
+    header.appendLittleEndian(keepMilliseconds)
+    header.appendLittleEndian(bytesMax)
+    bytes.insert(contentsOf: header, at: 0)
+    recordPages = 20
+  }
+
+  /// So many milliseconds have passed: outcomes that were kept long enough go. To be repeated while the reply says that more is due.
+  package mutating func expire(elapsed: UInt32) {
+    begin(.expire)
+    bytes.appendLittleEndian(elapsed)
+  }
+
   // MARK: The catalog
 
   /// - Parameter founders: the replicas that the table's shard begins with.
@@ -235,7 +259,7 @@ package struct CommandWriter {
     bytes.removeAll(keepingCapacity: true)
     bytes.append(CommandFormat.version)
     bytes.append(kind.rawValue)
-    operations = 0
+    (operations, recordPages) = (0, 0)
     takesIn = kind == .createTable || kind == .pin
     hasPatches = false
   }

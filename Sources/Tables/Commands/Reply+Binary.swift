@@ -96,6 +96,13 @@ extension Reply {
     case .tableLeaving: writer.write(19 as UInt8)
     case .closed: writer.write(20 as UInt8)
     case .held: writer.write(21 as UInt8)
+    case .replayed(let first):
+      writer.write(22 as UInt8)
+      first.encode(into: &writer)
+    case .keyMismatch: writer.write(23 as UInt8)
+    case .superseded: writer.write(24 as UInt8)
+    case .tooManyKeys: writer.write(25 as UInt8)
+    case .expired(let isFinished): writer.write(UInt8(isFinished ? 26 : 27))
     }
   }
 
@@ -105,7 +112,7 @@ extension Reply {
     return writer.bytes
   }
 
-  package init(from reader: inout ByteReader) throws(DecodeError) {
+  package init(from reader: inout ByteReader, isReplayed: Bool = false) throws(DecodeError) {
     let version: UInt8 = try reader.read()
     guard version == Reply.formatVersion else { throw .invalid("a reply of another format") }
     let tag: UInt8 = try reader.read()
@@ -139,6 +146,11 @@ extension Reply {
     case 19: self = .tableLeaving
     case 20: self = .closed
     case 21: self = .held
+    case 22 where !isReplayed: self = .replayed(try Reply(from: &reader, isReplayed: true))
+    case 23: self = .keyMismatch
+    case 24: self = .superseded
+    case 25: self = .tooManyKeys
+    case 26, 27: self = .expired(isFinished: tag == 26)
     default: throw .invalid("an unknown reply")
     }
   }

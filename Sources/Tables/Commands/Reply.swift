@@ -123,6 +123,12 @@ package enum Reply: Hashable, Sendable {
   case closed
   /// Versions are kept.
   case held
+  /// Nothing was done: a write with this idempotency key had this outcome.
+  indirect case replayed(Reply)
+  /// The key was that of another write; a later write has had its slot; there is no room for its record. Nothing was done.
+  case keyMismatch, superseded, tooManyKeys
+  /// False: more records are due.
+  case expired(isFinished: Bool)
   /// The bytes are no command of ours: a bug of the one who made them.
   case malformed
 
@@ -132,8 +138,22 @@ package enum Reply: Hashable, Sendable {
     case .row(let outcome): outcome.refusal(table: table)
     case .batchFailed(let operation, let outcome): outcome.refusal(table: table, operation: operation)
     case .batch, .tableCreated, .tableDropped, .tableRemoved, .revoked, .advanced, .nodeSet, .pinned, .released,
-      .closed, .held:
+      .closed, .held, .expired:
       nil
+    case .replayed(let first): first.refusal(table: table)
+    case .keyMismatch:
+      Refusal(
+        .idempotencyMismatch, "This idempotency key came with another request before: take a new one for each.",
+        table: table)
+    case .superseded:
+      Refusal(
+        .idempotencyMismatch, "This idempotency key came with a greater fs-sequence before: count upwards.",
+        table: table)
+    case .tooManyKeys:
+      Refusal(
+        .overloaded,
+        "The shard remembers as many idempotency keys as it can: wait until old ones expire. Keys that are used again, "
+          + "with fs-sequence, take no more room.", table: table)
     case .tableExists:
       Refusal(.tableExists, "There is a table of this name: drop it first, or choose another name.", table: table)
     case .tableLeaving:

@@ -35,12 +35,12 @@ extension ShardMachine {
     try note(key, store) { $0.append(contentsOf: stateKey) }
   }
 
-  private func note(
-    _ key: [UInt8], _ store: Store, _ append: (inout [UInt8]) -> Void
+  func note(
+    _ key: [UInt8], old: UInt64? = nil, _ store: Store, _ append: (inout [UInt8]) -> Void
   ) throws(PrepareFailure) {
     let start = room.staging.appendNote(append)
     try key.withBytes { (key) throws(PrepareFailure) in
-      try room.staging.put(key, valueStart: start, old: nil, isRow: false, shard: shard, store: store)
+      try room.staging.put(key, valueStart: start, old: old, isRow: false, shard: shard, store: store)
     }
   }
 
@@ -115,18 +115,20 @@ extension ShardMachine {
     room.staging.history.bytes -= chunk.bytes
   }
 
-  private func remove(_ entry: Entry, _ store: Store) throws(PrepareFailure) {
+  func remove(_ entry: Entry, _ store: Store) throws(PrepareFailure) {
     try entry.key.withBytes { (key) throws(PrepareFailure) in
-      let hash = entry.value.withBytes { entryHash(key: key, value: $0) }
-      try room.staging.delete(key, old: hash, isRow: false, shard: shard, store: store)
+      try room.staging.delete(key, old: entry.hash, isRow: false, shard: shard, store: store)
     }
   }
 
   // MARK: Finding what is old
 
-  private struct Entry {
+  struct Entry {
     var key: [UInt8]
     var value: [UInt8]
+
+    var byteCount: Int { key.count + value.count }
+    var hash: UInt64 { key.withBytes { key in value.withBytes { entryHash(key: key, value: $0) } } }
   }
 
   private func first(_ kind: UInt8, _ store: Store) throws(PrepareFailure) -> Entry? {
@@ -134,7 +136,7 @@ extension ShardMachine {
   }
 
   /// The oldest entries of a kind whose keys begin with a version, up to `end`; not many more bytes than one row may have.
-  private func entries(
+  func entries(
     _ kind: UInt8, through end: Timestamp, max count: Int, _ store: Store
   ) throws(PrepareFailure) -> (entries: [Entry], isAll: Bool) {
     var result: [Entry] = []
@@ -147,7 +149,7 @@ extension ShardMachine {
         guard let version = HistoryKey.version(key, of: kind), version <= end else { break }
         guard result.count < count, bytes <= TableLimits.rowBytesMax else { return (result, false) }
         let entry = Entry(key: Array(key), value: Array(try cursor.value()))
-        bytes += entry.key.count + entry.value.count
+        bytes += entry.byteCount
         result.append(entry)
         isOn = try cursor.next()
       }

@@ -7,7 +7,7 @@ package struct StateAudit {
   package enum Entry: Equatable {
     /// A row of a table that exists.
     case row(TableID)
-    /// Kept by the history: an older version of a row, or a note of one. No row.
+    /// Kept by the history: an older version of a row, a note of one, or the outcome of a write. No row.
     case history
     /// What no writer writes.
     case wrong(String)
@@ -20,6 +20,8 @@ package struct StateAudit {
   package private(set) var rows: UInt64 = 0
   /// Older versions of rows.
   package private(set) var keptVersions: UInt64 = 0
+  /// What is there for idempotency keys.
+  package private(set) var idempotency: (entries: UInt64, bytes: UInt64) = (0, 0)
 
   /// - Parameter catalog: of a table's shard; that of the system's shard is learned from its rows.
   package init(_ catalog: Catalog = Catalog()) { self.catalog = catalog }
@@ -28,6 +30,10 @@ package struct StateAudit {
     stateHash &+= entryHash(key: key, value: value)
     guard let kind = key.first else { return .wrong("an entry without a key") }
     if kind == StateKey.rowKind { return row(key, value) }
+    if IdempotencyRecord.isEntry(key, value) {
+      idempotency = (idempotency.entries + 1, idempotency.bytes + UInt64(key.count + value.count))
+      return .history
+    }
     if kind == HistoryKey.keptKind { keptVersions += 1 }
     return isHistory(kind, key, value) ? .history : .wrong("an entry of an unknown kind, or no writer's")
   }
@@ -38,6 +44,9 @@ package struct StateAudit {
     if rows != totals.rows { found.append("\(rows) rows, not \(totals.rows)") }
     if keptVersions != totals.history.records {
       found.append("\(keptVersions) older versions, not \(totals.history.records)")
+    }
+    if idempotency.bytes != totals.idempotency.bytes {
+      found.append("\(idempotency.bytes) bytes for idempotency keys, not \(totals.idempotency.bytes)")
     }
     if stateHash != totals.stateHash {
       found.append("state hash \(String(stateHash, radix: 16)), not \(String(totals.stateHash, radix: 16))")

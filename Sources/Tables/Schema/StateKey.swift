@@ -5,8 +5,8 @@ import Primitives
 //     state key     20 | table id, 4 bytes big-endian | key           a row
 //     stored value  version 8 | previous 2 | row                      little-endian
 //
-// The first byte is the kind. Older versions have kinds of their own (History/HistoryKey.swift); others (locks, transaction
-// records, exactly-once records, floors) will get numbers; 00 and FF stay free, so that every kind has a key before it and
+// The first byte is the kind. Older versions have kinds of their own (History/HistoryKey.swift), and so do the outcomes of writes
+// (Idempotency/IdempotencyRecord.swift); others (locks, transaction records, floors) will get numbers; 00 and FF stay free, so that every kind has a key before it and
 // one behind it.
 //
 // *previous* leads to the version before: that stands under (version, previous) in the history; FFFF: none is kept.
@@ -71,6 +71,8 @@ package struct ShardTotals: Equatable, Sendable {
   /// Rows of all tables, system tables included; their newest versions.
   package var rows: UInt64 = 0
   package var history = HistoryTotals()
+  /// Most shards have none: `encode` leaves it to the shard's record, which has it behind a flag.
+  package var idempotency = IdempotencyTotals()
 
   package static let encodedBytes = 16 + HistoryTotals.encodedBytes
 

@@ -97,11 +97,13 @@ extension Shard {
   private func countedTotals() throws(PageMissing) -> ShardTotals {
     var totals = ShardTotals()
     totals.history = machine.totals.history
+    totals.idempotency.clock = machine.totals.idempotency.clock
     let cursor = try store.cursor(Shard.id)
     var isOn = try cursor.first()
     while isOn {
       let (key, value) = try cursor.row()
       if key[0] == StateKey.rowKind { totals.rows += 1 }
+      if IdempotencyRecord.isEntry(key, value) { totals.idempotency.bytes += UInt64(key.count + value.count) }
       totals.stateHash &+= entryHash(key: key, value: value)
       isOn = try cursor.next()
     }

@@ -40,7 +40,10 @@ extension FuzzTarget {
       _ = command.withBytes { shard.machine.missingPages(for: $0, store: shard.store) }
       let (before, changes) = (shard.machine.totals, shard.machine.changes)
       guard let reply = shard.apply(command) else { return }
-      if reply.refusal(table: nil) != nil {
+      if reply.refusal(table: nil) != nil, reply.isAboutRows, command.withBytes({ OnceView($0) != nil }) {
+        let after = shard.machine.totals
+        require(after.rows == before.rows && after.history == before.history, "a refusal leaves only its record")
+      } else if reply.refusal(table: nil) != nil {
         require(shard.machine.totals == before && shard.machine.changes == changes, "a refusal changes nothing")
       }
       checkReplyIsReadBack(reply)
@@ -69,7 +72,11 @@ extension FuzzTarget {
           try writer.batch(json: raw, catalog: shard.machine.catalog)
         }
         commands.append(writer.bytes)
+        writer.makeOnce(IdempotencyKey(user: "ada", key: [65]), keepMilliseconds: 5, bytesMax: 1000)
+        commands.append(writer.bytes)
       }
+      writer.expire(elapsed: 5)
+      commands.append(writer.bytes)
       try writer.revoke(Revocation(.token, "ab"), expires: Moment(microseconds: 5))
       commands.append(writer.bytes)
       try writer.pin(owner: "ada", milliseconds: 1000)

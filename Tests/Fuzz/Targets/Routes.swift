@@ -88,7 +88,7 @@ private struct ParsedRequest {
     (head.method, head.target, head.body) = (method, raw(target), raw(body))
     (head.contentType, head.accept, head.timeout) = (header(.contentType), header(.accept), header(.fsTimeout))
     (head.ifMatch, head.ifNoneMatch, head.read) = (header(.ifMatch), header(.ifNoneMatch), header(.fsRead))
-    (head.route, head.transaction) = (header(.fsRoute), header(.fsTransaction))
+    (head.route, head.transaction, head.sequence) = (header(.fsRoute), header(.fsTransaction), header(.fsSequence))
     (head.idempotencyKey, head.unknownHeader, head.repeated) = (
       header(.idempotencyKey), unknown.map { raw($0) }, repeated
     )

@@ -1,0 +1,81 @@
+import Primitives
+import Store
+
+// Exactly once: a write and the record of its outcome are staged together, so there is no state with one and without the other.
+
+extension ShardMachine {
+  func once(_ view: OnceView, _ version: Timestamp, _ store: Store) throws(PrepareFailure) -> Reply {
+    let (key, fingerprint) = (view.recordKey, stableHash(view.write))
+    let old = try record(key, store)
+    if let known = old?.record, view.sequence <= known.sequence {
+      guard view.sequence == known.sequence else { return .superseded }
+      return known.fingerprint == fingerprint ? .replayed(known.reply) : .keyMismatch
+    }
+    guard old != nil || totals.idempotency.bytes < view.bytesMax else { return .tooManyKeys }
+    let reply = try decide(view.write, version, store)
+    guard reply.isAboutRows else { return reply }
+    #if PLANTED_BUGS
+      if PlantedBug.keyNotRecorded.isPlanted { return reply }
+    #endif
+    let record = IdempotencyRecord(
+      until: totals.idempotency.clock + UInt64(view.keepMilliseconds), version: version, sequence: view.sequence,
+      fingerprint: fingerprint, reply: reply)
+    try remember(Entry(key: key, value: record.encoded), inPlaceOf: old?.entry, store)
+    // That of a slot stays where it is, and is moved when it comes: a write changes one entry, not three.
+    if old == nil { try rememberExpiry(of: record, key, store) }
+    return reply
+  }
+
+  /// Moves the records' clock on, and drops some of those whose time has passed.
+  func expire(_ reader: inout ByteReader, _ store: Store) throws(PrepareFailure) -> Reply {
+    guard let elapsed = number(&reader, as: UInt32.self), reader.isAtEnd else { return .malformed }
+    let clock = totals.idempotency.clock + UInt64(elapsed)
+    room.staging.idempotency.clock = clock
+    let due = try entries(
+      IdempotencyRecord.expiryKind, through: Timestamp(clock), max: TableLimits.expireStepsMax, store)
+    for expiry in due.entries {
+      try forget(expiry, store)
+      // A tree that is put together of ranges of several moments may have none for it, or two expiries of one.
+      guard let (entry, record) = try record(expiry.value, store) else { continue }
+      if record.until <= clock { try forget(entry, store) } else { try rememberExpiry(of: record, entry.key, store) }
+    }
+    return .expired(isFinished: due.isAll)
+  }
+
+  private func record(_ key: [UInt8], _ store: Store) throws(PrepareFailure) -> (
+    entry: Entry, record: IdempotencyRecord
+  )? {
+    guard let entry = try entry(key, store) else { return nil }
+    guard let record = entry.value.withBytes({ IdempotencyRecord($0) }) else {
+      preconditionFailure("a record is what its key says")
+    }
+    return (entry, record)
+  }
+
+  /// As this command sees it.
+  private func entry(_ key: [UInt8], _ store: Store) throws(PrepareFailure) -> Entry? {
+    let value = try key.withBytes { (key) throws(PrepareFailure) -> [UInt8]? in
+      if let step = room.staging.step(key) { return step.value.map { Array(room.staging.bytes[$0]) } }
+      do throws(PageMissing) { return try store.getToWrite(shard, key).map { Array($0) } } catch {
+        throw .missing(error)
+      }
+    }
+    return value.map { Entry(key: key, value: $0) }
+  }
+
+  private func rememberExpiry(of record: IdempotencyRecord, _ key: [UInt8], _ store: Store) throws(PrepareFailure) {
+    let expiry = Entry(key: record.expiryKey, value: key)
+    try remember(expiry, inPlaceOf: try entry(expiry.key, store), store)
+  }
+
+  private func remember(_ entry: Entry, inPlaceOf old: Entry?, _ store: Store) throws(PrepareFailure) {
+    try note(entry.key, old: old?.hash, store) { $0.append(contentsOf: entry.value) }
+    room.staging.idempotency.bytes += UInt64(entry.byteCount)
+    room.staging.idempotency.bytes -= UInt64(old?.byteCount ?? 0)
+  }
+
+  private func forget(_ entry: Entry, _ store: Store) throws(PrepareFailure) {
+    try remove(entry, store)
+    room.staging.idempotency.bytes -= UInt64(entry.byteCount)
+  }
+}
