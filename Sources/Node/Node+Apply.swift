@@ -107,6 +107,7 @@ extension Node {
   /// True when the whole entry is applied.
   private func applyEntry(_ replica: Replica, _ entry: Entry) -> Bool {
     guard entry.kind == .command else {
+      routesGeneration += 1
       if !replica.appended.isEmpty { membersChanged(replica, entry) }
       return true
     }

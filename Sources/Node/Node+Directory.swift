@@ -55,6 +55,7 @@ extension Node {
   /// Asked at the end of each turn, with nearly always nothing to do.
   func followCatalog() {
     guard system.machine.catalog.generation != nodeDirectory.catalogSeen else { return }
+    routesGeneration += 1
     guard nodeDirectory.follow(settings, system.machine.catalog) else { return }
     let known = nodeDirectory.addresses.map(\.node).filter { $0 != settings.me.node }
     for peer in peers where !known.contains(peer.node) { leave(peer.node) }

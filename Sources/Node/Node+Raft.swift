@@ -128,6 +128,7 @@ extension Node {
       tableLed(replica)
       routeWaiting(replica)
     case .leaderKnown(let leader, let term):
+      routesGeneration += 1
       effects.notices.append(.leaderChanged(replica.shard, leader?.node, term))
       if leader != nil { tableLed(replica) }
       if let leader { leaderChanged(replica, to: leader.node) } else if replica.isNobody { nobodyIsKnown(replica) }

@@ -12,7 +12,7 @@ extension Node {
     admit(
       PendingRequest(
         origin: .client(request.id), deadline: deadline, shard: shard(of: request.operation),
-        operation: request.operation, stage: .waitingForLeader))
+        operation: request.operation, stage: .waitingForLeader, isDirect: request.isDirect))
   }
 
   /// The shard that an operation is about, as far as this node knows the tables. Whatever it does not know is for the system's.
@@ -102,6 +102,7 @@ extension Node {
     guard let leader = detour ?? replica.leader, leader != settings.me.node, isLinkOpen(leader) else {
       return requests.setStage(.waitingForLeader, of: handle)
     }
+    if request.isDirect { return redirect(handle, request.operation, to: leader) }
     requests.setStage(.forwarded(leader), of: handle)
     statistics.forwarded += 1
     let remaining = request.deadline - now

@@ -5,9 +5,29 @@ import Tables
 // `GET /v1/shards`: which node leads the rows of a table, for clients that send their requests there.
 
 extension Node {
+  /// A client that routes itself has asked the wrong node.
+  func redirect(_ handle: RequestHandle, _ operation: Operation, to leader: NodeID) {
+    statistics.redirected += 1
+    var problem = Problem(
+      .wrongNode, "Nothing was executed. Ask \(leader), or leave `fs-route` out to have it sent there.")
+    (problem.leader, problem.table, problem.epoch) = (
+      leader.description, operation.table, system.presentVersion.rawValue
+    )
+    finish(handle, Reply(problem))
+  }
+
+  /// As this node knows them now, without asking anybody: of all tables, or of one, which need not exist.
+  package func knownShardsJSON(table name: String?) -> [UInt8] {
+    guard let name else { return shardsJSON(nil) }
+    return shardsJSON(of: system.machine.catalog.table(named: name).map { [$0] } ?? [])
+  }
+
   /// Of one table, or of all.
   func shardsJSON(_ table: Table?) -> [UInt8] {
-    let tables = table.map { [$0] } ?? system.machine.catalog.userTables
+    shardsJSON(of: table.map { [$0] } ?? system.machine.catalog.userTables)
+  }
+
+  private func shardsJSON(of tables: [Table]) -> [UInt8] {
     var json = JSONObjectWriter()
     // The catalog's last change: whoever has an older one may know less.
     json.add("epoch", system.presentVersion.rawValue)

@@ -423,6 +423,7 @@ extension Node {
       tables.catalogSeen = nil
     }
     statistics.snapshotsInstalled += 1
+    routesGeneration += 1
     goOnWithState(replica, after: logGoesOn ? nil : SnapshotMark(record))
   }
 

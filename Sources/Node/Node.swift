@@ -72,7 +72,9 @@ package final class Node {
   var wheel: DeadlineWheel
   /// Who the nodes are and where, as far as this one has applied the log.
   package internal(set) var nodeDirectory: NodeDirectory
-  /// Those of it but for this one, in order of node; and those that were of it.
+  /// Rises whenever `knownShardsJSON` may have other tables, leaders, replicas or nodes.
+  package internal(set) var routesGeneration: UInt64 = 1
+  /// Those of the directory but for this one, in order of node; and those that were of it.
   var peers: [Peer]
   var formerPeers: [Peer] = []
   var admission: Admission
@@ -309,6 +311,7 @@ package struct NodeStatistics: Sendable {
   package var requests: UInt64 = 0
   package var replies: UInt64 = 0
   package var forwarded: UInt64 = 0
+  package var redirected: UInt64 = 0
   /// Commands of clients, and those that the leader itself proposes in the background.
   package var commandsApplied: UInt64 = 0
   package var ownCommandsApplied: UInt64 = 0

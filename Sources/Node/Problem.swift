@@ -162,6 +162,8 @@ package struct Problem: Error, Equatable, Sendable {
   package var currentETag: Timestamp?
   /// Seconds, with `overloaded` and other `later` answers.
   package var retryAfterSeconds: UInt32?
+  /// With `wrongNode`: the epoch of this node's list of shards. Such a problem is never sent to another node.
+  package var epoch: UInt64?
 
   package init(_ code: ErrorCode, _ detail: String, retry: Retry? = nil) {
     self.code = code

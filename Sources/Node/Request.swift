@@ -134,7 +134,10 @@ package struct Request: Equatable, Sendable {
   package var id: RequestID
   package var deadline: Instant
   package var operation: Operation
-  package init(id: RequestID, deadline: Instant, operation: Operation) {
+  /// Its client routes itself: where it would be forwarded, the answer says who leads.
+  package var isDirect: Bool
+  package init(id: RequestID, deadline: Instant, operation: Operation, isDirect: Bool = false) {
+    self.isDirect = isDirect
     self.id = id
     self.deadline = deadline
     self.operation = operation

@@ -81,6 +81,8 @@ struct PendingRequest {
   var isPrepared = false
   /// A write that was sent to a leader, whose answer is not waited for any more.
   var isResent = false
+  /// It is not to be forwarded.
+  var isDirect = false
 }
 
 /// Names one request for its life: 16 bits of the start's number, 28 bits of how often the slot was used, 20 bits of slot.

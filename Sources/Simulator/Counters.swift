@@ -24,7 +24,7 @@ enum InterestingState: Int, CaseIterable {
   case crashInCheckpoint, tornWrite, checkpointInEntry, applyWaits, applyGoesOn, entryInParts, startOnPartOfTheLog
   case leaderDeposed, logCutOff, logReadBack, segmentReused
   case nodeFailed, cleanStop, duplicate
-  case followerRead, answerReplayed, doubtResolved
+  case followerRead, answerReplayed, doubtResolved, redirected
   case snapshotRead, snapshotTooOld, keptRead, keptGivenUp
   case segmentRefused, growthRefused, writesRefused
   case rotFound, rotRewritten, stateLost, stateRestored, logLost, logDamageTold
@@ -91,6 +91,7 @@ enum InterestingState: Int, CaseIterable {
     case .overloaded: "request refused as one too many"
     case .answerReplayed: "answer given again by its idempotency key"
     case .doubtResolved: "unknown outcome learnt by its idempotency key"
+    case .redirected: "client sent to the leader"
     case .followerRead: "a row read from a follower"
     case .snapshotRead: "a moment of the past read again"
     case .snapshotTooOld: "a moment too old to be read again"

@@ -32,7 +32,8 @@ extension Simulation {
   func send(_ operation: ClientOperation, of index: Int, after pause: Nanoseconds) {
     let timeout = Nanoseconds.milliseconds(200 + clients[index].random.below(traits.isPacer(index) ? 1 : 5000))
     let node = serving(
-      traits.isPacer(index) ? clients[index].node : clients[index].chooseNode(of: machines.count), index)
+      traits.isPacer(index) || traits.routesItself(index)
+        ? clients[index].node : clients[index].chooseNode(of: machines.count), index)
     let request = ClientRequest(
       number: requestNumber, client: index, node: node, operation: operation, timeout: timeout)
     queue.add(.requestArrives(request), at: now + pause + .microseconds(30 + random.below(200)))
@@ -58,7 +59,8 @@ extension Simulation {
       machine,
       .requested(
         Request(
-          id: RequestID(request.number), deadline: deadline, operation: request.operation)))
+          id: RequestID(request.number), deadline: deadline, operation: request.operation,
+          isDirect: traits.routesItself(request.client))))
   }
 
   func sendReply(_ reply: NodeReply, number: UInt64, from machine: Machine) {
@@ -103,8 +105,15 @@ extension Simulation {
       return
     }
     guard let waiting = clients[index].waiting, waiting.number == number else { return }
-    if traits.isRestless(index), reply == nil || reply?.problem?.retry ?? .never != .never {
+    if traits.isRestless(index) || traits.routesItself(index), reply == nil || reply?.problem?.retry ?? .never != .never
+    {
       clients[index].node = (clients[index].node + 1) % machines.count
+    }
+    if reply?.problem?.code == .wrongNode,
+      let leader = machines.first(where: { $0.id.description == reply?.problem?.leader })
+    {
+      counters.count(.redirected)
+      clients[index].node = leader.index
     }
     if triesAgain(index, reply, executed: executed) { return }
     clients[index].waiting = nil

@@ -45,6 +45,8 @@ struct Traits {
   /// One machine's memory changes what it is sent.
   var hasBadMemory = false
 
+  /// One of them does as the Swift client does.
+  func routesItself(_ client: Int) -> Bool { hasIdempotencyKeys && client == 3 }
   func isPacer(_ client: Int) -> Bool { hasPacer && client == 0 }
   func isRestless(_ client: Int) -> Bool { isSteady || isPacer(client) }
 

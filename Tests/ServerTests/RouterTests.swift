@@ -150,12 +150,15 @@ import Transport
     #expect(refusal(.get, "/v1/tables", [.fsRead: "snapshot=12"]) == .invalidArgument)
     #expect(refusal(.get, "/v1/tables", [.fsRead: "dirty"]) == .invalidArgument)
     #expect(refusal(.get, "/v1/tables", [.fsRead: "linearizable"]) == nil)
-    #expect(refusal(.get, "/v1/tables", [.fsRoute: "direct"]) == .notSupported)
+    #expect(refusal(.get, "/v1/tables", [.fsRoute: "direct"]) == nil)
+    #expect(refusal(.get, "/v1/tables", [.fsRoute: "any"]) == .invalidArgument)
+    #expect(route(.get, "/v1/shards?watch=true&table=t") == .watchShards(table: "t"))
+    #expect(refusal(.get, "/v1/shards?watch=1") == .invalidArgument)
     #expect(refusal(.get, "/v1/tables", [.fsTransaction: "1"]) == .notSupported)
     #expect(refusal(.get, "/v1/tables", unknown: "fs-nonsense") == .invalidArgument)
     #expect(refusal(.patch, "/v1/tables/t", body: "{}") == .notSupported)
     for path in [
-      "/v1/shards?watch=true", "/v1/jobs", "/v1/events", "/v1/transactions", "/v1/sql", "/v1/nodes/n1/drain",
+      "/v1/jobs", "/v1/events", "/v1/transactions", "/v1/sql", "/v1/nodes/n1/drain",
     ] {
       #expect(refusal(.get, path) == .notSupported, "\(path)")
     }

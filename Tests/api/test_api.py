@@ -23,7 +23,7 @@ condition-failed wrong-node stale-route overloaded internal not-supported no-quo
 deadline-exceeded""".split()
 NOT_MET = {
     "internal": "always a bug",
-    "wrong-node": "needs fs-route: direct", "stale-route": "needs fs-route: direct",
+    "stale-route": "no shard is split yet",
     "job-not-found": "no jobs yet", "node-in-use": "a node that has a replica is a conflict",
     "transaction-not-found": "no transactions yet", "transaction-expired": "no transactions yet",
     "deadlock": "no transactions yet", "write-conflict": "no transactions yet",
@@ -150,10 +150,37 @@ class A1_Tables(Case):
         for more in ({"partition": "hash"}, {"shards": 2}, {"replicas": 5}):
             self.expect(501, "not-supported", "POST", "/v1/tables", {**base, **more})
         self.expect(501, "not-supported", "PATCH", "/v1/tables/t", {})
-        for path in ("/v1/shards?watch=true", "/v1/jobs", "/v1/events", "/v1/sql", "/v1/transactions"):
+        for path in ("/v1/jobs", "/v1/events", "/v1/sql", "/v1/transactions"):
             self.expect(501, "not-supported", "GET", path)
-        for name, value in (("fs-route", "direct"), ("fs-transaction", "1")):
-            self.expect(501, "not-supported", "GET", "/v1/tables/t/rows/a", headers={name: value})
+        self.expect(501, "not-supported", "GET", "/v1/tables/t/rows/a", headers={"fs-transaction": "1"})
+
+    def test_a_client_that_routes_itself_is_told_who_leads(self):
+        direct, path = {"fs-route": "direct"}, "/v1/tables/t/rows/direct"
+        leader, follower = cluster.leader_of("t"), cluster.follower("t")
+        problem = self.expect(421, "wrong-node", "PUT", path, {"r": 1}, direct, node=follower).json
+        self.assertEqual((problem["retry"], problem["leader"], problem["leader_address"]), ("elsewhere", f"n{leader}", cluster.url(leader, "")))
+        self.assertGreater(problem["epoch"], 0)
+        self.expect(421, "wrong-node", "GET", "/v1/tables/t/rows", headers={**direct, "accept": "application/x-ndjson"}, node=follower)
+        self.expect(404, "row-not-found", "GET", path, headers={**direct, "fs-read": "follower"}, node=follower)
+        self.expect(404, "row-not-found", "GET", path, headers=direct, node=leader)
+
+    def test_a_watch_has_a_line_for_each_change_as_long_as_its_token_is_good(self):
+        token = cluster.make_token("watcher", serial="77a7")
+        command = ["curl", "-sSN", "--http2", "-m", "30", "--cacert", f"{cluster.path}/ca/nodes.pem", "-H", f"authorization: Bearer {token}",
+                   "-H", "fs-timeout-ms: 400", cluster.url(2, "/v1/shards?watch=true&table=watched")]
+        with subprocess.Popen(command, stdout=subprocess.PIPE) as watch:
+            lists = (json.loads(line)["shards"] for line in watch.stdout if line.strip())
+            self.assertEqual(next(lists), [])
+            self.assertIn(b"\n", watch.stdout)
+            self.ask("POST", "/v1/tables", {**PAIRS, "name": "watched"})
+            shard = next(one[0] for one in lists if one and one[0]["leader"])
+            target = f"n{cluster.follower('watched')}"
+            self.assertEqual(self.ask("POST", f"/v1/shards/{shard['id']}/leader", {"to": target}).status, 204)
+            self.assertIn(target, (one[0]["leader"] for one in lists))
+            self.ask("DELETE", "/v1/tables/watched")
+            self.assertIn([], lists)
+            self.ask("POST", "/v1/revocations", {"kind": "token", "serial": "77a7"})
+            self.assertEqual(watch.wait(), 0)
 
     def test_kept_snapshots(self):
         """What somebody keeps can be read however much is written, by anybody; then it goes."""

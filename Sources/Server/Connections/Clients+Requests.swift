@@ -44,7 +44,9 @@ extension Clients {
     case .request(let handle): requested(handle, connection, session)
     case .refused(let handle, let reason): answer(refusal(reason), to: handle, session)
     case .closed(let handle, _): connection.streams[handle.rawValue] = nil
-    case .drained(let handle): fetchMore(handle, connection, session)
+    case .drained(let handle):
+      fetchMore(handle, connection, session)
+      watchDrained(handle, connection)
     }
   }
 
@@ -86,8 +88,9 @@ extension Clients {
       if let problem = overload(.scan, connection) { return answer(problem, to: handle, session) }
       let timeout = Nanoseconds.milliseconds(Router.timeoutMilliseconds(head) ?? Router.timeoutDefault)
       connection.streams[handle.rawValue] = RowStream(
-        query: query, rowsLeft: rowsMax, timeout: timeout, snapshot: snapshot)
+        query: query, rowsLeft: rowsMax, timeout: timeout, snapshot: snapshot, isDirect: head.route != nil)
       fetch(handle, connection, session)
+    case .watchShards(let table): watchShards(of: table, head, handle, connection, session)
     case .probe(let probe): answer(probe, to: handle, session)
     case .faults(let order):
       guard let faults else { return answer(.faultsAreOff, to: handle, session) }
@@ -98,7 +101,7 @@ extension Clients {
     }
   }
 
-  private func identityProblem(_ view: RequestView, _ connection: Connection) -> Problem? {
+  func identityProblem(_ view: RequestView, _ connection: Connection) -> Problem? {
     authenticator.refusal(
       view.header(.authorization), connection.transport.identity, &connection.remembered, now: wallSeconds)
   }
@@ -115,7 +118,9 @@ extension Clients {
       PendingRequest(
         connection: connection.number, slot: Int32(connection.slot), kind: kind, isStream: false, stream: handle,
         startedAt: startedAt))
-    ask(Request(id: id, deadline: now + .milliseconds(milliseconds), operation: operation), kind)
+    ask(
+      Request(id: id, deadline: now + .milliseconds(milliseconds), operation: operation, isDirect: head.route != nil),
+      kind)
   }
 
   /// Gives a request to the node, a large one only when few of its kind are there.
@@ -155,7 +160,7 @@ extension Clients {
   }
 
   /// Why a request is not taken now.
-  private func overload(_ kind: RequestKind, _ connection: Connection) -> Problem? {
+  func overload(_ kind: RequestKind, _ connection: Connection) -> Problem? {
     if pending.count >= limits.requestsMax { return .edgeOverloaded("as many requests as it takes at once") }
     guard kind == .read || kind == .scan else { return nil }
     // Who does not take his answers is refused before everybody is.
@@ -205,10 +210,13 @@ extension Clients {
 
   // MARK: - Probes
 
-  private var readiness: Problem? {
+  var endOfService: Problem? {
     if let failure = node.failure { return Problem(.notReady, "The node serves no more: \(failure.text).") }
-    if isDraining { return Problem(.draining, "The node is stopping.") }
-    return node.isReady ? nil : Problem(.notReady, "The node knows no leader.")
+    return isDraining ? Problem(.draining, "The node is stopping.") : nil
+  }
+
+  private var readiness: Problem? {
+    endOfService ?? (node.isReady ? nil : Problem(.notReady, "The node knows no leader."))
   }
 
   private func answer(_ probe: Probe, to handle: StreamHandle, _ session: HTTP2ServerSession) {

@@ -15,7 +15,10 @@ extension Clients {
       PendingRequest(
         connection: connection.number, slot: Int32(connection.slot), kind: .scan, isStream: true, stream: handle,
         startedAt: now))
-    ask(Request(id: id, deadline: now + stream.timeout, operation: stream.nextRead), .scan)
+    ask(
+      Request(
+        id: id, deadline: now + stream.timeout, operation: stream.nextRead,
+        isDirect: stream.isDirect && !stream.hasBegun), .scan)
   }
 
   /// The client has read most of what was there.

@@ -31,6 +31,7 @@ package final class Clients {
   private var nextNumber: UInt64 = 1
   private var dirty: [Connection] = []
   var pending = PendingTable()
+  var watches = ShardWatches()
   var largePending = 0
   /// Scans and lookups that wait until fewer are being worked on, in order.
   var largeWaiting: [Request] = []
@@ -90,6 +91,7 @@ package final class Clients {
   /// No new connections; those that are there are told to go elsewhere.
   func drain() {
     isDraining = true
+    serveWatches()
     if isAcceptPaused { listener = nil } else { ring.cancel(Token(.accept).rawValue) }
     for case let connection? in connections {
       connection.transport.http2?.drain()
@@ -244,7 +246,7 @@ package final class Clients {
   }
 
   /// For the socket, or for the client to open its window.
-  private func countWaiting(_ connection: Connection) {
+  func countWaiting(_ connection: Connection) {
     var waiting = connection.transport.http2?.waitingBytes ?? 0
     if connection.socket.isSending { waiting += connection.transport.outputBytes }
     waitingBytes += waiting - connection.waitingBytes
@@ -279,10 +281,11 @@ package final class Clients {
 
   // MARK: - Deadlines
 
-  package var nextDeadline: Instant { count == 0 && !isAcceptPaused ? .never : nextSweep }
+  package var nextDeadline: Instant { count == 0 && !isAcceptPaused ? .never : min(nextSweep, watches.lookAt) }
 
-  /// Once a second: cuts off whoever takes longer than is allowed.
+  /// Serves watches when they are due. Once a second: cuts off whoever takes longer than is allowed.
   package func sweep() {
+    if now >= watches.lookAt { serveWatches() }
     guard now >= nextSweep else { return }
     nextSweep = now + .seconds(1)
     throttle.refill()

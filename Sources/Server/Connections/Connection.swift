@@ -69,6 +69,8 @@ struct RowStream {
 
   /// Nil: each page shows its own present.
   var snapshot: Timestamp?
+  /// Its first page is not forwarded. The others are: a stream does not break off because another node leads.
+  var isDirect = false
 
   /// The read of the next page.
   var nextRead: Operation {

@@ -10,6 +10,8 @@ package struct EdgeLimits: Sendable {
   package var requestsMax = 16_384
   /// Scans and lookups that the node works on; each may answer with 16 MiB. Others wait for their turn.
   package var largeRequestsMax = 16
+  /// Streams of `GET /v1/shards?watch=true`.
+  package var watchesMax = 1024
   /// Answers that wait because their client does not read, all connections together; beyond, reads are refused.
   package var waitingBytesMax = 64 << 20
   /// Answers that wait in one connection before it is read from again.

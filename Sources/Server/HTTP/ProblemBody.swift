@@ -16,6 +16,7 @@ package func problemBody(_ problem: Problem, requestID: String, leaderAddress: S
     json.add("leader", leader)
     if let leaderAddress { json.add("leader_address", leaderAddress) }
   }
+  if let epoch = problem.epoch { json.add("epoch", epoch) }
   if let table = problem.table { json.add("table", table) }
   if let key = problem.key { json.add("key", key) }
   if let operation = problem.operation { json.add("operation", UInt64(operation)) }

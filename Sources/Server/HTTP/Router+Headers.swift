@@ -18,7 +18,9 @@ extension Router {
     if let name = head.repeated, isMeaningful(name) {
       return Problem(.invalidArgument, "The header `\(name.name)` came twice. Send it once.")
     }
-    if head.route != nil { return notSupported("fs-route") }
+    if let route = head.route, !route.equals("direct") {
+      return Problem(.invalidArgument, "`fs-route` is `direct`, not `\(route.text)`. Without it any node answers.")
+    }
     if head.transaction != nil { return notSupported("fs-transaction") }
     if head.sequence != nil, head.idempotencyKey == nil {
       return Problem(.invalidArgument, "`fs-sequence` counts the uses of an `idempotency-key`: send both.")
@@ -180,18 +182,22 @@ extension Router {
     return columns
   }
 
-  /// The one table whose shards are asked for; nil: all.
-  static func onlyTable(_ target: Target) throws(Problem) -> String? {
-    var table: String?
+  /// The one table whose shards are asked for (nil: all), and whether their changes are.
+  static func shardsQuery(_ target: Target) throws(Problem) -> (table: String?, watches: Bool) {
+    var query: (table: String?, watches: Bool) = (nil, false)
     try eachParameter(target) { (name, value) throws(Problem) in
       if name.equals("watch") {
-        throw Problem(.notSupported, "Watching the shards is not built yet: ask again after an answer that surprises.")
+        query.watches = value.isEmpty || value.equals("true")
+        guard query.watches || value.equals("false") else {
+          throw Problem(.invalidArgument, "`watch` is `true` or `false`.")
+        }
+        return
       }
-      guard name.equals("table") else { throw unknownParameter(name, "table") }
+      guard name.equals("table") else { throw unknownParameter(name, "table and watch") }
       guard let text = decodedText(value) else { throw .badEncoding }
-      table = text
+      query.table = text
     }
-    return table
+    return query
   }
 
   static func scanQuery(_ target: Target, table: String) throws(Problem) -> ScanQuery {

@@ -8,6 +8,8 @@ package enum Route: Equatable {
   case operation(Operation)
   /// A scan whose rows are streamed as lines, all of them or at most so many.
   case stream(ScanQuery, rowsMax: UInt64?, snapshot: Timestamp? = nil)
+  /// The shards of a table, or of all, as lines: one now and one at each change.
+  case watchShards(table: String?)
   case probe(Probe)
   /// From now on the node harms itself.
   case faults(FaultOrder)
@@ -190,7 +192,10 @@ package enum Router {
   private static func shards(_ head: RequestHead, _ target: Target) -> Route {
     guard head.method == .get || head.method == .head else { return notAllowed("GET, HEAD") }
     if let problem = noBody(head) ?? noCondition(head) { return .refused(problem) }
-    do throws(Problem) { return .operation(.listShards(table: try onlyTable(target))) } catch { return .refused(error) }
+    do throws(Problem) {
+      let (table, watches) = try shardsQuery(target)
+      return watches && head.method == .get ? .watchShards(table: table) : .operation(.listShards(table: table))
+    } catch { return .refused(error) }
   }
 
   private static func leadership(_ head: RequestHead, _ target: Target) -> Route {

@@ -25,6 +25,9 @@ extension Server {
     page.gauge("failed", "1 when the node gave up after a fault of its disk.", node.failure == nil ? 0 : 1)
     page.counter("requests_total", "Requests that the node took.", statistics.requests)
     page.counter("replies_total", "Requests that the node answered.", statistics.replies)
+    page.counter(
+      "redirected_total", "Requests with fs-route: direct that came to another node than the leader.",
+      statistics.redirected)
     page.counter("forwarded_total", "Requests sent on to the leader.", statistics.forwarded)
     page.counter(
       "writes_replayed_total", "Writes answered from the record of their idempotency key.", statistics.writesReplayed)
