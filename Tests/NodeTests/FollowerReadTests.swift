@@ -67,7 +67,9 @@ import Testing
     world.tampers = { node, payload in
       guard isCut, node == follower.identity.node else { return payload }
       let messages = try PeerMessage.decodeAll(payload, from: PayloadEnvelope.byteCount)
-      return messages.contains { if case .raft = $0 { true } else { false } } ? [] : payload
+      var rest = ByteWriter(continuing: Array(payload[..<PayloadEnvelope.byteCount]))
+      for message in messages { if case .raft = message {} else { message.encode(into: &rest) } }
+      return rest.bytes
     }
     world.request(leader, Harness.put(2))
     let id = world.request(follower, read)
