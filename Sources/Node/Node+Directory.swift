@@ -67,7 +67,9 @@ extension Node {
   private func leave(_ node: NodeID) {
     guard let index = peers.firstIndex(where: { $0.node == node }) else { return }
     if !peers[index].outbox.isEmpty {
-      peers[index].takePayloads(of: settings.me.incarnation, at: admission.own) { effects.sends.append((node, $0)) }
+      peers[index].takePayloads(of: settings.me.incarnation, at: admission.own, in: generation) {
+        effects.sends.append((node, $0))
+      }
     }
     linkClosed(node)
     formerPeers.append(peers.remove(at: index))

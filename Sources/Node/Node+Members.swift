@@ -163,6 +163,13 @@ extension Node {
     replica.batchHandles.append(nil)
   }
 
+  /// Of a founder that was lost with the majority nothing was recorded: only the configuration file names it.
+  func knownRecord(of node: NodeID) -> NodeRecord? {
+    if let record = system.machine.catalog.node(node) { return record }
+    let address = nodeDirectory.addresses.first { $0.node == node }?.address
+    return address.map { NodeRecord(node: node, incarnation: Incarnation(0), address: $0) }
+  }
+
   /// Why a node cannot be taken from the address book; nil when it can.
   func refusesRemoval(_ replica: Replica, of node: NodeID) -> Problem? {
     if replica.raft.configuration.members.contains(where: { $0.node == node }) {
@@ -173,7 +180,7 @@ extension Node {
       return Problem(
         .conflict, "\(node) still has replicas of \(left) tables, which are leaving it: repeat this in a moment.")
     }
-    if system.machine.catalog.node(node) != nil { return nil }
+    if knownRecord(of: node) != nil { return nil }
     return Problem(.nodeNotFound, "The address book has no \(node).")
   }
 }

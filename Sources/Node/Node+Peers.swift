@@ -22,9 +22,11 @@ struct Peer {
 
   init(node: NodeID) { self.node = node }
 
-  mutating func takePayloads(of me: Incarnation, at mark: DirectoryMark, _ use: ([UInt8]) -> Void) {
+  mutating func takePayloads(
+    of me: Incarnation, at mark: DirectoryMark, in generation: Generation, _ use: ([UInt8]) -> Void
+  ) {
     var envelope = PayloadEnvelope(incarnation: me, session: mark.boot << 24 | opened & 0xFF_FFFF, sequence: 0)
-    (envelope.nonce, envelope.blockSequence) = (mark.nonce, mark.sequence)
+    (envelope.nonce, envelope.blockSequence, envelope.generation) = (mark.nonce, mark.sequence, generation)
     outbox.take(envelope, sent: &sent, use)
   }
 }
@@ -104,7 +106,9 @@ extension Node {
   func sendOutboxes() {
     for index in peers.indices where !peers[index].outbox.isEmpty {
       let node = peers[index].node
-      peers[index].takePayloads(of: settings.me.incarnation, at: admission.own) { effects.sends.append((node, $0)) }
+      peers[index].takePayloads(of: settings.me.incarnation, at: admission.own, in: generation) {
+        effects.sends.append((node, $0))
+      }
     }
   }
 
@@ -154,6 +158,7 @@ extension Node {
       let envelope = try PayloadEnvelope(payload)
       let messages = try PeerMessage.decodeAll(payload, from: PayloadEnvelope.byteCount)
       guard admits(envelope, messages, from: node) else { return }
+      guard envelope.generation == generation else { return heardAcrossGenerations(envelope, messages, from: node) }
       let isNew = peers[index].received.accept(envelope)
       if messages.contains(where: \.isSignOfLife) { heard(node) }
       for message in messages {
@@ -169,7 +174,7 @@ extension Node {
     }
   }
 
-  private func handle(_ message: PeerMessage, from node: NodeID) {
+  func handle(_ message: PeerMessage, from node: NodeID) {
     if fault != nil {
       // A node that failed still says so to whoever asks; it does nothing else.
       if case .statusRequest(let id) = message { send(.statusReply(id: id, ownStatus()), to: node) }
@@ -189,7 +194,7 @@ extension Node {
     case .statusReply(let id, let status): receivedStatus(id: id, status, from: node)
     case .snapshot(let shard, let message): replica(shard).map { snapshotSaid($0, message, from: node) }
     case .stateHash(let shard, let state): replica(shard).map { stateHashSaid($0, state, by: node) }
-    case .alive: break
+    case .alive, .recovery: break
     case .admission(let message): admissionSaid(message, by: node)
     case .checkpointing(let time):
       checkpoint.turns.heard(node, writesFor: min(time, settings.limits.checkpointTurnMax), at: now)

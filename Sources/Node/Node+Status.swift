@@ -53,6 +53,10 @@ extension Node {
     statusRounds.removeAll { $0.waiting.isEmpty || $0.deadline <= now }
     for round in finished {
       guard let request = requests[round.handle] else { continue }
+      if case .recover(let lost) = request.operation {
+        finish(round.handle, recover(without: lost, heard: round.heard))
+        continue
+      }
       let view = ClusterView(node: self, heard: round.heard)
       let body = request.operation == .nodesStatus ? view.nodesJSON() : view.clusterJSON()
       finish(round.handle, Reply(status: 200, body: body))
@@ -60,9 +64,11 @@ extension Node {
   }
 
   package func ownStatus() -> NodeStatus {
-    NodeStatus(
+    var status = NodeStatus(
       node: settings.me.node, version: settings.version, state: stateName, limits: limitsNow(),
       replicas: replicas.map(replicaStatus), disk: diskStatus, scrub: scrubStatus, memory: memory)
+    status.incarnation = settings.me.incarnation
+    return status
   }
 
   /// Entries that the table of pages has now.
@@ -137,7 +143,7 @@ extension Node {
       shard: replica.shard, role: raft.role.text, term: raft.term, leader: replica.leader,
       commitIndex: raft.commitIndex, appliedIndex: replica.appliedIndex, lastIndex: raft.lastIndex,
       heldByAll: raft.heldByAll, stateHash: replica.stateHash, rows: replica.machine.totals.rows,
-      logBytes: journal.liveBytes, logBytesMax: journal.capBytes)
+      logBytes: journal.liveBytes, logBytesMax: journal.capBytes, presentVersion: replica.presentVersion)
   }
 }
 
@@ -145,6 +151,7 @@ extension Node {
 struct ClusterView {
   let settings: NodeSettings
   let directory: NodeDirectory
+  let generation: Generation
   let configuration: Configuration
   /// Tables whose voters are not those of the system's shard yet.
   let following: Int
@@ -155,6 +162,7 @@ struct ClusterView {
   init(node: Node, heard: [NodeStatus]) {
     settings = node.settings
     directory = node.nodeDirectory
+    generation = node.generation
     configuration = node.system.raft.configuration
     following = node.replicas.count { $0.raft.configuration != node.system.raft.configuration }
     tables = node.system.machine.catalog.userTables
@@ -203,6 +211,7 @@ struct ClusterView {
     json.add("name", settings.clusterName)
     json.add("id", settings.clusterID)
     json.add("version", settings.version)
+    json.add("generation", UInt64(generation.rawValue))
     json.add("health", health)
     json.add("failures_tolerated", UInt64(toleratedFailures))
     json.add("limits", limits)

@@ -100,7 +100,7 @@ extension Node {
     case .pinSnapshot(let owner, let milliseconds): try commands.pin(owner: owner, milliseconds: milliseconds)
     case .releaseSnapshot(let snapshot): commands.release(snapshot)
     case .removeNode(let node):
-      guard var record = catalog.node(node) else { throw Refusal(.conflict, "The address book has no \(node).") }
+      guard var record = knownRecord(of: node) else { throw Refusal(.conflict, "The address book has no \(node).") }
       record.isRemoved = true
       try commands.setNode(record)
     case .holdVersions(let table, let milliseconds):

@@ -78,6 +78,7 @@ package final class Node {
   var peers: [Peer]
   var formerPeers: [Peer] = []
   var admission: Admission
+  var recovery = Recovery()
   var pages = PageWaits()
   var checkpoint: CheckpointState
   var statusRounds: [StatusRound] = []
@@ -183,6 +184,7 @@ package final class Node {
     case .received(let node, let payload): received(payload, from: node)
     case .linkOpened(let node): linkOpened(node)
     case .linkClosed(let node): linkClosed(node)
+    case .leftBehind(let node, let generation): leftBehind(by: node, in: generation)
     case .requested(let request): accept(request)
     case .journal(let event): journalStep(event)
     case .checkpoint(let event): checkpointStep(event)
@@ -262,6 +264,7 @@ package final class Node {
 
   private func work() {
     followTables()
+    if recovery.areTablesUntold { recoverTables() }
     leadSystem()
     forEachTouched {
       proposeBatch($0)

@@ -13,6 +13,8 @@ package enum NodeEvent {
   case linkOpened(NodeID)
   /// It cannot; payloads given to it since may be lost.
   case linkClosed(NodeID)
+  /// That node takes no link from this one, and is of this generation.
+  case leftBehind(by: NodeID, Generation)
   case requested(Request)
   case journal(JournalEvent)
   case checkpoint(CheckpointEvent)
@@ -76,6 +78,8 @@ package enum Notice: Equatable, Sendable {
   case undecodable(from: NodeID, String)
   /// That node runs on an old copy of its data directory, and is not heard.
   case peerOutdated(NodeID)
+  /// The cluster goes on with these nodes, without its majority.
+  case recoveryBegan(Generation, survivors: [NodeID])
   /// This leader offers the leadership to a node that is better off.
   case handsOver(ShardID, to: NodeID, HandOverReason)
   /// Writes are refused, and why; nil: they are taken again.

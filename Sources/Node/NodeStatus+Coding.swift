@@ -13,6 +13,7 @@ extension NodeStatus {
     for bytes in [disk.data, disk.garbage, disk.free, disk.log, disk.limit] { writer.writeVarint(bytes) }
     scrub.encode(into: &writer)
     for bytes in [memory.resident, memory.budget] { writer.writeVarint(bytes) }
+    writer.writeVarint(incarnation.rawValue)
   }
   init(from reader: inout ByteReader) throws(DecodeError) {
     let node = NodeID(UInt32(truncatingIfNeeded: try reader.readVarint()))
@@ -31,6 +32,7 @@ extension NodeStatus {
     scrub = try ScrubStatus(from: &reader)
     memory.resident = try reader.readVarint()
     memory.budget = try reader.readVarint()
+    incarnation = Incarnation(try reader.readVarint())
   }
 }
 
@@ -62,7 +64,7 @@ extension ReplicaStatus {
     for index in [commitIndex, appliedIndex, lastIndex, heldByAll] { writer.writeVarint(index.rawValue) }
     writer.write(stateHash != nil)
     if let stateHash { writer.write(stateHash) }
-    for number in [rows, logBytes, logBytesMax] { writer.writeVarint(number) }
+    for number in [rows, logBytes, logBytesMax, presentVersion.rawValue] { writer.writeVarint(number) }
   }
   init(from reader: inout ByteReader) throws(DecodeError) {
     shard = ShardID(try reader.readVarint())
@@ -78,5 +80,6 @@ extension ReplicaStatus {
     rows = try reader.readVarint()
     logBytes = try reader.readVarint()
     logBytesMax = try reader.readVarint()
+    presentVersion = Timestamp(try reader.readVarint())
   }
 }

@@ -5,7 +5,8 @@ import Primitives
 ///
 ///     offset  size  field
 ///          0     8  session
-///          8     8  sequence in the session, from 1
+///          8     7  sequence in the session, from 1
+///         15     1  the sender's generation
 ///         16     8  incarnation of the data directory: a node that got an empty one counts its boots from 1 again
 ///         24     8  nonce of the start
 ///         32     8  sequence of the block through which the start relies on its log
@@ -14,6 +15,7 @@ package struct PayloadEnvelope: Equatable, Sendable {
   var incarnation: Incarnation
   var session: UInt64
   var sequence: UInt64
+  var generation = Generation.zero
   var nonce: UInt64 = 0
   var blockSequence: UInt64 = 0
 
@@ -37,6 +39,7 @@ package struct PayloadEnvelope: Equatable, Sendable {
     payload.bytes.withUnsafeMutableBytes { raw in
       raw.storeBytes(of: session.littleEndian, toByteOffset: 0, as: UInt64.self)
       raw.storeBytes(of: sequence.littleEndian, toByteOffset: 8, as: UInt64.self)
+      raw[15] = generation.rawValue
       raw.storeBytes(of: incarnation.rawValue.littleEndian, toByteOffset: 16, as: UInt64.self)
       raw.storeBytes(of: nonce.littleEndian, toByteOffset: 24, as: UInt64.self)
       raw.storeBytes(of: blockSequence.littleEndian, toByteOffset: 32, as: UInt64.self)
@@ -48,7 +51,7 @@ package struct PayloadEnvelope: Equatable, Sendable {
     func number(_ offset: Int) -> UInt64 {
       payload.withUnsafeBytes { UInt64(littleEndian: $0.loadUnaligned(fromByteOffset: offset, as: UInt64.self)) }
     }
-    (session, sequence) = (number(0), number(8))
+    (session, sequence, generation) = (number(0), number(8) & (1 << 56 - 1), Generation(payload[15]))
     incarnation = Incarnation(number(16))
     (nonce, blockSequence) = (number(24), number(32))
   }

@@ -18,7 +18,7 @@ enum PeerLimits {
 
 private enum Kind: UInt8 {
   case raft = 1
-  case forward, forwardReply, statusRequest, statusReply, snapshot, stateHash, checkpointing, alive, admission
+  case forward, forwardReply, statusRequest, statusReply, snapshot, stateHash, checkpointing, alive, admission, recovery
 }
 
 extension PeerMessage {
@@ -50,6 +50,7 @@ extension PeerMessage {
       writer.write(state.hash)
     case .checkpointing(let time): writer.write(time.rawValue)
     case .alive: break
+    case .recovery(let survivors): writer.writeSized(survivors.encoded())
     case .admission(let message): message.encode(into: &writer)
     }
     writer.patch(UInt32(writer.count - lengthAt - 4), at: lengthAt)
@@ -66,6 +67,7 @@ extension PeerMessage {
     case .stateHash: .stateHash
     case .checkpointing: .checkpointing
     case .alive: .alive
+    case .recovery: .recovery
     case .admission: .admission
     }
   }
@@ -127,6 +129,8 @@ extension PeerMessage {
       return .stateHash(shard, StateHash(index: LogIndex(try body.read()), hash: try body.read()))
     case .checkpointing: return .checkpointing(Nanoseconds(try body.read()))
     case .alive: return .alive
+    case .recovery:
+      return .recovery(survivors: try Configuration(decoding: body.readOwned(limit: Configuration.encodedBytesMax)))
     case .admission: return .admission(try AdmissionMessage(from: &body))
     }
   }

@@ -21,6 +21,8 @@ package enum PeerMessage: Equatable, Sendable {
   /// Nothing else was to be said for a while.
   case alive
   case admission(AdmissionMessage)
+  /// To a node of an earlier generation: who belongs to the sender's.
+  case recovery(survivors: Configuration)
 }
 
 extension PeerMessage {
@@ -48,6 +50,7 @@ package struct NodeStatus: Equatable, Sendable {
   package var disk: DiskStatus
   package var scrub: ScrubStatus
   package var memory: MemoryStatus
+  package var incarnation = Incarnation(0)
   package init(
     node: NodeID, version: String, state: String, limits: [String], replicas: [ReplicaStatus],
     disk: DiskStatus = DiskStatus(), scrub: ScrubStatus = ScrubStatus(), memory: MemoryStatus = MemoryStatus()
@@ -102,4 +105,6 @@ package struct ReplicaStatus: Equatable, Sendable {
   package var rows: UInt64
   package var logBytes: UInt64
   package var logBytesMax: UInt64
+  /// Of the last command applied.
+  package var presentVersion = Timestamp.zero
 }

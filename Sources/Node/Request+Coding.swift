@@ -93,7 +93,7 @@ extension Operation {
       writer.writeSized(key.key)
       writer.writeVarint(key.sequence)
       write.encode(into: &writer)
-    case .follower, .clusterStatus, .nodesStatus: preconditionFailure("every node answers these itself")
+    case .follower, .clusterStatus, .nodesStatus, .recover: preconditionFailure("every node answers these itself")
     }
   }
 

@@ -79,19 +79,26 @@ package enum Operation: Equatable, Sendable {
   /// `/v1/cluster` and `/v1/nodes`: answered by any node from what the nodes say of themselves.
   case clusterStatus
   case nodesStatus
+  /// The cluster goes on without these nodes, though they were a majority. Nil: only what that would mean.
+  case recover(lost: [NodeID]?)
 
   /// Writes are not sent twice, but for `once`: after a lost connection their outcome is unknown.
   package var isWrite: Bool {
     switch self {
     case .get, .scan, .lookup, .snapshot, .follower, .presentVersion, .takeTimestamps, .listTables, .describeTable,
-      .listShards, .listSnapshots, .clusterStatus, .nodesStatus:
+      .listShards, .listSnapshots, .clusterStatus, .nodesStatus, .recover:
       false
     default: true
     }
   }
 
   /// Asked of the nodes, not of a shard: any node answers, also one that failed or drains.
-  package var isAboutNodes: Bool { self == .clusterStatus || self == .nodesStatus }
+  package var isAboutNodes: Bool {
+    switch self {
+    case .clusterStatus, .nodesStatus, .recover: true
+    default: false
+    }
+  }
 
   /// Never sent on to another node.
   package var isAnsweredHere: Bool { if case .follower = self { true } else { isAboutNodes } }

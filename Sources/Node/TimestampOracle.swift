@@ -7,7 +7,8 @@ import Raft
 ///     in it    counted from there                                       … + 0 … 2^20 - 1
 ///
 /// So nothing has to be written for it: a later leader's entries stand behind all that were committed before, and so do its
-/// windows. What a window has left when the next one begins is never given out.
+/// windows. What a window has left when the next one begins is never given out. A cluster that goes on without its majority does
+/// not know what that had committed: each generation's windows begin 2^32 entries further on.
 struct TimestampOracle {
   private static let windowBits: UInt64 = 20
   /// So many can be asked for at once.
@@ -21,7 +22,7 @@ struct TimestampOracle {
   mutating func take(_ count: Int, at committed: LogIndex, in term: Term) -> Timestamp? {
     precondition(count <= Self.countMax, "timestamps for the commands of one turn")
     if term != self.term || end - next < UInt64(count) {
-      let start = committed.rawValue << Self.windowBits
+      let start = Self.window(committed, term)
       precondition(committed.rawValue < 1 << (63 - Self.windowBits), "a log has fewer than 2^43 entries")
       guard start >= end else { return nil }
       (self.term, next, end) = (term, start, start + 1 << Self.windowBits)
@@ -32,6 +33,10 @@ struct TimestampOracle {
 
   /// Another entry should be committed soon.
   func isLow(at committed: LogIndex) -> Bool {
-    end - next < 1 << (Self.windowBits - 1) && committed.rawValue << Self.windowBits < end
+    end - next < 1 << (Self.windowBits - 1) && Self.window(committed, term) < end
+  }
+
+  private static func window(_ committed: LogIndex, _ term: Term) -> UInt64 {
+    (Generation(of: term).firstTerm.rawValue + committed.rawValue) << windowBits
   }
 }

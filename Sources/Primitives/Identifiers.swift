@@ -10,6 +10,20 @@
   @inlinable package var description: String { "t\(rawValue)" }
 }
 
+/// How often a cluster has gone on without its majority. It is the upper part of terms, and so as durable as they are.
+@usableFromInline package struct Generation: Hashable, Comparable, Sendable, CustomStringConvertible {
+  @usableFromInline package var rawValue: UInt8
+  @inlinable package init(_ rawValue: UInt8) { self.rawValue = rawValue }
+  @inlinable package init(of term: Term) { rawValue = UInt8(clamping: term.rawValue >> 32) }
+
+  @inlinable package static var zero: Generation { Generation(0) }
+  /// Timestamps have 18 digits until here.
+  @inlinable package static var last: Generation { Generation(200) }
+  @inlinable package var firstTerm: Term { Term(UInt64(rawValue) << 32) }
+  @inlinable package var description: String { String(rawValue) }
+  @inlinable package static func < (a: Generation, b: Generation) -> Bool { a.rawValue < b.rawValue }
+}
+
 /// A position in one shard's log. The first entry has index 1; 0 means "before the log".
 @usableFromInline package struct LogIndex: Hashable, Comparable, Sendable, CustomStringConvertible {
   @usableFromInline package var rawValue: UInt64

@@ -36,6 +36,10 @@ package enum RaftEvent: Equatable, Sendable {
   case commitUrgent
   /// Nobody has led this group yet, and this replica is the one to begin.
   case leaderWanted
+  /// No other members than these will ever be heard again. Each of them is told the same, and a generation has one such list.
+  case majorityLost(Generation, survivors: [Member])
+  /// This replica's terms are of that generation from now on.
+  case generationBegan(Generation)
 }
 
 /// What a group wants done. Filled by `step` and `propose`, emptied by the caller.

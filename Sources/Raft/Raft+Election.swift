@@ -57,7 +57,8 @@ extension RaftGroup {
   /// Also by a configuration that is without it and may not be committed: perhaps nobody else has that one, and a log as good as
   /// this is needed to be elected. Its own vote does not count then (Raft's dissertation, section 4.2.2).
   private var mayCampaign: Bool {
-    removedAt == nil && configurations.contains { $0.configuration.isVoter(me) }
+    if isRecovering { return survivorsGeneration == Generation(of: term) && survivors.contains(me) }
+    return removedAt == nil && configurations.contains { $0.configuration.isVoter(me) }
   }
   private var isSticky: Bool { leadership != nil || clock < stickyUntil || isQuiescent }
 }
@@ -109,8 +110,9 @@ extension RaftGroup {
   }
 
   private func unanswered(_ candidacy: Candidacy) -> [Member] {
-    configuration.peers(of: me).filter {
-      configuration.isVoter($0) && !candidacy.granted.contains($0) && !candidacy.refused.contains($0)
+    let electorate = electorate
+    return electorate.peers(of: me).filter {
+      electorate.isVoter($0) && !candidacy.granted.contains($0) && !candidacy.refused.contains($0)
     }
   }
 
@@ -126,7 +128,7 @@ extension RaftGroup {
 
 extension RaftGroup {
   func handlePreVote(_ message: RaftMessage, _ request: VoteRequest, into effects: inout RaftEffects) {
-    if refuseRemoved(message, request, into: &effects) { return }
+    if !isRecovering, refuseRemoved(message, request, into: &effects) { return }
     guard mayVote, !isSticky else { return }
     let granted = message.term > term && isUpToDate(request)
     send(
@@ -182,14 +184,14 @@ extension RaftGroup {
   func checkTally(into effects: inout RaftEffects) {
     switch state {
     case .preCandidate(let candidacy):
-      switch configuration.outcome(granted: candidacy.granted, refused: candidacy.refused) {
+      switch tally(candidacy) {
       // One that lacks what it has promised to hold only makes itself heard by this: a leader who sleeps wakes.
       case .won: if hardState.promised == nil { campaign(transfer: false, into: &effects) }
       case .lost: becomeFollower(in: term, leader: nil, into: &effects)
       case .pending: break
       }
     case .candidate(let candidacy) where isHardStateDurable:
-      switch configuration.outcome(granted: candidacy.granted, refused: candidacy.refused) {
+      switch tally(candidacy) {
       case .won: becomeLeader(into: &effects)
       case .lost: becomeFollower(in: term, leader: nil, into: &effects)
       case .pending: break
@@ -225,17 +227,17 @@ extension RaftGroup {
   private func becomeLeader(into effects: inout RaftEffects) {
     precondition(vote == me && isHardStateDurable, "a leader's vote is its own and durable")
     elections = 0
-    let next = log.lastIndex.next
+    let (next, electorate) = (log.lastIndex.next, electorate)
     leadership = Leadership(
       awakeSince: clock, firstIndex: next, heartbeatAt: clock + settings.heartbeatInterval,
-      followers: configuration.peers(of: me).map { Progress(member: $0, next: next) })
+      followers: electorate.peers(of: me).map { Progress(member: $0, next: next) })
     // One that is to leave was elected by those who stay: their answers to it are no lease.
-    leadership?.leaseEnded = !configuration.isVoter(me)
+    leadership?.leaseEnded = !electorate.isVoter(me)
     state = .leader
     refreshQuorumSentAt()
     effects.changes.append(.becameLeader(term))
-    if configurationIndex == .zero {
-      appendOwn(.configuration, configuration.encoded())
+    if configurationIndex == .zero || isRecovering {
+      appendOwn(.configuration, electorate.encoded())
     } else {
       appendOwn(.noop, [])
     }

@@ -29,6 +29,8 @@ extension RaftGroup {
     case .silent(let member): handleSilent(member, into: &effects)
     case .reachable(let member): handleReachable(member, into: &effects)
     case .commitUrgent: if leadership != nil { wakeAll(into: &effects) }
+    case .majorityLost(let generation, let survivors): handleMajorityLost(generation, survivors, into: &effects)
+    case .generationBegan(let generation): handleGenerationBegan(generation, into: &effects)
     case .leaderWanted:
       guard leadership == nil, leader == nil else { break }
       electionDeadline = clock
@@ -81,7 +83,7 @@ extension RaftGroup {
 
   /// An answer counts only from a member, or from one that has just left and is still told.
   private func handleAnswer(_ message: RaftMessage, into effects: inout RaftEffects) {
-    guard leadership?.position(of: message.from) != nil || configuration.contains(message.from) else { return }
+    guard leadership?.position(of: message.from) != nil || electorate.contains(message.from) else { return }
     switch message.body {
     case .preVoteReply(let granted): handlePreVoteReply(message, granted: granted, into: &effects)
     case .voteReply(let granted): handleVoteReply(message, granted: granted, into: &effects)

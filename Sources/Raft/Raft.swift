@@ -38,6 +38,8 @@
 // appended. Voters change by joint consensus, new ones learn first. Answers count only from members, in the incarnation that
 // the configuration names; whoever leads or asks for a vote is answered by the configuration that it has.
 //
+// *Recovery* (Raft+Recovery.swift). On somebody's word that the majority is lost, all survivors together elect one of them.
+//
 // *Quiescence* (Raft+Quiescence.swift). A group in which nothing happens sends nothing and costs no time.
 //
 // ## Invariants (checked by `checkInvariants`)
@@ -115,6 +117,9 @@ package final class RaftGroup {
   var helpers: [Member] = []
   /// Entries that are being read for those who lack them.
   var answering: [EntriesWanted] = []
+  /// Who is to begin that generation.
+  var survivors: [Member] = []
+  var survivorsGeneration = Generation.zero
   /// What this replica was last told of its own room.
   package internal(set) var room = RoomLevel.ample
 

@@ -360,6 +360,10 @@ package final class Server {
     case .checkpointFailed(let text): log.error("checkpoint failed", metadata: ["reason": "\(text)"])
     case .undecodable(let node, let text):
       log.error("a peer's payload cannot be read", metadata: ["peer": "\(node)", "reason": "\(text)"])
+    case .recoveryBegan(let generation, let survivors):
+      log.warning(
+        "the cluster goes on without its majority",
+        metadata: ["generation": "\(generation)", "survivors": "\(survivors)"])
     case .peerOutdated(let node):
       log.error("a peer runs on an old copy of its data directory and is not heard", metadata: ["peer": "\(node)"])
     case .shortage(.cap): log.warning("the log is full: writes are refused until a checkpoint has shortened it")

@@ -24,7 +24,8 @@ struct Fscluster: ParsableCommand {
     subcommands: [
       Init.self, Start.self, Stop.self, Restart.self, Status.self, Token.self, Import.self, Export.self,
       Snapshots.self, Leader.self,
-      MembersCommand.self, Join.self, Remove.self, Replace.self, Inspect.self, Verify.self, Dump.self, Keys.self,
+      MembersCommand.self, Join.self, Remove.self, Replace.self, Recover.self, Inspect.self, Verify.self, Dump.self,
+      Keys.self,
     ])
 
   static func main() {

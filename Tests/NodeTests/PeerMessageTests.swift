@@ -119,6 +119,7 @@ enum PeerSamples {
       + [
         .statusRequest(id: 1), .statusReply(id: 1, status),
         .stateHash(ShardID(1), StateHash(index: LogIndex(512), hash: 0xABCD)), .checkpointing(.seconds(5)), .alive,
+        .recovery(survivors: Configuration(voters: [a])),
         .admission(.starts([Boots.Boot(number: 3, nonce: 4)])), .admission(.startsWanted),
         .admission(.outdated(nonce: 4)),
       ] + snapshots.map { .snapshot(ShardID(1), $0) }
@@ -234,20 +235,20 @@ private func encoded(_ messages: [PeerMessage]) -> [UInt8] {
     let node = [2, 3] + Array("0.1".utf8) + [5] + Array("ready".utf8)
     let limits = [2, 3] + Array("one".utf8) + [3] + Array("two".utf8)
     let leader = [2, 1, 6] + Array("leader".utf8) + [4, 2, 10, 9, 11, 8]
-    let state: [UInt8] = [1, 0xCD, 0xAB, 0, 0, 0, 0, 0, 0, 3, 0x80, 0x20, 0x80, 0x80, 0x80, 0x80, 4]
+    let state: [UInt8] = [1, 0xCD, 0xAB, 0, 0, 0, 0, 0, 0, 3, 0x80, 0x20, 0x80, 0x80, 0x80, 0x80, 4, 0]
     // Without leader, without state hash.
-    let follower = [2, 8] + Array("follower".utf8) + [4, 0, 10, 9, 11, 8, 0, 0, 0, 0]
+    let follower = [2, 8] + Array("follower".utf8) + [4, 0, 10, 9, 11, 8, 0, 0, 0, 0, 0]
     let disk: [UInt8] = [1, 2, 3, 0x80, 1, 5]
     // Running, percent, passes, damage, rewritten, 9 s since the last pass.
     let scrub: [UInt8] = [2, 42, 0xAC, 2, 2, 1, 1, 0x80, 0xB4, 0xC4, 0xC3, 0x21]
     let memory: [UInt8] = [6, 0x81, 1]
-    let expected = head + node + limits + leader + state + follower + disk + scrub + memory
+    let expected = head + node + limits + leader + state + follower + disk + scrub + memory + [0]
     #expect(encoded([.statusReply(id: 1, PeerSamples.status)]) == expected.withLength())
   }
 
   /// Those of every kind that stand in no other test: any byte that changes changes this.
   @Test func allSamplesHaveTheirGoldenChecksum() {
-    #expect(crc32c(encoded(PeerSamples.all)) == 0x2F6B_7EE5)
+    #expect(crc32c(encoded(PeerSamples.all)) == 0x8133_0249)
   }
 
   @Test func aTruncatedPayloadIsRefusedAtEveryLength() {

@@ -9,6 +9,7 @@ class Ledger:
     def __init__(self, cluster, nodes):
         self.cluster = cluster
         self.acknowledged = {}
+        self.etags = {}
         self.wrong = []
         self._stopped = threading.Event()
         self._threads = [threading.Thread(target=self._write, args=(node,)) for node in nodes]
@@ -27,6 +28,7 @@ class Ledger:
                 self.wrong.append(error)
                 return
             if answer.status < 300:
+                self.etags[key] = int(answer.headers["etag"].strip('"'))
                 self.acknowledged[key] = number
 
     def __enter__(self):

@@ -77,6 +77,7 @@ package final class Clients {
 
   package func beginTurn(_ now: Instant) {
     self.now = now
+    answers.generation = node.generation
     wallSeconds = wallTime() / 1_000_000_000
     if let faults { wallSeconds = faults.wallSeconds(wallSeconds) }
   }

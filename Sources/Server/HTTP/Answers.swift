@@ -8,6 +8,8 @@ package final class Answers {
   private let trailers = HeaderBlock()
   /// With their scheme.
   var addresses: [(node: String, address: String)]
+  /// The node's, of this turn.
+  var generation = Generation.zero
   private let requestIDPrefix: String
   private var requestSequence: UInt64 = 0
 
@@ -23,11 +25,16 @@ package final class Answers {
     return "\(requestIDPrefix)-\(requestSequence)"
   }
 
+  private func begin(_ status: Int) {
+    head.answer(status)
+    if generation > .zero { head.add("fs-generation", UInt64(generation.rawValue)) }
+  }
+
   /// Answers with a reply of the node. Returns the request id when it was a problem.
   @discardableResult
   func send(_ reply: Reply, to handle: StreamHandle, of session: HTTP2ServerSession) -> String? {
     if let problem = reply.problem { return send(problem, isReplayed: reply.isReplayed, to: handle, of: session) }
-    head.answer(Int(reply.status))
+    begin(Int(reply.status))
     if let etag = reply.etag { addETag(etag) }
     if reply.isReplayed { head.add("fs-replayed", "true") }
     if let snapshot = reply.snapshot { head.add("fs-snapshot", snapshot.rawValue) }
@@ -49,7 +56,7 @@ package final class Answers {
     of session: HTTP2ServerSession
   ) -> String {
     let id = nextRequestID()
-    head.answer(Int(problem.code.status))
+    begin(Int(problem.code.status))
     head.add("content-type", "application/problem+json")
     if isReplayed { head.add("fs-replayed", "true") }
     if let allow { head.add("allow", allow) }
@@ -62,14 +69,14 @@ package final class Answers {
   }
 
   func sendText(_ status: Int, _ text: [UInt8], to handle: StreamHandle, of session: HTTP2ServerSession) {
-    head.answer(status)
+    begin(status)
     head.add("content-type", "text/plain; charset=utf-8")
     text.withUnsafeBytes { _ = session.respond(handle, head, body: $0) }
   }
 
   /// Begins a stream of lines.
   func beginLines(_ handle: StreamHandle, snapshot: Timestamp?, of session: HTTP2ServerSession) {
-    head.answer(200)
+    begin(200)
     if let snapshot { head.add("fs-snapshot", snapshot.rawValue) }
     head.add("content-type", "application/x-ndjson")
     session.respondStreaming(handle, head)

@@ -50,6 +50,20 @@ enum MemberRoutes {
     return Router.asked(head, target, .changeMembers(.cancel))
   }
 
+  /// `GET /v1/recovery` is the plan, `POST` with `{"lost":"n2,n3"}` carries it out.
+  static func recovery(_ head: RequestHead, _ target: Target) -> Route {
+    if head.method == .get || head.method == .head { return Router.asked(head, target, .recover(lost: nil)) }
+    guard head.method == .post else { return Router.notAllowed("GET, HEAD, POST") }
+    if let problem = Router.refusesOrder(head, target) { return .refused(problem) }
+    do throws(Problem) {
+      guard let lost = try FlatObject(head.body, names: ["lost"])["lost"] else {
+        throw Problem(
+          .invalidArgument, "`lost` names the nodes that will never run again, as GET /v1/recovery lists them.")
+      }
+      return .operation(.recover(lost: try nodes(lost, "lost")))
+    } catch { return .refused(error) }
+  }
+
   private static func nodes(_ text: String?, _ field: String) throws(Problem) -> [NodeID] {
     var nodes: [NodeID] = []
     for name in (text ?? "").split(separator: ",") {

@@ -61,6 +61,7 @@ package enum Router {
     if collection.equals("nodes") { return asked(head, target, .nodesStatus) }
     if collection.equals("shards") { return shards(head, target) }
     if collection.equals("members") { return MemberRoutes.changed(head, target) }
+    if collection.equals("recovery") { return MemberRoutes.recovery(head, target) }
     if collection.equals("faults") { return FaultRoutes.route(head, target) }
     return isPlanned(collection) ? notBuilt("This path") : unknownPath(head)
   }

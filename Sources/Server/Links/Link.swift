@@ -147,6 +147,7 @@ final class Link {
   private func takeFrames(_ connection: PeerConnection, _ now: Instant) {
     while let frame = connection.nextFrame() {
       switch (LinkFrame.kind(of: frame), state) {
+      case (.generation, .greeting) where frame.count == 2: inbox.put(.leftBehind(by: peer, Generation(frame[1])))
       case (.hello, .greeting): greeted(LinkFrame.body(of: frame), connection, now)
       case (.pong, .open): break
       default: return fail("it sent a frame out of its place", now)

@@ -8,10 +8,11 @@ import Primitives
 ///     4  last part  the end of one
 ///     5  ping       the dialling side asks whether the other one is there
 ///     6  pong       it is
+///     7  generation the last word to a node that is no peer, of a cluster that was recovered
 ///
 /// Pings make a silent link different from a dead one. Payloads go from the side that dialled to the one that accepted only.
 enum LinkFrame {
-  enum Kind: UInt8 { case hello = 1, payload, part, lastPart, ping, pong }
+  enum Kind: UInt8 { case hello = 1, payload, part, lastPart, ping, pong, generation }
 
   /// Payload bytes of one frame.
   static let partBytes = 1 << 20
@@ -97,7 +98,7 @@ struct LinkReader {
       guard kind == .lastPart else { return nil }
       defer { parts = [] }
       return parts
-    case .hello, .ping, .pong: return nil
+    case .hello, .ping, .pong, .generation: return nil
     }
   }
 }

@@ -47,7 +47,7 @@ package final class PeerArrivals {
     guard cluster == clusterID else {
       return refuse(connection, clients, "its certificate is of the cluster \(cluster)")
     }
-    guard peers.contains(id) else { return refuse(connection, clients, "\(id) is no peer of this node") }
+    guard peers.contains(id) else { return refuseStranger(id, connection, clients) }
     if node.isRevoked(.certificate, serial: serial) {
       return refuse(connection, clients, "the certificate of \(id) was revoked")
     }
@@ -73,7 +73,7 @@ package final class PeerArrivals {
     case .ping:
       if clients.faults?.drops(from: peer) == true { return }
       [LinkFrame.Kind.pong.rawValue].withUnsafeBytes { connection.transport.sendFrame($0) }
-    case .hello, .pong: throw .invalid("a frame out of its place")
+    case .hello, .pong, .generation: throw .invalid("a frame out of its place")
     case .payload, .part, .lastPart:
       guard let payload = try connection.peerReader.take(kind, body) else { return }
       if clients.faults?.drops(from: peer) == true { return }
@@ -85,7 +85,7 @@ package final class PeerArrivals {
   private func greet(_ theirs: Hello, _ connection: Connection, _ clients: Clients) throws(DecodeError) {
     guard theirs.cluster == hello.cluster else { throw .invalid("it is of the cluster \(hexadecimal(theirs.cluster))") }
     guard theirs.to == hello.node else { throw .invalid("it looks for \(theirs.to), this is \(hello.node)") }
-    guard peers.contains(theirs.node) else { throw .invalid("\(theirs.node) is no peer of this node") }
+    guard peers.contains(theirs.node) else { return refuseStranger(theirs.node, connection, clients) }
     if case .node(_, let id, _, _) = connection.transport.identity, id != theirs.node {
       throw .invalid("its certificate is that of \(id), its hello that of \(theirs.node)")
     }
@@ -99,6 +99,16 @@ package final class PeerArrivals {
 
   func ended(_ peer: NodeID, _ connection: UInt64) {
     if speaking[peer] == connection { speaking[peer] = nil }
+  }
+
+  /// It may be one that was lost, and believe that it still belongs here.
+  private func refuseStranger(_ stranger: NodeID, _ connection: Connection, _ clients: Clients) {
+    if node.generation > .zero {
+      [LinkFrame.Kind.generation.rawValue, node.generation.rawValue].withUnsafeBytes {
+        connection.transport.sendFrame($0)
+      }
+    }
+    refuse(connection, clients, "\(stranger) is no peer of this node")
   }
 
   private func refuse(_ connection: Connection, _ clients: Clients, _ reason: String) {

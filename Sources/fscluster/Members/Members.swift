@@ -132,7 +132,7 @@ struct Members {
 
   /// Repeats an order, at each node in turn, until a leader has decided. What that one refuses, a conflict for instance, is for
   /// the caller to judge.
-  private func order(
+  func order(
     _ method: ClientRequest.Method, _ path: String, _ body: [UInt8] = []
   ) throws(CommandError) -> ClientResponse {
     var request = ClientRequest(method, path, body: body)

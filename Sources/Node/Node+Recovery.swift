@@ -1,0 +1,92 @@
+import Primitives
+import Raft
+
+// Going on without a majority that is lost for good (Docs/Decisions/0027).
+//
+//     an operator names the lost ─► this node takes the next generation ─► the other survivors hear of it with their next message
+//     the system's shard recovers (Raft+Recovery.swift) ─► all tables that its log has made are here ─► their shards recover
+//
+// Nodes of different generations tell each other how they are, and nothing else: their logs have other committed entries at the same
+// places, and their catalogs other tables under the same numbers.
+
+/// What this process was told of the node's generation.
+struct Recovery {
+  var survivors: [Member] = []
+  var areTablesUntold = false
+}
+
+extension Node {
+  package var generation: Generation { Generation(of: system.raft.term) }
+
+  /// The answer to `Operation.recover`, when the others have said how they are.
+  func recover(without lost: [NodeID]?, heard: [NodeStatus]) -> Reply {
+    if let fault { return Reply(.failed(fault.text)) }
+    if isDraining { return Reply(.draining(leader: nil)) }
+    do throws(Problem) {
+      let plan = try RecoveryPlan(node: self, heard: heard)
+      guard let lost else { return Reply(status: 200, body: plan.json) }
+      try plan.check(lost: lost)
+      beginRecovery(plan.generation, plan.survivors)
+      return Reply(status: 202, body: plan.json)
+    } catch { return Reply(error) }
+  }
+
+  private func beginRecovery(_ generation: Generation, _ survivors: [Member]) {
+    // What was said before is of the generation before.
+    sendOutboxes()
+    effects.notices.append(.recoveryBegan(generation, survivors: survivors.map(\.node)))
+    recovery = Recovery(survivors: survivors, areTablesUntold: true)
+    stepRaft(system, .generationBegan(generation))
+    stepRaft(system, .majorityLost(generation, survivors: survivors))
+  }
+
+  func recoverTables() {
+    guard Generation(of: system.appliedTerm) == generation, tables.catalogSeen == system.machine.catalog.generation
+    else {
+      return
+    }
+    recovery.areTablesUntold = false
+    // This node was away meanwhile, and nodes have joined since: tables that have them have lost nobody.
+    guard system.raft.configuration.members.allSatisfy(recovery.survivors.contains) else { return }
+    for replica in replicas { stepRaft(replica, .majorityLost(generation, survivors: recovery.survivors)) }
+  }
+
+  // MARK: Other generations
+
+  func heardAcrossGenerations(_ envelope: PayloadEnvelope, _ messages: [PeerMessage], from node: NodeID) {
+    for message in messages {
+      switch message {
+      case .statusRequest, .statusReply, .admission: handle(message, from: node)
+      case .recovery(let survivors) where envelope.generation > generation && fault == nil:
+        if survivors.contains(settings.me) {
+          beginRecovery(envelope.generation, survivors.voters)
+        } else {
+          leftBehind(by: node, in: envelope.generation)
+        }
+      default: break
+      }
+    }
+    guard fault == nil else { return }
+    if envelope.generation < generation {
+      tellGeneration(to: Member(node: node, incarnation: envelope.incarnation))
+    } else if !system.raft.configuration.isKnown {
+      // It is about to join, and has nothing of any generation.
+      stepRaft(system, .generationBegan(envelope.generation))
+    }
+  }
+
+  /// After a restart nobody is told that it has survived: the list may be gone, and then the recovery is to be asked for again.
+  private func tellGeneration(to member: Member) {
+    let isMember = system.raft.configuration.contains(member)
+    if recovery.survivors.isEmpty, isMember || system.raft.isRecovering { return }
+    send(.recovery(survivors: Configuration(voters: recovery.survivors)), to: member.node)
+  }
+
+  /// Nothing is changed on its disk: it may have the only copy of what was lost.
+  func leftBehind(by node: NodeID, in later: Generation) {
+    guard later > generation, system.raft.configuration.isKnown else { return }
+    fail(
+      "the cluster was recovered without it (\(node) is of generation \(later), this node of \(generation)). Stop it; "
+        + "`fscluster join` makes a new node")
+  }
+}

@@ -1,0 +1,131 @@
+import Primitives
+import Raft
+import Testing
+
+import struct Tables.NodeRecord
+
+@testable import Node
+
+/// The nodes that are left go on without a majority, on an operator's word.
+@Suite struct LostMajorityTests {
+  private typealias Machine = Harness.Machine
+
+  /// The first of the machines leads.
+  private func makeWorld(_ count: Int) throws -> (Harness, [Machine]) {
+    let world = try Harness(count)
+    let leader = try world.elect()
+    world.request(leader, Harness.createTable)
+    world.request(leader, Harness.put(1))
+    world.pass(.milliseconds(200))
+    return (world, [leader] + world.machines.filter { $0 !== leader })
+  }
+
+  @discardableResult
+  private func ask(_ world: Harness, _ machine: Machine, _ operation: Operation) throws -> Reply {
+    let id = world.request(machine, operation, timeout: .seconds(5))
+    for _ in 0..<600 where world.reply(id) == nil { world.pass(.milliseconds(10)) }
+    return try #require(world.reply(id))
+  }
+
+  private func lose(_ machines: some Sequence<Machine>, _ world: Harness) {
+    world.isolated = Set(machines.map(\.identity.node.rawValue))
+    world.pass(.seconds(2))
+  }
+
+  /// Asks the survivors in turn, as `fscluster` does. Returns the report.
+  @discardableResult
+  private func recover(_ world: Harness) throws -> String {
+    for machine in world.machines where !world.isolated.contains(machine.identity.node.rawValue) {
+      let reply = try ask(world, machine, .recover(lost: world.isolated.map(NodeID.init)))
+      if reply.problem?.retry == .elsewhere { continue }
+      try #require(reply.status == 202, "\(reply)")
+      return String(decoding: reply.body, as: UTF8.self)
+    }
+    throw Problem.noQuorum
+  }
+
+  @Test func oneOfThreeGoesOnAndSaysWhatItHas() throws {
+    let (world, all) = try makeWorld(3)
+    let kept = try #require(try ask(world, all[0], Harness.get).etag)
+    world.isolated = [all[2].identity.node.rawValue]
+    // Another leader of the catalog gives out timestamps of which the survivor knows nothing.
+    for target in [1, 0, 1] {
+      try ask(world, all[0], .transferLeadership(Node.systemShard, to: all[target].identity.node))
+    }
+    let lost = try #require(try ask(world, all[0], Harness.put(2)).etag)
+    lose(all[..<2], world)
+    #expect(try recover(world).contains(#""table":"t","kept_through":"\#(kept)""#))
+    #expect(try ask(world, all[2], Harness.get).etag == kept)
+    #expect(try ask(world, all[2], Harness.put(3)).etag ?? .zero > lost)
+  }
+
+  @Test(arguments: [3, 4]) func theBestLogOfTheSurvivorsCounts(behind: Int) throws {
+    let (world, all) = try makeWorld(5)
+    world.isolated = [all[behind].identity.node.rawValue]
+    let written = try ask(world, all[0], Harness.put(2))
+    lose(all[..<3], world)
+    try recover(world)
+    for survivor in all[3...] { #expect(try ask(world, survivor, Harness.get).etag == written.etag) }
+  }
+
+  /// Two of three survivors would be a majority of them.
+  @Test func nobodyIsElectedWithoutASurvivorThatHasMore() throws {
+    let (world, all) = try makeWorld(7)
+    world.isolated = Set(all[4...5].map(\.identity.node.rawValue))
+    try ask(world, all[0], .revoke(kind: .token, serial: "ab"))
+    lose(all[..<4], world)
+    try recover(world)
+    for _ in 0..<100 where all[4...].contains(where: { $0.node.generation == .zero }) { world.pass(.milliseconds(10)) }
+    lose(all[..<4] + [all[6]], world)
+    lose(all[..<4], world)
+    #expect(all[4...].allSatisfy { $0.node.isRevoked(.token, serial: "ab") })
+  }
+
+  @Test func itIsRefusedWithAMajorityAndForOtherNodesThanAreGone() throws {
+    let (world, all) = try makeWorld(3)
+    lose([all[0]], world)
+    #expect(try ask(world, all[2], .recover(lost: [all[0].identity.node])).problem?.code == .conflict)
+    lose(all[..<2], world)
+    #expect(try ask(world, all[2], .recover(lost: [all[0].identity.node])).problem?.code == .conflict)
+    #expect(try ask(world, all[2], .recover(lost: nil)).status == 200)
+    #expect(all[2].node.generation == .zero)
+  }
+
+  @Test(arguments: [false, true]) func theLostStopWhenTheyComeBack(afterRestart: Bool) throws {
+    let (world, all) = try makeWorld(3)
+    lose(all[..<2], world)
+    try recover(world)
+    let written = try ask(world, all[2], Harness.put(2))
+    if afterRestart { try world.restart(Int(all[2].identity.node.rawValue) - 1) }
+    lose([], world)
+    #expect(all[..<2].allSatisfy { $0.node.failure?.text.contains("recovered without it") == true })
+    #expect(try ask(world, all[2], Harness.get).etag == written.etag && written.status == 200)
+  }
+
+  @Test(arguments: [0, 100, 300, 600] as [UInt64]) func afterARestartAtAnyMomentItIsAskedForAgain(after: UInt64) throws
+  {
+    let (world, all) = try makeWorld(5)
+    lose(all[..<3], world)
+    try recover(world)
+    world.pass(.milliseconds(after))
+    for survivor in all[3...] { try world.restart(Int(survivor.identity.node.rawValue) - 1) }
+    if try ask(world, all[3], Harness.put(2)).problem != nil { try recover(world) }
+    #expect(try ask(world, all[4], Harness.put(3)).status == 200)
+  }
+
+  @Test func aNewNodeJoinsTheGeneration() throws {
+    let (world, all) = try makeWorld(3)
+    lose(all[..<2], world)
+    try recover(world)
+    try ask(world, all[2], Harness.put(2))
+    for lost in all[..<2] { #expect(try ask(world, all[2], .removeNode(lost.identity.node)).status == 204) }
+    let new = try world.join(4)
+    try ask(
+      world, all[2], .setNode(NodeRecord(node: NodeID(4), incarnation: new.identity.incarnation, address: "n4:1")))
+    world.connect()
+    try ask(world, all[2], .changeMembers(.nodes(add: [NodeID(4)], remove: [])))
+    world.pass(.seconds(4))
+    #expect(new.node.rows.raft.configuration.voters.count == 2)
+    #expect(new.node.rows.stateHash == all[2].node.rows.stateHash)
+  }
+}

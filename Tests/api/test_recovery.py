@@ -1,0 +1,77 @@
+"""Two of three nodes are lost for good, under writes: `fscluster recover`, and whether its report is true."""
+
+import json
+import os
+import subprocess
+import unittest
+
+from cluster import FSCLUSTER, Cluster
+from ledger import Ledger
+
+
+class Recovery(unittest.TestCase):
+    def setUp(self):
+        self.cluster = cluster = Cluster("recovery")
+        self.addCleanup(cluster.destroy, keep=bool(os.environ.get("FS_KEEP")))
+        cluster.start()
+        cluster.wait_ready()
+        table = {"name": "t", "columns": [{"name": "k", "type": "text"}, {"name": "r", "type": "int64"}], "primary_key": ["k"]}
+        self.assertEqual(cluster.ask("POST", "/v1/tables", table).status, 201)
+
+    def recover(self, code, *arguments):
+        command = [FSCLUSTER, "recover", "--directory", self.cluster.path, *arguments]
+        done = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=120)
+        self.assertEqual(done.returncode, code, done.stderr)
+        return done
+
+    def test_what_is_lost_is_what_the_report_says(self):
+        cluster = self.cluster
+        self.assertIn("has its majority", self.recover(2, "--lost", "n1,n2", "--yes").stderr)
+        with Ledger(cluster, (1, 2)) as ledger:
+            ledger.wait_for(30, 30)
+            cluster.kill(3)
+            ledger.wait_for(15, 30)
+            cluster.kill(1, 2)
+        cluster.start(3)
+        self.assertIn("lost: n1, n2", self.recover(0, "--plan").stdout)
+        for unconfirmed in ((), ("--yes",), ("--lost", "n1", "--yes")):
+            self.recover(2, *unconfirmed)
+        report = json.loads(self.recover(0, "--lost", "n1,n2", "--yes", "--json").stdout)
+        self.check_report(report, ledger)
+
+        written = cluster.ask("PUT", "/v1/tables/t/rows/after", {"r": 1}, node=3)
+        self.assertEqual((written.status, written.headers["fs-generation"]), (201, "1"))
+        self.assertGreater(int(written.headers["etag"].strip('"')), max(ledger.etags.values()))
+        self.assertEqual(cluster.ask("GET", "/v1/cluster", node=3).json["health"], "ok")
+        self.check_the_lost_are_refused()
+        self.check_it_grows_again()
+
+    def check_report(self, report, ledger):
+        """Nothing is missing up to the etag that it names, and behind that nothing is there but what the uncertain entries hold."""
+        shard = next(one for one in report["shards"] if one.get("table") == "t")
+        window = {key for key, etag in ledger.etags.items() if etag > int(shard["kept_through"])}
+        missing = set(ledger.missing(3))
+        print(f"{len(ledger.etags)} acknowledged, {len(window)} in the window, {len(missing)} lost", end=" ", flush=True)
+        self.assertTrue(missing)
+        self.assertLessEqual(missing, window)
+        # An entry has a write of each of the two writers at most.
+        self.assertLessEqual(len(window - missing), 2 * shard["uncertain_entries"])
+
+    def check_the_lost_are_refused(self):
+        cluster = self.cluster
+        cluster.kill(3)
+        cluster.start(3)
+        cluster.wait_ready(3)
+        cluster.start(1, 2)
+        for node in (1, 2):
+            cluster.wait(lambda: b"recovered without it" in cluster.ask("GET", "/readyz", node=node).body, f"n{node} serves no more")
+        cluster.kill(1, 2)
+
+    def check_it_grows_again(self):
+        cluster = self.cluster
+        nodes = [cluster.prepare(), cluster.prepare()]
+        cluster.start(*nodes)
+        self.assertEqual(cluster.ask("POST", "/v1/members", {"add": "n4,n5"}, node=3).status, 202)
+        cluster.wait_settled(ask=3)
+        cluster.kill(3)
+        cluster.wait(lambda: cluster.ask("GET", "/v1/tables/t/rows/after", node=4).status == 200, "the new nodes serve")
