@@ -69,9 +69,10 @@ class Recovery(unittest.TestCase):
 
     def check_it_grows_again(self):
         cluster = self.cluster
-        nodes = [cluster.prepare(), cluster.prepare()]
-        cluster.start(*nodes)
-        self.assertEqual(cluster.ask("POST", "/v1/members", {"add": "n4,n5"}, node=3).status, 202)
-        cluster.wait_settled(ask=3)
+        for _ in range(2):
+            node = cluster.prepare()
+            cluster.start(node)
+            self.assertEqual(cluster.ask("POST", "/v1/members", {"add": f"n{node}"}, node=3).status, 202)
+            cluster.wait_settled(ask=3)
         cluster.kill(3)
         cluster.wait(lambda: cluster.ask("GET", "/v1/tables/t/rows/after", node=4).status == 200, "the new nodes serve")
