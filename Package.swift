@@ -50,6 +50,7 @@ let yams = Target.Dependency.product(name: "Yams", package: "Yams")
 
 let package = Package(
   name: "FileStore",
+  products: [.library(name: "FileStoreClient", targets: ["FileStoreClient"])],
   dependencies: [
     .package(url: "https://github.com/apple/swift-argument-parser", exact: "1.8.2"),
     .package(url: "https://github.com/apple/swift-collections", exact: "1.6.0"),
@@ -106,6 +107,10 @@ let package = Package(
     program(
       "ChaosTests", ["FileStoreClient", "Checkers", "Primitives", "CLinux", argumentParser], path: "ChaosTests",
       exclude: ["run"]),
+    // Sees only what is public, as an application in another package does.
+    .executableTarget(
+      name: "bank", dependencies: ["FileStoreClient"], path: "Docs/examples/bank", packageAccess: false,
+      swiftSettings: strict),
     .target(name: "BudgetMeter", path: "Tests/Budgets/Meter"),
     program(
       "budgets",
@@ -137,7 +142,7 @@ let package = Package(
         "Server", "Node", "Journal", "Store", "Tables", "Transport", "Sealing", "Primitives", "Ring", "FileStoreClient",
         "TestNodes", "TestScale",
       ]),
-    tests("FileStoreClientTests", ["FileStoreClient", "Transport", "Primitives"]),
+    tests("FileStoreClientTests", ["FileStoreClient", "Ring", "Transport", "Primitives", "TestNodes"]),
     tests("fsclusterTests", ["fscluster", "Server", "FileStoreClient", "Transport", "Primitives", "TestNodes"]),
     tests(
       "fsbenchTests",
@@ -150,7 +155,7 @@ if hasThreadsOnly {
   let others = [
     "Checkers", "Simulator", "fsbench", "simulate", "ChaosTests", "BudgetMeter", "budgets", "PrimitivesTests",
     "RaftTests", "JournalTests", "StoreTests", "TablesTests", "CheckersTests", "NodeTests", "SealingTests",
-    "fsbenchTests", "SimulatorTests",
+    "fsbenchTests", "SimulatorTests", "bank",
   ]
   package.targets.removeAll { others.contains($0.name) }
 }

@@ -9,16 +9,25 @@ extension Client {
     let request = exchange.request
     let allowed = min(Nanoseconds.milliseconds(UInt64(request.attemptMilliseconds)), exchange.deadline - now)
     let milliseconds = max(1, allowed.rawValue / 1_000_000)
-    let endpoint = configuration.endpoints[connection.endpoint]
+    let endpoint = routes.endpoints[connection.endpoint]
     head.request(
       request.method.code, scheme: endpoint.isSecure ? "https" : "http", authority: endpoint.authority,
       path: request.path)
     if let authorization { head.add("authorization", authorization) }
     head.add("fs-timeout-ms", min(milliseconds, 120_000))
+    if exchange.way != .forwarded { head.add("fs-route", "direct" as StaticString) }
+    if let slot = exchange.slot {
+      head.add("idempotency-key", slot.key)
+      head.add("fs-sequence", slot.sequence)
+    }
     for header in request.headers { head.add(header.name, header.value) }
     let handle = request.body.withUnsafeBytes { connection.http.http2.submit(head, body: $0) }
     guard let handle else { return nil }
     exchange.attempts += 1
+    exchange.isInFlight = true
+    exchange.metrics.sends += 1
+    exchange.metrics.node = endpoint
+    exchange.metrics.isDirect = exchange.way != .forwarded
     exchange.attemptStarted = now
     exchange.attemptDeadline = now + allowed + Client.answerGrace
     return handle
@@ -42,6 +51,7 @@ extension ClientResponse {
     func text(_ bytes: UnsafeRawBufferPointer?) -> String? { bytes.map { String(decoding: $0, as: UTF8.self) } }
     self.init(status: view.status, body: Array(view.body), endpoint: endpoint)
     etag = text(view.header("etag"))
+    isReplayed = text(view.header("fs-replayed")) == "true"
     location = text(view.header("location"))
     retryAfterSeconds = text(view.header("retry-after")).flatMap(UInt64.init)
     cursor = text(view.trailer("fs-cursor") ?? view.header("fs-cursor"))
@@ -53,8 +63,11 @@ extension Exchange {
   /// Keeps what is needed for the error at the end.
   func note(_ outcome: AttemptOutcome) {
     isUntrusted = false
+    isInFlight = false
     switch outcome {
     case .answered(let response):
+      metrics.status = response.status
+      metrics.isReplayed = response.isReplayed
       if let problem = response.problem {
         lastReason = problem.detail
         if problem.retry == .unknown { mayHaveExecuted = true }

@@ -2,7 +2,8 @@ import Primitives
 import Ring
 import Transport
 
-/// A client of a FileStore cluster: HTTP/2 over TLS 1.3 to any of its nodes, many requests at once, safe repeats.
+/// The engine below `FileStore`, and the client of our own programs: HTTP/2 over TLS 1.3 to any node, many requests at once, safe
+/// repeats.
 ///
 ///     var configuration = ClientConfiguration(endpoints: […], authority: "ca/nodes.pem", identity: .token("fst1.…"))
 ///     let client = try Client(configuration)
@@ -10,46 +11,51 @@ import Transport
 ///
 /// **How it works.** One thread and one io_uring. There is at most one connection to each endpoint, opened when a request
 /// needs it. All requests go to one node, the *current* one, until its connection fails; then the next takes its place. A
-/// request may name its node. `turn` gives requests to connections, waits for the kernel, and calls the completions; what
+/// request may name its node, or its table, whose leader `Routes` finds.
+/// `turn` gives requests to connections, waits for the kernel, and calls the completions; what
 /// became of an attempt is judged by `RetryPolicy`.
 ///
 /// **Invariants.** Every submitted request is completed exactly once, at its deadline at the latest (plus one tick of 20 ms). A
 /// request that may not be executed twice is sent again only when it certainly was not executed. Completions run inside
 /// `turn` and may submit further requests.
 ///
-/// **What it does not do.** It knows no shards: any node forwards to the right leader. It holds no session for exactly-once
-/// writes. It belongs to the thread that made it. Requests that are open when it is dropped are not completed.
-public final class Client {
+/// **What it does not do.** It does nothing else while a host's name is resolved.
+/// It belongs to the thread that made it. Requests that are open when it is dropped are not completed.
+package final class Client {
   /// Deadlines are met late by at most so much.
   static let tick = Nanoseconds.milliseconds(20)
   /// A node answers by the deadline it was told; so much longer is waited for that answer.
   static let answerGrace = Nanoseconds.milliseconds(500)
+  /// No operation of a connection has it.
+  private static let wakeUpToken: UInt64 = 0
 
-  public let configuration: ClientConfiguration
+  package let configuration: ClientConfiguration
   let ring: Ring
   private let tls: TLSContext?
   private let scratch = TransportScratch()
   let head = HeaderBlock()
-  private let policy: RetryPolicy
+  private var policy: RetryPolicy { RetryPolicy(endpoints: routes.endpoints.count) }
   private var random: SeededRandom
   let authorization: String?
+  var routes: Routes
+  private var slots = WriteSlots(client: Entropy.bytes(16))
 
   private var connections: [UInt32: Connection] = [:]
   private var nextConnection: UInt32 = 1
   /// The connection to each endpoint, if there is one that is not closing.
-  private var byEndpoint: [Connection?]
-  private var current = 0
+  private(set) var byEndpoint: [Int: Connection] = [:]
+  private(set) var current = 0
   /// Exchanges that are not in flight, oldest first.
   private var waiting: [Exchange] = []
   private var sweptAt = Instant.zero
+  private var isListeningForWakeUp = false
 
-  public init(_ configuration: ClientConfiguration) throws(ClientError) {
+  package init(_ configuration: ClientConfiguration) throws(ClientError) {
     guard !configuration.endpoints.isEmpty else { throw .configuration("no endpoint is named") }
     self.configuration = configuration
     do throws(RingRefusal) { ring = try Ring(entries: 256) } catch { throw .configuration(error.description) }
     tls = try Client.makeContext(configuration)
-    policy = RetryPolicy(endpoints: configuration.endpoints.count)
-    byEndpoint = Array(repeating: nil, count: configuration.endpoints.count)
+    routes = Routes(configuration.endpoints)
     random = SeededRandom(seed: Entropy.number())
     if case .token(let token) = configuration.identity {
       authorization = "Bearer " + token
@@ -96,15 +102,17 @@ public final class Client {
   // MARK: requests
 
   /// Begins a request. `completion` is called inside a later `turn`.
-  public func submit(_ request: ClientRequest, _ completion: @escaping (Result<ClientResponse, ClientError>) -> Void) {
+  package func submit(_ request: ClientRequest, _ completion: @escaping (Result<ClientResponse, ClientError>) -> Void) {
     if let endpoint = request.endpoint {
       precondition(configuration.endpoints.indices.contains(endpoint), "a request names an endpoint that there is")
     }
-    waiting.append(Exchange(request, now: ring.now(), completion: completion))
+    submit(Exchange(request, now: ring.now(), completion: completion))
   }
 
+  func submit(_ exchange: Exchange) { waiting.append(exchange) }
+
   /// Sends a request and waits for its answer, which may be a refusal of the server's (`problem`).
-  public func send(_ request: ClientRequest) throws(ClientError) -> ClientResponse {
+  package func send(_ request: ClientRequest) throws(ClientError) -> ClientResponse {
     var result: Result<ClientResponse, ClientError>?
     submit(request) { result = $0 }
     while true {
@@ -114,15 +122,26 @@ public final class Client {
   }
 
   /// Requests that are not completed.
-  public var openRequests: Int { waiting.count + connections.values.reduce(0) { $0 + $1.exchanges.count } }
+  package var openRequests: Int { waiting.count + connections.values.reduce(0) { $0 + $1.exchanges.count } }
 
   // MARK: the loop
 
   /// Does what there is to do, waiting until something happens, at most one tick of 20 ms.
-  public func turn() throws(ClientError) {
+  package func turn() throws(ClientError) { turn(maySleep: false) }
+
+  /// A turn that another thread can end, and that has no tick while there is nothing to do.
+  func turn(until wakeUp: borrowing WakeUp) {
+    if !isListeningForWakeUp { ring.pollReadable(wakeUp.descriptor, token: Client.wakeUpToken) }
+    isListeningForWakeUp = true
+    turn(maySleep: true)
+    if !isListeningForWakeUp { wakeUp.reset() }
+  }
+
+  private func turn(maySleep: Bool) {
     dispatch(ring.now())
     for connection in connections.values { connection.send(ring) }
-    let completions = Array(ring.wait(until: nextWake(ring.now())))
+    let isIdle = maySleep && openRequests == 0 && connections.values.allSatisfy { $0.state == .open }
+    let completions = Array(ring.wait(until: isIdle ? nil : nextWake(ring.now())))
     let now = ring.now()
     for completion in completions { take(completion, now) }
     for connection in connections.values { drainEvents(connection, now) }
@@ -148,7 +167,12 @@ public final class Client {
 
   /// True when the exchange has been sent, or has been dealt with otherwise.
   private func start(_ exchange: Exchange, _ now: Instant) -> Bool {
-    let endpoint = exchange.request.endpoint ?? exchange.preferred ?? current
+    guard !exchange.isAbandoned else {
+      finish(exchange, .failure(exchange.error))
+      return true
+    }
+    let endpoint = route(exchange, now)
+    exchange.preferred = endpoint
     let connection: Connection
     if let open = byEndpoint[endpoint] {
       connection = open
@@ -157,12 +181,15 @@ public final class Client {
       case .success(let made): connection = made
       case .failure(let error):
         rotate(from: endpoint)
-        conclude(exchange, .notSent("\(configuration.endpoints[endpoint]): \(error)"), now)
+        conclude(exchange, .notSent("\(routes.endpoints[endpoint]): \(error)"), now)
         return true
       }
     }
-    exchange.preferred = endpoint
     guard connection.state == .open, connection.exchanges.count < configuration.streamsMax else { return false }
+    if exchange.request.takesEffectOnce, exchange.slot == nil {
+      guard let slot = slots.take() else { return false }
+      exchange.slot = slot
+    }
     guard let handle = send(exchange, on: connection, now) else { return false }
     connection.exchanges[handle] = exchange
     return true
@@ -170,7 +197,7 @@ public final class Client {
 
   // MARK: connections
 
-  private enum ConnectFailure: Error, CustomStringConvertible {
+  enum ConnectFailure: Error, CustomStringConvertible {
     case address(SocketAddress.Refusal)
     case system(SystemError)
     var description: String {
@@ -181,8 +208,8 @@ public final class Client {
     }
   }
 
-  private func connect(to index: Int, _ now: Instant) -> Result<Connection, ConnectFailure> {
-    let endpoint = configuration.endpoints[index]
+  func connect(to index: Int, _ now: Instant) -> Result<Connection, ConnectFailure> {
+    let endpoint = routes.endpoints[index]
     let address: SocketAddress
     do throws(SocketAddress.Refusal) { address = try SocketAddress(endpoint.authority) } catch {
       return .failure(.address(error))
@@ -202,10 +229,11 @@ public final class Client {
   }
 
   private func rotate(from endpoint: Int) {
-    if current == endpoint { current = (endpoint + 1) % configuration.endpoints.count }
+    if current == endpoint { current = routes.endpoint(after: endpoint) }
   }
 
   private func take(_ completion: Completion, _ now: Instant) {
+    if completion.token == Client.wakeUpToken { isListeningForWakeUp = false }
     guard let (id, operation) = Connection.decode(completion.token), let connection = connections[id] else { return }
     if let reason = connection.complete(ring, operation, completion, now: now) {
       connection.http.inputEnded(reason)
@@ -236,7 +264,7 @@ public final class Client {
 
   /// Ends a connection; what was in flight is lost, what waited for it goes elsewhere.
   private func end(_ connection: Connection, _ reason: String, isTrusted: Bool = true, _ now: Instant) {
-    let text = "\(configuration.endpoints[connection.endpoint]): \(reason)"
+    let text = "\(routes.endpoints[connection.endpoint]): \(reason)"
     let wasOpen = connection.state == .open
     rotate(from: connection.endpoint)
     if byEndpoint[connection.endpoint] === connection { byEndpoint[connection.endpoint] = nil }
@@ -249,7 +277,9 @@ public final class Client {
         exchange.preferred = exchange.request.endpoint
         waiting.append(exchange)
       } else {
-        conclude(exchange, isTrusted ? .notSent(text) : .notTrusted(text), now)
+        // A leader that is not trusted is one that cannot be reached: the node that named it forwards.
+        conclude(
+          exchange, isTrusted || exchange.way == .leader(connection.endpoint) ? .notSent(text) : .notTrusted(text), now)
       }
     }
     releaseIfDone(connection)
@@ -273,7 +303,7 @@ public final class Client {
     case .failed(let handle, let failure):
       connection.http.http2.release(handle)
       guard let exchange = connection.exchanges.removeValue(forKey: handle) else { return }
-      let text = "\(configuration.endpoints[connection.endpoint]): \(failure)"
+      let text = "\(routes.endpoints[connection.endpoint]): \(failure)"
       conclude(exchange, failure.isUnprocessed ? .notSent(text) : .lost(text), now)
     case .draining:
       connection.isDraining = true
@@ -289,6 +319,7 @@ public final class Client {
     exchange.attempts = max(exchange.attempts, 1)
     let mayHaveExecutedBefore = exchange.mayHaveExecuted
     exchange.note(outcome)
+    mendRoute(of: exchange, outcome, now)
     if case .answered(let response) = outcome, let problem = response.problem, problem.isOfTheNode,
       named(problem.leader, by: outcome) == nil
     {
@@ -300,9 +331,9 @@ public final class Client {
     case .deliver:
       if case .answered(var response) = outcome {
         response.mayHaveExecutedBefore = mayHaveExecutedBefore
-        exchange.finish(.success(response))
+        finish(exchange, .success(response))
       } else {
-        exchange.finish(.failure(exchange.error))
+        finish(exchange, .failure(exchange.error))
       }
     case .again(let after, let address):
       switch outcome {
@@ -315,23 +346,23 @@ public final class Client {
     }
   }
 
-  /// The endpoint with the address that an answer gave. A leader that is about to stop names itself: that is no help.
-  private func named(_ address: String?, by outcome: AttemptOutcome) -> Int? {
-    guard let endpoint = address.flatMap(index) else { return nil }
-    if case .answered(let response) = outcome, response.endpoint == endpoint { return nil }
-    return endpoint
+  private func finish(_ exchange: Exchange, _ result: Result<ClientResponse, ClientError>) {
+    if let slot = exchange.slot { slots.give(slot) }
+    exchange.finish(result)
   }
 
-  private func index(of address: String) -> Int? {
-    guard let wanted = Endpoint(address) else { return nil }
-    return configuration.endpoints.firstIndex { $0.host == wanted.host && $0.port == wanted.port }
+  /// The endpoint with the address that an answer gave. A leader that is about to stop names itself: that is no help.
+  private func named(_ address: String?, by outcome: AttemptOutcome) -> Int? {
+    guard let endpoint = address.flatMap(routes.index) else { return nil }
+    if case .answered(let response) = outcome, response.endpoint == endpoint { return nil }
+    return endpoint
   }
 
   /// Looks for deadlines that have passed.
   private func sweep(_ now: Instant) {
     let expired = waiting.filter { $0.deadline <= now }
     waiting.removeAll { $0.deadline <= now }
-    for exchange in expired { exchange.finish(.failure(exchange.error)) }
+    for exchange in expired { finish(exchange, .failure(exchange.error)) }
     for connection in connections.values where connection.state != .closing {
       if connection.state != .open, connection.openBy <= now {
         end(connection, "no connection within \(configuration.connectMilliseconds) ms", now)
@@ -347,7 +378,7 @@ public final class Client {
       connection.exchanges[handle] = nil
       connection.http.http2.release(handle)
       if connection.heardAt < exchange.attemptStarted { isSilent = true }
-      conclude(exchange, .lost("\(configuration.endpoints[connection.endpoint]): no answer in time"), now)
+      conclude(exchange, .lost("\(routes.endpoints[connection.endpoint]): no answer in time"), now)
     }
     if isSilent { end(connection, "the node has said nothing for a whole deadline", now) }
   }

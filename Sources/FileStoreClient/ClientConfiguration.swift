@@ -8,18 +8,18 @@ public enum ClientIdentity: Equatable, Sendable {
 }
 
 /// Where a cluster is, and who asks.
-public struct ClientConfiguration: Sendable {
+package struct ClientConfiguration: Sendable {
   /// In the order of preference.
-  public var endpoints: [Endpoint]
+  package var endpoints: [Endpoint]
   /// Path of the PEM file with the CA of the nodes; needed for `https`.
-  public var authority: String?
-  public var identity: ClientIdentity
+  package var authority: String?
+  package var identity: ClientIdentity
   /// Until a connection is open, TLS included.
-  public var connectMilliseconds: UInt32 = 2000
+  package var connectMilliseconds: UInt32 = 2000
   /// Requests in flight on a connection; more wait in the client.
-  public var streamsMax = 256
+  package var streamsMax = 256
 
-  public init(endpoints: [Endpoint], authority: String? = nil, identity: ClientIdentity = .none) {
+  package init(endpoints: [Endpoint], authority: String? = nil, identity: ClientIdentity = .none) {
     self.endpoints = endpoints
     self.authority = authority
     self.identity = identity

@@ -20,6 +20,14 @@ final class Exchange {
   var lastReason = "no connection was open in time"
   /// Some attempt may have been executed.
   var mayHaveExecuted = false
+  var isInFlight = false
+  /// Nobody waits for it: it is not sent again. An attempt in flight runs to its end, since a node takes many resets for a flood.
+  var isAbandoned = false
+  /// Of the latest attempt.
+  var way = Routes.Way.forwarded
+  /// Held from the first attempt to the end.
+  var slot: WriteSlots.Slot?
+  var metrics = FileStore.CallMetrics()
 
   init(
     _ request: ClientRequest, now: Instant, completion: @escaping (Result<ClientResponse, ClientError>) -> Void

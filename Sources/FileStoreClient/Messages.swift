@@ -1,18 +1,18 @@
 import Tables
 
 /// A header field of a request. Names are lower-case, as HTTP/2 has them.
-public struct Header: Sendable {
-  public let name: StaticString
-  public let value: String
-  public init(_ name: StaticString, _ value: String) {
+package struct Header: Sendable {
+  package let name: StaticString
+  package let value: String
+  package init(_ name: StaticString, _ value: String) {
     self.name = name
     self.value = value
   }
 }
 
 /// What to ask of the cluster. `authorization` and `fs-timeout-ms` are added by the client.
-public struct ClientRequest: Sendable {
-  public enum Method: String, Sendable {
+package struct ClientRequest: Sendable {
+  package enum Method: String, Sendable {
     case get = "GET"
     case put = "PUT"
     case post = "POST"
@@ -20,23 +20,29 @@ public struct ClientRequest: Sendable {
     case delete = "DELETE"
   }
 
-  public var method: Method
+  package var method: Method
   /// With its query, percent-encoded: `/v1/tables/packages/rows/g%2B%2B`.
-  public var path: String
-  public var headers: [Header] = []
-  public var body: [UInt8] = []
+  package var path: String
+  package var headers: [Header] = []
+  package var body: [UInt8] = []
   /// For all attempts together.
-  public var timeoutMilliseconds: UInt32 = 30_000
+  package var timeoutMilliseconds: UInt32 = 30_000
   /// For one attempt; also sent as `fs-timeout-ms`, so that the answer comes before the client gives up.
-  public var attemptMilliseconds: UInt32 = 10_000
+  package var attemptMilliseconds: UInt32 = 10_000
   /// Whether the request may be executed twice. Only then is it sent again when nobody knows whether it was executed.
-  public var mayRepeat: Bool
+  package var mayRepeat: Bool
   /// Whether errors that a later attempt could mend are retried at all.
-  public var retries = true
+  package var retries = true
   /// The node to ask, by its position in the configuration; nil: whichever answers.
-  public var endpoint: Int?
+  package var endpoint: Int?
+  /// The table at whose leader the client is to ask; nil: any node, which forwards.
+  package var table: String?
+  /// For a write of rows: it carries an idempotency key, so it is sent again whatever `mayRepeat` says.
+  package var takesEffectOnce = false
 
-  public init(_ method: Method, _ path: String, body: [UInt8] = [], mayRepeat: Bool? = nil) {
+  var maySendAgain: Bool { mayRepeat || takesEffectOnce }
+
+  package init(_ method: Method, _ path: String, body: [UInt8] = [], mayRepeat: Bool? = nil) {
     self.method = method
     self.path = path
     self.body = body
@@ -44,33 +50,35 @@ public struct ClientRequest: Sendable {
   }
 }
 
-public struct ClientResponse: Sendable {
-  public var status: Int
-  public var body: [UInt8]
+package struct ClientResponse: Sendable {
+  package var status: Int
+  package var body: [UInt8]
   /// With its quotes, as HTTP has it.
-  public var etag: String?
-  public var location: String?
-  public var retryAfterSeconds: UInt64?
+  package var etag: String?
+  /// It is the recorded answer to an earlier request with the same idempotency key.
+  package var isReplayed = false
+  package var location: String?
+  package var retryAfterSeconds: UInt64?
   /// Where a streamed scan goes on; nil at its end.
-  public var cursor: String?
+  package var cursor: String?
   /// Why a streamed scan broke off.
-  public var streamError: String?
-  /// The node that answered, by its position in the configuration.
-  public var endpoint: Int
+  package var streamError: String?
+  /// The node that answered, by its position in the configuration; those that routing found come behind.
+  package var endpoint: Int
   /// An earlier attempt of the same request may have been executed, whatever this answer to the last one says. Only for
-  /// requests that may be executed twice: no other is sent again after such an attempt.
-  public var mayHaveExecutedBefore = false
+  /// requests that may be executed twice or take effect once: no other is sent again after such an attempt.
+  package var mayHaveExecutedBefore = false
 
-  public init(status: Int, body: [UInt8] = [], endpoint: Int = 0) {
+  package init(status: Int, body: [UInt8] = [], endpoint: Int = 0) {
     self.status = status
     self.body = body
     self.endpoint = endpoint
   }
 
-  public var isSuccess: Bool { (200..<300).contains(status) }
+  package var isSuccess: Bool { (200..<300).contains(status) }
 
   /// What an answer of 400 and above says; made up from the status when its body is no problem of FileStore's.
-  public var problem: ClientProblem? { status < 400 ? nil : ClientProblem(status: status, body: body) }
+  package var problem: ClientProblem? { status < 400 ? nil : ClientProblem(status: status, body: body) }
 }
 
 /// An error as the server told it (RFC 9457).
@@ -89,7 +97,10 @@ public struct ClientProblem: Equatable, Sendable {
   public var leader: String?
   /// Position in a batch of the operation that failed.
   public var operation: Int?
+  /// By which the node's log knows the request.
   public var requestID: String?
+  /// Of the row, when a condition failed and there is one.
+  public var currentVersion: FileStore.Version?
 
   init(status: Int, body: [UInt8]) {
     self.status = status
@@ -102,6 +113,7 @@ public struct ClientProblem: Equatable, Sendable {
     detail = text("detail") ?? text("title") ?? "The server answered with status \(status)."
     retry = text("retry").flatMap(Retry.init) ?? (status == 503 || status == 429 ? .later : .never)
     leader = text("leader_address")
+    currentVersion = text("current_etag").map(FileStore.Version.init)
     requestID = text("request_id")
     if case .number(let digits) = members.first(where: { $0.name == "operation" })?.value {
       operation = Int(String(decoding: digits, as: UTF8.self))
@@ -118,7 +130,7 @@ public struct ClientProblem: Equatable, Sendable {
 }
 
 /// Why there is no answer.
-public enum ClientError: Error, Equatable, Sendable, CustomStringConvertible {
+package enum ClientError: Error, Equatable, Sendable, CustomStringConvertible {
   /// The settings cannot work: a file that is missing, a certificate that is none.
   case configuration(String)
   /// The request was not executed: no node could be reached in time.
@@ -128,7 +140,7 @@ public enum ClientError: Error, Equatable, Sendable, CustomStringConvertible {
   /// The request may or may not have been executed.
   case unknown(String)
 
-  public var description: String {
+  package var description: String {
     switch self {
     case .configuration(let reason): reason
     case .unreachable(let reason): "no node answered: \(reason)"

@@ -22,9 +22,9 @@ enum RetryDecision: Equatable {
 /// When to ask again. Pure: time and chance come in.
 ///
 /// An answer says itself what may be done (`retry`). Without an answer only that counts: a request that was not sent is
-/// always tried elsewhere, one that was sent only when the caller allowed it to be executed twice.
+/// always tried elsewhere, one that was sent only when the caller allowed it to be executed twice, or it takes effect once.
 struct RetryPolicy {
-  /// Of the configuration.
+  /// That the client knows.
   var endpoints = 1
 
   static let pauseMin = Nanoseconds.milliseconds(20)
@@ -38,10 +38,11 @@ struct RetryPolicy {
     let decision: RetryDecision
     switch outcome {
     case .answered(let response): decision = decide(response, of: request, attempt: attempt, random: &random)
-    case .notSent: decision = .again(after: pause(attempt, &random), at: nil)
+    case .notSent:
+      decision = .again(after: pause(attempt, &random, among: request.endpoint == nil ? endpoints : 1), at: nil)
     case .notTrusted: decision = attempt < endpoints ? .again(after: .zero, at: nil) : .deliver
     case .lost:
-      guard request.mayRepeat else { return .deliver }
+      guard request.maySendAgain else { return .deliver }
       decision = .again(after: pause(attempt, &random), at: nil)
     }
     if case .again(let after, _) = decision, after >= left { return .deliver }
@@ -54,7 +55,8 @@ struct RetryPolicy {
     guard let problem = response.problem else { return .deliver }
     switch problem.retry {
     case .never: return .deliver
-    case .elsewhere: return .again(after: pause(attempt, &random), at: problem.leader)
+    case .elsewhere:
+      return .again(after: pause(attempt, &random, among: request.endpoint == nil ? endpoints : 1), at: problem.leader)
     case .later:
       guard let seconds = response.retryAfterSeconds else {
         return .again(after: pause(attempt, &random), at: nil)
@@ -62,15 +64,16 @@ struct RetryPolicy {
       let wait = Nanoseconds.seconds(min(seconds, 60))
       return .again(after: Nanoseconds(wait.rawValue + random.below(wait.rawValue / 4 + 1)), at: nil)
     case .unknown:
-      return request.mayRepeat ? .again(after: pause(attempt, &random), at: nil) : .deliver
+      return request.maySendAgain ? .again(after: pause(attempt, &random), at: nil) : .deliver
     }
   }
 
-  /// Doubles from 20 ms to 1 s; the first repeat comes at once, because another node is asked.
-  private func pause(_ attempt: Int, _ random: inout SeededRandom) -> Nanoseconds {
+  /// Doubles from 20 ms to 1 s; the first repeat comes at once, because another node is asked. `nodes` that are asked in turn share the
+  /// longest pause: those that are gone do not cost a second each.
+  private func pause(_ attempt: Int, _ random: inout SeededRandom, among nodes: Int = 1) -> Nanoseconds {
     guard attempt > 1 else { return .zero }
     let doubled = Nanoseconds(Self.pauseMin.rawValue << UInt64(min(attempt - 2, 10)))
-    return jittered(min(doubled, Self.pauseMax), &random)
+    return jittered(min(doubled, max(Self.pauseMin, Nanoseconds(Self.pauseMax.rawValue / UInt64(nodes)))), &random)
   }
 
   /// Between three and five quarters, so that clients that failed together do not come back together.

@@ -54,4 +54,10 @@ package struct WakeUp: ~Copyable, Sendable {
     var one: UInt64 = 1
     _ = Glibc.write(descriptor, &one, 8)
   }
+
+  /// For who polls `descriptor` instead of reading it: to be called when it is readable.
+  package func reset() {
+    var count: UInt64 = 0
+    _ = Glibc.read(descriptor, &count, 8)
+  }
 }

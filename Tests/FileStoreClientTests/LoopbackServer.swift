@@ -12,6 +12,7 @@ final class LoopbackServer: Sendable {
     var path: String
     var body: String
     var authorization: String
+    var isDirect: Bool
   }
 
   struct Answer {
@@ -25,13 +26,7 @@ final class LoopbackServer: Sendable {
   private let answer: @Sendable (Request) -> Answer?
 
   init(_ answer: @escaping @Sendable (Request) -> Answer?) throws {
-    let address = try SocketAddress("127.0.0.1:0")
-    let socket = try Sockets.make(for: address)
-    guard address.withPointer({ Glibc.bind(socket, $0, $1) }) == 0, listen(socket, 64) == 0 else {
-      throw SystemError("bind", "127.0.0.1:0")
-    }
-    listener = socket
-    port = try SocketAddress(boundTo: socket).port
+    (listener, port) = try listenOnLoopback()
     self.answer = answer
     Thread { [self] in acceptAll() }.start()
   }
@@ -75,11 +70,21 @@ final class LoopbackServer: Sendable {
     func text(_ bytes: UnsafeRawBufferPointer?) -> String { bytes.map { String(decoding: $0, as: UTF8.self) } ?? "" }
     let request = Request(
       method: "\(view.method)", path: text(view.path), body: text(view.body),
-      authorization: text(view.header(.authorization)))
+      authorization: text(view.header(.authorization)), isDirect: text(view.header(.fsRoute)) == "direct")
     guard let answer = answer(request) else { return false }
     head.answer(answer.status)
     if let etag = answer.etag { head.add("etag", etag) }
     Array(answer.body.utf8).withUnsafeBytes { _ = session.respond(handle, head, body: $0) }
     return true
   }
+}
+
+/// On a port that the kernel chooses.
+func listenOnLoopback() throws -> (socket: Int32, port: UInt16) {
+  let address = try SocketAddress("127.0.0.1:0")
+  let socket = try Sockets.make(for: address)
+  guard address.withPointer({ Glibc.bind(socket, $0, $1) }) == 0, listen(socket, 64) == 0 else {
+    throw SystemError("bind", "127.0.0.1:0")
+  }
+  return (socket, try SocketAddress(boundTo: socket).port)
 }

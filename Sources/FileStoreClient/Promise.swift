@@ -1,0 +1,29 @@
+import Foundation
+
+/// A value that a thread gives once and tasks wait for. It passes under a lock of the system, whose order the thread sanitizer sees.
+final class Promise<Value: Sendable>: @unchecked Sendable {
+  private let lock = NSLock()
+  private var given: Value?
+  private var waiters: [UnsafeContinuation<Void, Never>] = []
+
+  func fulfil(_ value: Value) {
+    let woken = lock.withLock {
+      precondition(given == nil, "a promise is fulfilled once")
+      given = value
+      return exchange(&waiters, with: [])
+    }
+    for waiter in woken { waiter.resume() }
+  }
+
+  func value() async -> Value {
+    await withUnsafeContinuation { (waiter: UnsafeContinuation<Void, Never>) in
+      let isThere = lock.withLock {
+        if given == nil { waiters.append(waiter) }
+        return given != nil
+      }
+      if isThere { waiter.resume() }
+    }
+    guard let value = lock.withLock({ given }) else { preconditionFailure("a waiter is woken by the value") }
+    return value
+  }
+}

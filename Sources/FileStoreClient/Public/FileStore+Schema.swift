@@ -1,0 +1,119 @@
+import Tables
+
+// Tables are made, described and dropped. These writes have no idempotency key: one whose answer is lost is not sent again.
+
+extension FileStore {
+  public struct Schema: Equatable, Sendable {
+    public var name: String
+    public var columns: [Column]
+    /// Names of columns, in the order in which they sort.
+    public var primaryKey: [String]
+
+    public init(_ name: String, columns: [Column], primaryKey: [String]) {
+      self.name = name
+      self.columns = columns
+      self.primaryKey = primaryKey
+    }
+  }
+
+  public struct Column: Equatable, Sendable {
+    public var name: String
+    public var type: ColumnType
+    public var isNullable: Bool
+    /// What a nullable column takes when a row leaves it out, as JSON text: `0`, `"none"`.
+    public var defaultJSON: String?
+
+    public init(_ name: String, _ type: ColumnType, isNullable: Bool = false, defaultJSON: String? = nil) {
+      self.name = name
+      self.type = type
+      self.isNullable = isNullable
+      self.defaultJSON = defaultJSON
+    }
+  }
+
+  /// In a row, in this order: `Bool`, `Int64` or `Int`, `Double`, ``FileStore/Decimal``, `String`, `Data`, `Date`, `UUID`, anything
+  /// `Codable`.
+  public enum ColumnType: String, Sendable {
+    case bool, int64, float64, decimal, text, bytes, timestamp, uuid, json
+  }
+
+  /// With `ifAbsent` a table of this name is no error, whatever its columns are.
+  public func createTable(_ schema: Schema, ifAbsent: Bool = false) async throws(FileStoreError) {
+    let request = ClientRequest(.post, "/v1/tables", body: try schema.json().bytes)
+    do { _ = try await send("createTable", request) } catch {
+      guard ifAbsent, error.problem?.code == "table-exists" else { throw error }
+    }
+  }
+
+  public func dropTable(_ name: String) async throws(FileStoreError) {
+    _ = try await send("dropTable", ClientRequest(.delete, "/v1/tables/" + name.percentEncoded))
+  }
+
+  public func schema(of table: String) async throws(FileStoreError) -> Schema {
+    let response = try await send("schema", ClientRequest(.get, "/v1/tables/" + table.percentEncoded))
+    return try Schema(json: JSONValue(response.body))
+  }
+
+  /// Of all tables but the system's.
+  public func schemas() async throws(FileStoreError) -> [Schema] {
+    let response = try await send("schemas", ClientRequest(.get, "/v1/tables"))
+    return try JSONValue(response.body)["tables"].elements().map(Schema.init(json:))
+  }
+}
+
+// By `JSONValue`, which keeps a default of any type as it was written.
+
+extension FileStore.Schema {
+  fileprivate init(json: JSONValue) throws(FileStoreError) {
+    name = try json["name"].text()
+    columns = try json["columns"].elements().map(FileStore.Column.init(json:))
+    primaryKey = try json["primary_key"].elements().map { name throws(FileStoreError) in try name.text() }
+  }
+
+  fileprivate func json() throws(FileStoreError) -> JSONValue {
+    let columns = try columns.map { column throws(FileStoreError) in try column.json() }
+    return .object([
+      .init(name: "name", value: .string(name)), .init(name: "columns", value: .array(columns)),
+      .init(name: "primary_key", value: .array(primaryKey.map(JSONValue.string))),
+    ])
+  }
+}
+
+extension FileStore.Column {
+  fileprivate init(json: JSONValue) throws(FileStoreError) {
+    let typeName = try json["type"].text()
+    guard let type = FileStore.ColumnType(rawValue: typeName) else { throw .coding("unknown type \(typeName)") }
+    self.init(try json["name"].text(), type, isNullable: json["nullable"] == .bool(true))
+    if json["default"] != .null { defaultJSON = String(decoding: json["default"].bytes, as: UTF8.self) }
+  }
+
+  fileprivate func json() throws(FileStoreError) -> JSONValue {
+    var members: [JSONValue.Member] = [
+      .init(name: "name", value: .string(name)), .init(name: "type", value: .string(type.rawValue)),
+      .init(name: "nullable", value: .bool(isNullable)),
+    ]
+    if let defaultJSON { members.append(.init(name: "default", value: try JSONValue(Array(defaultJSON.utf8)))) }
+    return .object(members)
+  }
+}
+
+extension JSONValue {
+  fileprivate init(_ text: [UInt8]) throws(FileStoreError) {
+    do { self = try .parse(text) } catch { throw .coding("no JSON in a table's description: \(error)") }
+  }
+
+  fileprivate subscript(name: String) -> JSONValue {
+    guard case .object(let members) = self else { return .null }
+    return members.first { $0.name == name }?.value ?? .null
+  }
+
+  fileprivate func text() throws(FileStoreError) -> String {
+    guard case .string(let text) = self else { throw .coding("a table's description lacks a name") }
+    return text
+  }
+
+  fileprivate func elements() throws(FileStoreError) -> [JSONValue] {
+    guard case .array(let elements) = self else { throw .coding("a table's description lacks a list") }
+    return elements
+  }
+}

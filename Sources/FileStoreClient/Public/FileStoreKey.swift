@@ -1,0 +1,73 @@
+import Foundation
+import Transport
+
+/// A primary key: a value of a key column's type, a ``FileStore/Key`` of several, or a type of the application that makes one.
+public protocol FileStoreKey: Sendable {
+  var fileStoreKey: FileStore.Key { get }
+}
+
+extension FileStore {
+  /// The values of a composite key, `Key("eu", 17)`; as a bound of a scan also only the first ones.
+  public struct Key: FileStoreKey {
+    private let parts: [(value: AnyValue, text: String)]
+
+    public init(_ first: any FileStoreKey, _ others: any FileStoreKey...) {
+      parts = ([first] + others).flatMap(\.fileStoreKey.parts)
+    }
+
+    fileprivate init(value: some Encodable & Sendable, text: String) { parts = [(AnyValue(value: value), text)] }
+
+    public var fileStoreKey: Key { self }
+
+    var inPath: String { parts.map(\.text.percentEncoded).joined(separator: ",") }
+    var inBody: AnyValue { parts.count == 1 ? parts[0].value : AnyValue(value: parts.map(\.value)) }
+  }
+
+  /// The value of a `decimal` column. Foundation's alone would travel as a number, which JSON does not keep exact.
+  public struct Decimal: Hashable, Codable, FileStoreKey {
+    public var value: Foundation.Decimal
+
+    public init(_ value: Foundation.Decimal) { self.value = value }
+
+    public init(from decoder: any Decoder) throws {
+      guard let value = Foundation.Decimal(string: try String(from: decoder)) else {
+        throw DecodingError.dataCorrupted(.init(codingPath: decoder.codingPath, debugDescription: "no decimal"))
+      }
+      self.value = value
+    }
+
+    public func encode(to encoder: any Encoder) throws { try value.description.encode(to: encoder) }
+
+    public var fileStoreKey: Key { Key(value: self, text: value.description) }
+  }
+}
+
+extension String: FileStoreKey {
+  public var fileStoreKey: FileStore.Key { .init(value: self, text: self) }
+}
+
+extension Int: FileStoreKey {
+  public var fileStoreKey: FileStore.Key { .init(value: self, text: description) }
+}
+
+extension Int64: FileStoreKey {
+  public var fileStoreKey: FileStore.Key { .init(value: self, text: description) }
+}
+
+extension Bool: FileStoreKey {
+  public var fileStoreKey: FileStore.Key { .init(value: self, text: description) }
+}
+
+extension UUID: FileStoreKey {
+  public var fileStoreKey: FileStore.Key { .init(value: self, text: uuidString) }
+}
+
+extension Date: FileStoreKey {
+  public var fileStoreKey: FileStore.Key { .init(value: self, text: timestampText ?? "out of range") }
+}
+
+extension Data: FileStoreKey {
+  public var fileStoreKey: FileStore.Key {
+    .init(value: self, text: String(decoding: Base64URL.encode(Array(self)), as: UTF8.self))
+  }
+}

@@ -1,0 +1,52 @@
+// Several writes to one table, all or nothing.
+
+extension FileStore.Table {
+  /// One step of a batch. A patch or a delete of a row that is not there fails the batch.
+  public enum Operation: Sendable {
+    case put(any FileStoreKey, Row, if: FileStore.Condition? = nil)
+    case patch(any FileStoreKey, FileStore.Changes, if: FileStore.Condition? = nil)
+    case delete(any FileStoreKey, if: FileStore.Condition? = nil)
+    /// Changes nothing. Without a condition it asks that the row exists.
+    case check(any FileStoreKey, if: FileStore.Condition? = nil)
+  }
+
+  /// Up to 1 000 operations, each of which sees what those before it did. An error's problem names the `operation` that failed.
+  /// - Returns: for each operation the row's version, where the answer has one: after every put and patch.
+  @discardableResult
+  public func batch(_ operations: [Operation]) async throws(FileStoreError) -> [FileStore.Version?] {
+    guard !operations.isEmpty else { return [] }
+    let body = try RowCoding.encode(["operations": operations.map(step)])
+    let response = try await send("batch", ClientRequest(.post, "/v1/batch", body: body))
+    guard let answer = try? RowCoding.decode(BatchResults.self, response.body) else {
+      throw .outcomeUnknown("the answer is not understood")
+    }
+    return answer.results.map { $0.etag.map(FileStore.Version.init) }
+  }
+
+  private func step(_ operation: Operation) -> [String: AnyValue] {
+    switch operation {
+    case .put(let key, let row, let condition): step("put", key, row, condition)
+    case .patch(let key, let changes, let condition): step("patch", key, changes.mapValues(AnyValue.init), condition)
+    case .delete(let key, let condition): step("delete", key, nil, condition)
+    case .check(let key, let condition): step("check", key, nil, condition)
+    }
+  }
+
+  private func step(
+    _ kind: String, _ key: any FileStoreKey, _ row: (any Encodable & Sendable)?, _ condition: FileStore.Condition?
+  ) -> [String: AnyValue] {
+    var members: [String: any Encodable & Sendable] = ["op": kind, "table": name, "key": key.fileStoreKey.inBody]
+    members["row"] = row
+    switch condition {
+    case .absent: members["if_none_match"] = true
+    case .version(let version): members["if_match"] = version.etag
+    case nil: break
+    }
+    return members.mapValues(AnyValue.init)
+  }
+}
+
+private struct BatchResults: Decodable {
+  struct Result: Decodable { var etag: String? }
+  var results: [Result]
+}

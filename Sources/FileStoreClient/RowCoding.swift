@@ -1,0 +1,74 @@
+import Foundation
+import Tables
+
+/// Swift's values in the forms of Docs/API.md, section 2. Foundation's JSON has them all but the timestamp's.
+enum RowCoding {
+  static func encode(_ value: some Encodable) throws(FileStoreError) -> [UInt8] {
+    let encoder = JSONEncoder()
+    encoder.outputFormatting = [.withoutEscapingSlashes, .sortedKeys]
+    encoder.dateEncodingStrategy = .custom { date, encoder in
+      guard let text = date.timestampText else {
+        throw EncodingError.invalidValue(
+          date, .init(codingPath: encoder.codingPath, debugDescription: "not in the years 0000 to 9999"))
+      }
+      try text.encode(to: encoder)
+    }
+    do { return Array(try encoder.encode(value)) } catch { throw .coding("\(error)") }
+  }
+
+  static func decode<Decoded: Decodable>(_ type: Decoded.Type, _ bytes: [UInt8]) throws(FileStoreError) -> Decoded {
+    let decoder = JSONDecoder()
+    decoder.dateDecodingStrategy = .custom { decoder in
+      guard let date = Date(timestampText: try String(from: decoder)) else {
+        throw DecodingError.dataCorrupted(.init(codingPath: decoder.codingPath, debugDescription: "no timestamp"))
+      }
+      return date
+    }
+    do { return try decoder.decode(type, from: Data(bytes)) } catch { throw .coding("\(error)") }
+  }
+}
+
+/// Any value, or null. It goes through a container, where an encoder knows dates and bytes.
+struct AnyValue: Encodable, Sendable {
+  let value: (any Encodable & Sendable)?
+
+  func encode(to encoder: any Encoder) throws {
+    var container = encoder.singleValueContainer()
+    if let value { try container.encode(value) } else { try container.encodeNil() }
+  }
+}
+
+extension Date {
+  /// To the nearest microsecond; nil outside the years 0000 to 9999.
+  var timestampText: String? {
+    guard (-62_167_219_200..<253_402_300_800).contains(timeIntervalSince1970) else { return nil }
+    let seconds = timeIntervalSinceReferenceDate.rounded(.down)
+    let fraction = Int64(((timeIntervalSinceReferenceDate - seconds) * 1e6).rounded())
+    let microseconds = Int64(seconds + Date.timeIntervalBetween1970AndReferenceDate) * 1_000_000 + fraction
+    var json: [UInt8] = []
+    Value.timestamp(Moment(microseconds: microseconds)).appendJSON(to: &json)
+    return String(decoding: json.dropFirst().dropLast(), as: UTF8.self)
+  }
+
+  /// The one form that nodes write: `2025-01-31T12:00:00.500000Z`. Foundation's calendar would be Julian before 1582.
+  init?(timestampText text: String) {
+    let numbers = text.split { !$0.isNumber }.compactMap { Int32($0) }
+    guard text.utf8.count == 27, text.hasSuffix("Z"), numbers.count == 7 else { return nil }
+    var time = tm()
+    (time.tm_year, time.tm_mon, time.tm_mday) = (numbers[0] - 1900, numbers[1] - 1, numbers[2])
+    (time.tm_hour, time.tm_min, time.tm_sec) = (numbers[3], numbers[4], numbers[5])
+    self = Date(timeIntervalSince1970: Double(timegm(&time))) + Double(numbers[6]) / 1e6
+  }
+}
+
+extension String {
+  /// For a segment of a path or a value in a query.
+  var percentEncoded: String {
+    utf8.reduce(into: "") { text, byte in
+      switch Unicode.Scalar(byte) {
+      case "a"..."z", "A"..."Z", "0"..."9", "-", "_": text.unicodeScalars.append(Unicode.Scalar(byte))
+      default: text += (byte < 16 ? "%0" : "%") + String(byte, radix: 16, uppercase: true)
+      }
+    }
+  }
+}

@@ -1,0 +1,133 @@
+import FileStoreClient
+import Foundation
+import TestNodes
+import Testing
+
+@Suite(.serialized) struct FileStoreTests {
+  /// `body` gets a write that was executed, and whose answer is lost.
+  private func withLostAnswer(
+    _ body: (Task<FileStore.Version, any Error>, Relay, _ writer: Observed, _ other: Observed) async throws -> Void
+  ) async throws {
+    try await withCluster { cluster, other in
+      let relay = try Relay(to: cluster.ports[0])
+      defer { relay.stop() }
+      let writer = try await Observed(cluster, through: relay)
+      _ = try await writer.counters.get(1)
+      relay.loseAnswers()
+      let write = Task { try await writer.counters.put(1, CounterRow(count: 1)) }
+      try await eventually { try await other.counters.get(1) != nil }
+      try await body(write, relay, writer, other)
+      await writer.store.close()
+    }
+  }
+
+  @Test func aWriteWhoseAnswerIsLostTakesEffectOnce() async throws {
+    try await withLostAnswer { write, relay, writer, other in
+      let version = try await other.counters.get(1)?.version
+      try await other.counters.put(1, CounterRow(count: 2))
+      relay.cut()
+      #expect(try await write.value == version)
+      #expect(writer.calls.last?.isReplayed == true)
+      #expect(try await other.counters.get(1)?.row.count == 2)
+    }
+  }
+
+  @Test func aWriteThatIsCancelledInFlightMayHaveBeenExecuted() async throws {
+    try await withLostAnswer { write, relay, writer, other in
+      write.cancel()
+      #expect(await failure { try await write.value }?.mayHaveExecuted == true)
+      relay.cut()
+      try await writer.counters.put(1, CounterRow(count: 3))
+      #expect(try await other.counters.get(1)?.row.count == 3)
+    }
+  }
+
+  @Test func closingEndsOpenCallsAndLaterOnes() async throws {
+    try await withLostAnswer { write, _, writer, _ in
+      await writer.store.close()
+      #expect(await failure { try await write.value }?.mayHaveExecuted == true)
+      #expect(await failure { try await writer.counters.delete(1) } == .closed)
+    }
+  }
+
+  @Test func aWriteThatNeverLeftIsKnownNotToBeExecuted() async throws {
+    let client = try await Observed(plain: freePorts(1)[0])
+    let write = Task { try await client.counters.delete(1) }
+    let error = await failure { try await client.counters.withTimeout(.milliseconds(100)).delete(2) }
+    #expect(error?.description.hasPrefix("not served in time") == true)
+    write.cancel()
+    #expect(await failure { try await write.value } == .cancelled)
+    await client.store.close()
+  }
+
+  @Test func aRefusalOfTheRepeatSaysNothingOfTheFirstAttempt() async throws {
+    let isFirst = Locked(true)
+    let server = try LoopbackServer { request in
+      if request.path.hasSuffix("/1"), isFirst.withLock({ exchange(&$0, with: false) }) { return nil }
+      return .init(status: 401, body: #"{"code":"unauthenticated","retry":"never"}"#)
+    }
+    defer { server.stop() }
+    let client = try await Observed(plain: server.port)
+    #expect(await failure { try await client.counters.delete(1) }?.mayHaveExecuted == true)
+    #expect(await failure { try await client.counters.delete(1) }?.problem?.code == "unauthenticated")
+    await client.store.close()
+  }
+
+  @Test func aLeaderThatCannotBeReachedIsAskedThroughAnotherNode() async throws {
+    let problem = #"{"retry":"elsewhere","leader_address":"http://127.0.0.1:\#(try freePorts(1)[0])"}"#
+    let server = try LoopbackServer { $0.isDirect ? .init(status: 421, body: problem) : .init(status: 204, body: "") }
+    defer { server.stop() }
+    let client = try await Observed(plain: server.port)
+    for key in 1...2 { try await client.counters.delete(key) }
+    #expect(client.calls.map(\.redirections) == [1, 0] && client.calls.map(\.isDirect) == [false, false])
+    await client.store.close()
+  }
+
+  @Test func settingsThatCannotWorkAreRefusedAtOnce() async throws {
+    let environment = ["FS_ENDPOINTS": "a:1,b:2", "FS_TOKEN": "t", "FS_CA": "/nowhere"]
+    let error = await failure { try await FileStore(.fromEnvironment(environment)) }
+    #expect(error?.description.contains("/nowhere") == true)
+  }
+
+  @Test func callsFollowTheLeaderAndOutliveTheOnlyNodeThatWasNamed() async throws {
+    try await withCluster(nodes: 3) { cluster, client in
+      let isOver = Locked(false)
+      defer { isOver.withLock { $0 = true } }
+      // A write that was executed twice, or lost, would fail its condition or the next one's.
+      let writers = (1...4).map { key in
+        Task {
+          var version = try await client.counters.put(key, CounterRow(count: 0), if: .absent)
+          repeat {
+            version = try await client.counters.patch(key, ["count": 1], if: .version(version))
+            try await Task.sleep(for: .milliseconds(2))
+          } while !isOver.withLock({ $0 })
+        }
+      }
+      for node in [2, 3, 1] {
+        try await eventually {
+          try await handOver(to: node, client.store)
+          return try await nodeHitAtOnce(client) == cluster.endpoints[node - 1]
+        }
+      }
+      cluster.node(1).signal()
+      try await eventually { cluster.node(1).end != nil }
+      try await eventually { try await nodeHitAtOnce(client) != nil }
+      isOver.withLock { $0 = true }
+      for writer in writers { try await writer.value }
+    }
+  }
+
+  private func nodeHitAtOnce(_ client: Observed) async throws -> Endpoint? {
+    try await client.counters.delete(0)
+    return client.calls.last { $0.operation == "delete" }.flatMap { $0.isDirect && $0.sends == 1 ? $0.node : nil }
+  }
+
+  private func handOver(to node: Int, _ store: FileStore) async throws {
+    struct Shard: Decodable { var id: Int }
+    struct Map: Decodable { var shards: [Shard] }
+    let map = try await store.send("shards", ClientRequest(.get, "/v1/shards?table=counters"))
+    let shard = try JSONDecoder().decode(Map.self, from: Data(map.body)).shards[0].id
+    let body = Array(#"{"to":"n\#(node)"}"#.utf8)
+    _ = try await store.send("leader", ClientRequest(.post, "/v1/shards/\(shard)/leader", body: body, mayRepeat: true))
+  }
+}
