@@ -10,6 +10,9 @@ struct APICommand: ParsableCommand {
       The leader is driven directly. Writes put the row as it is. api/read/CxM/nghttpd is the rate of reads beside \
       nghttpd's, api/read/CxM/latency the mean time; api/write/CxM and its latency stand by themselves. Whole clusters \
       beside etcd: Cluster/compare-etcd.
+
+      With --direct: direct/read/CxM and direct/write/CxM are the rates at the leader beside those through a follower; \
+      direct/first-try counts the calls of the Swift client that found the leader at once while it moved each second.
       """)
 
   @OptionGroup var report: ReportOptions
@@ -18,17 +21,22 @@ struct APICommand: ParsableCommand {
   @Option(help: ArgumentHelp("Length of one measurement.", valueName: "seconds")) var seconds = 2.0
   @Option(help: ArgumentHelp("Connections x streams, separated by commas.", valueName: "list"))
   var shapes = "1x1,16x1,16x16,32x32"
+  @Flag(help: "Instead: requests that route themselves beside forwarded ones. Moves the table's leadership.")
+  var direct = false
+  @Option(help: ArgumentHelp("With --direct: how often leadership moves.", valueName: "count")) var moves = 12
 
   private var parsedShapes: [Shape] { Shape.list(shapes) ?? [] }
 
   func validate() throws {
     guard seconds >= 0.1, seconds <= 30 else { throw ValidationError("--seconds is between 0.1 and 30.") }
+    guard (1...600).contains(moves) else { throw ValidationError("--moves is between 1 and 600.") }
     guard Shape.list(shapes) != nil else { throw ValidationError("--shapes is a list such as 1x1,16x16.") }
   }
 
   func run() throws {
     try reportingErrors { () throws(BenchError) in
       let machine = Machine()
+      if direct { return try compareRoutes(Target(target), machine) }
       let comparison = try APIComparison(Target(target), seconds: seconds, machine: machine)
       for _ in 0..<repetition.rounds {
         for shape in parsedShapes { try comparison.round(shape) }
@@ -36,6 +44,18 @@ struct APICommand: ParsableCommand {
       try Report(options: report, prefix: "api/", machine: machine).print(
         parsedShapes.flatMap(comparison.figures), remarks: [])
     }
+  }
+
+  private func compareRoutes(_ target: Target, _ machine: Machine) throws(BenchError) {
+    let comparison = try DirectComparison(target, seconds: seconds, machine: machine)
+    for _ in 0..<repetition.rounds {
+      for shape in parsedShapes { try comparison.round(shape) }
+    }
+    let firstTry = try MovingLeader(target, moves: moves).measure()
+    let percent = Figure.number(100 * (firstTry.ratio ?? 0))
+    try Report(options: report, prefix: "direct/", machine: machine).print(
+      comparison.figures + [firstTry],
+      remarks: ["\(percent) % at the first try: \(MovingLeader.tasks) tasks, \(moves) moves of the leader."])
   }
 }
 

@@ -15,7 +15,9 @@ struct TargetOptions: ParsableArguments {
 
 /// The leader of the cluster, and the row as it answers it.
 struct Target {
-  let leader: Endpoint
+  let table: String
+  let place: TableLeader
+  let authority: String?
   let token: String
   let path: String
   let row: [UInt8]
@@ -31,19 +33,21 @@ struct Target {
     self.token = token
     path = options.row
     do throws(ClientError) {
-      let authority = options.ca ?? environment["FS_CA"]
+      authority = options.ca ?? environment["FS_CA"]
       let client = try Client(
         ClientConfiguration(endpoints: endpoints, authority: authority, identity: .token(token)))
       // /v1/tables/NAME/rows/KEY
       let parts = options.row.split(separator: "/")
       guard parts.count == 5, parts[1] == "tables" else { throw .configuration("\(options.row) is no row's path") }
-      leader = try client.findLeader(of: String(parts[2])).endpoint
+      table = String(parts[2])
+      place = try client.findLeader(of: table)
       let answer = try client.send(ClientRequest(.get, options.row))
       row = answer.body
       guard answer.status == 200 else { throw .unknown("\(options.row): status \(answer.status)") }
     } catch { throw .usage("\(error)") }
   }
 
+  var leader: Endpoint { place.endpoint }
   var uri: String { "\(leader)\(path)" }
 
   var read: H2load.Request { H2load.Request(uri: uri, headers: ["authorization: Bearer \(token)"]) }

@@ -6,6 +6,11 @@ private struct Shards: Decodable {
   struct Shard: Decodable {
     var id: UInt64
     var leader: String?
+    var replicas: [Replica]
+  }
+  struct Replica: Decodable {
+    var node: String
+    var role: String
   }
   struct Node: Decodable {
     var id: String
@@ -18,7 +23,10 @@ private struct Shards: Decodable {
 /// Where a table's rows are led.
 struct TableLeader {
   var shard: UInt64
+  var node: String
   var endpoint: Endpoint
+  /// The other voters.
+  var followers: [(node: String, endpoint: Endpoint)]
 }
 
 extension Client {
@@ -28,15 +36,20 @@ extension Client {
       let answer = try send(ClientRequest(.get, "/v1/shards?table=\(table)"))
       guard answer.status == 200 else { throw .configuration("/v1/shards?table=\(table): status \(answer.status)") }
       let list = try? JSONDecoder().decode(Shards.self, from: Data(answer.body))
-      if let shard = list?.shards.first, let node = list?.nodes.first(where: { $0.id == shard.leader }),
-        let found = Endpoint(node.address)
-      {
-        let first = configuration.endpoints[0]
-        return TableLeader(
-          shard: shard.id, endpoint: Endpoint(isSecure: first.isSecure, host: found.host, port: found.port))
+      if let list, let shard = list.shards.first, let leader = shard.leader, let found = endpoint(of: leader, list) {
+        let others = shard.replicas.filter { $0.role == "voter" && $0.node != leader }.map(\.node)
+        let followers = others.compactMap { node in endpoint(of: node, list).map { (node, $0) } }
+        return TableLeader(shard: shard.id, node: leader, endpoint: found, followers: followers)
       }
       usleep(50_000)
     }
     throw .configuration("nobody leads the table \(table)")
+  }
+
+  private func endpoint(of node: String, _ list: Shards) -> Endpoint? {
+    guard let known = list.nodes.first(where: { $0.id == node }), let found = Endpoint(known.address) else {
+      return nil
+    }
+    return Endpoint(isSecure: configuration.endpoints[0].isSecure, host: found.host, port: found.port)
   }
 }
