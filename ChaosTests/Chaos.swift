@@ -19,6 +19,7 @@ import Foundation
 /// - `StormScenario`: one, two or all nodes die and start again without a pause.
 /// - `NemesisScenario`: every kind of fault (`Blows/`) of processes, links, disks and clocks, one after the other.
 /// - `RollingScenario`: every node is stopped and started in turn, as for an upgrade.
+/// - `MembersScenario`: nodes join, the leader is removed, a node is replaced.
 /// - `CatchUpScenario`: a node is away for minutes, and comes back beside the load.
 /// - `MixedScenario`: all kinds of requests for minutes, on nodes with little memory: memory, descriptors and disk stay
 ///   within their budgets.
@@ -61,6 +62,7 @@ struct Chaos: ParsableCommand {
   var failover: Int?
   @Flag(help: "Instead: one node's disk gets slow, by 10 ms to 10 s for each write.") var slowDisk = false
   @Flag(help: "Instead: one node's wall clock jumps by minutes and hours .") var clocks = false
+  @Flag(help: "Instead: two nodes join, the leader is removed, a node is replaced.") var members = false
   @Option(help: ArgumentHelp("Instead: so many times each node is stopped and started in turn.", valueName: "count"))
   var rolling: Int?
   @Option(
@@ -101,11 +103,12 @@ struct Chaos: ParsableCommand {
     if let catchUp, !(1...1440).contains(catchUp) { throw ValidationError("--catch-up takes minutes, 1 to 1440.") }
     let chosen = [
       mixed != nil, soak != nil, failover != nil, rolling != nil, storm != nil, nemesis != nil, catchUp != nil,
-      slowDisk, clocks,
+      slowDisk, clocks, members,
     ]
     if chosen.count(where: { $0 }) > 1 {
       throw ValidationError(
-        "One of --mixed, --soak, --failover, --rolling, --storm, --nemesis, --catch-up, --slow-disk and --clocks.")
+        "One of --mixed, --soak, --failover, --rolling, --storm, --nemesis, --catch-up, --slow-disk, --clocks, --members."
+      )
     }
     if !(0...86_400).contains(seconds) { throw ValidationError("--seconds takes a number up to 86400.") }
   }
@@ -176,6 +179,8 @@ struct Chaos: ParsableCommand {
         try CatchUpScenario(cluster: cluster, report: report, minutes: catchUp).run()
       } else if slowDisk {
         try SlowDiskScenario(cluster: cluster, report: report, seed: seed).run()
+      } else if members {
+        try MembersScenario(cluster: cluster, report: report, seed: seed).run()
       } else if clocks {
         try ClockScenario(cluster: cluster, report: report, seed: seed).run()
       } else if let soak {

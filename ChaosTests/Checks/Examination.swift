@@ -12,7 +12,7 @@ struct Examination {
   var unknownFound = 0
   var hotOperations = 0
   var hotKeys = 0
-  /// Until all three nodes had the same applied index and state hash; nil: not in time.
+  /// Until all nodes had the same applied index and state hash; nil: not in time.
   var equalAfter: Nanoseconds?
   var comparisons = 0
   var lost = 0

@@ -52,10 +52,11 @@ struct NodesAnswer: Decodable {
     nodes.first { $0.id == node && $0.state == "up" }.flatMap { replica($0, of: shard)?.appliedIndex }
   }
 
-  /// All three are up, with the same applied index and state hash of each shard.
+  /// All are up, three at least, with the same applied index and state hash of each shard.
   var areEqual: Bool {
     let up = nodes.filter { $0.state == "up" }
-    guard up.count == LocalCluster.nodes.count, let first = up.first, !first.replicas.isEmpty else { return false }
+    guard up.count == nodes.count, up.count >= LocalCluster.nodes.count, let first = up.first, !first.replicas.isEmpty
+    else { return false }
     return first.replicas.allSatisfy { expected in
       up.allSatisfy { node in
         guard let found = replica(node, of: expected.shard), found.stateHash != nil else { return false }

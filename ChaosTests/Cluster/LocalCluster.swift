@@ -3,7 +3,7 @@ import Foundation
 import Primitives
 import Synchronization
 
-/// Three nodes on this machine, in a temporary directory. They are made and started by `fscluster`; only processes that it
+/// Three nodes on this machine and those that join them, in a temporary directory. They are made and started by `fscluster`; only processes that it
 /// reported as started here are ever killed, by their pids.
 final class LocalCluster: Sendable {
   static let nodes = ["n1", "n2", "n3"]
@@ -11,7 +11,7 @@ final class LocalCluster: Sendable {
 
   let directory: String
   private let binaries: String
-  /// `HOST:PORT` of each node.
+  /// `HOST:PORT` of each of the three.
   private let addresses: [String]
   var ports: [UInt16] { addresses.compactMap { $0.split(separator: ":").last.flatMap { UInt16($0) } } }
   private let token: String
@@ -19,6 +19,8 @@ final class LocalCluster: Sendable {
   let network: Network?
   /// The processes that run, as far as we know. Empty for good after `dispose`.
   private let pids = Mutex<[String: Int32]>([:])
+  /// Nodes that were told to join. Each may run though its command has failed, or has not returned yet.
+  private let newcomers = Mutex<[String]>([])
 
   private init(directory: String, binaries: String, addresses: [String], token: String, network: Network?) {
     self.directory = directory
@@ -108,7 +110,7 @@ final class LocalCluster: Sendable {
 
   /// Stops a node as an operator does, and waits for its end.
   func stop(_ name: String) throws(ChaosError) {
-    _ = try Program.run(binaries + "/fscluster", ["stop", name, "--directory", directory])
+    try fscluster(["stop", name])
     _ = pids.withLock { $0.removeValue(forKey: name) }
   }
 
@@ -164,6 +166,7 @@ final class LocalCluster: Sendable {
 
   /// Kills what still runs and removes the directory. Can be called twice.
   func dispose(keepFiles: Bool) {
+    for name in newcomers.withLock({ $0 }) { notePid(of: name) }
     let rest = pids.withLock { pids in
       defer { pids = [:] }
       return pids
@@ -178,6 +181,38 @@ final class LocalCluster: Sendable {
     } else {
       try? FileManager.default.removeItem(atPath: (directory as NSString).deletingLastPathComponent)
     }
+  }
+
+  // MARK: members
+
+  func join(_ name: String) throws(ChaosError) { try bring(name, by: ["join", "--name", name]) }
+
+  func remove(_ name: String) throws(ChaosError) {
+    try fscluster(["remove", name])
+    pids.withLock { $0[name] = nil }
+  }
+
+  func replace(_ name: String, with successor: String) throws(ChaosError) {
+    try bring(successor, by: ["replace", name, "--with", successor])
+    pids.withLock { $0[name] = nil }
+  }
+
+  /// Throws unless `fscluster status` finds all well.
+  func checkStatus() throws(ChaosError) { try fscluster(["status"]) }
+
+  private func bring(_ name: String, by command: [String]) throws(ChaosError) {
+    newcomers.withLock { $0.append(name) }
+    try fscluster(command)
+    notePid(of: name)
+  }
+
+  private func notePid(of name: String) {
+    guard let text = try? String(contentsOfFile: "\(directory)/\(name)/pid", encoding: .utf8) else { return }
+    pids.withLock { $0[name] = Int32(text.prefix(while: \.isNumber)) }
+  }
+
+  private func fscluster(_ arguments: [String]) throws(ChaosError) {
+    _ = try Program.run(binaries + "/fscluster", arguments + ["--directory", directory])
   }
 
   // MARK: clients

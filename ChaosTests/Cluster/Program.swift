@@ -4,7 +4,7 @@ import Primitives
 
 /// Runs a program to its end.
 enum Program {
-  /// Its standard output. What it says on standard error goes into the error when it fails.
+  /// Its standard output. All that it says goes into the error when it fails.
   static func run(_ path: String, _ arguments: [String]) throws(ChaosError) -> String {
     let process = Process()
     let (output, errors) = (Pipe(), Pipe())
@@ -23,7 +23,7 @@ enum Program {
     guard process.terminationStatus == 0 else {
       let name = URL(fileURLWithPath: path).lastPathComponent
       throw ChaosError(
-        message: "\(name) \(arguments.first ?? "") ended with \(process.terminationStatus): \(complaint)")
+        message: "\(name) \(arguments.first ?? "") ended with \(process.terminationStatus): \(complaint)\(text)")
     }
     return text
   }

@@ -83,6 +83,8 @@ extension Crew {
   struct Load {
     var rowWriters = 16
     var sharers = 6
+    /// See `RowWriter.hasKeys`.
+    var hasKeys = false
     var seed: UInt64
   }
 
@@ -90,7 +92,7 @@ extension Crew {
     let crew = Crew()
     let begun = Clock.now()
     for number in 0..<load.rowWriters {
-      let writer = RowWriter(cluster: cluster, scenario: scenario, number: number)
+      let writer = RowWriter(cluster: cluster, scenario: scenario, number: number, hasKeys: load.hasKeys)
       crew.add { writer.run($0) }
     }
     for number in 0..<load.sharers {

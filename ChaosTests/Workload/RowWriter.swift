@@ -9,6 +9,8 @@ struct RowWriter: Sendable {
   let number: Int
   /// It asks no other node than this, and gives a row up after a second: it tells when that node takes writes.
   var only: String?
+  /// Puts carry idempotency keys, and ask that the row is absent: one that is executed twice fails. Every other writer routes itself.
+  var hasKeys = false
 
   /// `kill-3-41`: writer 3's row 41 of the scenario.
   static func key(_ scenario: String, _ value: UInt64) -> String {
@@ -31,6 +33,11 @@ struct RowWriter: Sendable {
   private func write(_ value: UInt64, _ client: Client, _ crew: Crew, _ log: inout Log) {
     var request = ChaosTable.put(Self.key(scenario, value), value, mayRepeat: true)
     if only != nil { (request.endpoint, request.timeoutMilliseconds) = (0, 1000) }
+    if hasKeys {
+      request.takesEffectOnce = true
+      request.headers.append(Header("if-none-match", "*"))
+      if number.isMultiple(of: 2) { request.table = ChaosTable.name }
+    }
     let begun = Clock.now()
     let ending = Ending(Result { () throws(ClientError) in try client.send(request) })
     switch ending {
@@ -39,7 +46,7 @@ struct RowWriter: Sendable {
       log.rows.append(RowRecord(value: value, outcome: .acknowledged(response.version ?? .zero)))
       crew.countAcknowledgement()
     case .answered(let response):
-      log.surprises.append("a put without a condition was answered with \(response.status)")
+      log.surprises.append("the put of a new row was answered with \(response.status)")
       log.rows.append(RowRecord(value: value, outcome: .unknown))
     case .notExecuted(let reason):
       log.rows.append(RowRecord(value: value, outcome: .notExecuted))
