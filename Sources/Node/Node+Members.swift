@@ -88,6 +88,7 @@ extension Node {
     // An old list would give the table back to those before. Who was removed knows who came after, and hears no more.
     let hearsNoMore = system.raft.removedAt != nil && system.raft.leader == nil
     guard hearsNoMore || staleness(of: system) != nil else { return askHowFresh(system) }
+    if !wanted.contains(settings.me), maybeHandOver(replica, toOneOf: wanted) { return }
     let isOnTheWay = !own.isSettled && (own.outgoing.isEmpty ? own.goal : own.voters) == wanted
     // Nobody goes while somebody who stays lacks the state: it might be the last one to have it.
     guard !isOnTheWay, !replica.hasLostState, replica.sending.needs.isEmpty else { return }
@@ -96,6 +97,14 @@ extension Node {
       _ = try replica.raft.changeMembers(change, at: now, into: &raftEffects)
     } catch {}  // It is tried again.
     carryOutRaft(replica)
+  }
+
+  /// A node that leaves is refused by clients and is far from the timestamps: somebody who stays is to see to the change. Tried once.
+  private func maybeHandOver(_ replica: Replica, toOneOf wanted: [Member]) -> Bool {
+    guard replica.handedOverFor != membersAt else { return false }
+    replica.handedOverFor = membersAt
+    offerLeadership(replica, because: .leaving, among: wanted)
+    return replica.raft.isTransferring
   }
 
   private static let membersInterval = Nanoseconds.milliseconds(200)

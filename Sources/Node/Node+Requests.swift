@@ -67,9 +67,14 @@ extension Node {
     if let fault, !request.operation.isAboutNodes { return .failed(fault.text) }
     if isClosing, !request.operation.isAboutNodes { return .draining(leader: leader) }
     if request.deadline <= now { return .deadlinePassed(executed: false) }
-    if system.isNobody, !request.operation.isAboutNodes { return .removed }
+    if system.isNobody, !request.operation.isAboutNodes, !servesOn(request) { return .removed }
     if isDraining, case .client = request.origin, !request.operation.isAboutNodes { return .draining(leader: leader) }
     return nil
+  }
+
+  /// A node that has left the system's shard may lead tables until others have them.
+  private func servesOn(_ request: PendingRequest) -> Bool {
+    request.origin == .timestamps || replica(request.shard)?.isLeader == true
   }
 
   /// Sends a request on its way: runs it here, forwards it, or lets it wait for a leader. Nothing of it was executed.
@@ -97,8 +102,8 @@ extension Node {
       _ = requests.remove(handle)
       return send(.forwardReply(id: id, .notLeader(replica.leader)), to: request.origin)
     }
-    if system.isNobody { return finish(handle, Reply(.removed)) }
-    let detour = if case .timestamps = request.origin { stamping.detour } else { NodeID?.none }
+    if system.isNobody, request.origin != .timestamps { return finish(handle, Reply(.removed)) }
+    let detour = if case .timestamps = request.origin { wayToOracle } else { NodeID?.none }
     guard let leader = detour ?? replica.leader, leader != settings.me.node, isLinkOpen(leader) else {
       return requests.setStage(.waitingForLeader, of: handle)
     }

@@ -145,9 +145,9 @@ extension Node {
   }
 
   /// The others go on without this node.
-  func offerLeadership(_ replica: Replica, because reason: HandOverReason) {
+  func offerLeadership(_ replica: Replica, because reason: HandOverReason, among wanted: [Member]? = nil) {
     guard now >= replica.votersRoom.handOverAt, !replica.raft.isTransferring, !isDraining else { return }
-    let voters = replica.raft.configuration.voters
+    let voters = replica.raft.configuration.voters.filter { wanted?.contains($0) ?? true }
     let others = replica.raft.followers.filter {
       let hasRoom = reason == .lostState ? $0.room.takesEntries && $0.room != .restoring : $0.room == .ample
       let (node, needs) = ($0.member.node, replica.sending.needs)

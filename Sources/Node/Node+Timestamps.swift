@@ -112,6 +112,12 @@ extension Node {
     for handle in requests.handles(where: { if case .timestamps = $0.origin { true } else { false } }) { route(handle) }
   }
 
+  /// Nil: straight to its leader. Of that a node hears nothing that has left the system's shard.
+  var wayToOracle: NodeID? {
+    guard stamping.detour == nil, system.isNobody else { return stamping.detour }
+    return system.raft.successors.map(\.node).first(where: isHeard)
+  }
+
   /// Whether another node's request is passed on to the oracle. Never in a circle: a leader that is none any more knows of a later one.
   func relays(_ operation: Operation, of node: NodeID) -> Bool {
     guard case .takeTimestamps = operation, let leader = system.leader else { return false }

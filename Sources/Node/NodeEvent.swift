@@ -127,4 +127,5 @@ package enum HandOverReason: Equatable, Sendable {
   /// Others have entries durably long before this node has.
   case slowDisk
   case lostState
+  case leaving
 }

@@ -92,6 +92,8 @@ final class Replica {
   /// The index at which the system's shard got the voters that this one has, too; and when it is looked at again.
   var membersFollowed = LogIndex.zero
   var membersAt = Instant.never
+  /// The index of the voters without this node for which it has offered its leadership.
+  var handedOverFor = LogIndex.zero
   /// When another kept snapshot may be given up for want of room.
   var giveUpKeptAt = Instant.zero
   private var clockAt: Instant?

@@ -546,6 +546,7 @@ extension HandOverReason {
   fileprivate var text: Logger.Message {
     switch self {
     case .noRoom: "has no room and hands over"
+    case .leaving: "this node leaves the cluster: it hands its leadership over"
     case .slowDisk: "the disk is slow: hands over"
     case .lostState: "its state is damaged: hands over"
     }

@@ -66,10 +66,7 @@ import Testing
     var isCut = true
     world.tampers = { node, payload in
       guard isCut, node == follower.identity.node else { return payload }
-      let messages = try PeerMessage.decodeAll(payload, from: PayloadEnvelope.byteCount)
-      var rest = ByteWriter(continuing: Array(payload[..<PayloadEnvelope.byteCount]))
-      for message in messages { if case .raft = message {} else { message.encode(into: &rest) } }
-      return rest.bytes
+      return try Harness.dropping(from: payload) { _ in true }
     }
     world.request(leader, Harness.put(2))
     let id = world.request(follower, read)

@@ -434,6 +434,16 @@ final class Harness {
     return nil
   }
 
+  /// The payload without some of Raft's messages.
+  static func dropping(from payload: [UInt8], where isLost: (RaftMessage) -> Bool) throws -> [UInt8] {
+    var rest = ByteWriter(continuing: Array(payload[..<PayloadEnvelope.byteCount]))
+    for message in try PeerMessage.decodeAll(payload, from: PayloadEnvelope.byteCount) {
+      if case .raft(let raft) = message, isLost(raft) { continue }
+      message.encode(into: &rest)
+    }
+    return rest.bytes
+  }
+
   static let createTable = Operation.createTable(
     body: Array(
       #"{"name":"t","columns":[{"name":"k","type":"text"},{"name":"v","type":"int64"}],"primary_key":["k"]}"#.utf8))

@@ -121,6 +121,22 @@ import Testing
     #expect(!gone.node.isReady)
   }
 
+  /// The new node gets the catalog at once, and the table not for a long time.
+  @Test(arguments: [1, 3]) func writesGoOnWhileATableFollowsTheReplacementOfItsLeader(count: Int) throws {
+    let world = try makeWorld(count)
+    let (old, new) = (try world.leader(), try world.join(UInt32(count + 1)))
+    try met(world, new)
+    world.tampers = { node, payload in
+      guard node == new.identity.node else { return payload }
+      return try Harness.dropping(from: payload) { $0.shard == Harness.rows }
+    }
+    #expect(try change(world, add: [UInt32(count + 1)], remove: [old.identity.node.rawValue]).status == 202)
+    world.pass(.seconds(3))
+    #expect(old.node.system.isNobody && old.node.rows.isLeader == (count == 1))
+    let leader = try #require(world.machines.first { $0.node.rows.isLeader })
+    #expect(world.reply(world.request(leader, Harness.put(2)))?.status == 200)
+  }
+
   @Test func whatReachesALeavingLeaderIsAnsweredSoon() throws {
     let world = try makeWorld(3)
     let leader = try world.leader()
