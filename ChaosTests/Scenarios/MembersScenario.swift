@@ -7,6 +7,8 @@ struct MembersScenario {
   /// The 99th percentile of a step may be so many times that before the first one, or so many seconds.
   static let slowdownMax = 3.0
   static let harmlessSeconds = 0.020
+  /// Writers wait for their answers, so a stall is a few slow writes among thousands. None may be longer than a failover.
+  static let longestSeconds = 1.5
 
   let cluster: LocalCluster
   let report: Report
@@ -23,7 +25,7 @@ struct MembersScenario {
       let (name, times) = ("\(Self.name)/\(step.text)", try times(of: log, during: step))
       report.add("\(name)/took", (step.until - step.at).seconds, "s")
       report.add("\(name)/p99", times.p99, "s", .atMost(max(Self.slowdownMax * before, Self.harmlessSeconds)))
-      report.add("\(name)/longest-write", times.longest, "s")
+      report.add("\(name)/longest-write", times.longest, "s", .atMost(Self.longestSeconds))
     }
     try trial.conclude(marks: steps)
   }

@@ -167,10 +167,12 @@ package final class Client {
 
   /// True when the exchange has been sent, or has been dealt with otherwise.
   private func start(_ exchange: Exchange, _ now: Instant) -> Bool {
-    guard !exchange.isAbandoned else {
+    guard !exchange.isAbandoned, now < exchange.deadline else {
       finish(exchange, .failure(exchange.error))
       return true
     }
+    // Thousands may wait for one connection: their routes are looked up when it has room.
+    if let last = exchange.preferred, byEndpoint[last]?.exchanges.count == configuration.streamsMax { return false }
     let endpoint = route(exchange, now)
     exchange.preferred = endpoint
     let connection: Connection
@@ -278,8 +280,9 @@ package final class Client {
         waiting.append(exchange)
       } else {
         // A leader that is not trusted is one that cannot be reached: the node that named it forwards.
-        conclude(
-          exchange, isTrusted || exchange.way == .leader(connection.endpoint) ? .notSent(text) : .notTrusted(text), now)
+        let isNamed =
+          exchange.way == .leader(connection.endpoint) || connection.endpoint >= configuration.endpoints.count
+        conclude(exchange, isTrusted || isNamed ? .notSent(text) : .notTrusted(text), now)
       }
     }
     releaseIfDone(connection)

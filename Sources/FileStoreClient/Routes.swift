@@ -40,7 +40,7 @@ struct Routes {
   /// Those of the configuration, then those that nodes named. A position never changes.
   private(set) var endpoints: [Endpoint]
   private let configured: Int
-  /// Those that the latest map had.
+  /// Those that the latest map had, and leaders that were named since.
   private var members: Set<Int> = []
   private var tables: [String: Route] = [:]
   private var avoidedUntil: [Int: Instant] = [:]
@@ -89,6 +89,7 @@ struct Routes {
   /// An answer has named the leader. Returns its endpoint.
   mutating func mend(_ table: String, leader address: String, _ now: Instant) -> Int? {
     let leader = learn(address)
+    if let leader { members.insert(leader) }
     tables[table]?.leader = leader
     tables[table]?.mendedAt = now
     return leader

@@ -39,14 +39,14 @@ struct AnyValue: Encodable, Sendable {
 }
 
 extension Date {
-  /// To the nearest microsecond; nil outside the years 0000 to 9999.
+  /// To the nearest microsecond; nil outside the years 0000 to 9999. A `Date` cannot tell their last one from their end.
   var timestampText: String? {
-    guard (-62_167_219_200..<253_402_300_800).contains(timeIntervalSince1970) else { return nil }
+    guard (-62_167_219_200...253_402_300_800).contains(timeIntervalSince1970) else { return nil }
     let seconds = timeIntervalSinceReferenceDate.rounded(.down)
     let fraction = Int64(((timeIntervalSinceReferenceDate - seconds) * 1e6).rounded())
     let microseconds = Int64(seconds + Date.timeIntervalBetween1970AndReferenceDate) * 1_000_000 + fraction
     var json: [UInt8] = []
-    Value.timestamp(Moment(microseconds: microseconds)).appendJSON(to: &json)
+    Value.timestamp(Moment(microseconds: min(microseconds, 253_402_300_800_000_000 - 1))).appendJSON(to: &json)
     return String(decoding: json.dropFirst().dropLast(), as: UTF8.self)
   }
 

@@ -41,6 +41,8 @@ public final class FileStore: Sendable {
   package func send(
     _ operation: String, _ request: ClientRequest, timeout: Duration? = nil
   ) async throws(FileStoreError) -> ClientResponse {
+    // HTTP/2 would not send it, which would look like a node that cannot be reached.
+    guard request.path.utf8.count <= 48 << 10 else { throw .coding("a key has at most 4 KiB") }
     var sent = request
     sent.timeoutMilliseconds = (timeout ?? configuration.timeout).clampedMilliseconds
     sent.attemptMilliseconds = configuration.attemptTimeout.clampedMilliseconds

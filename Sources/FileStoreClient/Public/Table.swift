@@ -54,7 +54,8 @@ extension FileStore.Table {
     return try RowCoding.decode(Found.self, response.body).rows
   }
 
-  /// Creates or replaces a row. A column that is not encoded, as Swift does with nil, takes its default, or null.
+  /// Creates or replaces a row. A column that is not encoded, as Swift does with nil, takes its default, or null: so a null that was
+  /// read and is put back becomes the default. `patch` keeps it.
   @discardableResult
   public func put(
     _ key: some FileStoreKey, _ row: Row, if condition: FileStore.Condition? = nil
