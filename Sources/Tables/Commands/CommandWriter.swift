@@ -12,7 +12,7 @@ package struct CommandWriter {
   /// The bytes do not say how much there will be: a patch makes a row of what is there.
   package private(set) var hasPatches = false
 
-  /// What the store may ask for to keep its outcome.
+  /// What the store may ask for to keep its outcome; and what has to stay free for `expire`, since with a key even a delete takes room.
   private var recordPages = 0
 
   package init() {}
@@ -157,7 +157,7 @@ package struct CommandWriter {
     header.appendLittleEndian(keepMilliseconds)
     header.appendLittleEndian(bytesMax)
     bytes.insert(contentsOf: header, at: 0)
-    recordPages = 20
+    recordPages = 20 + Self.pagesOfOwnMax
   }
 
   /// So many milliseconds have passed: outcomes that were kept long enough go. To be repeated while the reply says that more is due.
