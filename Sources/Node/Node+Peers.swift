@@ -184,6 +184,7 @@ extension Node {
     case .raft(let raft):
       // The link says who speaks; a message in another's name is not that node's.
       guard raft.from.node == node, raft.to == settings.me, let replica = knownReplica(raft.shard) else { return }
+      guard Generation(of: raft.term) <= generation else { return }
       if raft.carriesEntries { noteRoom() }
       if raft.tellsOfLittleRoom { replica.votersRoom.lookAt = .zero }
       stepRaft(replica, .received(raft))

@@ -18,6 +18,9 @@ struct Recovery {
 extension Node {
   package var generation: Generation { Generation(of: system.raft.term) }
 
+  /// That of the catalog here: whom its address book lacks has not survived into it.
+  package var appliedGeneration: Generation { Generation(of: system.appliedTerm) }
+
   /// The answer to `Operation.recover`, when the others have said how they are.
   func recover(without lost: [NodeID]?, heard: [NodeStatus]) -> Reply {
     if let fault { return Reply(.failed(fault.text)) }
@@ -32,16 +35,25 @@ extension Node {
   }
 
   private func beginRecovery(_ generation: Generation, _ survivors: [Member]) {
-    // What was said before is of the generation before.
-    sendOutboxes()
     effects.notices.append(.recoveryBegan(generation, survivors: survivors.map(\.node)))
     recovery = Recovery(survivors: survivors, areTablesUntold: true)
-    stepRaft(system, .generationBegan(generation))
+    enter(generation)
     stepRaft(system, .majorityLost(generation, survivors: survivors))
   }
 
+  private func enter(_ generation: Generation) {
+    // What was said before is of the generation before.
+    sendOutboxes()
+    // A snapshot may end behind all logs that are left, where other entries will stand.
+    for replica in replicas where replica.receiving.hasIncoming {
+      replica.receiving.giveUp()
+      touch(replica)
+    }
+    stepRaft(system, .generationBegan(generation))
+  }
+
   func recoverTables() {
-    guard Generation(of: system.appliedTerm) == generation, tables.catalogSeen == system.machine.catalog.generation
+    guard appliedGeneration == generation, tables.catalogSeen == system.machine.catalog.generation
     else {
       return
     }
@@ -71,7 +83,7 @@ extension Node {
       tellGeneration(to: Member(node: node, incarnation: envelope.incarnation))
     } else if !system.raft.configuration.isKnown {
       // It is about to join, and has nothing of any generation.
-      stepRaft(system, .generationBegan(envelope.generation))
+      enter(envelope.generation)
     }
   }
 

@@ -143,7 +143,8 @@ extension Node {
       shard: replica.shard, role: raft.role.text, term: raft.term, leader: replica.leader,
       commitIndex: raft.commitIndex, appliedIndex: replica.appliedIndex, lastIndex: raft.lastIndex,
       heldByAll: raft.heldByAll, stateHash: replica.stateHash, rows: replica.machine.totals.rows,
-      logBytes: journal.liveBytes, logBytesMax: journal.capBytes, presentVersion: replica.presentVersion)
+      logBytes: journal.liveBytes, logBytesMax: journal.capBytes,
+      presentVersion: replica.hasLostState ? .zero : replica.presentVersion)
   }
 }
 

@@ -105,6 +105,6 @@ package struct ReplicaStatus: Equatable, Sendable {
   package var rows: UInt64
   package var logBytes: UInt64
   package var logBytesMax: UInt64
-  /// Of the last command applied.
+  /// Of the last command applied; zero while the state is lost.
   package var presentVersion = Timestamp.zero
 }

@@ -4,9 +4,10 @@ import Tables
 
 /// What going on with the nodes that answer would mean, by what they have just said of themselves.
 struct RecoveryPlan {
-  /// A shard of whose voters the survivors are no majority.
+  /// A shard that no survivor leads, or of whose voters the survivors are no majority.
   struct Shard {
     let id: ShardID
+    /// Nil for the catalog, and for a table of which only other survivors know.
     let table: String?
     /// Every write with a version up to this one is kept. Later ones may have been acknowledged, and be lost.
     let keptThrough: Timestamp
@@ -25,8 +26,7 @@ struct RecoveryPlan {
   /// Throws where another node knows better who the members are.
   init(node: Node, heard: [NodeStatus]) throws(Problem) {
     try Self.checkIsFurthest(node, of: heard)
-    let members = node.system.raft.configuration.members
-    let statuses = heard.filter { $0.state == "up" && members.contains($0.member) }.sorted { $0.node < $1.node }
+    let statuses = heard.filter { $0.survives(beside: node.system.raft) }.sorted { $0.node < $1.node }
     let survivors = statuses.map(\.member)
     guard survivors.contains(node.settings.me) else { throw .removed }
     (self.statuses, self.survivors) = (statuses, survivors)
@@ -34,14 +34,10 @@ struct RecoveryPlan {
     let all = Set(node.replicas.flatMap(\.raft.configuration.members))
     lost = Set(all.subtracting(survivors).map(\.node)).subtracting(survivors.map(\.node)).sorted()
     let copies = Dictionary(grouping: statuses.flatMap(\.replicas), by: \.shard)
-    shards = node.replicas.filter { !$0.raft.canGoOn(with: survivors) }.map { replica in
-      let copies = copies[replica.shard] ?? []
-      let (applied, last) = (copies.map(\.appliedIndex).max() ?? .zero, copies.map(\.lastIndex).max() ?? .zero)
-      return Shard(
-        id: replica.shard,
-        table: replica === node.system ? nil : node.system.machine.catalog.table(replica.table)?.name,
-        keptThrough: copies.map(\.presentVersion).max() ?? .zero,
-        uncertainEntries: max(last, applied).rawValue - applied.rawValue)
+    shards = copies.sorted { $0.key < $1.key }.compactMap { id, copies in
+      let isLed = copies.contains { $0.role == RaftGroup.Role.leader.text }
+      if isLed, node.replica(id)?.raft.hasMajority(in: survivors) != false { return nil }
+      return Shard(id, copies, table: id == Node.systemShard ? nil : node.system.machine.catalog.table(TableID(of: id)))
     }
   }
 
@@ -89,6 +85,13 @@ struct RecoveryPlan {
 }
 
 extension RecoveryPlan.Shard {
+  fileprivate init(_ id: ShardID, _ copies: [ReplicaStatus], table: Table?) {
+    let (applied, last) = (copies.map(\.appliedIndex).max() ?? .zero, copies.map(\.lastIndex).max() ?? .zero)
+    self.init(
+      id: id, table: table?.name, keptThrough: copies.map(\.presentVersion).max() ?? .zero,
+      uncertainEntries: max(last, applied).rawValue - applied.rawValue)
+  }
+
   fileprivate var json: [UInt8] {
     var json = JSONObjectWriter()
     json.add("id", id.rawValue)
@@ -101,11 +104,18 @@ extension RecoveryPlan.Shard {
 
 extension NodeStatus {
   fileprivate var member: Member { Member(node: node, incarnation: incarnation) }
+
+  /// Also one that has left the system's shard, unless a recovery has left it behind: it may have the only copy of a table.
+  fileprivate func survives(beside system: RaftGroup) -> Bool {
+    guard state == "up", let own = replicas.first else { return false }
+    return system.configuration.contains(member)
+      || own.lastIndex > .zero && Generation(of: own.term) >= Generation(of: system.lastTerm)
+  }
 }
 
 extension RaftGroup {
-  fileprivate func canGoOn(with survivors: [Member]) -> Bool {
-    guard configuration.isKnown, !isRecovering else { return leader.map(survivors.contains) ?? false }
-    return configuration.outcome(granted: survivors, refused: []) == .won
+  /// As far as it knows its voters.
+  fileprivate func hasMajority(in survivors: [Member]) -> Bool {
+    !configuration.isKnown || isRecovering || configuration.outcome(granted: survivors, refused: []) == .won
   }
 }

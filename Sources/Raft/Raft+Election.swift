@@ -57,6 +57,7 @@ extension RaftGroup {
   /// Also by a configuration that is without it and may not be committed: perhaps nobody else has that one, and a log as good as
   /// this is needed to be elected. Its own vote does not count then (Raft's dissertation, section 4.2.2).
   private var mayCampaign: Bool {
+    guard Generation(of: term.next) == Generation(of: term) else { return false }
     if isRecovering { return survivorsGeneration == Generation(of: term) && survivors.contains(me) }
     return removedAt == nil && configurations.contains { $0.configuration.isVoter(me) }
   }

@@ -258,6 +258,13 @@ extension RaftGroup {
     return place < remains.count && remains[place].index == position.index && remains[place].term == position.term
   }
 
+  /// Nobody will fill the gaps: what follows the checkpoint without one is all that there is.
+  func adoptRemainsBeforeGap() {
+    guard isCheckpointOfLost, beginsAnew?.index == log.lastIndex else { return }
+    remains = zip(remains, 1...).prefix { $0.index == log.lastIndex + UInt64($1) }.map(\.0)
+    adoptRemains()
+  }
+
   /// The log is together again, from the last committed entry on.
   private func adoptRemains() {
     // If the log went on since, that is never taken back: it has to be a part of this.

@@ -33,6 +33,7 @@ extension RaftGroup {
     handleGenerationBegan(generation, into: &effects)
     guard hardState.promised != nil else { return }
     // What damage has taken from this log is lost with the rest.
+    adoptRemainsBeforeGap()
     (hardState.promised, remains, helpers) = (nil, [], [])
     (hardStateChanged, hardStateOrder) = (true, lastOrder + 1)
   }

@@ -113,16 +113,53 @@ import struct Tables.NodeRecord
     #expect(try ask(world, all[4], Harness.put(3)).status == 200)
   }
 
+  @Test func aNodeThatWasBeingReplacedSurvivesWithItsTables() throws {
+    let (world, all) = try makeWorld(3)
+    let new = try join(world, by: all[0])
+    world.tampers = { $0 == NodeID(4) ? try Harness.dropping(from: $1) { $0.shard == Harness.rows } : $1 }
+    try ask(world, all[0], .changeMembers(.nodes(add: [NodeID(4)], remove: [all[2].identity.node])))
+    world.pass(.seconds(3))
+    try #require(all[2].node.system.isNobody && new.node.rows.raft.lastIndex == .zero)
+    lose(all[..<2], world)
+    world.tampers = nil
+    try recover(world)
+    #expect(try ask(world, new, Harness.get).status == 200)
+  }
+
+  @Test func aDamagedLogCountsUpToItsFirstGap() {
+    let founders = Harness.founders(3)
+    var restored = RestoredGroup(
+      hardState: HardState(term: Term(1)), configuration: founders, configurationIndex: .zero, appliedIndex: .zero,
+      appliedTerm: .zero,
+      committedIndex: .zero, lastIndex: .zero, terms: [], configurations: [], entries: [])
+    restored.lostThrough = LogPosition(index: LogIndex(4), term: Term(1))
+    restored.remains = [1, 2, 4].map { Entry(index: LogIndex($0), term: Term(1), kind: .noop, payload: []) }
+    let group = RaftGroup(
+      shard: Harness.rows, me: founders.voters[0], settings: SharedRaftSettings(RaftSettings()), restored: restored,
+      random: SeededRandom(seed: 1), now: .zero)
+    var effects = RaftEffects()
+    group.step(.majorityLost(Generation(1), survivors: [group.me]), at: .zero, into: &effects)
+    group.checkInvariants()
+    #expect(
+      group.lastIndex == LogIndex(2) && effects.persist.first?.hardState == HardState(term: Generation(1).firstTerm))
+  }
+
+  private func join(_ world: Harness, by member: Machine) throws -> Machine {
+    let new = try world.join(4)
+    try ask(
+      world, member, .setNode(NodeRecord(node: NodeID(4), incarnation: new.identity.incarnation, address: "n4:1")))
+    world.pass(.milliseconds(100))
+    world.connect()
+    return new
+  }
+
   @Test func aNewNodeJoinsTheGeneration() throws {
     let (world, all) = try makeWorld(3)
     lose(all[..<2], world)
     try recover(world)
     try ask(world, all[2], Harness.put(2))
     for lost in all[..<2] { #expect(try ask(world, all[2], .removeNode(lost.identity.node)).status == 204) }
-    let new = try world.join(4)
-    try ask(
-      world, all[2], .setNode(NodeRecord(node: NodeID(4), incarnation: new.identity.incarnation, address: "n4:1")))
-    world.connect()
+    let new = try join(world, by: all[2])
     try ask(world, all[2], .changeMembers(.nodes(add: [NodeID(4)], remove: [])))
     world.pass(.seconds(4))
     #expect(new.node.rows.raft.configuration.voters.count == 2)

@@ -237,6 +237,20 @@ import Testing
     #expect(world.machines.allSatisfy { $0.node.store.heldBytes == 0 })
   }
 
+  @Test func oneOfALostMajorityIsGivenUp() throws {
+    let world = try makeWorld()
+    let away = try leaveBehind(world)
+    (world.isolated, away.holdsPages) = ([], true)
+    world.pass(.seconds(2))
+    try #require(away.node.rows.receiving.isSettling)
+    let lost = world.machines.filter { $0 !== away }.map(\.identity.node)
+    world.isolated = Set(lost.map(\.rawValue))
+    world.pass(.seconds(2))
+    let request = world.request(away, .recover(lost: lost))
+    for _ in 0..<100 where world.reply(request) == nil { world.pass(.milliseconds(10)) }
+    #expect(world.reply(request)?.status == 202 && !away.node.rows.receiving.hasIncoming)
+  }
+
   /// The log behind the first one is gone before it has come; behind the second it is kept.
   @Test func oneSnapshotDoesNotFollowTheOtherUnderSteadyWrites() throws {
     let world = try makeWorld { $0.snapshotBytesPerSecond = 10_000 }

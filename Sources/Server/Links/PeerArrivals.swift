@@ -103,8 +103,8 @@ package final class PeerArrivals {
 
   /// It may be one that was lost, and believe that it still belongs here.
   private func refuseStranger(_ stranger: NodeID, _ connection: Connection, _ clients: Clients) {
-    if node.generation > .zero {
-      [LinkFrame.Kind.generation.rawValue, node.generation.rawValue].withUnsafeBytes {
+    if node.appliedGeneration > .zero {
+      [LinkFrame.Kind.generation.rawValue, node.appliedGeneration.rawValue].withUnsafeBytes {
         connection.transport.sendFrame($0)
       }
     }

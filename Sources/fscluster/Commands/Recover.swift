@@ -33,7 +33,6 @@ struct Recover: ParsableCommand {
     let report = try RecoveryReport(members.order(.post, RecoveryReport.path, body))
     show(report)
     try awaitLeaders(members)
-    // That nothing runs there any more is what the operator has confirmed.
     for node in report.lost {
       _ = try Leaving(members: members, directory: connection.place.localDirectory()).finish(node)
     }
@@ -50,8 +49,9 @@ struct Recover: ParsableCommand {
     if let lost, Set(lost.split(separator: ",").map(String.init)) != Set(planned.lost) {
       throw .usage("the members that do not serve are \(names), not \(lost)", next: "See `fscluster recover --plan`.")
     }
-    if yes, lost != nil { return names }
+    // Before anything is done: the answer with the report may get lost.
     for line in planned.lines { Console.note(line) }
+    if yes, lost != nil { return names }
     guard !yes, isatty(0) == 1, Console.errorIsTerminal else {
       throw .usage(
         "this may lose acknowledged writes",
@@ -109,7 +109,9 @@ struct RecoveryReport: Codable {
 
   var lines: [String] {
     guard !shards.isEmpty else { return ["Every shard has its majority: there is nothing to recover."] }
-    let rows = shards.map { ["\($0.id)", $0.table ?? "(catalog)", $0.keptThrough, "\($0.uncertainEntries)"] }
+    let rows = shards.map {
+      ["\($0.id)", $0.table ?? ($0.id == 1 ? "(catalog)" : "(a new one)"), $0.keptThrough, "\($0.uncertainEntries)"]
+    }
     return ["survivors: \(survivors.joined(separator: ", ")); lost: \(lost.joined(separator: ", "))", ""]
       + Humane.table([["shard", "table", "kept through", "uncertain entries"]] + rows, right: [0, 2, 3])
       + [
