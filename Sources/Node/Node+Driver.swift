@@ -34,6 +34,9 @@ extension Node {
   /// Rises with every change of tables or revocations: what was derived from them may be kept until it does.
   package var catalogGeneration: UInt64 { system.machine.catalog.generation }
 
+  /// As far as this node has applied the log.
+  package func table(named name: String) -> TableDescription? { system.machine.catalog.table(named: name)?.description }
+
   package var leader: NodeID? { system.leader }
   package var isLeader: Bool { system.isLeader }
   package var waitingRequests: Int { requests.count }

@@ -173,6 +173,8 @@ extension HTTP2ServerSession {
         if let slot = slot(session, frame.pointee.hd.stream_id) { completed(slot) }
       } else if frame.pointee.hd.length == 0 {
         if !flood.idle.take() { terminate("a client floods with empty frames") }
+      } else if let slot = slot(session, frame.pointee.hd.stream_id) {
+        partCame(slot)
       }
     case NGHTTP2_RST_STREAM.rawValue:
       counters.resetsReceived += 1

@@ -27,6 +27,8 @@ package final class HTTP2ServerSession {
     case closed(StreamHandle, error: UInt32)
     /// A streamed answer's buffer has become small again: write on.
     case drained(StreamHandle)
+    /// More of a body has come whose path has the `duplexPrefix`. This announces nothing: the stream may go without `.closed`.
+    case part(StreamHandle)
   }
 
   package enum Refusal: Equatable, Sendable {
@@ -46,6 +48,9 @@ package final class HTTP2ServerSession {
   @exclusivity(unchecked) package internal(set) var counters = Counters()
   /// Why the connection must end, in words for the log; the output may still hold a GOAWAY.
   @exclusivity(unchecked) package internal(set) var failure: String?
+
+  /// How the paths of requests begin that are answered while they still come; empty: there are none.
+  package var duplexPrefix: [UInt8] = []
 
   let budget: BodyBudget
   let slab: Slab<StreamSlot>
@@ -134,7 +139,7 @@ package final class HTTP2ServerSession {
       guard let slot = slab.find(handle), !slot.pointee.flags.contains(.delivered) else { return false }
       slot.pointee.flags.insert(.delivered)
       return true
-    case .drained(let handle): return slab.find(handle) != nil
+    case .drained(let handle), .part(let handle): return slab.find(handle) != nil
     case .closed: return true
     }
   }

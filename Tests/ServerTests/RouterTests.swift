@@ -162,7 +162,6 @@ import Transport
     ] {
       #expect(refusal(.get, path) == .notSupported, "\(path)")
     }
-    #expect(refusal(.post, "/filestore.v1.Rows/Get", [.contentType: "application/grpc"]) == .notSupported)
   }
 
   @Test func unknownPathsAndMethodsAreTold() {

@@ -448,7 +448,6 @@ class A3_BadInput(Case):
         for kind in ("text/plain", "application/xml", "multipart/form-data"):
             self.expect(415, "unsupported-type", "PUT", "/v1/tables/t/rows/a", {"r": 1}, {"content-type": kind})
         self.assertIn(self.ask("PUT", "/v1/tables/t/rows/a", {"r": 1}, {"content-type": None}).status, (200, 201))
-        self.expect(501, "not-supported", "POST", "/filestore.v1.Rows/Get", "x", {"content-type": "application/grpc"})
 
     def test_leadership(self):
         self.expect(404, "node-not-found", "POST", "/v1/shards/1/leader", {"to": "n9"})

@@ -27,6 +27,7 @@ extension Clients {
     switch kind {
     case .http2:
       connection.isOpened = true
+      connection.transport.http2?.duplexPrefix = Reflection.pathPrefix
       if isDraining { connection.transport.http2?.drain() }
     case .http1: break
     case .peer: arrivals.opened(connection, self)
@@ -44,6 +45,7 @@ extension Clients {
     case .request(let handle): requested(handle, connection, session)
     case .refused(let handle, let reason): answer(refusal(reason), to: handle, session)
     case .closed(let handle, _): connection.streams[handle.rawValue] = nil
+    case .part(let handle): called(handle, connection, session)
     case .drained(let handle):
       fetchMore(handle, connection, session)
       watchDrained(handle, connection)
@@ -64,16 +66,30 @@ extension Clients {
   private func requested(_ handle: StreamHandle, _ connection: Connection, _ session: HTTP2ServerSession) {
     guard let view = session.request(handle) else { return }
     let head = RequestHead(view)
-    if Router.probe(head.target) == nil {
-      if let problem = identityProblem(view, connection) {
-        answer(problem, to: handle, session)
-        if connection.remembered.failures > limits.tokenFailuresMax {
-          session.terminate("a client sends wrong tokens without end")
-        }
-        return
+    if head.method == .post, CallFraming.isCall(view) { return called(handle, connection, session) }
+    if Router.probe(head.target) == nil, !isIdentified(view, handle, connection, session) { return }
+    dispatch(head, view, handle, connection, session)
+  }
+
+  /// When it is not, that has been answered.
+  @inline(__always) func isIdentified(
+    _ view: RequestView, _ handle: StreamHandle, _ connection: Connection, _ session: HTTP2ServerSession
+  ) -> Bool {
+    if let problem = identityProblem(view, connection) {
+      answer(problem, to: handle, session)
+      if connection.remembered.failures > limits.tokenFailuresMax {
+        session.terminate("a client sends wrong tokens without end")
       }
-      connection.isKnown = true
+      return false
     }
+    connection.isKnown = true
+    return true
+  }
+
+  @inline(__always) func dispatch(
+    _ head: RequestHead, _ view: RequestView, _ handle: StreamHandle, _ connection: Connection,
+    _ session: HTTP2ServerSession
+  ) {
     switch Router.route(head) {
     case .operation(.pinSnapshot(_, let milliseconds)):
       let user = authenticator.user(view.header(.authorization), connection.transport.identity, connection.remembered)
@@ -184,7 +200,7 @@ extension Clients {
     else { return }
     if request.isStream {
       pageCame(reply, request.stream, connection, session)
-    } else {
+    } else if !connection.hasCalled || !answerCall(reply, request.stream, connection, session) {
       answer(reply, to: request.stream, session)
     }
     markDirty(connection)
@@ -215,7 +231,7 @@ extension Clients {
     return isDraining ? Problem(.draining, "The node is stopping.") : nil
   }
 
-  private var readiness: Problem? {
+  var readiness: Problem? {
     endOfService ?? (node.isReady ? nil : Problem(.notReady, "The node knows no leader."))
   }
 

@@ -30,16 +30,25 @@ extension Clients {
     guard var stream = connection.streams[handle.rawValue] else { return }
     stream.isFetching = false
     if let problem = reply.problem { return breakOff(stream, problem, handle, connection, session) }
+    var body = reply.body
+    do throws(Problem) {
+      if let call = stream.call { body = try page(reply, of: call) }
+    } catch { return breakOff(stream, error, handle, connection, session) }
     if !stream.hasBegun {
       stream.hasBegun = true
       counters.answers[2] += 1
-      answers.beginLines(handle, snapshot: reply.snapshot, of: session)
+      if stream.call == nil {
+        answers.beginLines(handle, snapshot: reply.snapshot, of: session)
+      } else {
+        answers.beginCall(reply, handle, of: session)
+      }
     }
     if let left = stream.rowsLeft { stream.rowsLeft = left - min(left, lines(in: reply.body)) }
-    let waiting = reply.body.withUnsafeBytes { session.write(handle, $0) }
+    let waiting = body.withUnsafeBytes { session.write(handle, $0) }
     stream.query.cursor = reply.cursor
     guard let cursor = reply.cursor, stream.rowsLeft != 0 else {
       connection.streams[handle.rawValue] = nil
+      if stream.call != nil { return answers.endCall(handle, of: session) }
       return answers.endLines(cursor: reply.cursor, problem: nil, of: handle, in: session)
     }
     stream.query.cursor = cursor
@@ -53,7 +62,7 @@ extension Clients {
     _ session: HTTP2ServerSession
   ) {
     connection.streams[handle.rawValue] = nil
-    guard stream.hasBegun else { return answer(problem, to: handle, session) }
+    guard stream.hasBegun, stream.call == nil else { return answer(problem, to: handle, session) }
     counters.answers[Int(problem.code.status) / 100] += 1
     answers.endLines(cursor: stream.query.cursor, problem: problem, of: handle, in: session)
   }

@@ -33,6 +33,9 @@ final class Connection {
   var isSpare = false
   /// Streams of rows by their stream's handle. Few.
   var streams: [UInt64: RowStream] = [:]
+  /// Calls of gRPC that wait for the node, likewise; and whether there ever was one, which is cheaper to ask.
+  var calls: [UInt64: Call] = [:]
+  var hasCalled = false
 
   // Another node's.
   var peer: NodeID?
@@ -71,6 +74,8 @@ struct RowStream {
   var snapshot: Timestamp?
   /// Its first page is not forwarded. The others are: a stream does not break off because another node leads.
   var isDirect = false
+  /// With it, the pages are messages of gRPC.
+  var call: Call?
 
   /// The read of the next page.
   var nextRead: Operation {

@@ -4,8 +4,8 @@ import Transport
 
 /// Turns replies and problems into answers of a session. One for a thread; its header block is used again and again.
 package final class Answers {
-  private let head = HeaderBlock()
-  private let trailers = HeaderBlock()
+  let head = HeaderBlock()
+  let trailers = HeaderBlock()
   /// With their scheme.
   var addresses: [(node: String, address: String)]
   /// The node's, of this turn.
@@ -55,6 +55,9 @@ package final class Answers {
     _ problem: Problem, allow: String? = nil, isReplayed: Bool = false, to handle: StreamHandle,
     of session: HTTP2ServerSession
   ) -> String {
+    if let view = session.request(handle), CallFraming.isCall(view) {
+      return failCall(problem, isReplayed: isReplayed, view, handle, of: session)
+    }
     let id = nextRequestID()
     begin(Int(problem.code.status))
     head.add("content-type", "application/problem+json")
@@ -93,7 +96,7 @@ package final class Answers {
     session.finish(handle, trailers: trailers)
   }
 
-  private func address(of leader: String?) -> String? {
+  func address(of leader: String?) -> String? {
     guard let leader else { return nil }
     return addresses.first { $0.node == leader }?.address
   }

@@ -163,7 +163,6 @@ extension Router {
       end == 16 && name.containsIgnoringCase("application/json")
       || end == 33 && name.containsIgnoringCase("application/x-www-form-urlencoded")
     guard !isJSON else { return nil }
-    if name.starts(with: "application/grpc") { return Problem(.notSupported, "gRPC is not supported by this version.") }
     return Problem(.unsupportedType, "Send JSON with `content-type: application/json`, not `\(type.text)`.")
   }
 

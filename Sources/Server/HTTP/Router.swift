@@ -215,8 +215,7 @@ package enum Router {
   }
 
   private static func unknownPath(_ head: RequestHead) -> Route {
-    if head.contentType?.starts(with: "application/grpc") == true { return notBuilt("gRPC") }
-    return .refused(Problem(.notFound, "There is no path `\(head.target.text)`. All paths begin with /v1/."))
+    .refused(Problem(.notFound, "There is no path `\(head.target.text)`. All paths begin with /v1/."))
   }
 
   private static func notBuilt(_ what: String) -> Route {

@@ -8,7 +8,7 @@ package struct Moment: Hashable, Comparable, Sendable {
 
   static let earliest = Moment(microseconds: days(year: 0, month: 1, day: 1) * 86_400_000_000)
   static let latest = Moment(microseconds: days(year: 10_000, month: 1, day: 1) * 86_400_000_000 - 1)
-  var isPrintable: Bool { self >= Moment.earliest && self <= Moment.latest }
+  package var isPrintable: Bool { self >= Moment.earliest && self <= Moment.latest }
 
   /// Days since 1970-01-01 of a proleptic Gregorian date (Howard Hinnant, "chrono-Compatible Low-Level Date Algorithms").
   static func days(year: Int, month: Int, day: Int) -> Int64 {

@@ -114,6 +114,7 @@ private struct HostileClient {
       respond(handle, session, status: 413)
     case .closed(let handle, _): require(open.remove(handle) != nil, "only what is open is closed")
     case .drained(let handle): require(session.isOpen(handle), "only an open stream is drained")
+    case .part: fatalError("no path is duplex here")
     }
   }
 

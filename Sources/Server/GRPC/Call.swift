@@ -1,0 +1,80 @@
+import Node
+import Primitives
+import Tables
+
+import struct Node.Reply
+
+/// A gRPC call that waits for the node, and how the node's reply becomes its message.
+struct Call {
+  let method: CallMethod
+  /// By `grpc-timeout`.
+  var deadline: Instant?
+  var table = ""
+  /// Which table had that name at this node when the call came.
+  var tableID: TableID?
+  var types = RowTypes()
+  /// What it waits for is the description of its table.
+  var awaitsTypes = false
+
+  func message(_ reply: Reply) throws(Problem) -> ProtoWriter {
+    try reply.body.withBytes { (body) throws(Problem) in
+      let json = JSONPart(body)
+      switch method {
+      case .get: return try row(json, reply)
+      case .put, .update: return written(etag: reply.etag?.rawValue, status: UInt64(reply.status))
+      case .lookup: return try found(json, reply)
+      case .batch: return results(json)
+      case .scan: return try page(body, reply)
+      case .createTable, .getTable: return MessageShape.table.message(json)
+      case .listTables: return MessageShape.tableList.message(json)
+      case .status: return MessageShape.clusterStatus.message(json)
+      case .nodes: return MessageShape.nodeList.message(json)
+      case .shards: return MessageShape.shardMap.message(json)
+      case .delete, .dropTable, .transferLeadership: return ProtoWriter()
+      }
+    }
+  }
+
+  private func row(_ json: JSONPart, _ reply: Reply) throws(Problem) -> ProtoWriter {
+    var message = ProtoWriter()
+    message.add(1, try types.message(row: json))
+    if let etag = reply.etag { message.add(2, unsigned: etag.rawValue) }
+    return message
+  }
+
+  private func written(etag: UInt64?, status: UInt64?) -> ProtoWriter {
+    var message = ProtoWriter()
+    if let etag { message.add(1, unsigned: etag) }
+    if status == 201 { message.add(2, bool: true) }
+    return message
+  }
+
+  private func results(_ json: JSONPart) -> ProtoWriter {
+    var message = ProtoWriter()
+    for result in json["results"]?.elements ?? [] {
+      message.add(1, written(etag: result["etag"]?.unsigned, status: result["status"]?.unsigned))
+    }
+    return message
+  }
+
+  private func found(_ json: JSONPart, _ reply: Reply) throws(Problem) -> ProtoWriter {
+    var message = ProtoWriter()
+    for row in json["rows"]?.elements ?? [] {
+      var result = ProtoWriter()
+      if !row.isNull { result.add(1, try types.message(row: row)) }
+      message.add(1, result)
+    }
+    if let snapshot = reply.snapshot { message.add(2, unsigned: snapshot.rawValue) }
+    return message
+  }
+
+  private func page(_ lines: UnsafeRawBufferPointer, _ reply: Reply) throws(Problem) -> ProtoWriter {
+    var message = ProtoWriter()
+    for line in lines.split(separator: 10) {
+      message.add(1, try types.message(row: JSONPart(UnsafeRawBufferPointer(rebasing: line))))
+    }
+    if let snapshot = reply.snapshot { message.add(2, unsigned: snapshot.rawValue) }
+    if let cursor = reply.cursor { message.add(3, bytes: cursor) }
+    return message
+  }
+}

@@ -1,0 +1,76 @@
+import Node
+import Primitives
+import Transport
+
+/// gRPC on HTTP/2 (grpc/grpc, doc/PROTOCOL-HTTP2.md). A message is a byte that says whether it is compressed, its length in four
+/// bytes, big-endian, and then itself.
+enum CallFraming {
+  static let prefixBytes = 5
+
+  static func isCall(_ view: RequestView) -> Bool {
+    guard view.method == .post, let type = view.header(.contentType) else { return false }
+    return type.equals("application/grpc") || type.starts(with: "application/grpc+")
+      || type.starts(with: "application/grpc;")
+  }
+
+  static func check(contentType type: UnsafeRawBufferPointer?) throws(Problem) {
+    guard let type, type.starts(with: "application/grpc+"), !type.starts(with: "application/grpc+proto") else { return }
+    throw Problem(.unsupportedType, "Messages are protobuf: send `application/grpc`, not `\(type.text)`.")
+  }
+
+  /// The message with which the bytes begin; nil when not all of it is there.
+  static func first(in body: UnsafeRawBufferPointer) throws(Problem) -> UnsafeRawBufferPointer? {
+    guard body.count >= prefixBytes else { return nil }
+    guard body[0] != 1 else { throw Problem(.notSupported, "Compressed messages are not supported: turn it off.") }
+    guard body[0] == 0 else { throw .malformed("its first byte is neither 0 nor 1") }
+    let end = prefixBytes + Int(UInt32(bigEndian: body.loadUnaligned(fromByteOffset: 1, as: UInt32.self)))
+    return end <= body.count ? UnsafeRawBufferPointer(rebasing: body[prefixBytes..<end]) : nil
+  }
+
+  static func only(in body: UnsafeRawBufferPointer) throws(Problem) -> UnsafeRawBufferPointer {
+    guard let message = try first(in: body), prefixBytes + message.count == body.count else {
+      throw .malformed("this method takes one whole message")
+    }
+    return message
+  }
+
+  static func framed(_ message: ProtoWriter) -> [UInt8] {
+    var out = ByteWriter(capacity: prefixBytes + message.bytes.count)
+    out.write(UInt8(0))
+    out.write(UInt32(message.bytes.count).byteSwapped)
+    out.writeBytes(message.bytes)
+    return out.bytes
+  }
+
+  /// The time that `grpc-timeout` leaves the node: a tenth less, 100 ms at most, so that the client still listens when it is told
+  /// whether its write was executed. At most a year.
+  static func time(timeout text: UnsafeRawBufferPointer) throws(Problem) -> Nanoseconds {
+    guard text.count <= 9, let unit = text.last.flatMap({ units[Unicode.Scalar($0)] }),
+      let count = UnsafeRawBufferPointer(rebasing: text.dropLast()).decimal
+    else { throw Problem(.invalidArgument, "`grpc-timeout` is up to 8 digits and one of H, M, S, m, u, n.") }
+    let time = min(count, yearNanoseconds / unit) * unit
+    return Nanoseconds(time - min(time / 10, 100_000_000))
+  }
+
+  private static let yearNanoseconds: UInt64 = 31_536_000_000_000_000
+  private static let units: [Unicode.Scalar: UInt64] = [
+    "H": 3_600_000_000_000, "M": 60_000_000_000, "S": 1_000_000_000, "m": 1_000_000, "u": 1000, "n": 1,
+  ]
+}
+
+/// With `%XX` for each byte that is not plain: by default, for all but letters, digits and `-._~+:`.
+func percentEncoded(_ bytes: some Sequence<UInt8>, isPlain: (UInt8) -> Bool = isPlainInPath) -> String {
+  func digit(_ value: UInt8) -> UInt8 { value + (value < 10 ? 48 : 55) }
+  var out: [UInt8] = []
+  for byte in bytes {
+    if isPlain(byte) { out.append(byte) } else { out += [UInt8(ascii: "%"), digit(byte >> 4), digit(byte & 15)] }
+  }
+  return String(decoding: out, as: UTF8.self)
+}
+
+private func isPlainInPath(_ byte: UInt8) -> Bool {
+  switch byte {
+  case 0x30...0x39, 0x41...0x5A, 0x61...0x7A: true
+  default: "-._~+:".utf8.contains(byte)
+  }
+}

@@ -1,0 +1,46 @@
+import Node
+
+/// The methods of Docs/filestore.proto that are built, by their paths.
+enum CallMethod: String, CaseIterable {
+  case get = "/filestore.v1.Rows/Get"
+  case put = "/filestore.v1.Rows/Put"
+  case update = "/filestore.v1.Rows/Update"
+  case delete = "/filestore.v1.Rows/Delete"
+  case lookup = "/filestore.v1.Rows/Lookup"
+  case batch = "/filestore.v1.Rows/Batch"
+  case scan = "/filestore.v1.Rows/Scan"
+  case createTable = "/filestore.v1.Tables/Create"
+  case getTable = "/filestore.v1.Tables/Get"
+  case listTables = "/filestore.v1.Tables/List"
+  case dropTable = "/filestore.v1.Tables/Drop"
+  case status = "/filestore.v1.Cluster/Status"
+  case nodes = "/filestore.v1.Cluster/Nodes"
+  case shards = "/filestore.v1.Cluster/Shards"
+  case transferLeadership = "/filestore.v1.Cluster/TransferLeadership"
+
+  init(path: UnsafeRawBufferPointer) throws(Problem) {
+    guard let method = CallMethod(rawValue: path.text) else {
+      throw Problem(.notSupported, "The method `\(path.text)` is not supported by this version.")
+    }
+    self = method
+  }
+
+  /// The highest number of a field of its request.
+  var knownFields: Int {
+    switch self {
+    case .listTables, .status, .nodes: 0
+    case .getTable, .dropTable, .shards: 1
+    case .batch, .transferLeadership: 2
+    case .get, .lookup: 3
+    case .delete: 4
+    case .put, .update: 5
+    case .createTable: 6
+    case .scan: 8
+    }
+  }
+
+  /// Field 1 of its request names a table, whose types are needed.
+  var isAboutRows: Bool { readsRows || self == .put || self == .update || self == .delete || self == .batch }
+
+  var readsRows: Bool { self == .get || self == .lookup || self == .scan }
+}

@@ -1,0 +1,191 @@
+import Node
+import Tables
+import Transport
+
+/// The request of the JSON API that a call stands for. Numbers of fields are those of Docs/filestore.proto.
+struct JSONRequest {
+  /// What a request over HTTP/2 can have, and so what other nodes take when it is forwarded.
+  static let targetBytesMax = HTTP2Limits().headerBytesMax
+  static let bodyBytesMax = HTTP2Limits().bodyBytesMax
+
+  private(set) var method = HTTPMethod.get
+  private(set) var target = ""
+  private(set) var body: [UInt8] = []
+  private(set) var condition = Condition.none
+
+  init(_ call: CallMethod, _ message: ProtoMessage, _ types: RowTypes) throws(Problem) {
+    switch call {
+    case .get: target = try Self.rowPath(message, types) + Self.query(Self.columns(message))
+    case .put: try write(.put, message, types)
+    case .update: try write(.patch, message, types)
+    case .delete: try write(.delete, message, types)
+    case .lookup: post("/v1/lookup", try Self.lookup(message, types))
+    case .batch: post("/v1/batch", try Self.batch(message, types))
+    case .scan: target = try Self.tablePath(message) + "/rows" + Self.query(Self.scan(message, types))
+    case .createTable: post("/v1/tables", try Self.table(message))
+    case .getTable: target = try Self.tablePath(message)
+    case .listTables: target = "/v1/tables"
+    case .dropTable: (method, target) = (.delete, try Self.tablePath(message))
+    case .status: target = "/v1/cluster"
+    case .nodes: target = "/v1/nodes"
+    case .shards: target = "/v1/shards" + Self.query(Self.parameter("table", try message.string(1)))
+    case .transferLeadership:
+      var json = JSONObjectWriter()
+      json.add("to", try message.string(2))
+      post("/v1/shards/\(try message.unsigned(1))/leader", json.finish())
+    }
+    guard target.utf8.count <= Self.targetBytesMax else {
+      throw Problem(.tooLarge, "Keys, columns and cursor have at most \(Self.targetBytesMax) bytes, percent-encoded.")
+    }
+    guard body.count <= Self.bodyBytesMax else { throw Self.tooLarge }
+  }
+
+  /// Calls `use` with the head of this request: the metadata of the call, but for what the message says.
+  func withHead(metadata: RequestHead, milliseconds: UInt64, _ use: (RequestHead) -> Void) {
+    let etag = if case .ifMatch(let version) = condition { "\"\(version.rawValue)\"" } else { "*" }
+    let texts = [target, etag, String(milliseconds), "application/x-ndjson"]
+    Array(texts.joined(separator: "\n").utf8).withUnsafeBytes { joined in
+      let parts = joined.split(separator: 10).map { UnsafeRawBufferPointer(rebasing: $0) }
+      var head = metadata
+      (head.method, head.target, head.timeout, head.accept) = (method, parts[0], parts[2], parts[3])
+      head.contentType = nil
+      if case .ifMatch = condition { head.ifMatch = parts[1] }
+      if case .ifNoneMatch = condition { head.ifNoneMatch = parts[1] }
+      body.withUnsafeBytes { body in
+        head.body = body
+        use(head)
+      }
+    }
+  }
+
+  /// Adds a piece of a body to its size. JSON may be six times as long as its message: that is refused before it is all there.
+  static func count(_ piece: [UInt8], in bytes: inout Int) throws(Problem) {
+    bytes += piece.count
+    guard bytes <= bodyBytesMax else { throw tooLarge }
+  }
+
+  private static let tooLarge = Problem(.tooLarge, "A request is at most \(bodyBytesMax) bytes, written as JSON.")
+
+  private mutating func post(_ path: String, _ json: [UInt8]) { (method, target, body) = (.post, path, json) }
+
+  private mutating func write(_ verb: HTTPMethod, _ message: ProtoMessage, _ types: RowTypes) throws(Problem) {
+    (method, target, condition) = (verb, try Self.rowPath(message, types), try Self.condition(message))
+    if verb != .delete {
+      body = try types.json(row: message.message(3, known: 1))
+    } else if message.has(3) {
+      throw .unknownField(3)
+    }
+  }
+
+  private static func condition(_ message: ProtoMessage) throws(Problem) -> Condition {
+    if message.which(4...5) == 4 { return .ifMatch(.init(try message.unsigned(4))) }
+    return try message.bool(5) ? .ifNoneMatch : .none
+  }
+
+  // MARK: - Targets
+
+  private static func tablePath(_ message: ProtoMessage) throws(Problem) -> String {
+    "/v1/tables/" + percentEncoded(try message.string(1).utf8)
+  }
+
+  private static func rowPath(_ message: ProtoMessage, _ types: RowTypes) throws(Problem) -> String {
+    try tablePath(message) + "/rows/" + types.path(key: message.message(2, known: 1))
+  }
+
+  private static func query(_ parameters: [String]) -> String {
+    parameters.isEmpty ? "" : "?" + parameters.joined(separator: "&")
+  }
+
+  private static func parameter(_ name: String, _ text: String) -> [String] {
+    text.isEmpty ? [] : ["\(name)=\(percentEncoded(text.utf8))"]
+  }
+
+  private static func columns(_ message: ProtoMessage) throws(Problem) -> [String] {
+    let names = try message.strings(3).map { percentEncoded($0.utf8) }
+    return names.isEmpty ? [] : ["columns=" + names.joined(separator: ",")]
+  }
+
+  private static func scan(_ message: ProtoMessage, _ types: RowTypes) throws(Problem) -> [String] {
+    var parameters = try columns(message) + parameter("cursor", message.string(8, bytesMax: targetBytesMax))
+    for (field, name) in [(2, "start"), (4, "end"), (5, "prefix")] {
+      let key = try message.message(field, known: 1)
+      if key.has(1) { parameters.append("\(name)=\(try types.path(key: key))") }
+    }
+    // A query has 18 digits at most, and no table that many rows.
+    if case let limit = try message.unsigned(6), limit > 0 { parameters.append("limit=\(min(limit, 1 << 59))") }
+    if try message.bool(7) { parameters.append("order=desc") }
+    return parameters
+  }
+
+  // MARK: - Bodies
+
+  /// The messages of field 2, each as JSON. A problem names its position.
+  private static func list(
+    _ message: ProtoMessage, known: Int, _ json: (ProtoMessage) throws(Problem) -> [UInt8]
+  ) throws(Problem) -> [[UInt8]] {
+    var (list, size) = ([[UInt8]](), 0)
+    for (position, bytes) in try message.all(2).enumerated() {
+      do throws(Problem) { list.append(try json(ProtoMessage(bytes, known: known))) } catch {
+        var problem = error
+        problem.operation = position
+        throw problem
+      }
+      try count(list[position], in: &size)
+    }
+    return list
+  }
+
+  private static func lookup(_ message: ProtoMessage, _ types: RowTypes) throws(Problem) -> [UInt8] {
+    var json = JSONObjectWriter()
+    json.add("table", try message.string(1))
+    json.add("keys", try list(message, known: 1, types.json(key:)))
+    if message.has(3) { json.add("columns", try message.strings(3)) }
+    return json.finish()
+  }
+
+  private static func batch(_ message: ProtoMessage, _ types: RowTypes) throws(Problem) -> [UInt8] {
+    let table = try message.string(1)
+    var json = JSONObjectWriter()
+    json.add("operations", try list(message, known: 5) { (one) throws(Problem) in try operation(one, table, types) })
+    return json.finish()
+  }
+
+  private static func operation(_ message: ProtoMessage, _ table: String, _ types: RowTypes) throws(Problem) -> [UInt8]
+  {
+    let kind = try message.unsigned(1)
+    guard (1...4).contains(kind) else { throw Problem(.invalidArgument, "`kind` is PUT, UPDATE, DELETE or CHECK.") }
+    var json = JSONObjectWriter()
+    json.add("op", ["put", "patch", "delete", "check"][Int(kind) - 1])
+    json.add("table", table)
+    json.add("key", json: try types.json(key: message.message(2, known: 1)))
+    if kind <= 2 || message.has(3) { json.add("row", json: try types.json(row: message.message(3, known: 1))) }
+    let condition = try condition(message)
+    if case .ifMatch(let version) = condition { json.add("if_match", String(version.rawValue)) }
+    if case .ifNoneMatch = condition { json.add("if_none_match", json: Array("true".utf8)) }
+    return json.finish()
+  }
+
+  private static func table(_ message: ProtoMessage) throws(Problem) -> [UInt8] {
+    var json = JSONObjectWriter()
+    json.add("name", try message.string(1))
+    json.add("columns", try list(message, known: 4, column))
+    json.add("primary_key", try message.strings(3))
+    if case let partition = try message.string(4), !partition.isEmpty { json.add("partition", partition) }
+    if case let shards = try message.unsigned(5), shards > 0 { json.add("shards", shards) }
+    if case let replicas = try message.unsigned(6), replicas > 0 { json.add("replicas", replicas) }
+    return json.finish()
+  }
+
+  private static func column(_ message: ProtoMessage) throws(Problem) -> [UInt8] {
+    let name = try message.string(1)
+    guard let type = ColumnType(rawValue: UInt8(clamping: try message.unsigned(2))) else {
+      throw Problem(.invalidArgument, "Column \(name) needs a type that this version knows.")
+    }
+    var json = JSONObjectWriter()
+    json.add("name", name)
+    json.add("type", type.name)
+    if try message.bool(3) { json.add("nullable", json: Array("true".utf8)) }
+    json.add("default", json: try RowTypes.json(message.message(4, known: 9), type, column: name))
+    return json.finish()
+  }
+}

@@ -1,0 +1,69 @@
+import Tables
+
+/// How a JSON object of the node becomes a message of Docs/filestore.proto: its members in the order of their fields, from 1. An array
+/// is a repeated field; what is null or not named is left out.
+struct MessageShape: ExpressibleByDictionaryLiteral, Sendable {
+  enum Field: Sendable {
+    case string, unsigned, bool
+    case message(MessageShape)
+    /// Of a column: its type, and a value of that.
+    case columnType, value
+  }
+
+  private let fields: [(name: String, field: Field)]
+
+  init(dictionaryLiteral fields: (String, Field)...) { self.fields = fields }
+
+  func message(_ object: JSONPart) -> ProtoWriter {
+    var message = ProtoWriter()
+    var type: ColumnType? { object["type"]?.string.flatMap(ColumnType.init(name:)) }
+    for (name, json) in object.members where !json.isNull {
+      guard let index = fields.firstIndex(where: { $0.name == name }) else { continue }
+      let number = index + 1
+      var all: [JSONPart] { json.text.first == UInt8(ascii: "[") ? json.elements : [json] }
+      switch fields[index].field {
+      case .string: for text in all.compactMap(\.string) { message.add(number, text) }
+      case .unsigned: message.add(number, unsigned: json.unsigned ?? 0)
+      case .bool: message.add(number, bool: json.text.equals("true"))
+      case .message(let shape): for one in all { message.add(number, shape.message(one)) }
+      case .columnType: message.add(number, unsigned: UInt64(type?.rawValue ?? 0))
+      case .value: if let type, let value = RowTypes.message(json, type) { message.add(number, value) }
+      }
+    }
+    return message
+  }
+
+  static let table: Self = [
+    "name": .string, "columns": .message(["name": .string, "type": .columnType, "nullable": .bool, "default": .value]),
+    "primary_key": .string, "partition": .string, "shards": .unsigned, "replicas": .unsigned,
+  ]
+  static let tableList: Self = ["tables": .message(table)]
+
+  static let clusterStatus: Self = [
+    "name": .string, "id": .string, "version": .string, "health": .string, "failures_tolerated": .unsigned,
+    "limits": .string, "leader": .string,
+  ]
+
+  static let nodeList: Self = ["nodes": .message(node)]
+  private static let node: Self = [
+    "id": .string, "address": .string, "member": .string, "version": .string, "state": .string,
+    "replicas": .message(replica),
+  ]
+  private static let replica: Self = [
+    "shard": .unsigned, "table": .string, "role": .string, "term": .unsigned, "leader": .string,
+    "commit_index": .unsigned, "applied_index": .unsigned, "state_hash": .string, "rows": .unsigned,
+  ]
+
+  static let shardMap: Self = [
+    "epoch": .unsigned, "shards": .message(shard), "nodes": .message(["id": .string, "address": .string]),
+  ]
+  private static let shard: Self = [
+    "id": .unsigned, "table": .string, "start": .string, "end": .string, "leader": .string,
+    "replicas": .message(["node": .string, "role": .string]), "epoch": .unsigned,
+  ]
+
+  static let error: Self = [
+    "code": .string, "retry": .string, "request_id": .string, "leader": .string, "leader_address": .string,
+    "table": .string, "key": .string, "operation": .unsigned, "current_etag": .unsigned, "epoch": .unsigned,
+  ]
+}

@@ -1,0 +1,41 @@
+import Primitives
+
+/// Writes a protobuf message. Each field that is added is written, also one with the default value.
+struct ProtoWriter {
+  private var out = ByteWriter()
+
+  var bytes: [UInt8] { out.bytes }
+
+  init() {}
+
+  init(_ fill: (inout ProtoWriter) -> Void) { fill(&self) }
+
+  mutating func add(_ number: Int, unsigned value: UInt64) {
+    out.writeVarint(UInt64(number) << 3)
+    out.writeVarint(value)
+  }
+
+  mutating func add(_ number: Int, bool value: Bool) { add(number, unsigned: value ? 1 : 0) }
+
+  /// A sint64.
+  mutating func add(_ number: Int, signed value: Int64) {
+    add(number, unsigned: UInt64(bitPattern: (value << 1) ^ (value >> 63)))
+  }
+
+  mutating func add(_ number: Int, double value: Double) {
+    out.writeVarint(UInt64(number) << 3 | 1)
+    out.write(value.bitPattern)
+  }
+
+  mutating func add(_ number: Int, bytes: [UInt8]) {
+    out.writeVarint(UInt64(number) << 3 | 2)
+    out.writeSized(bytes)
+  }
+
+  mutating func add(_ number: Int, _ text: String) {
+    out.writeVarint(UInt64(number) << 3 | 2)
+    out.writeSized(text)
+  }
+
+  mutating func add(_ number: Int, _ message: ProtoWriter) { add(number, bytes: message.bytes) }
+}

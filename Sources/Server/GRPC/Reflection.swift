@@ -1,0 +1,54 @@
+import Node
+
+/// Server reflection: grpc.reflection.v1 and v1alpha, which have the same messages.
+enum Reflection {
+  static let pathPrefix = Array("/grpc.reflection.".utf8)
+  /// An answer repeats its question.
+  static let questionBytesMax = 4096
+
+  static func isAsked(_ path: UnsafeRawBufferPointer) -> Bool {
+    path.equals("/grpc.reflection.v1.ServerReflection/ServerReflectionInfo")
+      || path.equals("/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo")
+  }
+
+  /// A ServerReflectionResponse for a ServerReflectionRequest.
+  static func answer(_ bytes: UnsafeRawBufferPointer) throws(Problem) -> ProtoWriter {
+    guard bytes.count <= questionBytesMax else {
+      throw Problem(.tooLarge, "A request of reflection has at most \(questionBytesMax) bytes.")
+    }
+    let question = try ProtoMessage(bytes)
+    var answer = ProtoWriter()
+    answer.add(1, try question.string(1))
+    answer.add(2, bytes: Array(bytes))
+    let (field, content) = try found(question) ?? (7, notFound)
+    answer.add(field, content)
+    return answer
+  }
+
+  private static func found(_ question: ProtoMessage) throws(Problem) -> (field: Int, ProtoWriter)? {
+    guard let kind = question.which(3...7) else { throw Problem(.invalidArgument, "The request asks nothing.") }
+    let name = String(decoding: try question.bytes(kind), as: UTF8.self)
+    let defining = ProtoFile.all.first { $0.symbols.contains(name) }
+    switch kind {
+    case 3: return ProtoFile.all.first { $0.name == name }.map(described)
+    case 4: return defining.map(described)
+    // There are no extensions.
+    case 5: return nil
+    case 6: return defining == nil ? nil : (5, ProtoWriter { $0.add(1, name) })
+    default: return (6, services)
+    }
+  }
+
+  private static func described(_ file: ProtoFile) -> (field: Int, ProtoWriter) {
+    (4, ProtoWriter { $0.add(1, bytes: file.descriptor) })
+  }
+
+  private static let services = ProtoWriter { list in
+    for name in ProtoFile.all.flatMap(\.services) { list.add(1, ProtoWriter { $0.add(1, name) }) }
+  }
+
+  private static let notFound = ProtoWriter {
+    $0.add(1, unsigned: CallStatus.notFound.rawValue)
+    $0.add(2, "There is no such file, symbol or extension.")
+  }
+}

@@ -1,0 +1,49 @@
+/// The text of one JSON value, taken apart one level at a time and never rewritten: for who translates answers into another
+/// form. Borrows its bytes.
+package struct JSONPart {
+  package let text: UnsafeRawBufferPointer
+
+  package init(_ text: UnsafeRawBufferPointer) { self.text = text }
+
+  package var isNull: Bool { text.elementsEqual("null".utf8) }
+
+  /// In their order; none of what is no object.
+  package var members: [(name: String, value: JSONPart)] { (try? children(isObject: true)) ?? [] }
+
+  /// None of what is no array.
+  package var elements: [JSONPart] { ((try? children(isObject: false)) ?? []).map(\.value) }
+
+  package subscript(name: String) -> JSONPart? { members.first { $0.name == name }?.value }
+
+  /// Nil unless all of the text is one value of the type, or null.
+  package func value(_ type: ColumnType) -> Value? {
+    guard let value = try? Value(type, json: text) else { return nil }
+    return value != .null || (try? JSONValue.parse(text)) == .null ? value : nil
+  }
+
+  package var string: String? {
+    var scanner = JSONScanner(text)
+    guard scanner.peek() == UInt8(ascii: "\""), let string = try? scanner.string() else { return nil }
+    return scanner.text(string)
+  }
+
+  /// Digits, with quotes or without.
+  package var unsigned: UInt64? { UInt64(string ?? String(decoding: text, as: UTF8.self)) }
+
+  private func children(isObject: Bool) throws(JSONFault) -> [(name: String, value: JSONPart)] {
+    var scanner = JSONScanner(text)
+    var children: [(name: String, value: JSONPart)] = []
+    var first = true
+    try scanner.expect(UInt8(ascii: isObject ? "{" : "["))
+    while try scanner.another(first: &first, close: UInt8(ascii: isObject ? "}" : "]")) {
+      var name = ""
+      if isObject {
+        name = scanner.text(try scanner.string())
+        try scanner.expect(UInt8(ascii: ":"))
+      }
+      let range = try scanner.skipLightly()
+      children.append((name, JSONPart(text.part(range.lowerBound, range.count))))
+    }
+    return children
+  }
+}

@@ -1,0 +1,57 @@
+import Primitives
+import Tables
+
+@testable import Node
+@testable import Server
+
+extension FuzzTarget {
+  /// Calls of gRPC: a byte that chooses the method, then its message. The table has a column of each type, named as that.
+  static let grpc = FuzzTarget("grpc", memory: MemoryBound(base: 1 << 20, perInputByte: 256), seeds: callSeeds) {
+    input in
+    var input = input
+    let bytes = input.rest()
+    let method = CallMethod.allCases[Int(bytes.first ?? 0) % CallMethod.allCases.count]
+    Array(bytes.dropFirst()).withUnsafeBytes { message in
+      _ = try? CallFraming.only(in: message)
+      _ = try? CallFraming.time(timeout: message)
+      _ = try? Reflection.answer(message)
+      do throws(Problem) {
+        checkTranslated(try JSONRequest(method, ProtoMessage(message, known: method.knownFields), callTypes))
+      } catch { require(error.retry == .never, "a refusal is the client's to mend") }
+    }
+  }
+}
+
+private func checkTranslated(_ request: JSONRequest) {
+  require(request.target.utf8.allSatisfy { $0 > 0x20 && $0 < 0x7F }, "a target is percent-encoded")
+  request.withHead(metadata: RequestHead(), milliseconds: 1) { head in
+    require(head.body.isEmpty || head.body.count == 2 || !JSONPart(head.body).members.isEmpty, "a body is an object")
+    if case .refused(_, let allow) = Router.route(head) { require(allow == nil, "no message leads to another path") }
+    guard head.method == .put else { return }
+    // Decimals and uuids that are none have no message.
+    guard let row = try? callTypes.message(row: JSONPart(head.body)) else { return }
+    let again = row.bytes.withUnsafeBytes { try? callTypes.json(row: ProtoMessage($0)) }
+    require(again == request.body, "a row comes back as it was")
+  }
+}
+
+private let callTypes: RowTypes = {
+  let columns = ColumnType.allCases.map { #"{"name":"\#($0.name)","type":"\#($0.name)"}"# }.joined(separator: ",")
+  let description = utf8(#"{"columns":[\#(columns)],"primary_key":["text","bytes"]}"#)
+  return description.withUnsafeBytes { RowTypes(described: JSONPart($0)) }
+}()
+
+@Sendable private func callSeeds() -> [[UInt8]] {
+  let json = utf8(
+    #"{"bool":true,"int64":-1,"float64":0.5,"decimal":"1.5","timestamp":"2025-01-31T00:00:00Z","json":[{"a":1}]}"#)
+  guard let row = json.withUnsafeBytes({ try? callTypes.message(row: JSONPart($0)) }) else {
+    fatalError("the row is of its table")
+  }
+  let key = ProtoWriter { key in for field in [5, 6] { key.add(1, ProtoWriter { $0.add(field, "a,b") }) } }
+  let table = ProtoWriter { $0.add(1, "t") }.bytes
+  let (withKey, withRow) = (ProtoWriter { $0.add(2, key) }.bytes, ProtoWriter { $0.add(3, row) }.bytes)
+  let operation = ProtoWriter { $0.add(2, bytes: [8, 1] + withKey + withRow) }.bytes
+  let column = ProtoWriter { $0.add(2, bytes: table + [16, 5]) }.bytes
+  let rests: [[UInt8]] = [withKey, withKey + withRow, operation, column]
+  return CallMethod.allCases.indices.flatMap { method in rests.map { [UInt8(method)] + table + $0 } }
+}
