@@ -1,0 +1,353 @@
+"""gRPC as stock grpcio speaks it, with code that stock protoc makes of Docs/filestore.proto; and the scripts of Docs/examples."""
+
+import atexit
+import importlib
+import json
+import math
+import os
+import pathlib
+import queue
+import shutil
+import subprocess
+import sys
+import tempfile
+import time
+import unittest
+
+# Children are other programs at once: grpcio need not stop its threads for them.
+os.environ["GRPC_ENABLE_FORK_SUPPORT"] = "0"
+
+import grpc
+from google.protobuf import descriptor_pb2
+
+from cluster import Cluster
+
+DOCS = pathlib.Path(__file__).resolve().parents[2] / "Docs"
+STOCK = "/usr/share/grpc-proto/grpc"
+MADE = pathlib.Path(tempfile.mkdtemp(prefix="filestore-grpc-"))
+atexit.register(shutil.rmtree, MADE)
+(MADE / "status.proto").write_text("""syntax = "proto3"; package google.rpc;
+    message Any { string type_url = 1; bytes value = 2; }
+    message Status { int32 code = 1; string message = 2; repeated Any details = 3; }""")
+subprocess.run(
+    ["protoc", f"-I{DOCS}", f"-I{MADE}", f"-I{STOCK}/health/v1", f"-I{STOCK}/reflection/v1", f"--python_out={MADE}",
+     f"--grpc_out={MADE}", f"--plugin=protoc-gen-grpc={shutil.which('grpc_python_plugin')}", f"-o{MADE}/descriptors",
+     "filestore.proto", "health.proto", "reflection.proto", "status.proto"], check=True)
+sys.path.append(str(MADE))
+fs, services, health, health_services, reflection, status = map(importlib.import_module, (
+    "filestore_pb2", "filestore_pb2_grpc", "health_pb2", "health_pb2_grpc", "reflection_pb2", "status_pb2"))
+
+# By type; the table `t` has a column of each, named as that.
+VALUES = {
+    "bool": [False, True],
+    "int64": [0, -2**63, 2**63 - 1],
+    "float64": [-0.0, 5e-324, 1.7976931348623157e308, 0.1 + 0.2],
+    "decimal": ["0", "9" * 38, "-0.000001"],
+    "text": ["", "a,b/c%2C?&=+ \0\n\"\\é😀", "null"],
+    "bytes": [b"", bytes(range(256))],
+    "timestamp": [0, -62167219200 * 10**6, 253402300800 * 10**6 - 1, -1],
+    "uuid": ["123e4567-e89b-12d3-a456-426614174000"],
+    "json": ['"text"', '{"b":[1e400,null,"\\u00e9"],"a":12345678901234567890123}', "[" * 128 + "]" * 128],
+}
+
+cluster = None
+nodes = {}
+
+
+class Client:
+    def __init__(self, node, token="", certificate=(), options=()):
+        files = [f"{cluster.path}/ca/nodes.pem", *certificate]
+        credentials = grpc.ssl_channel_credentials(*(pathlib.Path(file).read_bytes() for file in files))
+        if token is not None:
+            credentials = grpc.composite_channel_credentials(credentials, grpc.access_token_call_credentials(token or cluster.token))
+        self.channel = grpc.secure_channel(
+            f"127.0.0.1:{cluster.ports[node - 1]}", credentials, [("grpc.enable_http_proxy", 0), *options])
+        unittest.addModuleCleanup(self.channel.close)
+        self.rows, self.tables = services.RowsStub(self.channel), services.TablesStub(self.channel)
+        self.cluster, self.health = services.ClusterStub(self.channel), health_services.HealthStub(self.channel)
+
+
+def value(kind, content):
+    return fs.Value(**{f"{kind}_value": content})
+
+
+def key(text):
+    return fs.Key(values=[value("text", text)])
+
+
+def row(**columns):
+    return fs.Row(columns={kind: value(kind, content) for kind, content in columns.items()})
+
+
+def write(name, table="t", if_match=None, if_none_match=None, **columns):
+    return fs.WriteRequest(table=table, key=key(name), row=row(**columns), if_match=if_match, if_none_match=if_none_match)
+
+
+def get(name, table="t", **more):
+    return fs.GetRequest(table=table, key=key(name), **more)
+
+
+def described(name, **columns):
+    return fs.Table(name=name, primary_key=["k"], columns=[fs.Column(name="k", type="TEXT")] + [
+        fs.Column(name=column, type=kind.upper(), nullable=True) for column, kind in columns.items()])
+
+
+def setUpModule():
+    global cluster
+    cluster = Cluster("grpc")
+    unittest.addModuleCleanup(cluster.destroy, keep=bool(os.environ.get("FS_KEEP")))
+    cluster.start()
+    cluster.wait_ready()
+    nodes.update({node: Client(node) for node in (1, 2, 3)})
+    nodes[1].tables.Create(described("t", **{kind: kind for kind in VALUES}))
+
+
+class Case(unittest.TestCase):
+    def setUp(self):
+        self.rows, self.tables = nodes[1].rows, nodes[1].tables
+
+    def fails(self, expected, code, method, request, retry="never", **more):
+        """Returns the detail, which has to say what the trailers say."""
+        with self.assertRaises(grpc.RpcError) as caught:
+            list(method(request, **more))
+        call = caught.exception
+        trailers = dict(call.trailing_metadata())
+        self.assertEqual(
+            (call.code().name, trailers.get("fs-error"), trailers.get("fs-error-retry")), (expected, code, retry), call.details())
+        details = status.Status.FromString(trailers["grpc-status-details-bin"])
+        self.assertEqual((details.code, details.message), (call.code().value[0], call.details()))
+        self.assertEqual(details.details[0].type_url, "type.googleapis.com/filestore.v1.Error")
+        error = fs.Error.FromString(details.details[0].value)
+        self.assertEqual((error.code, error.retry, error.request_id), (code, retry, trailers["fs-request-id"]))
+        return error
+
+
+class G1_Rows(Case):
+    def test_values_come_back_as_they_were_from_any_node(self):
+        for kind, contents in VALUES.items():
+            for number, content in enumerate(contents):
+                etag = nodes[number % 3 + 1].rows.Put(write("value", **{kind: content})).etag
+                for client in nodes.values():
+                    found = client.rows.Get(get("value"))
+                    self.assertEqual(found.row.columns[kind].SerializeToString(), value(kind, content).SerializeToString())
+                    self.assertEqual({name for name, one in found.row.columns.items() if one.WhichOneof("kind")}, {"k", kind})
+                    self.assertEqual(found.etag, etag)
+
+    def test_json_sees_the_same_row(self):
+        etag = self.rows.Put(write("a/b", bytes=b"\xff\xfe", timestamp=-1, int64=-5)).etag
+        answer = cluster.ask("GET", "/v1/tables/t/rows/a%2Fb?columns=bytes,timestamp,int64")
+        self.assertEqual(answer.json, {"bytes": "//4=", "timestamp": "1969-12-31T23:59:59.999999Z", "int64": -5})
+        self.assertEqual(answer.headers["etag"], f'"{etag}"')
+
+    def test_keys_of_every_type(self):
+        kinds = [kind for kind in VALUES if kind not in ("float64", "json")]
+        self.tables.Create(fs.Table(name="keys", primary_key=kinds, columns=[fs.Column(name=k, type=k.upper()) for k in kinds]))
+        for number in range(3):
+            contents = {kind: VALUES[kind][number % len(VALUES[kind])] for kind in kinds}
+            whole = fs.Key(values=[value(*one) for one in contents.items()])
+            self.assertTrue(self.rows.Put(fs.WriteRequest(table="keys", key=whole)).created)
+            self.assertEqual(self.rows.Lookup(fs.LookupRequest(table="keys", keys=[whole])).results[0].row, row(**contents))
+            pages = self.rows.Scan(fs.ScanRequest(table="keys", prefix=fs.Key(values=whole.values[:5])))
+            self.assertEqual([one for page in pages for one in page.rows], [row(**contents)])
+
+    def test_conditions(self):
+        first = self.rows.Put(write("c", if_none_match=True, int64=1, text="stays"))
+        for condition in ({"if_none_match": True}, {"if_match": 0}, {"if_match": 2**64 - 1}):
+            error = self.fails("FAILED_PRECONDITION", "condition-failed", self.rows.Put, write("c", **condition))
+            self.assertEqual((error.current_etag, error.table, error.key), (first.etag, "t", "c"))
+        second = self.rows.Update(write("c", if_match=first.etag, int64=2))
+        self.assertEqual((first.created, second.created), (True, False))
+        self.assertEqual(self.rows.Get(get("c", columns=["int64", "text"])).row, row(int64=2, text="stays"))
+        self.fails("FAILED_PRECONDITION", "condition-failed", self.rows.Delete, fs.DeleteRequest(table="t", key=key("c"), if_match=1))
+        self.rows.Delete(fs.DeleteRequest(table="t", key=key("c"), if_match=second.etag))
+        self.fails("NOT_FOUND", "row-not-found", self.rows.Get, get("c"))
+
+    def test_a_batch_is_all_or_nothing(self):
+        batch = fs.BatchRequest(table="t", operations=[
+            fs.Operation(kind="PUT", key=key("b1"), if_none_match=True), fs.Operation(kind="UPDATE", key=key("b1"), row=row(int64=7)),
+            fs.Operation(kind="CHECK", key=key("b2")), fs.Operation(kind="DELETE", key=key("b2"))])
+        self.assertEqual(self.fails("NOT_FOUND", "row-not-found", self.rows.Batch, batch).operation, 2)
+        batch.operations[2].if_match = self.rows.Put(write("b2")).etag
+        self.assertEqual([one.created for one in self.rows.Batch(batch).results], [True, False, False, False])
+        found = self.rows.Lookup(fs.LookupRequest(table="t", keys=[key("b2"), key("b1")], columns=["int64"])).results
+        self.assertEqual((found[0].HasField("row"), found[1].row), (False, row(int64=7)))
+
+    def test_scans(self):
+        names = [f"s{number:04}" for number in range(1200)]
+        for part in (names[:600], names[600:]):
+            self.rows.Batch(fs.BatchRequest(table="t", operations=[fs.Operation(kind="PUT", key=key(name)) for name in part]))
+
+        def scan(**fields):
+            pages = list(nodes[2].rows.Scan(fs.ScanRequest(table="t", columns=["k"], **fields)))
+            return [one.columns["k"].text_value for page in pages for one in page.rows], pages[-1].cursor
+
+        self.assertEqual(scan(prefix=key("s"), limit=2**64 - 1), (names, ""))
+        self.assertEqual(scan(start=key("s0003"), end=key("s0005"), descending=True), (["s0004", "s0003"], ""))
+        found, cursor = scan(prefix=key("s"), limit=1001)
+        self.assertEqual((found, scan(cursor=cursor)[0]), (names[:1001], names[1001:]))
+        self.fails("INVALID_ARGUMENT", "invalid-argument", self.rows.Scan, fs.ScanRequest(table="t", cursor="&x"))
+
+    def test_a_scan_waits_for_its_reader_and_says_why_it_broke_off(self):
+        self.tables.Create(described("wide", text="text"))
+        for number in range(40):
+            self.rows.Put(write(str(number), "wide", text="x" * 200_000))
+        slow = Client(1, options=[("grpc.http2.bdp_probe", 0)])
+        cancelled, pages = (slow.rows.Scan(fs.ScanRequest(table="wide"), timeout=60) for _ in range(2))
+        next(cancelled), next(pages)
+        cancelled.cancel()
+        time.sleep(0.5)
+        self.assertLess(cluster.metric(1, "filestore_http_waiting_bytes"), 3 << 20)
+        self.tables.Drop(fs.TableName(name="wide"))
+        self.fails("NOT_FOUND", "table-not-found", iter, pages)
+
+    def test_metadata_means_what_headers_mean(self):
+        once = [("idempotency-key", "once")]
+        first = self.rows.Put(write("m", int64=1, bool=True), metadata=once)
+        again, call = nodes[2].rows.Put.with_call(write("m", bool=True, int64=1), metadata=once)
+        self.assertEqual((again, dict(call.initial_metadata())["fs-replayed"]), (first, "true"))
+        self.fails("INVALID_ARGUMENT", "idempotency-mismatch", self.rows.Put, write("m"), metadata=once)
+        self.rows.Put(write("m", int64=2))
+        self.assertEqual(self.rows.Get(get("m"), metadata=[("fs-read", f"snapshot={first.etag}")]).etag, first.etag)
+        leader, follower = cluster.leader_of("t"), nodes[cluster.follower("t")].rows
+        _, call = follower.Lookup.with_call(fs.LookupRequest(table="t", keys=[key("m")]), metadata=[("fs-read", "follower")])
+        self.assertIn("fs-staleness-ms", dict(call.initial_metadata()))
+        error = self.fails("FAILED_PRECONDITION", "wrong-node", follower.Get, get("m"), "elsewhere", metadata=[("fs-route", "direct")])
+        self.assertEqual((error.leader, error.leader_address, error.epoch > 0), (f"n{leader}", cluster.url(leader, ""), True))
+        for wrong in ("fs-nothing", "if-none-match"):
+            self.fails("INVALID_ARGUMENT", "invalid-argument", self.rows.Put, write("m"), metadata=[(wrong, "*")])
+
+
+class G2_Services(Case):
+    def test_tables(self):
+        table = described("defaults", **{kind: kind for kind in VALUES})
+        for column in table.columns[1:]:
+            column.default_value.CopyFrom(value(column.name, VALUES[column.name][0]))
+        made = self.tables.Create(table)
+        table.partition, table.shards, table.replicas = "range", 1, 3
+        self.assertEqual((made, nodes[2].tables.Get(fs.TableName(name="defaults"))), (table, table))
+        self.assertIn(table, self.tables.List(fs.Empty()).tables)
+        self.fails("ALREADY_EXISTS", "table-exists", self.tables.Create, table)
+        self.fails("PERMISSION_DENIED", "forbidden", self.tables.Drop, fs.TableName(name="fs_tables"))
+        self.assertTrue(list(self.rows.Scan(fs.ScanRequest(table="fs_tables")))[0].rows)
+
+    def test_a_table_that_is_made_anew_has_its_new_types_everywhere(self):
+        for kind, content in (("text", "AAAA"), ("bytes", b"\0\0\0")):
+            self.tables.Create(described("anew", v=kind))
+            for client in nodes.values():
+                client.rows.Put(fs.WriteRequest(table="anew", key=key("k"), row=fs.Row(columns={"v": value(kind, content)})))
+                self.assertEqual(client.rows.Get(get("k", "anew")).row.columns["v"], value(kind, content))
+            self.tables.Drop(fs.TableName(name="anew"))
+
+    def test_cluster(self):
+        stub = nodes[3].cluster
+        self.assertEqual(stub.Status(fs.Empty()).id, cluster.id)
+        node = stub.Nodes(fs.Empty()).nodes[2]
+        self.assertEqual((node.id, node.address, node.member, node.state), ("n3", cluster.url(3, ""), "voter", "up"))
+        self.assertIn("t", [replica.table for replica in node.replicas if replica.applied_index])
+        shard, = stub.Shards(fs.TableName(name="t")).shards
+        self.assertEqual((shard.table, [one.role for one in shard.replicas]), ("t", ["voter"] * 3))
+        stub.TransferLeadership(fs.TransferLeadershipRequest(shard=shard.id, to=shard.leader))
+        self.fails("NOT_FOUND", "node-not-found", stub.TransferLeadership, fs.TransferLeadershipRequest(shard=shard.id, to="n9"))
+
+    def test_what_is_not_built_says_so(self):
+        channel = nodes[1].channel
+        for method in (self.rows.Watch, services.TransactionsStub(channel).Begin, services.SQLStub(channel).Execute):
+            self.fails("UNIMPLEMENTED", "not-supported", method, fs.Planned())
+
+    def test_only_health_needs_no_identity(self):
+        for token in (None, cluster.make_token("late", seconds=-3600)):
+            client = Client(1, token)
+            self.fails("UNAUTHENTICATED", "unauthenticated", client.rows.Get, get("k"))
+            self.fails("UNAUTHENTICATED", "unauthenticated", self.reflector(client), iter([reflection.ServerReflectionRequest()]))
+            for service in ("", "filestore.v1.Rows"):
+                self.assertEqual(client.health.Check(health.HealthCheckRequest(service=service)).status, 1)
+            self.fails("NOT_FOUND", "not-found", client.health.Check, health.HealthCheckRequest(service="other"))
+        certificate, private, _ = cluster.make_certificate("alice")
+        Client(1, None, (private, certificate)).tables.List(fs.Empty())
+
+    def reflector(self, client, version="v1"):
+        return client.channel.stream_stream(
+            f"/grpc.reflection.{version}.ServerReflection/ServerReflectionInfo",
+            reflection.ServerReflectionRequest.SerializeToString, reflection.ServerReflectionResponse.FromString)
+
+    def test_reflection_answers_each_question_at_once_with_the_present_proto(self):
+        present = descriptor_pb2.FileDescriptorSet.FromString((MADE / "descriptors").read_bytes()).file[0]
+        for version in ("v1", "v1alpha"):
+            questions = queue.Queue()
+            self.addCleanup(questions.put, None)
+            answers = self.reflector(nodes[2], version)(iter(questions.get, None), timeout=20)
+
+            def ask(**question):
+                questions.put(reflection.ServerReflectionRequest(**question))
+                return next(answers)
+
+            def file(**question):
+                return descriptor_pb2.FileDescriptorProto.FromString(ask(**question).file_descriptor_response.file_descriptor_proto[0])
+
+            names = [service.name for service in ask(list_services="").list_services_response.service]
+            self.assertLessEqual({"filestore.v1.Rows", "grpc.health.v1.Health"}, set(names))
+            for name in names:
+                self.assertEqual(file(file_containing_symbol=name).package, name.rpartition(".")[0])
+            self.assertTrue(file(file_by_filename="filestore.proto") == present, "run Docs/embed")
+            self.assertEqual(ask(file_containing_symbol="filestore.v1.Nothing").error_response.error_code, 5)
+            questions.put(None)
+            self.assertEqual(list(answers), [])
+
+
+class G3_BadInput(Case):
+    def test_values_that_do_not_fit(self):
+        for kind, content in (("float64", math.nan), ("timestamp", 2**63 - 1), ("decimal", "x"), ("uuid", ""), ("json", ""),
+                              ("json", '1,"int64":2'), ("json", "null x")):
+            self.fails("INVALID_ARGUMENT", "type-mismatch", self.rows.Put, write("x", **{kind: content}))
+        for column, code in (("bytes", "type-mismatch"), ("é%\n", "unknown-column")):
+            request = fs.WriteRequest(table="t", key=key("x"), row=fs.Row(columns={column: value("text", "AAAA")}))
+            self.fails("INVALID_ARGUMENT", code, self.rows.Put, request)
+        for values in ([], [fs.Value()], [value("int64", 1)], [value("text", "a")] * 2):
+            self.fails("INVALID_ARGUMENT", "invalid-key", self.rows.Get, fs.GetRequest(table="t", key=fs.Key(values=values)))
+
+    def test_names_and_limits_at_every_node(self):
+        for client in nodes.values():
+            for table in ("", "t/rows/x", "é" * 128):
+                self.fails("NOT_FOUND", "table-not-found", client.rows.Get, get("x", table))
+            self.fails("NOT_FOUND", "row-not-found", client.rows.Get, get("é" * 2000))
+            for request in (write("k" * 5000), write("é" * 5000), write("x", bytes=bytes(2 << 20))):
+                self.fails("RESOURCE_EXHAUSTED", "too-large", client.rows.Put, request)
+        self.fails("RESOURCE_EXHAUSTED", "too-large", self.rows.Put, write("x", bytes=bytes(17 << 20)))
+
+    def test_bytes_that_are_no_message(self):
+        raw, good = nodes[1].channel.stream_unary("/filestore.v1.Rows/Get"), get("x").SerializeToString()
+        for messages in ([], [good, good], [good[:-1]], [b"\xff" * 11], [b"\x08\x01"], [b"\x0a\x01\xff"], [good + b"\x78\x01"]):
+            self.fails("INVALID_ARGUMENT", "invalid-argument", raw, iter(messages))
+        self.fails("UNIMPLEMENTED", "not-supported", self.rows.Put, write("x", text="x" * 5000), compression=grpc.Compression.Gzip)
+
+
+class G4_Examples(Case):
+    def lines(self, *command):
+        settings = {"FS_ENDPOINTS": f"{cluster.url(2, '')},{cluster.url(1, '')}", "FS_CA": f"{cluster.path}/ca/nodes.pem",
+                    "FS_TOKEN": cluster.token, "PYTHONPATH": str(MADE), "no_proxy": "127.0.0.1"}
+        return subprocess.check_output(command, env={**os.environ, **settings}, text=True, timeout=60).splitlines()
+
+    def test_python(self):
+        self.assertEqual(
+            self.lines(sys.executable, DOCS / "examples/rows.py"),
+            ["FAILED_PRECONDITION condition-failed retry: never", "earth 1", "mars 2"])
+
+    def test_curl(self):
+        problem, *rows = map(json.loads, self.lines(DOCS / "examples/rows.sh"))
+        self.assertEqual((problem["code"], rows), ("condition-failed", [{"name": "earth", "moons": 1}, {"name": "mars", "moons": 2}]))
+
+
+class G5_WithoutQuorum(Case):
+    def test_the_answer_comes_by_the_deadline(self):
+        cluster.kill(2, 3)
+        cluster.wait(lambda: nodes[1].health.Check(health.HealthCheckRequest()).status == 2, "n1 is not serving")
+        time.sleep(1)
+        # By curl, which has no deadline of its own that could come first.
+        message = get("x").SerializeToString()
+        began = time.monotonic()
+        answer = cluster.ask("POST", "/filestore.v1.Rows/Get", len(message).to_bytes(5, "big") + message,
+                             {"content-type": "application/grpc", "grpc-timeout": "500m"})
+        self.assertTrue(0.4 < time.monotonic() - began < 5)
+        self.assertEqual((answer.headers["grpc-status"], answer.headers["fs-error"]), ("14", "no-quorum"))
+        error = self.fails("UNAVAILABLE", "no-quorum", self.rows.Put, write("x"), "later", metadata=[("fs-timeout-ms", "100")], timeout=5)
+        self.assertEqual(error.retry_after_seconds, 1)
