@@ -108,6 +108,7 @@ extension Clients {
       fetch(handle, connection, session)
     case .watchShards(let table): watchShards(of: table, head, handle, connection, session)
     case .probe(let probe): answer(probe, to: handle, session)
+    case .openAPI: describeAPI(to: handle, connection, session)
     case .faults(let order):
       guard let faults else { return answer(.faultsAreOff, to: handle, session) }
       faults.take(order)
@@ -115,6 +116,12 @@ extension Clients {
       answer(Reply(status: 204), to: handle, session)
     case .refused(let problem, let allow): answer(problem, allow: allow, to: handle, session)
     }
+  }
+
+  @inline(never)
+  private func describeAPI(to handle: StreamHandle, _ connection: Connection, _ session: HTTP2ServerSession) {
+    if let problem = overload(.read, connection) { return answer(problem, to: handle, session) }
+    answer(Reply(status: 200, body: Array(openAPIDescription.utf8)), to: handle, session)
   }
 
   func identityProblem(_ view: RequestView, _ connection: Connection) -> Problem? {

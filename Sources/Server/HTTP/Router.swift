@@ -11,6 +11,8 @@ package enum Route: Equatable {
   /// The shards of a table, or of all, as lines: one now and one at each change.
   case watchShards(table: String?)
   case probe(Probe)
+  /// The description of this API.
+  case openAPI
   /// From now on the node harms itself.
   case faults(FaultOrder)
   /// Refused before the node heard of it; `allow` accompanies 405.
@@ -63,6 +65,7 @@ package enum Router {
     if collection.equals("members") { return MemberRoutes.changed(head, target) }
     if collection.equals("recovery") { return MemberRoutes.recovery(head, target) }
     if collection.equals("faults") { return FaultRoutes.route(head, target) }
+    if collection.equals("openapi.json") { return openAPI(head, target) }
     return isPlanned(collection) ? notBuilt("This path") : unknownPath(head)
   }
 
@@ -157,6 +160,12 @@ package enum Router {
     guard isDelete || head.method == .get || head.method == .head else { return notAllowed("GET, HEAD") }
     if let problem = noBody(head) ?? noQuery(target) ?? noCondition(head) { return .refused(problem) }
     return .operation(operation)
+  }
+
+  private static func openAPI(_ head: RequestHead, _ target: Target) -> Route {
+    guard head.method == .get || head.method == .head else { return notAllowed("GET, HEAD") }
+    if let problem = noBody(head) ?? noQuery(target) ?? noCondition(head) { return .refused(problem) }
+    return .openAPI
   }
 
   private static func posted(

@@ -17,7 +17,7 @@ extension FuzzTarget {
         require(rowsMax != 0, "a stream has rows")
         let scan = Operation.scan(query)
         checkIsForwarded(snapshot.map { .snapshot($0, scan) } ?? scan)
-      case .probe, .watchShards: break
+      case .openAPI, .probe, .watchShards: break
       case .faults(let order): require(order.diskDelay ?? .zero <= .seconds(60), "a delay within its limit")
       case .refused(let problem, let allow): checkProblem(problem, allow)
       }

@@ -1,0 +1,545 @@
+# The JSON API, as GET /v1/openapi.json serves it. After a change run Docs/embed; Tests/api/test_openapi.py holds the server to it.
+openapi: 3.1.0
+info:
+  title: FileStore
+  version: "1"
+  description: >-
+    HTTP/2 over TLS 1.3; any node answers. HEAD is answered wherever GET is. Unknown parameters, members and `fs-` headers are
+    refused. A client certificate serves as well as a token. Docs/API.md has the whole contract.
+security: [{token: []}]
+
+components:
+  securitySchemes:
+    token: {type: http, scheme: bearer, description: Made by `fscluster token`.}
+
+  parameters:
+    table: {name: table, in: path, required: true, schema: &Name {$ref: "#/components/schemas/Name"}, example: packages}
+    key:
+      name: key
+      in: path
+      required: true
+      description: >-
+        The primary key. The values of a composite one are percent-encoded each, and joined by commas that are not; bytes are
+        base64url.
+      schema: &text {type: string}
+      example: bash
+    columns: {name: columns, in: query, description: Names joined by commas; all without it., schema: {type: string, minLength: 1}, example: name}
+    timeout:
+      name: fs-timeout-ms
+      in: header
+      description: The deadline; of a stream, that of each step.
+      schema: {type: integer, minimum: 1, maximum: 120000, default: 10000}
+    route:
+      name: fs-route
+      in: header
+      description: A node that would forward the request answers 421 and names the leader.
+      schema: {type: string, enum: [direct]}
+    read:
+      name: fs-read
+      in: header
+      description: "`linearizable`; `follower` (not for streams); or `snapshot=N` with an `fs-snapshot` or an etag."
+      schema: {type: string, pattern: '^(linearizable|follower|snapshot=([1-9][0-9]{0,19}|"[1-9][0-9]{0,19}"))$', default: linearizable}
+    ifMatch: {name: if-match, in: header, description: Only the row with this etag., schema: {type: string, pattern: '^"[^"]*"$'}}
+    ifNoneMatch: {name: if-none-match, in: header, description: Only if there is no row. Not with `if-match`., schema: {type: string, enum: ["*"]}}
+    idempotencyKey:
+      name: idempotency-key
+      in: header
+      description: The write takes effect once; a repeat gets the first answer. With another request it is 422.
+      schema: {type: string, pattern: "^[!-~]{1,64}$"}
+    sequence:
+      name: fs-sequence
+      in: header
+      description: Makes the `idempotency-key` a slot, of which this is the Nth use.
+      schema: {type: integer, format: int64, minimum: 1, maximum: 999999999999999999}
+
+  headers:
+    etag: {description: The row's version., required: true, schema: {type: string, pattern: '^"[0-9]+"$'}}
+    location: {description: The path of what was created., required: true, schema: *text}
+    replayed: {description: This is the answer to an earlier request with the same idempotency key., schema: {type: string, enum: ["true"]}}
+    snapshot: {description: The moment that is shown., schema: &digits {type: string, pattern: "^[0-9]+$"}}
+    staleness: {description: How old a follower's answer can be., schema: &count {type: integer, format: int64, minimum: 0}}
+
+  responses:
+    Problem:
+      description: An error (RFC 9457).
+      headers:
+        retry-after: {description: "Seconds, with `retry: later`.", schema: *count}
+        fs-replayed: &replayed {$ref: "#/components/headers/replayed"}
+      content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}
+
+  schemas:
+    Name: {type: string, pattern: "^[a-z_][a-z0-9_]{0,62}$"}
+    Row:
+      type: object
+      description: Values by column. decimal, uuid, bytes (base64) and timestamp (RFC 3339) are strings.
+      additionalProperties: true
+    Key:
+      description: A value, or the values of a composite key.
+      anyOf: [&component {type: [string, integer, boolean]}, {type: array, minItems: 2, items: *component}]
+    Problem:
+      type: object
+      required: [type, title, status, detail, code, retry, request_id]
+      properties:
+        type: {type: string, pattern: "^urn:filestore:"}
+        title: *text
+        status: {type: integer, minimum: 400, maximum: 599}
+        detail: {type: string, description: Says what to do next.}
+        code:
+          type: string
+          enum: [invalid-json, invalid-key, invalid-row, invalid-argument, unknown-column, type-mismatch, unauthenticated, forbidden,
+                 not-found, table-not-found, row-not-found, node-not-found, method-not-allowed, table-exists, cross-shard, conflict,
+                 snapshot-too-old, condition-failed, too-large, unsupported-type, wrong-node, idempotency-mismatch, overloaded,
+                 internal, not-supported, no-quorum, not-ready, disk-full, draining, outcome-unknown, deadline-exceeded]
+        retry:
+          type: string
+          enum: [never, later, elsewhere, unknown]
+          description: Only with `unknown` may the request have been executed.
+        request_id: *text
+        leader: *text
+        leader_address: *text
+        epoch: *count
+        table: *text
+        key: *text
+        operation: *count
+        current_etag: *digits
+    Table:
+      type: object
+      additionalProperties: false
+      required: [name, columns, primary_key]
+      properties:
+        name: *Name
+        columns: {type: array, minItems: 1, maxItems: 1000, items: {$ref: "#/components/schemas/Column"}}
+        primary_key: &names {type: array, minItems: 1, uniqueItems: true, items: *Name}
+        partition: {type: string, enum: [range]}
+        shards: {type: integer, enum: [1]}
+        replicas: {type: integer, enum: [3]}
+    Column:
+      type: object
+      additionalProperties: false
+      required: [name, type]
+      properties:
+        name: *Name
+        type: {type: string, enum: [bool, int64, float64, decimal, text, bytes, timestamp, uuid, json]}
+        nullable: {type: boolean}
+        default: {description: A value of the type; of nullable columns only.}
+    Operation:
+      type: object
+      description: Put and patch have a `row`, the others none. One condition at most.
+      additionalProperties: false
+      required: [op, table, key]
+      properties:
+        op: {type: string, enum: [put, patch, delete, check]}
+        table: *Name
+        key: &Key {$ref: "#/components/schemas/Key"}
+        row: &Row {$ref: "#/components/schemas/Row"}
+        if_match: &version {type: string, pattern: '^([0-9]{1,20}|"[0-9]{1,20}")$'}
+        if_none_match: {type: boolean}
+    Snapshot:
+      type: object
+      required: [snapshot, owner, age_seconds, expires_in_seconds]
+      properties: {snapshot: *digits, owner: *text, age_seconds: *count, expires_in_seconds: *count}
+    ShardMap:
+      type: object
+      required: [epoch, shards, nodes]
+      properties:
+        epoch: *count
+        shards: {type: array, items: {$ref: "#/components/schemas/Shard"}}
+        nodes: {type: array, items: {type: object, required: [id, address], properties: {id: *text, address: *text}}}
+    Shard:
+      type: object
+      required: [id, table, start, end, leader, replicas, epoch]
+      properties:
+        id: *count
+        table: *Name
+        start: *text
+        end: *text
+        leader: &textOrNull {type: [string, "null"]}
+        replicas: {type: array, items: {type: object, required: [node, role], properties: {node: *text, role: {enum: [voter, learner]}}}}
+        epoch: *count
+    Cluster:
+      type: object
+      required: [name, id, version, health, failures_tolerated, limits]
+      properties:
+        name: *text
+        id: *text
+        version: *text
+        health: {type: string, enum: [ok, degraded, down]}
+        failures_tolerated: *count
+        limits: {type: array, items: *text, description: "What limits now, in words."}
+        leader: *text
+    Node:
+      type: object
+      required: [id, address, member, version, state, replicas]
+      properties:
+        id: *text
+        address: *text
+        member: {enum: [voter, learner, joining, leaving, null]}
+        version: *textOrNull
+        state: {type: string, enum: [up, draining, failed, down]}
+        replicas: {type: array, items: {$ref: "#/components/schemas/Replica"}}
+        disk:
+          type: object
+          properties: {data_bytes: *count, garbage_bytes: *count, free_bytes: *count, log_bytes: *count,
+                       limit_bytes: &countOrNull {type: [integer, "null"]}}
+        scrub:
+          type: object
+          properties: {state: {enum: [running, waiting, "off"]}, percent: *countOrNull, passes: *count,
+                       finished_seconds_ago: *countOrNull, damage_found: *count, damage_rewritten: *count}
+        memory: {type: object, properties: {resident_bytes: *count, budget_bytes: *count}}
+    Replica:
+      type: object
+      required: [shard, table, role, term, leader, commit_index, applied_index, state_hash]
+      properties: {shard: *count, table: *textOrNull, role: *text, term: *count, leader: *textOrNull, commit_index: *count,
+                   applied_index: *count, last_index: *count, held_by_all_index: *count, state_hash: *textOrNull, rows: *count,
+                   log_bytes: *count, log_bytes_max: *count}
+
+paths:
+  /v1/tables:
+    parameters: &common [&timeout {$ref: "#/components/parameters/timeout"}, &route {$ref: "#/components/parameters/route"}]
+    get:
+      operationId: listTables
+      summary: The tables, without the system's
+      responses:
+        <<: &errors {"400": &problem {$ref: "#/components/responses/Problem"}, "401": *problem, "413": *problem, "421": *problem,
+                     "429": *problem, "500": *problem, "501": *problem, "503": *problem, "504": *problem}
+        "200":
+          description: Their descriptions.
+          content:
+            application/json:
+              schema: {type: object, required: [tables], properties: {tables: {type: array, items: &Table {$ref: "#/components/schemas/Table"}}}}
+    post:
+      operationId: createTable
+      summary: Create a table
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: *Table
+            example: {name: packages, columns: [{name: name, type: text}, {name: size, type: int64, nullable: true}], primary_key: [name]}
+      responses:
+        <<: *errors
+        "201":
+          description: Its description, defaults filled in.
+          headers: {location: &location {$ref: "#/components/headers/location"}}
+          content: {application/json: {schema: *Table}}
+        "409": *problem
+        "415": *problem
+
+  /v1/tables/{table}:
+    parameters: [&table {$ref: "#/components/parameters/table"}, *timeout, *route]
+    get:
+      operationId: getTable
+      summary: Describe a table
+      responses: {<<: *errors, "200": {description: Its description., content: {application/json: {schema: *Table}}}, "404": *problem}
+    patch:
+      operationId: changeTable
+      summary: Not built (501)
+      responses: *errors
+    delete:
+      operationId: dropTable
+      summary: Drop a table with its rows
+      responses: {<<: *errors, "204": &done {description: Done.}, "403": *problem, "404": *problem}
+
+  /v1/tables/{table}/rows:
+    parameters: [*table, *timeout, *route]
+    get:
+      operationId: scan
+      summary: Rows in the order of their keys
+      parameters:
+        - {name: start, in: query, description: "Inclusive. The first values of a key, or all.", schema: *text}
+        - {name: end, in: query, description: Exclusive., schema: *text}
+        - {name: prefix, in: query, description: "Its last value, if text or bytes, may be cut anywhere.", schema: *text}
+        - {name: limit, in: query, description: "Of a page: at most 10000, 1000 without it.", schema: {type: integer, minimum: 1}}
+        - {name: order, in: query, schema: {type: string, enum: [asc, desc]}}
+        - {name: cursor, in: query, description: That of the page before., schema: *text}
+        - &columns {$ref: "#/components/parameters/columns"}
+        - &read {$ref: "#/components/parameters/read"}
+      responses:
+        <<: &readErrors {<<: *errors, "404": *problem, "410": *problem}
+        "200":
+          description: >-
+            A page, with a cursor when there is more. With `accept: application/x-ndjson` a stream, a row a line, with the trailers
+            `fs-cursor`, and `fs-error` when it broke off.
+          headers: &moment
+            fs-snapshot: {$ref: "#/components/headers/snapshot"}
+            fs-staleness-ms: &staleness {$ref: "#/components/headers/staleness"}
+          content:
+            application/json: {schema: {type: object, required: [rows], properties: {rows: {type: array, items: *Row}, cursor: *text}}}
+            application/x-ndjson: {}
+
+  /v1/tables/{table}/rows/{key}:
+    parameters: [*table, {$ref: "#/components/parameters/key"}, *timeout, *route]
+    put:
+      operationId: putRow
+      summary: Create or replace a row
+      parameters: &write
+        - {$ref: "#/components/parameters/ifMatch"}
+        - {$ref: "#/components/parameters/ifNoneMatch"}
+        - &once {$ref: "#/components/parameters/idempotencyKey"}
+        - &sequence {$ref: "#/components/parameters/sequence"}
+      requestBody: &row {required: true, content: {application/json: {schema: *Row, example: {size: 7}}}}
+      responses:
+        <<: &writeErrors {<<: *errors, "403": *problem, "404": *problem, "409": *problem, "412": *problem, "415": *problem, "422": *problem}
+        "200": &written {description: Written., headers: {etag: &etag {$ref: "#/components/headers/etag"}, fs-replayed: *replayed}}
+        "201": {description: Created., headers: {etag: *etag, location: *location, fs-replayed: *replayed}}
+    get:
+      operationId: getRow
+      summary: Read a row
+      parameters: [*columns, *read]
+      responses:
+        <<: *readErrors
+        "200": {description: The row., headers: {etag: *etag, fs-staleness-ms: *staleness}, content: {application/json: {schema: *Row}}}
+    patch:
+      operationId: updateRow
+      summary: Change the named columns of a row
+      parameters: *write
+      requestBody: *row
+      responses: {<<: *writeErrors, "200": *written}
+    delete:
+      operationId: deleteRow
+      summary: Delete a row
+      parameters: *write
+      responses: {<<: *writeErrors, "204": {description: Deleted., headers: {fs-replayed: *replayed}}}
+
+  /v1/lookup:
+    parameters: *common
+    post:
+      operationId: lookup
+      summary: Up to 10000 rows of one moment
+      parameters: [*read]
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              required: [table, keys]
+              properties: {table: *Name, keys: {type: array, maxItems: 10000, items: *Key}, columns: *names}
+            example: {table: packages, keys: [bash, zsh], columns: [name]}
+      responses:
+        <<: *readErrors
+        "200":
+          description: In the order asked; null where there is none.
+          headers: *moment
+          content:
+            application/json:
+              schema: {type: object, required: [rows], properties: {rows: {type: array, items: {anyOf: [*Row, {type: "null"}]}}}}
+        "415": *problem
+
+  /v1/batch:
+    parameters: *common
+    post:
+      operationId: batch
+      summary: Operations on one table, all or nothing
+      parameters: [*once, *sequence]
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              required: [operations]
+              properties: {operations: {type: array, minItems: 1, maxItems: 1000, items: {$ref: "#/components/schemas/Operation"}}}
+            example: {operations: [{op: put, table: packages, key: bash, row: {size: 7}}]}
+      responses:
+        <<: *writeErrors
+        "200":
+          description: A result for each operation.
+          headers: {fs-replayed: *replayed}
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [results]
+                properties: {results: {type: array, items: {type: object, required: [status], properties: {status: *count, etag: *digits}}}}
+
+  /v1/snapshots:
+    parameters: *common
+    post:
+      operationId: keepSnapshot
+      summary: Keep the present for reads of the past
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {type: object, additionalProperties: false, properties: {keep: {type: string, description: 1s to 168h., default: 1h}}}
+            example: {keep: 30m}
+      responses:
+        <<: &orderErrors {<<: *errors, "404": *problem, "409": *problem, "415": *problem}
+        "201": {description: Kept., content: {application/json: {schema: &Snapshot {$ref: "#/components/schemas/Snapshot"}}}}
+    get:
+      operationId: listSnapshots
+      summary: The kept snapshots
+      responses:
+        <<: *errors
+        "200":
+          description: Oldest first.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [snapshots, kept_versions, kept_bytes]
+                properties: {snapshots: {type: array, items: *Snapshot}, kept_versions: *count, kept_bytes: *count}
+
+  /v1/snapshots/{snapshot}:
+    parameters: [{name: snapshot, in: path, required: true, schema: *version}, *timeout, *route]
+    delete:
+      operationId: releaseSnapshot
+      summary: Keep a snapshot no longer
+      responses: {<<: *errors, "204": *done, "404": *problem}
+
+  /v1/shards:
+    parameters: *common
+    get:
+      operationId: listShards
+      summary: Who leads which rows
+      parameters:
+        - {name: table, in: query, schema: *text, example: packages}
+        - {name: watch, in: query, allowEmptyValue: true, schema: {type: boolean, default: false}}
+      responses:
+        <<: *errors
+        "200":
+          description: With `watch=true` a stream without end, the whole map in a line at each change, and empty lines between.
+          content: {application/json: {schema: {$ref: "#/components/schemas/ShardMap"}}, application/x-ndjson: {}}
+        "404": *problem
+
+  /v1/shards/{shard}/leader:
+    parameters: [{name: shard, in: path, required: true, schema: {type: integer, minimum: 1, maximum: 4294967295}, example: 1}, *timeout, *route]
+    post:
+      operationId: transferLeadership
+      summary: Hand a shard's leadership to a node
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {type: object, additionalProperties: false, required: [to], properties: {to: &node {type: string, pattern: "^n[0-9]+$"}}}
+            example: {to: n1}
+      responses: {<<: *orderErrors, "204": *done}
+
+  /v1/cluster:
+    parameters: *common
+    get:
+      operationId: getCluster
+      summary: The cluster's health
+      responses:
+        <<: *errors
+        "200": {description: As this node hears it., content: {application/json: {schema: {$ref: "#/components/schemas/Cluster"}}}}
+
+  /v1/nodes:
+    parameters: *common
+    get:
+      operationId: listNodes
+      summary: The nodes and their replicas
+      responses:
+        <<: *errors
+        "200":
+          description: With the change of members that is under way.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [nodes, change]
+                properties:
+                  nodes: {type: array, items: {$ref: "#/components/schemas/Node"}}
+                  change:
+                    type: [object, "null"]
+                    properties: {state: {enum: [learning, joint, tables]}, voters: {type: array, items: *text}, tables_left: *count}
+
+  /v1/nodes/{node}:
+    parameters: [{name: node, in: path, required: true, schema: *node, example: n4}, *timeout, *route]
+    put:
+      operationId: recordNode
+      summary: Record a node in the address book
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              required: [address, incarnation]
+              properties: {address: {type: string, description: "HOST:PORT"}, incarnation: {type: string, pattern: "^[0-9a-fA-F]{16}$"}}
+            example: {address: "127.0.0.4:7004", incarnation: 0123456789abcdef}
+      responses: {<<: *orderErrors, "204": *done}
+    delete:
+      operationId: forgetNode
+      summary: Forget a node that has no replica
+      responses: {<<: *orderErrors, "204": *done}
+
+  /v1/members:
+    parameters: *common
+    post:
+      operationId: changeMembers
+      summary: Change which nodes have replicas
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              minProperties: 1
+              properties: {add: &nodes {type: string, description: Nodes joined by commas.}, remove: *nodes}
+            example: {add: n4}
+      responses: &changing
+        <<: *orderErrors
+        "202":
+          description: The first step is committed.
+          content: {application/json: {schema: {type: object, required: [index], properties: {index: *count}}}}
+
+  /v1/members/change:
+    parameters: *common
+    delete: {operationId: cancelChange, summary: Give up the change that is under way, responses: *changing}
+
+  /v1/revocations:
+    parameters: *common
+    post:
+      operationId: revoke
+      summary: Revoke a token or a certificate for ever
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              required: [kind, serial]
+              properties: {kind: {type: string, enum: [token, certificate]}, serial: {type: string, minLength: 1, maxLength: 128}}
+            example: {kind: token, serial: 5f3a}
+      responses: {<<: *errors, "204": *done, "415": *problem}
+
+  /v1/faults:
+    put:
+      operationId: injectFaults
+      summary: "For tests: a node with the setting `faults: on` harms itself"
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              minProperties: 1
+              properties: {disk_delay: *text, disk_error: &switch {type: string, enum: ["on", "off"]}, disk_full: *switch,
+                           network_delay: *text, deaf_to: *nodes, clock_ahead: *text}
+            example: {disk_delay: 100ms}
+      responses: {<<: *errors, "204": *done, "403": *problem, "415": *problem}
+
+  /v1/openapi.json:
+    get:
+      operationId: describeAPI
+      summary: This description
+      responses: {<<: *errors, "200": {description: OpenAPI 3.1., content: {application/json: {schema: {type: object}}}}}
+
+  /healthz:
+    get:
+      operationId: alive
+      summary: The process is alive
+      security: []
+      responses: &probe {"200": {description: Text., content: {text/plain: {schema: *text}}}, "400": *problem}
+  /readyz:
+    get: {operationId: ready, summary: The node serves, security: [], responses: {<<: *probe, "503": *problem}}
+  /metrics:
+    get: {operationId: metrics, summary: Metrics for Prometheus, security: [], responses: *probe}

@@ -1,0 +1,62 @@
+"""The server does what /v1/openapi.json says, as far as schemathesis can tell."""
+
+import os
+import pathlib
+import re
+import subprocess
+import sys
+import unittest
+
+import yaml
+
+from bridge import Bridge
+from cluster import Cluster
+
+HERE = pathlib.Path(__file__).resolve().parent
+ROOT = HERE.parents[1]
+LONG = bool(os.environ.get("FS_LONG"))
+# With any arguments these would take the cluster apart, have it call strangers, or leave the others without their table.
+NOT_GENERATED = "recordNode|changeMembers|forgetNode|dropTable"
+
+
+def programs():
+    """Where schemathesis is. It is installed when it is not there as it is pinned."""
+    place, wanted = ROOT / ".build/schemathesis", HERE / "requirements.txt"
+    installed = place / wanted.name
+    if not installed.exists() or installed.read_text() != wanted.read_text():
+        subprocess.run([sys.executable, "-m", "venv", "--clear", place], check=True)
+        subprocess.run([place / "bin/pip", "install", "--quiet", "--no-deps", "--no-compile", "-r", wanted], check=True)
+        installed.write_text(wanted.read_text())
+    return place / "bin"
+
+
+class O1_OpenAPI(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.cluster = Cluster("openapi")
+        cls.addClassCleanup(cls.cluster.destroy, keep=bool(os.environ.get("FS_KEEP")))
+        cls.cluster.start()
+        cls.cluster.wait_ready()
+        cls.bridge = Bridge(cls.cluster.ports[0], f"{cls.cluster.path}/ca/nodes.pem")
+        cls.addClassCleanup(cls.bridge.close)
+        cls.description = cls.cluster.ask("GET", "/v1/openapi.json").json
+
+    def test_what_is_served_is_the_present_description(self):
+        self.assertTrue(self.description == yaml.safe_load((ROOT / "Docs/openapi.yaml").read_text()), "run Docs/embed")
+
+    def passes(self, *command):
+        done = subprocess.run(
+            command, cwd=self.cluster.directory, env={**os.environ, "no_proxy": "127.0.0.1", "PYTHONDONTWRITEBYTECODE": ""},
+            text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, timeout=1500 if LONG else 200)
+        self.assertEqual(done.returncode, 0, done.stdout)
+        return done.stdout
+
+    def test_each_operation_succeeds_with_its_examples(self):
+        self.passes(programs() / "python", HERE / "walk.py", self.bridge.url, self.cluster.token)
+
+    def test_generated_requests_are_answered_as_described(self):
+        report = self.passes(
+            programs() / "schemathesis", "--config-file", HERE / "schemathesis.toml", "run", f"{self.bridge.url}/v1/openapi.json",
+            "--url", self.bridge.url, "-H", f"Authorization: Bearer {self.cluster.token}", "--no-color", "--suppress-health-check",
+            "all", "--exclude-operation-id-regex", NOT_GENERATED, "--phases", "examples,coverage" + (",fuzzing" if LONG else ""))
+        self.assertGreater(int(re.search(r"(\d+) generated", report)[1]), 1000, report)

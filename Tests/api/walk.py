@@ -1,0 +1,40 @@
+"""walk.py URL TOKEN: each operation of the description once, with its examples, in an order in which all succeed. Run by
+test_openapi.py with the interpreter that has schemathesis, which checks the answers."""
+
+import sys
+import time
+
+import requests
+import schemathesis
+from schemathesis.specs.openapi import checks
+
+ORDER = """createTable listTables getTable changeTable putRow updateRow getRow scan lookup batch deleteRow keepSnapshot listSnapshots
+releaseSnapshot listShards dropTable transferLeadership getCluster recordNode changeMembers listNodes cancelChange forgetNode revoke
+injectFaults describeAPI alive ready metrics""".split()
+# Not built; needs the setting `faults`.
+REFUSED = {"changeTable": 501, "injectFaults": 403}
+CHECKS = [checks.status_code_conformance, checks.content_type_conformance, checks.response_headers_conformance,
+          checks.response_schema_conformance]
+
+url, headers = sys.argv[1], {"Authorization": f"Bearer {sys.argv[2]}"}
+description = requests.get(f"{url}/v1/openapi.json", headers=headers).json()
+schema = schemathesis.openapi.from_dict(description)
+schema.validate()
+operations = {
+    one["operationId"]: (path, method, one)
+    for path, methods in description["paths"].items() for method, one in methods.items() if method != "parameters"}
+assert sorted(operations) == sorted(ORDER), "each operation has its place in the order"
+segments = {"table": "packages", "key": "bash", "shard": 1, "node": "n4"}
+
+for name in ORDER:
+    path, method, operation = operations[name]
+    body = {"body": operation["requestBody"]["content"]["application/json"]["example"]} if "requestBody" in operation else {}
+    case = schema[path][method].Case(path_parameters={key: text for key, text in segments.items() if f"{{{key}}}" in path}, **body)
+    for _ in range(100):
+        answer = case.call_and_validate(base_url=url, headers=headers, checks=CHECKS)
+        if "retry-after" not in answer.headers:
+            break
+        time.sleep(0.1)
+    assert answer.status_code < 300 or answer.status_code == REFUSED.get(name), (name, answer.text)
+    if name == "keepSnapshot":
+        segments["snapshot"] = answer.json()["snapshot"]
