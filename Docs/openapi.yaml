@@ -5,7 +5,8 @@ info:
   version: "1"
   description: >-
     HTTP/2 over TLS 1.3; any node answers. HEAD is answered wherever GET is. Unknown parameters, members and `fs-` headers are
-    refused. A client certificate serves as well as a token. Docs/API.md has the whole contract.
+    refused. A client certificate serves as well as a token. After a recovery from a lost majority every answer has the header
+    `fs-generation`. Docs/API.md has the whole contract.
 security: [{token: []}]
 
 components:
@@ -158,15 +159,27 @@ components:
         epoch: *count
     Cluster:
       type: object
-      required: [name, id, version, health, failures_tolerated, limits]
+      required: [name, id, version, generation, health, failures_tolerated, limits]
       properties:
         name: *text
         id: *text
         version: *text
+        generation: *count
         health: {type: string, enum: [ok, degraded, down]}
         failures_tolerated: *count
         limits: {type: array, items: *text, description: "What limits now, in words."}
         leader: *text
+    Recovery:
+      type: object
+      required: [generation, survivors, lost, shards]
+      properties:
+        generation: *count
+        survivors: {type: array, items: *text}
+        lost: {type: array, items: *text}
+        shards:
+          type: array
+          description: Those without a majority.
+          items: {type: object, properties: {id: *count, table: *textOrNull, kept_through: *text, uncertain_entries: *count}}
     Node:
       type: object
       required: [id, address, member, version, state, replicas]
@@ -492,6 +505,25 @@ paths:
   /v1/members/change:
     parameters: *common
     delete: {operationId: cancelChange, summary: Give up the change that is under way, responses: *changing}
+
+  /v1/recovery:
+    parameters: *common
+    get:
+      operationId: planRecovery
+      summary: What going on with the nodes that answer would mean
+      responses:
+        <<: *errors
+        "200": {description: The plan., content: &recovery {application/json: {schema: {$ref: "#/components/schemas/Recovery"}}}}
+    post:
+      operationId: recover
+      summary: Go on without a lost majority; acknowledged writes may be lost
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {type: object, additionalProperties: false, required: [lost], properties: {lost: *nodes}}
+            example: {lost: "n2,n3"}
+      responses: {<<: *orderErrors, "202": {description: "The plan, now under way.", content: *recovery}}
 
   /v1/revocations:
     parameters: *common

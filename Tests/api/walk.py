@@ -10,9 +10,9 @@ from schemathesis.specs.openapi import checks
 
 ORDER = """createTable listTables getTable changeTable putRow updateRow getRow scan lookup batch deleteRow keepSnapshot listSnapshots
 releaseSnapshot listShards dropTable transferLeadership getCluster recordNode changeMembers listNodes cancelChange forgetNode revoke
-injectFaults describeAPI alive ready metrics""".split()
-# Not built; needs the setting `faults`.
-REFUSED = {"changeTable": 501, "injectFaults": 403}
+planRecovery recover injectFaults describeAPI alive ready metrics""".split()
+# Not built; needs the setting `faults`; needs a lost majority.
+REFUSED = {"changeTable": 501, "injectFaults": 403, "recover": 409}
 CHECKS = [checks.status_code_conformance, checks.content_type_conformance, checks.response_headers_conformance,
           checks.response_schema_conformance]
 

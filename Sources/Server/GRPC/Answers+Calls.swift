@@ -50,7 +50,7 @@ extension Answers {
   }
 
   private func beginCallHead() {
-    head.answer(200)
+    begin(200)
     head.add("content-type", "application/grpc")
     head.add("grpc-accept-encoding", "identity")
   }

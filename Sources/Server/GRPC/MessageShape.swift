@@ -41,7 +41,7 @@ struct MessageShape: ExpressibleByDictionaryLiteral, Sendable {
 
   static let clusterStatus: Self = [
     "name": .string, "id": .string, "version": .string, "health": .string, "failures_tolerated": .unsigned,
-    "limits": .string, "leader": .string,
+    "limits": .string, "leader": .string, "generation": .unsigned,
   ]
 
   static let nodeList: Self = ["nodes": .message(node)]

@@ -25,7 +25,7 @@ package final class Answers {
     return "\(requestIDPrefix)-\(requestSequence)"
   }
 
-  private func begin(_ status: Int) {
+  func begin(_ status: Int) {
     head.answer(status)
     if generation > .zero { head.add("fs-generation", UInt64(generation.rawValue)) }
   }
