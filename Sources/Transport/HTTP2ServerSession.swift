@@ -139,7 +139,8 @@ package final class HTTP2ServerSession {
       guard let slot = slab.find(handle), !slot.pointee.flags.contains(.delivered) else { return false }
       slot.pointee.flags.insert(.delivered)
       return true
-    case .drained(let handle), .part(let handle): return slab.find(handle) != nil
+    case .drained(let handle): return slab.find(handle) != nil
+    case .part(let handle): return slab.find(handle)?.pointee.flags.contains(.refused) == false
     case .closed: return true
     }
   }

@@ -313,6 +313,7 @@ class G3_BadInput(Case):
             for request in (write("k" * 5000), write("é" * 5000), write("x", bytes=bytes(2 << 20))):
                 self.fails("RESOURCE_EXHAUSTED", "too-large", client.rows.Put, request)
         self.fails("RESOURCE_EXHAUSTED", "too-large", self.rows.Put, write("x", bytes=bytes(17 << 20)))
+        self.fails("RESOURCE_EXHAUSTED", "too-large", self.rows.Lookup, fs.LookupRequest(table="t", keys=[key("x")] * 6000))
 
     def test_bytes_that_are_no_message(self):
         raw, good = nodes[1].channel.stream_unary("/filestore.v1.Rows/Get"), get("x").SerializeToString()

@@ -149,7 +149,10 @@ extension Clients {
   /// Gives a request to the node, a large one only when few of its kind are there.
   func ask(_ request: Request, _ kind: RequestKind) {
     guard kind.isLarge else { return inbox.put(.requested(request)) }
-    guard largePending < limits.largeRequestsMax else { return largeWaiting.append(request) }
+    guard largePending < limits.largeRequestsMax else {
+      largeWaitingBytes += request.operation.byteCount
+      return largeWaiting.append(request)
+    }
     largePending += 1
     inbox.put(.requested(request))
   }
@@ -158,6 +161,7 @@ extension Clients {
     largePending -= 1
     while largePending < limits.largeRequestsMax, !largeWaiting.isEmpty {
       let next = largeWaiting.removeFirst()
+      largeWaitingBytes -= next.operation.byteCount
       // Since it came, others may have left their answers unread.
       if waitingBytes > limits.waitingBytesMax {
         refuse(next, .edgeOverloaded("as many unread answers as it keeps"))
@@ -173,6 +177,7 @@ extension Clients {
     guard largeWaiting.contains(where: { $0.deadline <= now }) else { return }
     let late = largeWaiting.filter { $0.deadline <= now }
     largeWaiting.removeAll { $0.deadline <= now }
+    largeWaitingBytes -= late.reduce(0) { $0 + $1.operation.byteCount }
     for request in late { refuse(request, .deadlinePassed(executed: false)) }
   }
 
@@ -186,6 +191,9 @@ extension Clients {
   func overload(_ kind: RequestKind, _ connection: Connection) -> Problem? {
     if pending.count >= limits.requestsMax { return .edgeOverloaded("as many requests as it takes at once") }
     guard kind == .read || kind == .scan else { return nil }
+    if kind == .scan, largeWaitingBytes > limits.bodyBytesMax {
+      return .edgeOverloaded("as many lookups waiting as it keeps")
+    }
     // Who does not take his answers is refused before everybody is.
     let isGreedy = connection.waitingBytes > limits.connectionWaitingBytesMax
     guard waitingBytes > (isGreedy ? limits.waitingBytesMax / 2 : limits.waitingBytesMax) else { return nil }

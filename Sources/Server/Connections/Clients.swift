@@ -31,10 +31,12 @@ package final class Clients {
   private var nextNumber: UInt64 = 1
   private var dirty: [Connection] = []
   var pending = PendingTable()
+  var rowTypes = RecentRowTypes()
   var watches = ShardWatches()
   var largePending = 0
   /// Scans and lookups that wait until fewer are being worked on, in order.
   var largeWaiting: [Request] = []
+  var largeWaitingBytes = 0
   var waitingBytes = 0
   /// What connections hold of memory, when that was last looked at.
   private(set) var heldBytes = 0

@@ -17,8 +17,10 @@ extension Answers {
     session.respondDuplex(handle, head)
   }
 
-  func write(_ message: ProtoWriter, to handle: StreamHandle, of session: HTTP2ServerSession) {
-    CallFraming.framed(message).withUnsafeBytes { _ = session.write(handle, $0) }
+  /// Returns the bytes that wait in its stream.
+  @discardableResult
+  func write(_ message: ProtoWriter, to handle: StreamHandle, of session: HTTP2ServerSession) -> Int {
+    CallFraming.framed(message).withUnsafeBytes { session.write(handle, $0) } ?? 0
   }
 
   func endCall(_ handle: StreamHandle, of session: HTTP2ServerSession) {

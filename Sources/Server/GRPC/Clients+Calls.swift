@@ -45,7 +45,7 @@ extension Clients {
     if isUnsure {
       call.table = try message.string(1)
       guard let table = node.table(named: call.table) else { return try askTypes(call, view, handle, connection) }
-      (call.tableID, call.types) = (table.id, RowTypes(table))
+      (call.tableID, call.types) = (table.id, rowTypes.of(table))
     }
     let request: JSONRequest
     do throws(Problem) { request = try JSONRequest(call.method, message, call.types) } catch {
@@ -103,6 +103,8 @@ extension Clients {
     guard let view = session.request(handle) else { return true }
     do throws(Problem) {
       if call.awaitsTypes {
+        // The connection remembers its last token, which may be another user's by now.
+        guard isIdentified(view, handle, connection, session) else { return true }
         call.types = reply.body.withUnsafeBytes { RowTypes(described: JSONPart($0)) }
         try begin(call, view, handle, connection, session)
       } else {
@@ -151,10 +153,10 @@ extension Clients {
     answers.beginCall(Reply(status: 200), handle, of: session)
     var taken = 0
     while let question = try CallFraming.first(in: UnsafeRawBufferPointer(rebasing: view.body[taken...])) {
-      guard session.waitingBytes <= limits.connectionWaitingBytesMax else {
+      let waiting = answers.write(try Reflection.answer(question), to: handle, of: session)
+      guard waiting <= limits.connectionWaitingBytesMax / 8 else {
         throw .edgeOverloaded("as many unread answers as it keeps")
       }
-      answers.write(try Reflection.answer(question), to: handle, of: session)
       taken += CallFraming.prefixBytes + question.count
     }
     guard view.isComplete else { return session.consume(handle, taken) }

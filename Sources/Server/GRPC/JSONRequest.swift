@@ -7,6 +7,8 @@ struct JSONRequest {
   /// What a request over HTTP/2 can have, and so what other nodes take when it is forwarded.
   static let targetBytesMax = HTTP2Limits().headerBytesMax
   static let bodyBytesMax = HTTP2Limits().bodyBytesMax
+  /// Of a batch, or of the answer to a lookup: they are translated in one turn, which everybody else waits for.
+  static let valuesMax = 50_000
 
   private(set) var method = HTTPMethod.get
   private(set) var target = ""
@@ -135,7 +137,14 @@ struct JSONRequest {
     return list
   }
 
+  private static func check(values: Int) throws(Problem) {
+    guard values <= valuesMax else {
+      throw Problem(.tooLarge, "A call is about \(valuesMax) values at most, rows times columns: split it.")
+    }
+  }
+
   private static func lookup(_ message: ProtoMessage, _ types: RowTypes) throws(Problem) -> [UInt8] {
+    try check(values: message.all(2).count * (message.has(3) ? message.all(3).count : types.columnCount))
     var json = JSONObjectWriter()
     json.add("table", try message.string(1))
     json.add("keys", try list(message, known: 1, types.json(key:)))
@@ -145,8 +154,15 @@ struct JSONRequest {
 
   private static func batch(_ message: ProtoMessage, _ types: RowTypes) throws(Problem) -> [UInt8] {
     let table = try message.string(1)
+    var values = 0
     var json = JSONObjectWriter()
-    json.add("operations", try list(message, known: 5) { (one) throws(Problem) in try operation(one, table, types) })
+    json.add(
+      "operations",
+      try list(message, known: 5) { (one) throws(Problem) in
+        values += try one.message(2).all(1).count + one.message(3).all(1).count
+        try check(values: values)
+        return try operation(one, table, types)
+      })
     return json.finish()
   }
 

@@ -24,6 +24,8 @@ struct RowTypes: Equatable {
     key = table["primary_key"]?.elements.compactMap(\.string) ?? []
   }
 
+  var columnCount: Int { columns.count }
+
   // MARK: - Requests
 
   /// Members are sorted: a map has no order, and a write that is repeated with its idempotency key has to be the same bytes.
@@ -132,7 +134,7 @@ struct RowTypes: Equatable {
 
   /// Nil when it is not of the type.
   static func message(_ json: JSONPart, _ type: ColumnType) -> ProtoWriter? {
-    guard let value = json.value(type) else { return nil }
+    guard let value = json.isNull ? .null : json.value(type) else { return nil }
     let field = Int(type.rawValue)
     var message = ProtoWriter()
     switch value {
@@ -145,6 +147,20 @@ struct RowTypes: Equatable {
     case .decimal, .uuid: message.add(field, json.string ?? "")
     }
     return message
+  }
+}
+
+/// Those of the last tables that were called: thousands of calls that wait share one.
+struct RecentRowTypes {
+  private static let countMax = 256
+  private var known: [TableID: (schema: UInt32, types: RowTypes)] = [:]
+
+  mutating func of(_ table: TableDescription) -> RowTypes {
+    if let found = known[table.id], found.schema == table.schema { return found.types }
+    if known.count == Self.countMax { known.removeAll() }
+    let types = RowTypes(table)
+    known[table.id] = (table.schema, types)
+    return types
   }
 }
 
