@@ -53,6 +53,7 @@ extension Simulation {
       return finish(request.number, request.client, nil, executed: false)
     }
     if isPaused(machine) { return queue.add(.requestArrives(request), at: machine.pausedUntil) }
+    if case .once = request.operation { maybeLoseAnswer(to: request) }
     let deadline = machine.clock(now) + request.timeout
     underWay.append((request.number, request.client, request.node, deadline))
     tell(

@@ -27,6 +27,17 @@ extension Simulation {
     return once
   }
 
+  /// Drawn faults seldom strike in the millisecond between a forwarded write and its answer: at times its node is cut off just then, for
+  /// about as long as the request lasts.
+  func maybeLoseAnswer(to request: ClientRequest) {
+    guard options.scenario == nil, !options.killsLeaders, request.timeout < .seconds(1), random.chance(1, outOf: 10),
+      let leader = leader(of: clientShard), leader.index != request.node
+    else { return }
+    let moment = now + .microseconds(300 + random.below(500))
+    queue.add(.fault(.isolate(.node(request.node), .milliseconds(random.below(1500)))), at: moment)
+    queue.add(.fault(.linkBreaks(request.node, leader.index)), at: moment)
+  }
+
   /// A try has ended; without a reply `executed` is false where that is certain. True when another one follows.
   func triesAgain(_ index: Int, _ reply: NodeReply?, executed: Bool?) -> Bool {
     guard var write = clients[index].keyed else { return false }
