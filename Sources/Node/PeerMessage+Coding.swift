@@ -24,9 +24,10 @@ private enum Kind: UInt8 {
 extension PeerMessage {
   /// Appends this message to a payload.
   package func encode(into writer: inout ByteWriter) {
-    writer.write(kind.rawValue)
-    let lengthAt = writer.count
-    writer.write(UInt32(0))
+    let lengthAt = writer.count + 1
+    withUnsafeBytes(of: UInt64(kind.rawValue).littleEndian) {
+      writer.writeBytes(UnsafeRawBufferPointer(rebasing: $0[..<5]))
+    }
     switch self {
     case .raft(let message): message.encode(into: &writer)
     case .forward(let shard, let id, let remaining, let operation):
@@ -141,7 +142,7 @@ extension ByteWriter {
     writeVarint(UInt64(member.node.rawValue))
     write(member.incarnation.rawValue)
   }
-  mutating func write(_ flag: Bool) { write(UInt8(flag ? 1 : 0)) }
+  mutating func write(_ flag: Bool) { bytes.append(flag ? 1 : 0) }
   mutating func writeOptional(_ text: String?) {
     write(text != nil)
     if let text { writeSized(text) }

@@ -2,7 +2,7 @@
 
 extension Array where Element == UInt8 {
   /// `withUnsafeBytes` with a typed error.
-  @inline(__always)
+  @inlinable @inline(__always)
   package func withBytes<Result, Failure: Error>(
     _ body: (UnsafeRawBufferPointer) throws(Failure) -> Result
   ) throws(Failure) -> Result {
