@@ -366,6 +366,8 @@ class A2_Rows(Case):
             scan = self.ask("GET", "/v1/tables/t/rows?prefix=near", node=node, headers={"fs-read": "follower"})
             self.assertEqual(len(scan.json["rows"]), 1)
             self.assertIn("fs-staleness-ms", scan.headers)
+            absent = self.ask("GET", row + "ly", node=node, headers={"fs-read": "follower"})
+            self.assertEqual((absent.status, "fs-staleness-ms" in absent.headers), (404, True))
         self.expect(400, "invalid-argument", "PUT", row, {"r": 1}, headers={"fs-read": "follower"})
 
     def test_faults_need_their_setting(self):

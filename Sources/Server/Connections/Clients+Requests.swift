@@ -222,18 +222,18 @@ extension Clients {
   }
 
   private func answer(_ reply: Reply, to handle: StreamHandle, _ session: HTTP2ServerSession) {
-    if let problem = reply.problem { return answer(problem, isReplayed: reply.isReplayed, to: handle, session) }
+    if let problem = reply.problem { return answer(problem, Provenance(reply), to: handle, session) }
     counters.answers[Int(reply.status) / 100] += 1
     answers.send(reply, to: handle, of: session)
   }
 
   func answer(
-    _ problem: Problem, allow: String? = nil, isReplayed: Bool = false, to handle: StreamHandle,
+    _ problem: Problem, _ provenance: Provenance = Provenance(), allow: String? = nil, to handle: StreamHandle,
     _ session: HTTP2ServerSession
   ) {
     counters.answers[Int(problem.code.status) / 100] += 1
     if problem.code == .overloaded { counters.overloaded += 1 }
-    let id = answers.send(problem, allow: allow, isReplayed: isReplayed, to: handle, of: session)
+    let id = answers.send(problem, provenance, allow: allow, to: handle, of: session)
     if problem.code == .internalError {
       say(.error, "a request failed inside the server", ["request_id": "\(id)", "detail": "\(problem.detail)"])
     }

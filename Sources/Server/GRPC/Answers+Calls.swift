@@ -33,11 +33,12 @@ extension Answers {
   /// Ends a call, begun or not; returns the request id. Where it can be, the status stands in the head: clients' policies of retry
   /// apply only then.
   func failCall(
-    _ problem: Problem, isReplayed: Bool, _ view: RequestView, _ handle: StreamHandle, of session: HTTP2ServerSession
+    _ problem: Problem, _ provenance: Provenance, _ view: RequestView, _ handle: StreamHandle,
+    of session: HTTP2ServerSession
   ) -> String {
     let id = nextRequestID()
     beginCallHead()
-    if isReplayed { head.add("fs-replayed", "true") }
+    add(provenance)
     if view.isComplete, !view.isAnswered {
       add(problem, id: id, to: head)
       session.respond(handle, head)

@@ -30,15 +30,19 @@ package final class Answers {
     if generation > .zero { head.add("fs-generation", UInt64(generation.rawValue)) }
   }
 
+  func add(_ provenance: Provenance) {
+    if provenance.isReplayed { head.add("fs-replayed", "true") }
+    if let age = provenance.staleness { head.add("fs-staleness-ms", (age.rawValue + 999_999) / 1_000_000) }
+  }
+
   /// Answers with a reply of the node. Returns the request id when it was a problem.
   @discardableResult
   func send(_ reply: Reply, to handle: StreamHandle, of session: HTTP2ServerSession) -> String? {
-    if let problem = reply.problem { return send(problem, isReplayed: reply.isReplayed, to: handle, of: session) }
+    if let problem = reply.problem { return send(problem, Provenance(reply), to: handle, of: session) }
     begin(Int(reply.status))
     if let etag = reply.etag { addETag(etag) }
-    if reply.isReplayed { head.add("fs-replayed", "true") }
+    add(Provenance(reply))
     if let snapshot = reply.snapshot { head.add("fs-snapshot", snapshot.rawValue) }
-    if let staleness = reply.staleness { head.add("fs-staleness-ms", (staleness.rawValue + 999_999) / 1_000_000) }
     if let location = reply.location { location.withUnsafeBytes { head.add("location", $0) } }
     guard !reply.body.isEmpty else {
       session.respond(handle, head)
@@ -52,16 +56,16 @@ package final class Answers {
   /// Answers with a problem; returns the request id that it carries.
   @discardableResult
   func send(
-    _ problem: Problem, allow: String? = nil, isReplayed: Bool = false, to handle: StreamHandle,
+    _ problem: Problem, _ provenance: Provenance = Provenance(), allow: String? = nil, to handle: StreamHandle,
     of session: HTTP2ServerSession
   ) -> String {
     if let view = session.request(handle), CallFraming.isCall(view) {
-      return failCall(problem, isReplayed: isReplayed, view, handle, of: session)
+      return failCall(problem, provenance, view, handle, of: session)
     }
     let id = nextRequestID()
     begin(Int(problem.code.status))
     head.add("content-type", "application/problem+json")
-    if isReplayed { head.add("fs-replayed", "true") }
+    add(provenance)
     if let allow { head.add("allow", allow) }
     if let etag = problem.currentETag { addETag(etag) }
     if let seconds = problem.retryAfterSeconds { head.add("retry-after", UInt64(seconds)) }
@@ -117,4 +121,13 @@ package final class Answers {
       head.add("etag", UnsafeRawBufferPointer(rebasing: UnsafeRawBufferPointer(buffer)[at..<22]))
     }
   }
+}
+
+/// Where an answer comes from. A problem says so too: that there is no row may be as old as a row.
+struct Provenance {
+  var isReplayed = false
+  var staleness: Nanoseconds?
+
+  init() {}
+  init(_ reply: Reply) { (isReplayed, staleness) = (reply.isReplayed, reply.staleness) }
 }
