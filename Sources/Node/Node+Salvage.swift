@@ -52,6 +52,9 @@ final class SalvageReplay {
   var entries: Deque<Entry> = []
   var load: LoadOrder?
   var hasMetGoal = false
+  /// At the goal with another hash, the outcomes of writes are taken from whoever is there: from this key on, after those that have come.
+  var outcomesFrom: [UInt8]? = ShardMachine.firstRecordKey
+  var outcomes: ArraySlice<UInt8> = []
 
   init(_ machine: ShardMachine, _ record: ReplicaRecord) { (self.machine, self.record) = (machine, record) }
 
@@ -104,7 +107,7 @@ extension Node {
     guard let incoming = replica.receiving.incoming, let salvage = incoming.salvage, incoming.phase == .receiving,
       incoming.payload.isEmpty, now >= incoming.askAgainAt
     else { return }
-    if let replay = salvage.replay { return goOnReplaying(replica, replay, to: salvage.goal) }
+    if let replay = salvage.replay { return goOnReplaying(replica, replay, of: salvage) }
     guard let next = salvage.next else { return collected(replica, incoming, salvage) }
     if let gap = salvage.gap { return askDonor(replica, salvage, .rangeWanted(id: incoming.id, next, before: gap.end)) }
     do throws(PageMissing) {
@@ -155,11 +158,15 @@ extension Node {
 
   func rangeCame(_ replica: Replica, _ id: UInt64, from start: [UInt8], _ range: SalvagedRange?, of point: StatePoint) {
     guard let incoming = replica.receiving.incoming, incoming.id == id, let salvage = incoming.salvage, salvage.isAsked,
-      salvage.next == start
+      salvage.next ?? salvage.replay?.outcomesFrom == start
     else { return }
     salvage.isAsked = false
     guard let range else { return goOn(replica, after: .milliseconds(1)) }
-    guard range.rows != nil else {
+    if let replay = salvage.replay, point == salvage.goal {
+      (replay.outcomes, replay.outcomesFrom, salvage.giveUpAt) = (range.rows?[...] ?? [], range.end, .never)
+      return goOn(replica, after: .zero)
+    }
+    guard range.rows != nil, salvage.replay == nil else {
       salvage.donor += 1
       return goOn(replica, after: Self.salvagePause)
     }
@@ -182,6 +189,7 @@ extension Node {
     let machine = ShardMachine(
       replica.machine.catalog.table(replica.table), shard: replica.shard.incoming, totals: record.totals,
       beside: system.machine)
+    machine.isReplaying = true
     salvage.replay = SalvageReplay(machine, record)
   }
 
@@ -192,9 +200,10 @@ extension Node {
 
   // MARK: Replaying
 
-  private func goOnReplaying(_ replica: Replica, _ replay: SalvageReplay, to goal: StatePoint) {
+  private func goOnReplaying(_ replica: Replica, _ replay: SalvageReplay, of salvage: Salvage) {
+    let goal = salvage.goal
     if replay.hasMetGoal, replay.record.appliedOrdinal == 0 { return replayed(replica, replay) }
-    guard replay.hasMetGoal || replay.point.isBefore(goal) else { return giveUpSalvage(replica) }
+    guard replay.hasMetGoal || replay.point.isBefore(goal) else { return adoptOutcomes(replica, replay, of: salvage) }
     guard let entry = replay.entries.first else { return loadToReplay(replica, replay) }
     do throws(DecodeError) {
       if entry.kind == .command, try !apply(entry, replica, replay, goal) { return }
@@ -204,7 +213,27 @@ extension Node {
     if replay.point == goal { replay.hasMetGoal = true }
   }
 
-  /// False when a page or room is missing.
+  private func adoptOutcomes(_ replica: Replica, _ replay: SalvageReplay, of salvage: Salvage) {
+    while !replay.outcomes.isEmpty {
+      do throws(PrepareFailure) {
+        let used = try replay.outcomes.withUnsafeBufferPointer { (rows) throws(PrepareFailure) in
+          var reader = ByteReader(UnsafeRawBufferPointer(rows))
+          guard let key = try? reader.readSized(limit: StoreLimits.keyCountMax),
+            let value = try? reader.readSized(limit: StoreLimits.valueCountMax)
+          else { return rows.count }
+          try replay.machine.adoptRecord(key: key, value: value, store: store)
+          return reader.offset
+        }
+        replay.outcomes.removeFirst(used)
+      } catch { return stall(replica, by: error) }
+    }
+    replay.hasMetGoal = replay.point == salvage.goal
+    guard !replay.hasMetGoal, let id = replica.receiving.incoming?.id else { return }
+    guard let start = replay.outcomesFrom else { return giveUpSalvage(replica) }
+    askDonor(replica, salvage, .rangeWanted(id: id, start, before: nil))
+  }
+
+  /// False when a page or room is missing, or the goal is missed.
   private func apply(
     _ entry: Entry, _ replica: Replica, _ replay: SalvageReplay, _ goal: StatePoint
   ) throws(DecodeError) -> Bool {
@@ -222,6 +251,7 @@ extension Node {
       cursor.advance(over: range)
       (replay.record.appliedOrdinal, replay.record.presentVersion) = (cursor.ordinal, version)
       if replay.point == goal { replay.hasMetGoal = true }
+      if !replay.hasMetGoal, !replay.point.isBefore(goal) { return false }
     }
     return true
   }

@@ -17,6 +17,8 @@ package final class ShardMachine {
   @exclusivity(unchecked) package private(set) var totals: ShardTotals
   /// Rises with every command that has changed the tree.
   @exclusivity(unchecked) package private(set) var changes: UInt64 = 0
+  /// Parts of the tree may be ahead of the commands (Docs/Decisions/0024).
+  package var isReplaying = false
   let room: StagingRoom
   @exclusivity(unchecked) var usual: UsualTable?
 
@@ -61,9 +63,14 @@ package final class ShardMachine {
   ) throws(PrepareFailure) -> Reply {
     precondition(version > .zero, "version 0 stands for no row")
     if let reply = try putAtOnce(command, version, store, ahead) { return reply }
+    return try staged(store) { () throws(PrepareFailure) in try decide(command, version, store) }
+  }
+
+  /// Both passes; `body` is the first.
+  @inline(__always) func staged<T>(_ store: Store, _ body: () throws(PrepareFailure) -> T) throws(PrepareFailure) -> T {
     room.staging.begin(totals)
     do throws(PrepareFailure) {
-      let reply = try decide(command, version, store)
+      let reply = try body()
       commit(store)
       return reply
     } catch {

@@ -7,6 +7,9 @@ extension ShardMachine {
   func once(_ view: OnceView, _ version: Timestamp, _ store: Store) throws(PrepareFailure) -> Reply {
     let (key, fingerprint) = (view.recordKey, stableHash(view.write))
     let old = try record(key, store)
+    if isReplaying, let known = old?.record, known.version == version || known.version > version && view.sequence > 0 {
+      return try decide(view.write, version, store)
+    }
     if let known = old?.record, view.sequence <= known.sequence {
       guard view.sequence == known.sequence else { return .superseded }
       return known.fingerprint == fingerprint ? .replayed(known.reply) : .keyMismatch
@@ -24,6 +27,21 @@ extension ShardMachine {
     // That of a slot stays where it is, and is moved when it comes: a write changes one entry, not three.
     if old == nil { try rememberExpiry(of: record, key, store) }
     return reply
+  }
+
+  /// What is kept for idempotency keys stands from here on in the tree.
+  package static let firstRecordKey = [IdempotencyRecord.ofRowKind]
+
+  /// Takes such an entry from another replica. A write that is replayed on a row that has it already leaves the same row, and another
+  /// outcome. Anything else is passed over.
+  package func adoptRecord(key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer, store: Store)
+    throws(PrepareFailure)
+  {
+    guard IdempotencyRecord.isEntry(key, value) else { return }
+    try staged(store) { () throws(PrepareFailure) in
+      let (new, old) = (Entry(key: Array(key), value: Array(value)), try entry(Array(key), store))
+      if old?.value != new.value { try remember(new, inPlaceOf: old, store) }
+    }
   }
 
   /// Moves the records' clock on, and drops some of those whose time has passed.
