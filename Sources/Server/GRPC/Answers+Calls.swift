@@ -11,9 +11,8 @@ extension Answers {
   /// Sends the head, unless that has been done.
   func beginCall(_ reply: Reply, _ handle: StreamHandle, of session: HTTP2ServerSession) {
     beginCallHead()
-    if reply.isReplayed { head.add("fs-replayed", "true") }
+    add(Provenance(reply))
     if let snapshot = reply.snapshot { head.add("fs-snapshot", snapshot.rawValue) }
-    if let staleness = reply.staleness { head.add("fs-staleness-ms", (staleness.rawValue + 999_999) / 1_000_000) }
     session.respondDuplex(handle, head)
   }
 
