@@ -1,4 +1,4 @@
-// Deleting all rows of a range of keys, in time that does not grow with their number.
+// Deleting all rows of a range of keys, or giving them to another shard, in time that does not grow with their number.
 
 import Primitives
 
@@ -33,16 +33,55 @@ extension Store {
     changeCount &+= 1
     reshapeCount &+= 1
     if deleteInLeaf(tree, from, to, rows: rows) { return }
+    discard(takeOut(tree, from, to, rows: rows, bytes: bytes).tree)
+  }
+
+  /// Prepares `moveRange`.
+  package func prepareMoveRange(
+    _ shard: ShardID, from: UnsafeRawBufferPointer, to: UnsafeRawBufferPointer, into other: ShardID
+  ) throws(PrepareFailure) {
+    try prepareDeleteRange(shard, from: from, to: to)
+    let (tree, target) = (try openTree(shard), try openTree(other))
+    _ = try missing { () throws(PageMissing) in try pinEdge(target, .first) }
+    try reserve(Int(max(tree.pointee.height, target.pointee.height)) + 2, keepsFree: limits.deleteHeadroomPages)
+  }
+
+  /// As `deleteRange`, but the rows, one at least, go to `other` with their pages. That has no key before `to`. Needs `prepareMoveRange`,
+  /// and a batch of its own.
+  package func moveRange(
+    _ shard: ShardID, from: UnsafeRawBufferPointer, to: UnsafeRawBufferPointer, into other: ShardID, rows: UInt64,
+    bytes: UInt64
+  ) {
+    precondition(rows > 0 && emptied.isEmpty, "some rows move, in a batch of their own")
+    let (state, otherState) = (preparedShard(shard), preparedShard(other))
+    let target = otherState.pointee.tree
+    touch(state)
+    touch(otherState)
+    leavesChangeTrees()
+    let (range, last) = takeOut(state.pointee.tree, from, to, rows: rows, bytes: bytes)
+    let first = target.pointee.height > 0 ? dirtyEdge(target, .first) : []
+    (target.pointee.root, target.pointee.height) = (range.root, range.height)
+    if first.isEmpty { lowerRoot(target) } else { close(target, left: last, to, right: first) }
+    target.pointee.rows += rows
+    target.pointee.bytes += bytes
+    emptied += [from, to].map { EmptiedLeaf(tree: target, key: Array($0)) }
+  }
+
+  /// Returns the range as a tree without counts, and its last pages by level.
+  private func takeOut(
+    _ tree: UnsafeMutablePointer<Tree>, _ from: UnsafeRawBufferPointer, _ to: UnsafeRawBufferPointer, rows: UInt64,
+    bytes: UInt64
+  ) -> (tree: Tree, last: [Page]) {
     let low = lowerBoundOfLeaf(tree, from)
     var (left, middle, end, right): ([Page], [Page], [Page], [Page]) = ([], [], [], [])
     var rest = cut(tree, from, left: &left, right: &middle)
     _ = withUnsafeMutablePointer(to: &rest) { cut($0, to, left: &end, right: &right) }
-    discard(rest)
     close(tree, left: left, to, right: right)
     precondition(tree.pointee.rows >= rows && tree.pointee.bytes >= bytes, "no more is deleted than there is")
     tree.pointee.rows -= rows
     tree.pointee.bytes -= bytes
     if left[0].count == 0 { emptied.append(EmptiedLeaf(tree: tree, key: low)) }
+    return (rest, end)
   }
 
   /// A key that belongs to the same leaf as `key`, and is not above any other that does.

@@ -53,7 +53,7 @@ extension Store {
   }
 
   /// Whoever remembers a leaf of some tree looks for it again.
-  private func leavesChangeTrees() {
+  func leavesChangeTrees() {
     forgetWalk()
     changeCount &+= 1
     reshapeCount &+= 1
@@ -75,6 +75,20 @@ extension Store {
 // MARK: Splitting
 
 extension Store {
+  /// A key that divides the rows before `end` about in half, by the pages on one way down. Nil without two rows.
+  package func middleKey(_ shard: ShardID, before end: UnsafeRawBufferPointer) throws(PageMissing) -> [UInt8]? {
+    guard let tree = try find(shard)?.pointee.tree.pointee, tree.height > 0 else { return nil }
+    var page = try access(tree.root, .tree, level: UInt8(tree.height - 1))
+    var share = 0.5
+    while page.level > 0 {
+      let place = share * Double(page.childIndex(end) + 1)
+      share = place - place.rounded(.down)
+      page = try access(page.child(Int(place)), .tree, level: page.level - 1)
+    }
+    let count = page.find(end).index
+    return count > 0 && tree.rows > 1 ? Array(page.key(Int(share * Double(count)))) : nil
+  }
+
   /// Prepares `split` at `key`. `other` need not exist.
   package func prepareSplit(
     _ shard: ShardID, at key: UnsafeRawBufferPointer, into other: ShardID

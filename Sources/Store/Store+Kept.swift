@@ -85,11 +85,17 @@ extension Store {
 
   /// Removes a shard with its rows, which are freed by `reclaim`. Needs `prepareReplace`, and a batch of its own.
   package func discardShard(_ shard: ShardID) {
-    let tree = preparedShard(shard).pointee.tree
-    forgetTrees()
-    discard(tree.pointee)
-    tree.pointee = Tree()
+    discardRows(shard)
     dropShard(shard)
+  }
+
+  /// The same, but the shard stays, with its metadata.
+  package func discardRows(_ shard: ShardID) {
+    let state = preparedShard(shard)
+    forgetTrees()
+    discard(state.pointee.tree.pointee)
+    state.pointee.tree.pointee = Tree()
+    touch(state)
   }
 
   /// What is remembered of places in trees is of no use any more.

@@ -46,6 +46,40 @@ import Testing
     #expect(harness.store.statistics.livePages < 45)
   }
 
+  @Test(arguments: [(4, 0), (4, 1), (4, 40), (900, 0), (900, 40)]) func aRangeMovesToAnotherShard(
+    leaves: Int, held: Int
+  ) throws {
+    let (harness, whole) = try filledStore(leaves: leaves)
+    let (other, count) = (ShardID(77), leaves * rowsOfALeaf)
+    let ranges =
+      leaves > 4 ? [(15, count - 15), (20, 21)] : [(0, 60), (0, 15), (15, 30), (14, 16), (20, 21), (59, 61), (30, 61)]
+    for (start, end) in ranges {
+      let part = try Harness(harness.disk)
+      var (left, right) = (whole, whole)
+      let moved = left.deleteRange(numbered(start), numbered(end))
+      right = right.split(at: numbered(start))
+      _ = right.split(at: numbered(end))
+      try part.create(other)
+      for i in end..<end + held {
+        try part.put(numbered(i), filled(900, i), in: other)
+        right.put(numbered(i), filled(900, i))
+      }
+      try numbered(start).withUnsafeBytes { from in
+        try numbered(end).withUnsafeBytes { to in
+          try part.prepare { () throws(PrepareFailure) in
+            try part.store.prepareMoveRange(shard, from: from, to: to, into: other)
+          }
+          part.store.moveRange(shard, from: from, to: to, into: other, rows: moved.rows, bytes: moved.bytes)
+        }
+      }
+      part.store.endWrite()
+      #expect(part.store.statistics.dirtyPages < 20)
+      try part.checkpoint()
+      #expect(
+        try part.holds(left) && part.holds(right, in: other) && part.verify().findings == [], "\(start) ..< \(end)")
+    }
+  }
+
   /// Every pair of edges of a small tree: before, at and behind each row.
   @Test func everyRangeOfASmallTreeGoes() throws {
     let (harness, whole) = try filledStore(leaves: 4)
