@@ -150,6 +150,7 @@ package struct RestoredGroup: Sendable {
   package var entries: [Entry]
   /// It is only now made, so it has promised nobody anything.
   package var isNew = false
+  package var room = RoomLevel.ample
   /// The log is damaged: it went on behind `appliedIndex`, up to here, and nothing of that is among `entries`.
   package var lostThrough: LogPosition?
   /// What can be read of that: ascending, with gaps.

@@ -162,6 +162,7 @@ package final class RaftGroup {
     sharedSettings = settings
     let settings = settings.value
     hardState = restored.hardState
+    room = restored.room
     log = RaftLog(
       appliedIndex: restored.appliedIndex, appliedTerm: restored.appliedTerm,
       committedIndex: restored.committedIndex, lastIndex: restored.lastIndex, terms: restored.terms,
