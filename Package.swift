@@ -71,10 +71,11 @@ let package = Package(
     target("Journal", ["Primitives", "Raft", deque], hot),
     target("Store", ["Primitives"]),
     target("Tables", ["Primitives", "Store"]),
+    target("Placement", ["Primitives", "Raft"]),
     target("Checkers", ["Primitives"]),
 
     // compose
-    target("Node", ["Primitives", "Raft", "Journal", "Store", "Tables", deque, heap], hot),
+    target("Node", ["Primitives", "Raft", "Journal", "Store", "Tables", "Placement", deque, heap], hot),
 
     // edge
     target("Ring", ["Primitives", "CLinux", "CURing", "CNuma"]),
@@ -131,6 +132,7 @@ let package = Package(
     tests("JournalTests", ["Journal", "Raft", "Primitives", "TestScale"]),
     tests("StoreTests", ["Store", "Primitives", "TestScale"]),
     tests("TablesTests", ["Tables", "Store", "Primitives", "TestScale"]),
+    tests("PlacementTests", ["Placement", "Raft", "Primitives"]),
     tests("CheckersTests", ["Checkers", "Primitives"]),
     tests("NodeTests", ["Node", "Raft", "Journal", "Store", "Tables", "Primitives", "TestScale"]),
     tests("RingTests", ["Ring", "Primitives"]),
@@ -155,7 +157,7 @@ if hasThreadsOnly {
   let others = [
     "Checkers", "Simulator", "fsbench", "simulate", "ChaosTests", "BudgetMeter", "budgets", "PrimitivesTests",
     "RaftTests", "JournalTests", "StoreTests", "TablesTests", "CheckersTests", "NodeTests", "SealingTests",
-    "fsbenchTests", "SimulatorTests", "bank",
+    "fsbenchTests", "SimulatorTests", "PlacementTests", "bank",
   ]
   package.targets.removeAll { others.contains($0.name) }
 }

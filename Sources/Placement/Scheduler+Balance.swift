@@ -1,0 +1,90 @@
+import Primitives
+import Raft
+
+extension Scheduler {
+  mutating func balance() {
+    let before = room
+    even(\.replicas, slack: 1, percent: 4) { $0.moveReplica(from: $1, to: $2) }
+    // Swaps and leaders go by where the replicas are in the end.
+    let isSettled = room == before && shares.allSatisfy { $0.arriving == 0 }
+    if isSettled { even(\.bytes, slack: Int(settings.bytesSlack), percent: 6) { $0.swapReplicas(from: $1, to: $2) } }
+    even(\.load, slack: 2 * Int(settings.busyLoad), percent: 25) { $0.moveLoad(from: $1, to: $2) }
+    if isSettled { even(\.leaders, slack: settings.leadersSlack, percent: 4) { $0.moveLeader(from: $1, to: $2) } }
+  }
+
+  /// Tries `move` between two nodes that are more than `slack` apart, one of them more than `percent` from the mean: the furthest first,
+  /// until it finds nothing to move between any.
+  private mutating func even(
+    _ measure: (Share) -> Int, slack: Int, percent: Int, _ move: (inout Scheduler, Share, Share) -> Bool
+  ) {
+    while room > 0 {
+      let nodes = shares.filter { $0.node.state == .up }.sorted { measure($0) > measure($1) }
+      let sum = nodes.reduce(0) { $0 + measure($1) }
+      func isOff(_ share: Share) -> Bool { abs(measure(share) * nodes.count - sum) * 100 > sum * percent }
+      let hasMoved = nodes.contains { from in
+        nodes.reversed().contains { to in
+          measure(from) - measure(to) > slack && (isOff(from) || isOff(to)) && move(&self, from, to)
+        }
+      }
+      guard hasMoved else { return }
+    }
+  }
+
+  private func voters(_ i: Int, _ from: Share, _ to: Share) -> [Member] {
+    shards[i].voters.map { $0 == from.member ? to.member : $0 }.sorted()
+  }
+
+  /// Of the shards whose replica may go that way, the one whose size is nearest to `bytes`; rather one that is not led there.
+  private func movable(from: Share, to: Share, near bytes: Int) -> Int? {
+    guard takesMore(to.member) else { return nil }
+    func rank(_ i: Int) -> (Int, Int) {
+      (abs(Int(shards[i].bytes) - bytes), shards[i].leader == from.member.node ? 1 : 0)
+    }
+    return shards.indices.filter { i in
+      shards[i].voters.contains(from.member) && !shards[i].voters.contains(to.member) && isRested(i)
+        && (from.node.zone == to.node.zone || zones(voters(i, from, to)) >= zones(shards[i].voters))
+    }.min { rank($0) < rank($1) }
+  }
+
+  private mutating func moveReplica(from: Share, to: Share) -> Bool {
+    guard let i = movable(from: from, to: to, near: (from.bytes - to.bytes) / (from.replicas - to.replicas)) else {
+      return false
+    }
+    decide(
+      i, .move(voters: voters(i, from, to)),
+      "\(from.member) has \(from.replicas) replicas, \(to.member) has \(to.replicas)")
+    return true
+  }
+
+  private mutating func swapReplicas(from: Share, to: Share) -> Bool {
+    let gap = from.bytes - to.bytes
+    guard room > 1, let small = movable(from: to, to: from, near: 0),
+      let large = movable(from: from, to: to, near: Int(shards[small].bytes) + gap / 2),
+      case let gain = Int(shards[large].bytes) - Int(shards[small].bytes), gain > shards[large].bytes / 4,
+      gain < gap / 4 * 3
+    else { return false }
+    let reason = "\(from.member) has \(from.bytes) bytes, \(to.member) has \(to.bytes): they swap two replicas"
+    decide(large, .move(voters: voters(large, from, to)), reason)
+    decide(small, .move(voters: voters(small, to, from)), reason)
+    return true
+  }
+
+  private func mayLead(_ i: Int, from: Share, to: Share) -> Bool {
+    shards[i].leader == from.member.node && shards[i].voters.contains(to.member) && isRested(i)
+  }
+
+  private mutating func moveLoad(from: Share, to: Share) -> Bool {
+    let loads = settings.busyLoad...UInt64(from.load - to.load) * 2 / 3
+    let busy = shards.indices.filter { loads.contains(shards[$0].load) && mayLead($0, from: from, to: to) }
+    guard let i = busy.max(by: { shards[$0].load < shards[$1].load }) else { return false }
+    decide(i, .lead(to.member), "\(from.member) gets \(from.load) requests a second, \(to.member) gets \(to.load)")
+    return true
+  }
+
+  private mutating func moveLeader(from: Share, to: Share) -> Bool {
+    guard let i = shards.indices.last(where: { shards[$0].load < settings.busyLoad && mayLead($0, from: from, to: to) })
+    else { return false }
+    decide(i, .lead(to.member), "\(from.member) leads \(from.leaders) shards, \(to.member) leads \(to.leaders)")
+    return true
+  }
+}

@@ -1,0 +1,178 @@
+import Primitives
+import Raft
+
+/// One look at the cluster.
+package struct Scheduler {
+  /// What a node has, or will have.
+  struct Share {
+    let node: NodeView
+    var replicas = 0
+    var bytes = 0
+    var leaders = 0
+    var load = 0
+    /// Weight of the moves to it.
+    var arriving = 0
+
+    var member: Member { node.member }
+  }
+
+  let settings: PlacementSettings
+  private(set) var shares: [Share]
+  private(set) var shards: [ShardView]
+  private var taken: [Decision] = []
+  private(set) var room = 0
+
+  /// `shards` by table, then by key.
+  package init(nodes: [NodeView], shards: [ShardView], settings: PlacementSettings) {
+    (self.settings, self.shards, shares) = (settings, shards, nodes.map { Share(node: $0) })
+    for shard in shards { count(shard, 1) }
+  }
+
+  /// At most `countMax`, the most urgent first.
+  package consuming func decisions(countMax: Int) -> [Decision] {
+    room = countMax
+    for i in shards.indices where isFree(i) { repair(i) }
+    for i in shards.indices where isFree(i) { drain(i) }
+    for i in shards.indices
+    where !shards[i].plannedKey.isEmpty && isFree(i) && !shards[i].isUnsettled && shards[i].sinceJob > .zero {
+      if shards[i].voters.allSatisfy({ state($0) != .dead }) {
+        decide(i, .split(at: shards[i].plannedKey), "its table is to have more shards")
+      }
+    }
+    guard settings.balances else { return taken }
+    for i in shards.indices where isRested(i) { reshape(i) }
+    balance()
+    return taken
+  }
+
+  /// The replicas of a new table: the `turn`th one begins with the next node, so that many at once are spread too.
+  package static func founders(_ count: Int, among nodes: [NodeView], turn: Int) -> [Member] {
+    let rotated = nodes.indices.map { nodes[($0 + turn) % nodes.count] }
+    return Scheduler(nodes: rotated, shards: [], settings: PlacementSettings()).filled([], to: count, isEager: true)
+  }
+
+  // MARK: The picture
+
+  func share(_ member: Member) -> Share? { shares.first { $0.member == member } }
+  func state(_ member: Member) -> NodeView.State { share(member)?.node.state ?? .dead }
+  func zones(_ voters: [Member]) -> Int { Set(voters.compactMap { share($0)?.node.zone }).count }
+  func isFree(_ i: Int) -> Bool { room > 0 && !shards[i].hasJob && shards[i].leader != nil }
+
+  /// Nothing is wrong with it, and nothing was done to it just now.
+  func isRested(_ i: Int) -> Bool {
+    isFree(i) && !shards[i].isUnsettled && shards[i].sinceJob >= settings.coolDown
+      && shards[i].voters.allSatisfy { state($0) < .down }
+  }
+
+  func takesMore(_ member: Member) -> Bool { share(member).map { $0.arriving < settings.movesPerNode } ?? false }
+
+  private mutating func count(_ shard: ShardView, _ sign: Int) {
+    for n in shares.indices where shard.voters.contains(shares[n].member) {
+      shares[n].replicas += sign
+      shares[n].bytes += sign * Int(shard.bytes)
+      if shard.arriving.contains(shares[n].member) { shares[n].arriving += sign * (1 + Int(shard.bytes >> 22)) }
+      guard shard.leader == shares[n].member.node else { continue }
+      shares[n].leaders += sign
+      shares[n].load += sign * Int(shard.load)
+    }
+  }
+
+  mutating func decide(_ i: Int, _ action: Decision.Action, _ reason: String) {
+    count(shards[i], -1)
+    switch action {
+    case .move(let voters):
+      (shards[i].arriving, shards[i].voters) = (voters.filter { !shards[i].voters.contains($0) }, voters)
+    case .lead(let member): shards[i].leader = member.node
+    case .merge: shards[i + 1].hasJob = true
+    case .split: break
+    }
+    shards[i].hasJob = true
+    count(shards[i], 1)
+    taken.append(Decision(shard: shards[i].id, action: action, reason: reason))
+    room -= 1
+  }
+
+  // MARK: What is broken
+
+  private mutating func repair(_ i: Int) {
+    let shard = shards[i]
+    let (lost, wanted) = (shard.voters.filter { state($0) == .dead }, min(shard.replicasWanted, shares.count))
+    guard !lost.isEmpty || shard.voters.count != wanted || shard.isUnsettled else { return diversify(i) }
+    var goal = filled(shard.voters.filter { !lost.contains($0) }, to: wanted, isEager: false)
+    // A dead member that nobody can replace may yet return.
+    goal += lost.filter { share($0) != nil }.prefix(max(0, wanted - goal.count))
+    while goal.count > wanted, let spare = mostDispensable(of: goal) { goal.removeAll { $0 == spare } }
+    goal.sort()
+    guard goal.count >= min(wanted, shard.voters.count), goal != shard.voters || shard.isUnsettled,
+      goal.allSatisfy({ shard.voters.contains($0) || takesMore($0) })
+    else { return }
+    var reasons = lost.map {
+      share($0) == nil
+        ? "\($0) has left the cluster" : "\($0) has been silent for \(settings.deadAfter.wholeMilliseconds / 1000) s"
+    }
+    if shard.voters.count != wanted { reasons.append("it has \(shard.voters.count) replicas and is to have \(wanted)") }
+    decide(
+      i, .move(voters: goal),
+      reasons.isEmpty ? "a change of its members was left unfinished" : reasons.joined(separator: "; "))
+  }
+
+  /// With the best nodes that answer; an eager caller takes others too.
+  private func filled(_ voters: [Member], to count: Int, isEager: Bool) -> [Member] {
+    var goal = voters
+    func rank(_ share: Share) -> (NodeView.State, Int, Int) {
+      (share.node.state, -zones(goal + [share.member]), share.replicas)
+    }
+    while goal.count < count {
+      let others = shares.filter { !goal.contains($0.member) && (isEager || $0.node.state < .down) }
+      guard let best = others.min(by: { rank($0) < rank($1) }) else { break }
+      goal.append(best.member)
+    }
+    return goal.sorted()
+  }
+
+  private func mostDispensable(of voters: [Member]) -> Member? {
+    func rank(_ member: Member) -> (NodeView.State, Int, Int) {
+      (state(member), zones(voters.filter { $0 != member }), share(member)?.replicas ?? 0)
+    }
+    return voters.max { rank($0) < rank($1) }
+  }
+
+  private mutating func diversify(_ i: Int) {
+    let voters = shards[i].voters
+    guard shares.count > voters.count, isRested(i), zones(voters) < min(voters.count, zones(shares.map(\.member))),
+      let spare = mostDispensable(of: voters)
+    else { return }
+    let goal = filled(voters.filter { $0 != spare }, to: voters.count, isEager: false)
+    guard zones(goal) > zones(voters), goal.allSatisfy(takesMore) else { return }
+    decide(i, .move(voters: goal), "its replicas are in \(zones(voters)) zones and can be in \(zones(goal))")
+  }
+
+  private mutating func drain(_ i: Int) {
+    guard let from = shares.first(where: { $0.member.node == shards[i].leader }), from.node.state == .drained else {
+      return
+    }
+    let others = shards[i].voters.compactMap(share).filter { $0.node.state == .up }
+    if let to = others.min(by: { $0.leaders < $1.leaders }) { decide(i, .lead(to.member), "\(from.member) is drained") }
+  }
+
+  // MARK: Splits and merges
+
+  private mutating func reshape(_ i: Int) {
+    let shard = shards[i]
+    guard !shard.splitKey.isEmpty || i + 1 < shards.count && shards[i + 1].mayMerge,
+      shard.voters.allSatisfy({ state($0) != .strained })
+    else { return }
+    if !shard.splitKey.isEmpty {
+      let reason =
+        shard.bytes >= settings.splitBytes
+        ? "it has \(shard.bytes) bytes, the limit is \(settings.splitBytes)"
+        : "it gets \(shard.load) requests a second, the limit is \(settings.splitLoad)"
+      return decide(i, .split(at: shard.splitKey), reason)
+    }
+    let right = shards[i + 1]
+    guard isRested(i + 1), right.bytes <= settings.mergeBytes, shard.bytes + right.bytes <= settings.splitBytes / 2,
+      min(shard.sinceJob, shard.sinceBusy, right.sinceJob, right.sinceBusy) >= settings.mergeAfter
+    else { return }
+    decide(i, .merge(right: right.id), "both are quiet, and have \(shard.bytes + right.bytes) bytes together")
+  }
+}

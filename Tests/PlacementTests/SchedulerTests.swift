@@ -1,0 +1,142 @@
+import Placement
+import Primitives
+import Raft
+import Testing
+
+private func members(_ numbers: UInt32...) -> [Member] {
+  numbers.map { Member(node: NodeID($0), incarnation: Incarnation(1)) }
+}
+
+/// A cluster in which every decision is carried out at once. At first n1, n2 and n3 have all shards, and n1 leads them.
+private struct World {
+  var nodes: [NodeView]
+  var shards: [ShardView]
+  var settings = PlacementSettings()
+
+  init(nodes: UInt32, shards: UInt64) {
+    self.nodes = (1...nodes).map { NodeView(members($0)[0]) }
+    self.shards = (0..<shards).map { ShardView(ShardID($0), voters: members(1, 2, 3), leader: NodeID(1)) }
+  }
+
+  var decisions: [Decision] { Scheduler(nodes: nodes, shards: shards, settings: settings).decisions(countMax: 200) }
+
+  /// Returns how many replicas have moved.
+  @discardableResult
+  mutating func comeToRest() -> Int {
+    var moves = 0
+    for _ in 0..<100 {
+      let taken = decisions
+      if taken.isEmpty { return moves }
+      for decision in taken {
+        let i = Int(decision.shard.rawValue)
+        if case .lead(let member) = decision.action { shards[i].leader = member.node }
+        guard case .move(let voters) = decision.action else { continue }
+        (shards[i].voters, moves) = (voters, moves + 1)
+        if !voters.contains(where: { $0.node == shards[i].leader }) { shards[i].leader = voters[0].node }
+      }
+    }
+    Issue.record("it never comes to rest")
+    return moves
+  }
+
+  /// The greatest distance of a node from the mean, as a share of that.
+  func deviation(_ measure: (ShardView, Member) -> UInt64) -> Double {
+    let sums = nodes.map { node in Double(shards.reduce(0) { $0 + measure($1, node.member) }) }
+    let mean = sums.reduce(0, +) / Double(sums.count)
+    return sums.map { abs($0 - mean) / mean }.max() ?? 0
+  }
+}
+
+@Suite struct SchedulerTests {
+  @Test func twoNewNodesGetTheirShareWithFewMoves() {
+    var (world, random) = (World(nodes: 5, shards: 300), SeededRandom(seed: 1))
+    world.settings.leadersSlack = 2
+    for i in world.shards.indices { world.shards[i].bytes = random.below(1 << (14 + random.below(9))) }
+    #expect(world.comeToRest() < 400, "360 is the least for exactly even")
+    #expect(world.deviation { $0.voters.contains($1) ? 1 : 0 } < 0.1)
+    #expect(world.deviation { $0.voters.contains($1) ? $0.bytes : 0 } < 0.1)
+    #expect(world.deviation { $0.leader == $1.node ? 1 : 0 } < 0.1)
+  }
+
+  @Test(arguments: 0..<40 as Range<UInt64>) func anyClusterComesToRestInAsManyZonesAsCanBe(seed: UInt64) {
+    var random = SeededRandom(seed: seed)
+    var world = World(nodes: 3 + UInt32(random.below(5)), shards: 1 + random.below(40))
+    world.settings.leadersSlack = 1
+    for n in world.nodes.indices { world.nodes[n].zone = "\(random.below(3))" }
+    for i in world.shards.indices {
+      (world.shards[i].bytes, world.shards[i].load) = (1 << random.below(28), 1 << random.below(14))
+    }
+    world.comeToRest()
+    for shard in world.shards {
+      #expect(Set(world.nodes.filter { shard.voters.contains($0.member) }.map(\.zone)) == Set(world.nodes.map(\.zone)))
+    }
+  }
+
+  @Test func aSilentNodeIsReplacedOnlyOnceItIsDeadAndSomebodyCan() {
+    var world = World(nodes: 4, shards: 1)
+    world.nodes[2].state = .down
+    #expect(world.decisions.isEmpty)
+    world.nodes[2].state = .dead
+    #expect(
+      world.decisions == [
+        Decision(shard: ShardID(0), action: .move(voters: members(1, 2, 4)), reason: "n3 has been silent for 300 s")
+      ])
+    world.nodes[3].state = .down
+    #expect(world.decisions.isEmpty)
+    world.nodes.removeLast(2)
+    #expect(world.decisions.map(\.action) == [.move(voters: members(1, 2))])
+  }
+
+  @Test func aNodeGetsFewLargeShardsAtATime() {
+    var world = World(nodes: 4, shards: 100)
+    #expect(world.decisions.count == 48)
+    for i in world.shards.indices { world.shards[i].bytes = 60 << 20 }
+    #expect(world.decisions.count == 3)
+    world.nodes[3].state = .strained
+    #expect(world.comeToRest() == 0)
+  }
+
+  @Test func busyShardsAreLedApartAndOneAloneStays() {
+    var world = World(nodes: 3, shards: 3)
+    world.shards[0].load = 9000
+    #expect(world.decisions.isEmpty)
+    (world.shards[1].load, world.shards[2].load) = (8000, 7000)
+    world.comeToRest()
+    #expect(Set(world.shards.map(\.leader)).count == 3)
+  }
+
+  @Test func aDrainedNodeLeadsNothingAlsoWithoutBalance() {
+    var world = World(nodes: 4, shards: 50)
+    world.settings.balances = false
+    #expect(world.decisions.isEmpty)
+    world.nodes[0].state = .drained
+    #expect(world.comeToRest() == 0)
+    #expect(world.shards.count { $0.leader == NodeID(2) } == 25 && world.shards.count { $0.leader == NodeID(3) } == 25)
+  }
+
+  @Test func neighboursMergeWhenSmallAndQuietForLong() {
+    var world = World(nodes: 3, shards: 2)
+    world.shards[1].mayMerge = true
+    #expect(world.decisions.map(\.action) == [.merge(right: ShardID(1))])
+    let hindrances: [(inout [ShardView]) -> Void] = [
+      { $0[0].sinceBusy = .seconds(60) }, { $0[1].sinceJob = .seconds(60) }, { $0[0].bytes = 33 << 20 },
+      { $0[1].bytes = 5 << 20 },
+    ]
+    for hinder in hindrances {
+      var other = world
+      hinder(&other.shards)
+      #expect(other.decisions.isEmpty)
+    }
+  }
+
+  @Test func aSampleDividesOnlyWhatASplitWould() {
+    func divider(_ key: (Int) -> Int) -> [UInt8]? {
+      var sample = LoadSample()
+      for number in 0..<200 { sample.add([UInt8(key(number))]) }
+      return sample.divider
+    }
+    #expect(divider { $0 % 8 } == [4])
+    #expect(divider { $0 % 10 == 0 ? $0 : 100 } == nil, "one hot key")
+    #expect(divider { $0 } == nil, "keys that only grow")
+  }
+}
