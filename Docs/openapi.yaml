@@ -111,9 +111,10 @@ components:
         name: *Name
         columns: {type: array, minItems: 1, maxItems: 1000, items: {$ref: "#/components/schemas/Column"}}
         primary_key: &names {type: array, minItems: 1, uniqueItems: true, items: *Name}
-        partition: {type: string, enum: [range]}
-        shards: {type: integer, enum: [1]}
-        replicas: {type: integer, enum: [3]}
+        partition: {type: string, enum: [range, hash]}
+        shards: {type: integer, minimum: 1, maximum: 256, description: More than 1 only with partition hash.}
+        replicas: {type: integer, minimum: 1, maximum: 9, default: 3}
+        auto_split: {type: boolean, default: false, description: Its shards are split and merged by size and load.}
     Column:
       type: object
       additionalProperties: false
@@ -152,11 +153,22 @@ components:
       properties:
         id: *count
         table: *Name
-        start: *text
-        end: *text
+        start: &bound {type: string, description: Base64 of an encoded key or its beginning; empty where the range is open.}
+        end: *bound
         leader: &textOrNull {type: [string, "null"]}
         replicas: {type: array, items: {type: object, required: [node, role], properties: {node: *text, role: {enum: [voter, learner]}}}}
         epoch: *count
+    Job:
+      type: object
+      required: [id, kind, state, shards, nodes, reason]
+      properties:
+        id: *count
+        kind: {type: string, enum: [split, merge, move, leader, drain]}
+        state: {type: string, enum: [running, saving, cancelling, done, cancelled]}
+        shards: {type: array, items: *count}
+        nodes: {type: array, items: *text}
+        reason: {type: string, description: "Why it was begun, and why it was given up."}
+        waits_for: {type: string, description: Until it has ended.}
     Cluster:
       type: object
       required: [name, id, version, generation, health, failures_tolerated, limits]
@@ -204,7 +216,7 @@ components:
       required: [shard, table, role, term, leader, commit_index, applied_index, state_hash]
       properties: {shard: *count, table: *textOrNull, role: *text, term: *count, leader: *textOrNull, commit_index: *count,
                    applied_index: *count, last_index: *count, held_by_all_index: *count, state_hash: *textOrNull, rows: *count,
-                   log_bytes: *count, log_bytes_max: *count}
+                   log_bytes: *count, log_bytes_max: *count, bytes: *count, requests_per_second: *count, note: *text}
 
 paths:
   /v1/tables:
@@ -271,7 +283,8 @@ paths:
         <<: &readErrors {<<: *errors, "404": *problem, "410": *problem}
         "200":
           description: >-
-            A page, with a cursor when there is more. With `accept: application/x-ndjson` a stream, a row a line, with the trailers
+            A page, perhaps empty, with a cursor when there may be more.
+            With `accept: application/x-ndjson` a stream, a row a line, with the trailers
             `fs-cursor`, and `fs-error` when it broke off.
           headers: &moment
             fs-snapshot: {$ref: "#/components/headers/snapshot"}
@@ -318,7 +331,7 @@ paths:
     parameters: *common
     post:
       operationId: lookup
-      summary: Up to 10000 rows of one moment
+      summary: Up to 10000 rows, of one moment in each shard
       parameters: [*read]
       requestBody:
         required: true
@@ -344,7 +357,7 @@ paths:
     parameters: *common
     post:
       operationId: batch
-      summary: Operations on one table, all or nothing
+      summary: Operations on one shard, all or nothing
       parameters: [*once, *sequence]
       requestBody:
         required: true
@@ -419,7 +432,7 @@ paths:
         "404": *problem
 
   /v1/shards/{shard}/leader:
-    parameters: [{name: shard, in: path, required: true, schema: {type: integer, minimum: 1, maximum: 4294967295}, example: 1}, *timeout, *route]
+    parameters: &shard [{name: shard, in: path, required: true, schema: {type: integer, minimum: 1, maximum: 4294967295}, example: 1}, *timeout, *route]
     post:
       operationId: transferLeadership
       summary: Hand a shard's leadership to a node
@@ -430,6 +443,72 @@ paths:
             schema: {type: object, additionalProperties: false, required: [to], properties: {to: &node {type: string, pattern: "^n[0-9]+$"}}}
             example: {to: n1}
       responses: {<<: *orderErrors, "204": *done}
+
+  /v1/shards/{shard}/split:
+    parameters: *shard
+    post:
+      operationId: splitShard
+      summary: Give the rows from a key on to a new shard
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {type: object, additionalProperties: false, required: [at], properties: {at: {type: string, description: A key as in a path.}}}
+            example: {at: m}
+      responses: &ordered
+        <<: *orderErrors
+        "202": {description: The job., content: &job {application/json: {schema: &Job {$ref: "#/components/schemas/Job"}}}}
+
+  /v1/shards/{shard}/merge:
+    parameters: *shard
+    post: {operationId: mergeShard, summary: Take in the shard behind this one, responses: *ordered}
+
+  /v1/shards/{shard}/move:
+    parameters: *shard
+    post:
+      operationId: moveShard
+      summary: Move a replica to a member that has none
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {type: object, additionalProperties: false, required: [from, to], properties: {from: *node, to: *node}}
+            example: {from: n1, to: n4}
+      responses: *ordered
+
+  /v1/nodes/{node}/drain:
+    parameters: [{name: node, in: path, required: true, schema: *node, example: n3}, *timeout, *route]
+    post: {operationId: drainNode, summary: Keep leaders off a node until the job is cancelled, responses: *ordered}
+
+  /v1/events:
+    parameters: *common
+    get:
+      operationId: listEvents
+      summary: The latest jobs that have ended
+      responses:
+        <<: *errors
+        "200":
+          description: Oldest first.
+          content: {application/json: {schema: {type: object, required: [events], properties: {events: {type: array, items: *Job}}}}}
+
+  /v1/jobs:
+    parameters: *common
+    get:
+      operationId: listJobs
+      summary: The jobs under way
+      responses:
+        <<: *errors
+        "200":
+          description: Oldest first.
+          content: {application/json: {schema: {type: object, required: [jobs], properties: {jobs: {type: array, items: *Job}}}}}
+
+  /v1/jobs/{job}:
+    parameters: [{name: job, in: path, required: true, schema: *count, example: 1}, *timeout, *route]
+    get:
+      operationId: getJob
+      summary: One job
+      responses: {<<: *errors, "200": {description: The job., content: *job}, "404": *problem}
+    delete: {operationId: cancelJob, summary: Give a job up, responses: *ordered}
 
   /v1/cluster:
     parameters: *common

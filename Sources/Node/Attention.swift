@@ -117,15 +117,15 @@ extension Node {
 
   func nextDeadline(_ replica: Replica) -> Instant {
     var earliest = min(
-      replica.raft.nextDeadline, snapshotSendingDeadline(replica), snapshotReceivingDeadline(replica), replica.membersAt
-    )
+      replica.raft.nextDeadline, snapshotSendingDeadline(replica), snapshotReceivingDeadline(replica),
+      replica.membersAt, replica.vacancyAt)
     if replica.hasLostState { earliest = min(earliest, replica.lost?.askAt ?? .never) }
     if replica.isLeader, isHistoryAging(replica) { earliest = min(earliest, replica.advanceAt) }
     if replica.hasKeysToExpire { earliest = min(earliest, replica.expiry.deadline) }
     return earliest
   }
 
-  private func noteMoving(_ replica: Replica) {
+  func noteMoving(_ replica: Replica) {
     guard replica.isMoving, !replica.isNotedAsMoving else { return }
     replica.isNotedAsMoving = true
     attention.moving.append(replica)

@@ -30,7 +30,7 @@ final class EarlyShard {
 
   var state: ReplicaRecord {
     var state = record
-    (state.totals, state.isClosed) = (machine.totals, machine.isClosed)
+    (state.totals, state.isClosed, state.span) = (machine.totals, machine.isClosed, machine.span)
     return state
   }
 }
@@ -61,7 +61,7 @@ final class EarlyApply {
 
   /// Applies the next entry of a shard. False when that is for later, with what follows; some of its commands may be applied.
   func take(_ id: ShardID, _ entry: Entry) -> Bool {
-    guard let shard = shards[id] ?? begin(id) else { return false }
+    guard let shard = shards[id] ?? begin(id), !shard.record.isVacant else { return false }
     precondition(entry.index == shard.record.appliedIndex.next, "entries are applied in order, each once")
     guard store.statistics.dirtyPages < store.dirtyPagesMax, entry.kind != .command || applyCommands(of: entry, shard)
     else { return false }
@@ -72,7 +72,7 @@ final class EarlyApply {
   /// A table that was created after the checkpoint.
   private func begin(_ id: ShardID) -> EarlyShard? {
     let catalog = system.machine.catalog
-    guard let home = catalog.home(TableID(of: id)), let table = catalog.table(home.table) else { return nil }
+    guard let home = catalog.shard(id), home.isFirst, let table = catalog.table(home.table) else { return nil }
     let isReady = preparing { () throws(PrepareFailure) in
       defer { store.endWrite() }
       try store.prepareShard(id)
@@ -95,10 +95,13 @@ final class EarlyApply {
           let ahead = try lookahead.look(from: cursor.ordinal, shard.machine.shard, store)
           let version = cursor.version
           let command = UnsafeRawBufferPointer(rebasing: raw[range])
+          var isSplit = false
           let isApplied = preparing { () throws(PrepareFailure) in
-            _ = try shard.machine.apply(command, version: version, store: store, ahead: ahead)
+            if case .cutWanted = try shard.machine.apply(command, version: version, store: store, ahead: ahead) {
+              isSplit = true
+            }
           }
-          guard isApplied else { return false }
+          guard isApplied, !isSplit else { return false }
           cursor.advance(over: range)
           shard.applied(cursor.ordinal, version)
         }

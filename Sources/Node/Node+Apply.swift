@@ -11,6 +11,8 @@ enum ApplyStall: Equatable {
   case memory
   /// Pages: two checkpoints free those that the superblocks hold, or the file grows.
   case room
+  /// The replica that a split gives rows to.
+  case catalog
 }
 
 extension Node {
@@ -26,7 +28,7 @@ extension Node {
   }
 
   /// The store has too little memory or room for some shard's next command.
-  var isApplyStalled: Bool { attention.unapplied.contains { $0.applyStall != nil } }
+  var isApplyStalled: Bool { attention.unapplied.contains { $0.applyStall ?? .catalog != .catalog } }
 
   /// A later turn: whoever had no share in the one before comes first.
   func applyOn() {
@@ -77,7 +79,7 @@ extension Node {
 
   /// Another turn is to go on there.
   private func noteUnapplied(_ replica: Replica) {
-    guard !replica.isUnapplied, replica.hasCommitted else { return }
+    guard !replica.isUnapplied, replica.hasCommitted, !replica.isVacant else { return }
     replica.isUnapplied = true
     attention.unapplied.append(replica)
   }
@@ -108,6 +110,8 @@ extension Node {
   private func applyEntry(_ replica: Replica, _ entry: Entry) -> Bool {
     guard entry.kind == .command else {
       routesGeneration += 1
+      noteChanged(replica)
+      if replica === system { jobs.dueAt = now }
       if !replica.appended.isEmpty { membersChanged(replica, entry) }
       return true
     }
@@ -134,6 +138,10 @@ extension Node {
       do throws(PrepareFailure) {
         outcome = try machine.apply(
           UnsafeRawBufferPointer(rebasing: raw[range]), version: version, store: store, ahead: ahead)
+        if case .cutWanted = outcome, try !applySplit(replica, UnsafeRawBufferPointer(rebasing: raw[range]), version) {
+          replica.cursor = cursor
+          return false
+        }
         replica.checkpointsForRoom = 0
       } catch {
         waitToApply(replica, error)
@@ -157,7 +165,8 @@ extension Node {
   /// What the node itself proposes is no client's command.
   private func count(_ outcome: Tables.Reply) {
     switch outcome {
-    case .advanced, .expired, .tableRemoved: statistics.ownCommandsApplied += 1
+    case .advanced, .expired, .tableRemoved, .jobSet, .jobRefused, .reshaped, .cutWanted:
+      statistics.ownCommandsApplied += 1
     default: statistics.commandsApplied += 1
     }
   }
@@ -171,6 +180,7 @@ extension Node {
     switch failure {
     case .missing(let missing):
       load(missing, for: .shard(replica.shard))
+      if replica.cut != nil { for ahead in store.takeMissesAhead() { load(ahead, for: .shard(replica.shard)) } }
       replica.awaitedPage = missing.page
     // The next turn tries it again.
     case .outOfMemory: if !store.allowLargeBatch() { stallForMemory(replica) }

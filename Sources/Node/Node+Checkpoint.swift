@@ -75,7 +75,7 @@ extension Node {
   /// and more of them only take pages.
   private func stallWantsCheckpoint(_ replica: Replica) -> Bool {
     switch replica.applyStall {
-    case nil: false
+    case nil, .catalog: false
     case .memory: true
     case .room: !store.isGrowing && replica.checkpointsForRoom < 2
     }
@@ -148,7 +148,7 @@ extension Node {
   }
 
   /// What waited for this tries its next command again.
-  private func applyAgain(_ isOver: (ApplyStall) -> Bool) {
+  func applyAgain(_ isOver: (ApplyStall) -> Bool) {
     if isOver(.memory) { checkpoint.frozenToApply = nil }
     for replica in attention.unapplied where replica.applyStall.map(isOver) ?? false {
       replica.applyStall = nil
@@ -204,6 +204,10 @@ extension Node {
     }
     for replica in attention.moving {
       replica.receiving.checkpointFinished()
+      if replica.checkpointsToKeep > 0, !replica.isGone {
+        replica.checkpointsToKeep -= 1
+        tellRoom(to: replica)
+      }
       // A tree takes another's place between two checkpoints, and the next one may begin in this turn.
       if replica.receiving.hasIncoming { touch(replica) }
     }

@@ -89,6 +89,7 @@ extension Node {
 
   /// Of clients, as far as this node has applied the log.
   package var tableNames: [String] { system.machine.catalog.allTables.filter { !$0.id.isSystem }.map(\.name) }
+  package var catalog: Catalog { system.machine.catalog }
   package var shards: [ShardID] { replicas.map(\.shard) }
   /// Those to which something may have happened since the turn before this one.
   package var activeShards: [ShardID] {
@@ -107,6 +108,8 @@ package struct ReplicaView {
 
   package var raft: RaftGroup { replica.raft }
   package var isLeader: Bool { replica.isLeader }
+  package var isVacant: Bool { replica.isVacant }
+  package var span: ShardSpan { replica.machine.span }
   package var appliedIndex: LogIndex { replica.appliedIndex }
   package var appliedOrdinal: UInt32 { replica.appliedOrdinal }
   package var isBetweenEntries: Bool { replica.isBetweenEntries }

@@ -62,10 +62,13 @@ extension Node {
     }
     wheel.add(handle, deadline: request.deadline)
     if isBeingDropped(replica, request) { return requests.setStage(.waitingForLeader, of: handle) }
-    readHere(replica, handle)
+    route(handle)
   }
 
   func readHere(_ replica: Replica, _ handle: RequestHandle) {
+    if !replica.isReadable, let request = requests[handle], case .follower(let read) = request.operation {
+      return gather(handle, request, nil) { _ in read }
+    }
     if replica.hasLostState { return finish(handle, Reply(.restoring(leader: replica.leaderName))) }
     if staleness(of: replica) != nil { return runRead(handle) }
     requests.setStage(.waitingForFreshness, of: handle)
@@ -104,4 +107,9 @@ extension Node {
   private func waitingForFreshness(of replica: Replica) -> [RequestHandle] {
     requests.handles { $0.shard == replica.shard && $0.stage == .waitingForFreshness }
   }
+}
+
+extension Replica {
+  /// It follows its leader's rows.
+  var isReadable: Bool { !isVacant && !place.isElsewhere }
 }

@@ -16,20 +16,21 @@ extension Node {
 
   /// What comes before a moment is pinned.
   func holdTables(_ handle: RequestHandle, _ request: PendingRequest) {
-    let tables = system.machine.catalog.homes.filter { !$0.isLeaving }.map(\.table)
-    requests.setStage(.waitingForParts(tables.count), of: handle)
-    guard !tables.isEmpty else { return goOn(handle) }
-    for table in tables {
+    let shards = system.machine.catalog.servingShards
+    requests.setStage(.waitingForParts(shards.count), of: handle)
+    guard !shards.isEmpty else { return goOn(handle) }
+    for shard in shards {
       admit(
         PendingRequest(
-          origin: .whole(handle), deadline: request.deadline, shard: table.shard,
-          operation: .holdVersions(table, milliseconds: holdMilliseconds), stage: .waitingForLeader))
+          origin: .whole(handle), deadline: request.deadline, shard: shard.id,
+          operation: .steer(shard.id, .hold(milliseconds: holdMilliseconds, epoch: shard.span.epoch)),
+          stage: .waitingForLeader))
     }
   }
 
   func partAnswered(_ handle: RequestHandle, _ reply: Reply) {
     guard case .waitingForParts(let count) = requests[handle]?.stage else { return }
-    // A table that was dropped meanwhile has nothing to keep.
+    // A shard that is gone meanwhile has nothing to keep.
     if let problem = reply.problem, problem.code != .tableNotFound {
       let why =
         "A table did not say in time that it keeps what it replaces. Nothing was done: repeat it. (\(problem.detail))"

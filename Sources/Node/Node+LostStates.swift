@@ -87,7 +87,7 @@ extension Node {
   }
 
   func loseState(of replica: Replica, _ text: String, isWrong: Bool = false) {
-    (replica.awaitedPage, replica.applyStall) = (nil, nil)
+    (replica.awaitedPage, replica.applyStall, replica.cut) = (nil, nil, nil)
     guard !replica.hasLostState else {
       // What is wrong is not to be put together again.
       if isWrong { replica.lost?.isWrong = true }
@@ -120,6 +120,10 @@ extension Node {
     guard now >= lost.askAt else { return }
     replica.lost?.askAt = now + Self.askInterval
     salvageWhenDue(replica, lost)
+    askLeaderForState(replica)
+  }
+
+  func askLeaderForState(_ replica: Replica) {
     if replica.isLeader { return offerLeadership(replica, because: .lostState) }
     guard let leader = replica.raft.leader?.node else { return }
     send(.snapshot(replica.shard, .needed(neededPosition(of: replica))), to: leader)
@@ -160,9 +164,7 @@ extension Node {
 
   /// It has a state again.
   func stateCame(_ replica: Replica) {
-    guard replica.hasLostState else { return }
-    replica.lost = nil
-    attention.lostStates -= 1
-    if replica.raft.room != roomLevel(of: replica) { stepRaft(replica, .roomChanged(roomLevel(of: replica))) }
+    if replica.lost.take() != nil { attention.lostStates -= 1 }
+    tellRoom(to: replica)
   }
 }

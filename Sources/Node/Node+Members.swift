@@ -2,8 +2,8 @@ import Primitives
 import Raft
 import Tables
 
-// Which nodes have replicas: what is asked for, and what is under way. The system's shard is asked; the tables' shards follow it, each
-// by its own leader, as soon as it has got its new voters.
+// Which nodes have replicas: what is asked for, and what is under way. The system's shard has all of them as voters; the scheduler
+// brings the tables' shards to those (Node+Jobs.swift).
 //
 // A request names nodes to add and to remove, and is answered when the first step is committed; the rest follows by itself
 // (Raft+Membership.swift). A node is added in the incarnation that the address book has of it, so one that lost its data can
@@ -28,6 +28,11 @@ extension Node {
   func membersPlanned(_ replica: Replica, _ handle: RequestHandle, _ request: PendingRequest) -> Bool {
     switch request.operation {
     case .changeMembers(let change): changeMembers(replica, handle, change)
+    case .job(let order):
+      do throws(Problem) {
+        commands.set(try job(for: order))
+        append(replica, handle)
+      } catch { finish(handle, Reply(error)) }
     case .removeNode(let node):
       guard let problem = refusesRemoval(replica, of: node) else { return false }
       finish(handle, Reply(problem))
@@ -39,6 +44,7 @@ extension Node {
   private func changeMembers(_ replica: Replica, _ handle: RequestHandle, _ change: NodesChange) {
     do throws(Problem) {
       let (before, wanted) = (replica.raft.configuration.voters, try memberChange(replica, change))
+      if case .voters(let goal) = wanted { try checkCanDoWithout(before.filter { !goal.contains($0) }) }
       try append(replica, wanted, for: handle)
       recordLeaving(replica, before, wanted)
     } catch { finish(handle, Reply(error)) }
@@ -57,57 +63,66 @@ extension Node {
     carryOutRaft(replica)
   }
 
-  /// The voters that tables are to have, once that is settled. One that is no member any more goes by the last ones
-  /// that it heard of: those know who came after them.
-  private var wantedMembers: [Member]? {
-    if system.raft.removedAt != nil { return system.raft.successors }
-    let configuration = system.raft.appliedConfiguration.configuration
-    return configuration.isSettled && configuration.isKnown ? configuration.voters : nil
-  }
-  /// Where that stands in the system's log.
-  var membersAt: LogIndex { system.raft.removedAt ?? system.raft.appliedConfigurationIndex }
-
-  /// At a leader of a table's shard: brings it to the voters of the system's.
-  func followMembers(_ replica: Replica) {
-    guard replica.isLeader, replica !== system, replica.membersFollowed != membersAt,
-      replica.raft.committedInTerm != nil, let wanted = wantedMembers
-    else {
-      // Whatever changes that touches the replica: there is no time to wait for.
-      replica.membersAt = .never
-      return
+  /// A node that has left hears no more of the catalog: shards that it has not heard of by then could never get it back.
+  private func checkCanDoWithout(_ leaving: [Member]) throws(Problem) {
+    guard !leaving.isEmpty else { return }
+    let stuck = system.machine.catalog.shards.filter { record in
+      let report = replica(record.id)?.place.report
+      let voters = report?.configuration.voters ?? record.founders.map(Member.init)
+      return voters.contains(where: leaving.contains)
+        && (record.isPending || report == nil || liveLeader(of: record.id) == nil)
     }
+    guard !stuck.isEmpty else { return }
+    throw Problem(
+      .conflict,
+      "\(stuck.count) shards cannot be moved off \(leaving) now, among them \(stuck.prefix(10).map(\.id.rawValue)): they have no leader, "
+        + "or are being split. Repeat it in a moment; `fscluster status` and `fscluster jobs` say more.")
+  }
+
+  // MARK: A table's shard
+
+  /// This node leads it, and is told which voters it is to have.
+  func place(_ replica: Replica, on voters: [Member]) {
+    if replica.move?.voters != voters { (replica.move, replica.membersAt) = (Move(voters: voters), now) }
+    replica.move?.until = now + .seconds(1)
+    // Whoever asks may have missed that it is done.
+    noteChanged(replica)
+    touch(replica)
+  }
+
+  func followMove(_ replica: Replica) {
     let own = replica.raft.configuration
-    if own.isSettled, own.voters == wanted {
-      (replica.membersFollowed, replica.membersAt) = (membersAt, .never)
-      return
+    guard replica.isLeader, let move = replica.move, now < move.until, !own.isSettled || own.voters != move.voters
+    else {
+      return (replica.move, replica.membersAt) = (nil, .never)
     }
     // It does not become quiescent before.
     replica.raft.isInUse = true
-    guard replica.membersAt == .never || now >= replica.membersAt else { return }
+    guard now >= replica.membersAt else { return }
     replica.membersAt = now + Self.membersInterval
-    // An old list would give the table back to those before. Who was removed knows who came after, and hears no more.
-    let hearsNoMore = system.raft.removedAt != nil && system.raft.leader == nil
-    guard hearsNoMore || staleness(of: system) != nil else { return askHowFresh(system) }
-    if !wanted.contains(settings.me), maybeHandOver(replica, toOneOf: wanted) { return }
-    let isOnTheWay = !own.isSettled && (own.outgoing.isEmpty ? own.goal : own.voters) == wanted
-    // Nobody goes while somebody who stays lacks the state: it might be the last one to have it.
-    guard !isOnTheWay, !replica.hasLostState, replica.sending.needs.isEmpty else { return }
-    do throws(MemberRefusal) {
-      let change: MemberChange = own.isSettled ? .voters(wanted) : .cancel
-      _ = try replica.raft.changeMembers(change, at: now, into: &raftEffects)
-    } catch {}  // It is tried again.
+    if !move.voters.contains(settings.me), !move.hasOffered {
+      // A node that leaves may be refused by clients, and far from the timestamps: somebody who stays is to see to it.
+      replica.move?.hasOffered = true
+      offerLeadership(replica, because: .leaving, among: move.voters)
+    }
+    let isOnTheWay = !own.isSettled && (own.outgoing.isEmpty ? own.goal : own.voters) == move.voters
+    guard !isOnTheWay, !own.isSettled || keepsState(replica, on: move.voters) else { return }
+    // What is refused is tried again.
+    _ = try? replica.raft.changeMembers(own.isSettled ? .voters(move.voters) : .cancel, at: now, into: &raftEffects)
+    noteChanged(replica)
     carryOutRaft(replica)
   }
 
-  /// A node that leaves is refused by clients and is far from the timestamps: somebody who stays is to see to the change. Tried once.
-  private func maybeHandOver(_ replica: Replica, toOneOf wanted: [Member]) -> Bool {
-    guard replica.handedOverFor != membersAt else { return false }
-    replica.handedOverFor = membersAt
-    offerLeadership(replica, because: .leaving, among: wanted)
-    return replica.raft.isTransferring
+  /// Nobody goes while somebody who stays lacks the state: it might be the last one to have it.
+  private func keepsState(_ replica: Replica, on voters: [Member]) -> Bool {
+    let lacking =
+      replica.raft.followers.filter { $0.room == .restoring }.map(\.member.node) + replica.sending.needs.map(\.node)
+    let staying = voters.filter(replica.raft.configuration.isVoter).map(\.node)
+    return !replica.hasLostState && replica.checkpointsToKeep == 0
+      && !staying.contains { lacking.contains($0) && isHeard($0) }
   }
 
-  private static let membersInterval = Nanoseconds.milliseconds(200)
+  private static let membersInterval = Nanoseconds.milliseconds(50)
 
   func removed(_ replica: Replica, at index: LogIndex) {
     effects.notices.append(.removed(replica.shard, index))
@@ -115,7 +130,10 @@ extension Node {
   }
 
   /// Without the system's shard no request finds a leader here any more, whatever its table.
-  func nobodyIsKnown(_ replica: Replica) { routeWaiting(replica === system ? nil : replica) }
+  func nobodyIsKnown(_ replica: Replica) {
+    routeWaiting(replica === system ? nil : replica)
+    applyAgain { $0 == .catalog }
+  }
 
   /// The first step is committed.
   func membersChanged(_ replica: Replica, _ entry: Entry) {
@@ -167,9 +185,7 @@ extension Node {
 
   private func record(_ replica: Replica, _ record: NodeRecord) {
     do throws(Refusal) { try commands.setNode(record) } catch { return }  // an address that no record may have
-    if !replica.batch.hasRoom(for: commands.bytes) { proposeBatch(replica) }
-    replica.batch.append(commands.bytes)
-    replica.batchHandles.append(nil)
+    batchOwn(replica)
   }
 
   /// Of a founder that was lost with the majority nothing was recorded: only the configuration file names it.
@@ -184,13 +200,33 @@ extension Node {
     if replica.raft.configuration.members.contains(where: { $0.node == node }) {
       return Problem(.conflict, "\(node) has a replica: remove it from the members first (POST /v1/members).")
     }
-    let left = replicas.count { $0.raft.configuration.members.contains { $0.node == node } }
+    let left = replicas.count { !$0.hasSettledMembers(in: system.raft.configuration) && $0.mayHave(node) }
     if left > 0 {
       return Problem(
-        .conflict, "\(node) still has replicas of \(left) tables, which are leaving it: repeat this in a moment.")
+        .conflict, "\(node) still has replicas of \(left) shards, which are leaving it: repeat this in a moment.")
     }
     if knownRecord(of: node) != nil { return nil }
     return Problem(.nodeNotFound, "The address book has no \(node).")
+  }
+}
+
+/// The voters that a leader works towards, for as long as it is reminded of them.
+struct Move {
+  let voters: [Member]
+  var until = Instant.zero
+  var hasOffered = false
+}
+
+extension Replica {
+  /// Its leader has said that it needs no other nodes than these.
+  func hasSettledMembers(in cluster: Configuration) -> Bool {
+    shard == Node.systemShard
+      || place.report.map { $0.isCommitted && $0.configuration.members.allSatisfy(cluster.contains) } == true
+  }
+
+  /// A configuration that is not committed may yet give way to the one before it.
+  fileprivate func mayHave(_ node: NodeID) -> Bool {
+    place.report?.isCommitted != true || members.membership(of: node) != nil
   }
 }
 
@@ -236,7 +272,7 @@ extension Configuration {
 
   /// The change under way: how far it is, and the voters that are to be. Nil without one.
   ///
-  /// - Parameter following: so many tables do not have the voters of the system's shard yet.
+  /// - Parameter following: so many shards have replicas on nodes that have left, or too few.
   func changeJSON(following: Int = 0) -> [UInt8]? {
     guard !isSettled || following > 0 else { return nil }
     var json = JSONObjectWriter()

@@ -17,6 +17,9 @@ struct Peer {
   var isSilent = false
   /// `sent` when signs of life were last due.
   var sentBefore: UInt64 = 0
+  /// What it has reported of itself.
+  var zone = ""
+  var isStrained = true
   /// It was sent something since.
   var hasSpoken: Bool { sent != sentBefore }
 
@@ -121,6 +124,8 @@ extension Node {
     peers[index].openedAt = now
     peers[index].isSilent = false
     tellStarts(to: node)
+    for replica in replicas { noteChanged(replica) }
+    reporting.dueAt = now
     tellGroups(of: node) { .reachable($0) }
     routeWaiting()
   }
@@ -196,6 +201,7 @@ extension Node {
     case .snapshot(let shard, let message): replica(shard).map { snapshotSaid($0, message, from: node) }
     case .stateHash(let shard, let state): replica(shard).map { stateHashSaid($0, state, by: node) }
     case .alive, .recovery: break
+    case .report(let report): reported(report, by: node)
     case .admission(let message): admissionSaid(message, by: node)
     case .checkpointing(let time):
       checkpoint.turns.heard(node, writesFor: min(time, settings.limits.checkpointTurnMax), at: now)
@@ -203,7 +209,7 @@ extension Node {
   }
 
   /// Its table may have been created with the message before this one.
-  private func knownReplica(_ shard: ShardID) -> Replica? {
+  func knownReplica(_ shard: ShardID) -> Replica? {
     if let replica = replica(shard) { return replica }
     if !isClosing { followTables() }
     return replica(shard)

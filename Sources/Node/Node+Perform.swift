@@ -12,6 +12,7 @@ extension Node {
       reply.staleness = staleness(of: replica) ?? replica.freshness.moment.map { now - $0 }
       return reply
     }
+    if case .steer(let shard, .piece(let start)) = operation { return try piece(of: shard, replica, from: start) }
     do throws(Refusal) {
       switch operation {
       case .listTables:
@@ -26,6 +27,10 @@ extension Node {
         var reply = Reply(status: 200)
         reply.body = shardsJSON(try name.map { (name) throws(Refusal) in try replica.machine.catalog.find(name) })
         return reply
+      case .listJobs(let query): return jobs(query)
+      case .steer(let shard, _):
+        return replica.shard == shard && replica.isSavedByMajority
+          ? Reply(status: 204) : Reply(Problem(.conflict, "Checkpoints of a majority do not hold the new shard yet."))
       case .listSnapshots: return keptSnapshots()
       case .presentVersion:
         var reply = Reply(status: 200)
@@ -55,34 +60,21 @@ extension Node {
       }
     case .lookup(let body):
       try withBytes(body, []) { (body, _) throws(Refusal) in try reads.lookup(json: body, catalog: catalog) }
-    case .scan(let query): try encodeScan(query, try catalog.find(query.table))
+    case .scan(let query):
+      let table = try catalog.find(query.table)
+      try query.withParameters { (parameters) throws(Refusal) in try reads.scan(table, parameters) }
     default: preconditionFailure("only reads are performed")
     }
   }
 
-  private func encodeScan(_ query: ScanQuery, _ table: Table) throws(Refusal) {
-    var joined: [UInt8] = []
-    let texts = [query.start, query.end, query.prefix, query.limit, query.order, query.columns, query.cursor]
-    let ranges = texts.map { text -> Range<Int>? in
-      guard let text else { return nil }
-      joined.append(contentsOf: text)
-      return joined.count - text.count..<joined.count
+  private func piece(of shard: ShardID, _ replica: Replica, from start: [UInt8]) throws(PageMissing) -> Reply {
+    guard replica.shard == shard, replica.machine.span.isFrozen else {
+      return Reply(Problem(.conflict, "The shard is not being merged."))
     }
-    try withBytes(joined, []) { (bytes, _) throws(Refusal) in
-      func part(_ index: Int) -> UnsafeRawBufferPointer? {
-        ranges[index].map { UnsafeRawBufferPointer(rebasing: bytes[$0]) }
-      }
-      var parameters = ScanParameters()
-      parameters.start = part(0)
-      parameters.end = part(1)
-      parameters.prefix = part(2)
-      parameters.limit = part(3)
-      parameters.order = part(4)
-      parameters.columns = part(5)
-      parameters.cursor = part(6)
-      parameters.asLines = query.lines
-      try reads.scan(table, parameters)
-    }
+    var reply = Reply(status: 200)
+    (reply.body, reply.cursor) = try replica.machine.piece(
+      from: start, count: settings.limits.mergeEntriesMax, present: replica.presentVersion, store: store)
+    return reply
   }
 
   /// Bytes that there is memory for, beside the answers of this turn and what is printed of others.
@@ -98,6 +90,8 @@ extension Node {
   private func performEncoded(
     _ replica: Replica, _ operation: Operation, _ partial: inout PartialRead
   ) throws(PageMissing) -> Reply {
+    // It would end where its own span does, and pass over shards.
+    if operation.isScan, isForfeit(replica) { return Reply(.forfeit(replica.shard)) }
     let present = replica.newestMoment()
     // A page of a scan can always be a short one.
     let room = operation.isScan ? max(answerRoom, Self.shortPageBytes) : answerRoom
@@ -107,7 +101,8 @@ extension Node {
         raw, present: present, store: store, progress: &partial.progress,
         bytesMax: operation.isStreamed ? min(room, settings.limits.streamPageBytes) : room, into: &partial.body)
     }
-    if outcome == .noRoom { return noRoomForAnswers() }
+    if case .noRoom = outcome { return noRoomForAnswers() }
+    if case .wrongShard = outcome { return .staleRoute }
     var reply = Reply(status: 200, body: partial.body)
     if let refusal = outcome.refusal(table: operation.table) { return Reply(Problem(refusal, of: operation)) }
     switch outcome {
@@ -126,7 +121,7 @@ extension Node {
 }
 
 extension Operation {
-  fileprivate var isScan: Bool {
+  var isScan: Bool {
     switch self {
     case .scan: true
     case .snapshot(_, let read), .follower(let read): read.isScan

@@ -82,7 +82,7 @@ extension Node {
   /// and takes deletes; beyond that nothing. But where one snapshot has followed another, that was too little: then it keeps all that
   /// costs nobody a write.
   func tellLogHeld(_ replica: Replica) {
-    var held = replica.raft.retainedFrom.previous
+    var held = replica.isVacant ? replica.appliedIndex : replica.raft.retainedFrom.previous
     if room.isDiskFull || journal.isLonger(than: settings.limits.logKeptBytesMax) {
       held = max(held, min(replica.appliedIndex, neededByLive(replica) ?? replica.appliedIndex))
     }
@@ -123,8 +123,9 @@ extension Node {
       statistics.leaderChanges += 1
       effects.notices.append(.becameLeader(replica.shard, term))
       tellWhoIsAway(replica)
-      // Whoever led before may have gone by members that had changed already.
-      replica.membersFollowed = .zero
+      if replica === system { jobs = JobWork(leadingSince: now) }
+      noteChanged(replica)
+      noteBusy(replica)
       tableLed(replica)
       routeWaiting(replica)
     case .leaderKnown(let leader, let term):

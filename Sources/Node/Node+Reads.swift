@@ -6,11 +6,12 @@ import Tables
 // Linearizable reads: on the leader, from the applied state, once it is certain that nothing newer exists.
 
 extension Node {
-  /// Answers a read without keeping it; false when a page is missing.
+  /// Answers a read without keeping it; false when a page is missing, or its rows are elsewhere.
   func serveNow(_ replica: Replica, _ request: PendingRequest) -> Bool {
     var partial = PartialRead()
     do throws(PageMissing) {
       let reply = try perform(replica, request.operation, &partial)
+      guard !reply.isStaleRoute else { return false }
       statistics.reads += 1
       answer(request.origin, reply)
       return true

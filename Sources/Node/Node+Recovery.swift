@@ -60,7 +60,25 @@ extension Node {
     recovery.areTablesUntold = false
     // This node was away meanwhile, and nodes have joined since: tables that have them have lost nobody.
     guard system.raft.configuration.members.allSatisfy(recovery.survivors.contains) else { return }
-    for replica in replicas { stepRaft(replica, .majorityLost(generation, survivors: recovery.survivors)) }
+    for replica in replicas {
+      // A group that has lost nobody goes on as it is, and those outside of it have no say.
+      if replica.place.isElsewhere,
+        replica.place.report?.configuration.members.allSatisfy(recovery.survivors.contains) == true
+      {
+        continue
+      }
+      stepRaft(replica, .majorityLost(generation, survivors: recovery.survivors))
+    }
+  }
+
+  /// At its leader: no survivor had its rows, or the last split or merge of it that the catalog knows. Its table cannot be scanned, and can be dropped.
+  func isForfeit(_ replica: Replica) -> Bool {
+    guard Generation(of: replica.raft.term) > .zero, replica.isLeader,
+      let record = system.machine.catalog.shard(replica.shard), !record.isPending
+    else { return false }
+    if replica.isVacant { return replica.raft.followers.allSatisfy { $0.room == .restoring } }
+    return replica.raft.committedInTerm.map { replica.appliedIndex >= $0 } == true
+      && replica.machine.span.epoch < record.span.epoch
   }
 
   // MARK: Other generations
@@ -100,5 +118,14 @@ extension Node {
     fail(
       "the cluster was recovered without it (\(node) is of generation \(later), this node of \(generation)). Stop it; "
         + "`fscluster join` makes a new node")
+  }
+}
+
+extension Problem {
+  static func forfeit(_ shard: ShardID) -> Problem {
+    Problem(
+      .notReady,
+      "Shard \(shard.rawValue) was lost with the nodes that `recover` gave up. Scan the table's other ranges, then drop it."
+    )
   }
 }

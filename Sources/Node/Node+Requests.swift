@@ -18,10 +18,12 @@ extension Node {
   /// The shard that an operation is about, as far as this node knows the tables. Whatever it does not know is for the system's.
   func shard(of operation: Operation) -> ShardID {
     switch operation {
-    case .transferLeadership(let shard, _): return replica(shard) == nil ? system.shard : shard
-    case .holdVersions(let table, _), .closeTable(let table):
-      return replica(table.shard) == nil ? system.shard : table.shard
-    default: return system.machine.catalog.table(of: operation)?.id.shard ?? system.shard
+    case .transferLeadership(let shard, _), .steer(let shard, _): return replica(shard) == nil ? system.shard : shard
+    default:
+      let catalog = system.machine.catalog
+      guard let table = catalog.table(of: operation) else { return system.shard }
+      guard catalog.isSplit(table.id), let place = table.place(of: operation) else { return table.id.shard }
+      return catalog.shard(of: table.id, place)
     }
   }
 
@@ -29,7 +31,8 @@ extension Node {
   func admit(_ request: PendingRequest) {
     if let problem = refusal(of: request) { return answer(request.origin, Reply(problem)) }
     if let replica = replica(request.shard) {
-      if case .follower = request.operation { return admitFollowerRead(replica, request) }
+      if case .follower = request.operation, replica.isReadable { return admitFollowerRead(replica, request) }
+      if replica.isLeader { countLoad(replica, request.operation) }
       if replica.isLeader, request.operation.isReadOfRows, replica.canRead(at: now), isHere(request),
         replica === system ? !isBeingDropped(replica, request) : !replica.machine.isClosed,
         !isOfUnsureMoment(replica, request), serveNow(replica, request)
@@ -91,9 +94,15 @@ extension Node {
     // The table's replica is about to be made.
     guard let replica = replica(request.shard) else { return requests.setStage(.waitingForLeader, of: handle) }
     if isBeingDropped(replica, request) { return requests.setStage(.waitingForLeader, of: handle) }
+    if scatter(handle, request) { return }
     if case .follower = request.operation { return readHere(replica, handle) }
     if replica.isLeader {
       let isAboutLeader = if case .transferLeadership = request.operation { true } else { false }
+      if replica.isVacant, isForfeit(replica) {
+        return finish(
+          handle,
+          request.operation == .steer(replica.shard, .close) ? Reply(status: 204) : Reply(.forfeit(replica.shard)))
+      }
       // Somebody who has the state is about to lead.
       if replica.hasLostState, !isAboutLeader { return requests.setStage(.waitingForLeader, of: handle) }
       return runAsLeader(replica, handle, request)
@@ -122,7 +131,10 @@ extension Node {
         return finish(handle, Reply(Problem(.notFound, text)))
       }
       return transfer(replica, handle, to: target)
-    case .changeMembers, .removeNode: return planMembers(replica, handle, request)
+    case .steer(replica.shard, .place(let voters)) where replica !== system:
+      place(replica, on: voters)
+      return finish(handle, Reply(status: 202))
+    case .changeMembers, .removeNode, .job: return planMembers(replica, handle, request)
     // What this leader does not know yet is not held.
     case .pinSnapshot where !request.isPrepared: return read(replica, handle)
     default: break
@@ -144,6 +156,7 @@ extension Node {
 
   /// Answers and forgets a request; nothing happens when it was answered already.
   func finish(_ handle: RequestHandle, _ reply: Reply) {
+    if reply.isStaleRoute, awaitRoute(handle) { return }
     guard let request = requests.remove(handle) else { return }
     if request.isResent { return answer(request.origin, reply.afterResending) }
     answer(request.origin, reply)
@@ -157,7 +170,9 @@ extension Node {
     case .peer(_, let id): send(.forwardReply(id: id, .answered(reply.fitting)), to: origin)
     case .freshness(let shard, let asked): replica(shard).map { toldHowFresh($0, reply, asked: asked) }
     case .timestamps: toldTimestamps(reply)
-    case .closing(let table): tableClosed(table, reply)
+    case .closing(let shard): shardClosed(shard, reply)
+    case .job(let id, let term): jobAnswered(id, term, reply)
+    case .part(let handle, let number): gathered(handle, number, reply)
     case .whole(let handle): partAnswered(handle, reply)
     }
   }

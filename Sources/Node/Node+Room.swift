@@ -100,14 +100,16 @@ extension Node {
     let level = roomLevel
     guard level != room.told else { return }
     room.told = level
-    for replica in replicas where roomLevel(of: replica) != replica.raft.room {
-      stepRaft(replica, .roomChanged(roomLevel(of: replica)))
-    }
+    for replica in replicas { tellRoom(to: replica) }
+  }
+
+  func tellRoom(to replica: Replica) {
+    if roomLevel(of: replica) != replica.raft.room { stepRaft(replica, .roomChanged(roomLevel(of: replica))) }
   }
 
   /// One without a state has room, and should not be asked to lead.
   func roomLevel(of replica: Replica) -> RoomLevel {
-    replica.hasLostState && room.told == .ample ? .restoring : room.told
+    (replica.hasLostState || replica.checkpointsToKeep > 0) && room.told == .ample ? .restoring : room.told
   }
 
   var roomLevel: RoomLevel {
@@ -155,6 +157,7 @@ extension Node {
     }
     guard let target = others.max(by: { $0.match < $1.match }) else { return }
     replica.votersRoom.handOverAt = now + .seconds(1)
+    if reason == .slowDisk { reporting.strainedUntil = now + .seconds(60) }
     effects.notices.append(.handsOver(replica.shard, to: target.member.node, reason))
     stepRaft(replica, .transferRequested(target.member))
   }

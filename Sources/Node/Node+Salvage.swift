@@ -14,7 +14,7 @@ import Tables
 // end in the same rows, as in ZooKeeper's fuzzy snapshots (Hunt et al., 2010, section 4.3). Nothing rests on that: a tree is used only
 // when its hash is one that applying the log has made. Otherwise it is thrown away, and another replica is asked first, later.
 //
-// What it does not do: replay for the system's shard, or over older versions of rows. There a range has to be the same at both.
+// What it does not do: replay for the system's shard, over a split, or over older versions of rows. There a range has to be the same at both.
 
 /// A state between two commands.
 package struct StatePoint: Equatable, Sendable {
@@ -90,7 +90,7 @@ extension Node {
       id: boot << 24 | replica.sending.count, record: replica.record, entries: tree.rows, bytes: tree.bytes)
     replica.lost?.salvages += 1
     replica.lost?.salvageAt = now + Nanoseconds(Self.salvageAfter.rawValue << min(6, lost.salvages))
-    guard !lacksRoom(for: offer) else {
+    guard !lacksRoom(for: offer.bytes) else {
       return effects.notices.append(.snapshotHasNoRoom(replica.shard, bytes: offer.bytes))
     }
     // A read that failed once may not again.
@@ -148,7 +148,7 @@ extension Node {
 
   /// Any replica answers, of its tree as it is now, and keeps nothing.
   func rangeWanted(_ replica: Replica, _ id: UInt64, from start: [UInt8], before end: [UInt8]?, by node: NodeID) {
-    guard !isClosing, replica.lost?.isWrong != true, isStateTrusted(replica) else { return }
+    guard !isClosing, !replica.isVacant, replica.lost?.isWrong != true, isStateTrusted(replica) else { return }
     var range: SalvagedRange?
     do throws(PageMissing) {
       range = try store.salvage(replica.shard, from: start, before: end, damaged: replica.lost?.pages ?? [])
@@ -187,7 +187,7 @@ extension Node {
     (record.totals.stateHash, record.totals.rows) = (all.audit.stateHash, all.audit.rows)
     record.totals.idempotency.bytes = all.audit.idempotency.bytes
     let machine = ShardMachine(
-      replica.machine.catalog.table(replica.table), shard: replica.shard.incoming, totals: record.totals,
+      replica.machine.catalog.allTables.first, shard: replica.shard.incoming, totals: record.totals, span: record.span,
       beside: system.machine)
     machine.isReplaying = true
     salvage.replay = SalvageReplay(machine, record)
@@ -241,8 +241,12 @@ extension Node {
     while !cursor.isAtEnd {
       let (range, version) = (try cursor.current(), cursor.version)
       do throws(PrepareFailure) {
-        try entry.payload.withBytes { raw throws(PrepareFailure) in
-          _ = try replay.machine.apply(UnsafeRawBufferPointer(rebasing: raw[range]), version: version, store: store)
+        let outcome = try entry.payload.withBytes { raw throws(PrepareFailure) in
+          try replay.machine.apply(UnsafeRawBufferPointer(rebasing: raw[range]), version: version, store: store)
+        }
+        if outcome == .cutWanted {
+          giveUpSalvage(replica)
+          return false
         }
       } catch {
         if error != .outOfMemory || !store.allowLargeBatch() { stall(replica, by: error) }
@@ -278,7 +282,9 @@ extension Node {
 
   private func replayed(_ replica: Replica, _ replay: SalvageReplay) {
     var record = replay.record
-    (record.totals, record.isClosed) = (replay.machine.totals, replay.machine.isClosed)
+    (record.totals, record.isClosed, record.span) = (
+      replay.machine.totals, replay.machine.isClosed, replay.machine.span
+    )
     guard putInPlace(replica, record) else { return }
     abandonAppended(replica, "The leader's copy of the table was mended after it had appended the request.")
     replica.forgetClock()

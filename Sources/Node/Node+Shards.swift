@@ -31,7 +31,7 @@ extension Node {
     var json = JSONObjectWriter()
     // The catalog's last change: whoever has an older one may know less.
     json.add("epoch", system.presentVersion.rawValue)
-    json.add("shards", tables.map(shardJSON))
+    json.add("shards", tables.flatMap(shardsJSON(in:)))
     json.add(
       "nodes",
       nodeDirectory.addresses.map { node, address in
@@ -43,17 +43,21 @@ extension Node {
     return json.finish()
   }
 
-  /// A table's rows are all in one shard, so far: it has neither beginning nor end.
-  private func shardJSON(_ table: Table) -> [UInt8] {
-    let raft = replica(table.id.shard)?.raft
+  private func shardsJSON(in table: Table) -> [[UInt8]] {
+    guard !table.id.isSystem else { return [shardJSON(system.shard, ShardSpan(), table)] }
+    return system.machine.catalog.shards(of: table.id).filter { !$0.isPending }.map { shardJSON($0.id, $0.span, table) }
+  }
+
+  private func shardJSON(_ shard: ShardID, _ span: ShardSpan, _ table: Table) -> [UInt8] {
+    let members = replica(shard)?.members ?? .unknown
     var json = JSONObjectWriter()
-    json.add("id", table.id.shard.rawValue)
+    json.add("id", shard.rawValue)
     json.add("table", table.name)
-    json.add("start", "")
-    json.add("end", "")
-    json.add("leader", raft?.leader?.node.description)
-    json.add("replicas", (raft?.configuration ?? .unknown).members.map { replicaJSON($0, raft?.configuration) })
-    json.add("epoch", 1)
+    json.add("start", ShardSpan.text(span.start))
+    json.add("end", ShardSpan.text(span.end))
+    json.add("leader", replica(shard)?.leaderName)
+    json.add("replicas", members.members.map { replicaJSON($0, members) })
+    json.add("epoch", span.epoch)
     return json.finish()
   }
 

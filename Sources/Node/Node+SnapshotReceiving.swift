@@ -180,20 +180,20 @@ extension Node {
     guard let audit = audit(for: replica) else { return }
     replica.receiving.incoming = IncomingSnapshot(id: offer.id, from: node, offer: offer, audit: audit)
     replica.receiving.stall = nil
-    if lacksRoom(for: offer) { return giveUpForRoom(replica, offer) }
+    if lacksRoom(for: offer.bytes) { return giveUpForRoom(replica, offer) }
     effects.notices.append(.snapshotOffered(replica.shard, from: node, offer.record.appliedIndex, bytes: offer.bytes))
   }
 
   /// What checks the entries of a shard's state; nil when its table is gone. One that is closed has its rows until then.
   func audit(for replica: Replica) -> StateAudit? {
     if replica === system { return StateAudit() }
-    return system.machine.catalog.table(replica.table).map { StateAudit(Catalog(only: $0)) }
+    return system.machine.catalog.table(of: replica.shard).map { StateAudit(Catalog(only: $0)) }
   }
 
   /// It would fill the page file and never end, and no table could be written to meanwhile. For a small one room may come.
-  func lacksRoom(for offer: SnapshotOffer) -> Bool {
+  func lacksRoom(for bytes: UInt64) -> Bool {
     let room = store.room
-    return offer.bytes / UInt64(Store.pageBytes) > UInt64(max(room.high, room.total - room.high))
+    return bytes / UInt64(Store.pageBytes) > UInt64(max(room.high, room.total - room.high))
   }
 
   private func giveUpForRoom(_ replica: Replica, _ offer: SnapshotOffer) {
@@ -417,6 +417,7 @@ extension Node {
     }
     guard putInPlace(replica, record) else { return }
     let logGoesOn = canRestore(replica, from: ready.position)
+    if logGoesOn, replica.isVacant { replica.checkpointsToKeep = 2 }
     replica.replaceState(record, machine, logGoesOn: logGoesOn)
     if replica === system {
       nodeDirectory.forgetCatalog()
@@ -461,7 +462,7 @@ extension Node {
 
 extension SnapshotOffer {
   fileprivate var isWellFormed: Bool {
-    record.appliedOrdinal == 0 && record.configurationIndex <= record.appliedIndex
+    !record.isVacant && record.appliedOrdinal == 0 && record.configurationIndex <= record.appliedIndex
       && record.encoded().count <= StoreLimits.metadataCountMax
   }
 }

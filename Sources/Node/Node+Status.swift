@@ -66,7 +66,8 @@ extension Node {
   package func ownStatus() -> NodeStatus {
     var status = NodeStatus(
       node: settings.me.node, version: settings.version, state: stateName, limits: limitsNow(),
-      replicas: replicas.map(replicaStatus), disk: diskStatus, scrub: scrubStatus, memory: memory)
+      replicas: replicas.filter { !$0.place.isElsewhere || !$0.isVacant && $0.appliedIndex > .zero }.map(replicaStatus),
+      disk: diskStatus, scrub: scrubStatus, memory: memory)
     status.incarnation = settings.me.incarnation
     return status
   }
@@ -119,10 +120,12 @@ extension Node {
         limits.append("\(shard): \(behind) log entries are kept for \(follower.member.node), which lacks them")
       }
     }
+    if isForfeit(replica) { limits.append(Problem.forfeit(replica.shard).detail) }
     if let lost = replica.lost {
       limits.append("\(shard): \(settings.me.node) gets a new copy of it, since \(lost.text)")
     }
-    if let incoming = replica.receiving.incoming {
+    // A learner's copy is no loss to anybody.
+    if let incoming = replica.receiving.incoming, replica === system || replica.members.isVoter(settings.me) {
       limits.append(
         "\(shard): a snapshot comes from \(incoming.from): \(incoming.bytes) of \(incoming.offer.bytes) bytes are here")
     }
@@ -140,7 +143,7 @@ extension Node {
   private func replicaStatus(_ replica: Replica) -> ReplicaStatus {
     let raft = replica.raft
     return ReplicaStatus(
-      shard: replica.shard, role: raft.role.text, term: raft.term, leader: replica.leader,
+      shard: replica.shard, role: raft.role.text, term: raft.term, leader: raft.leader?.node,
       commitIndex: raft.commitIndex, appliedIndex: replica.appliedIndex, lastIndex: raft.lastIndex,
       heldByAll: raft.heldByAll, stateHash: replica.stateHash, rows: replica.machine.totals.rows,
       logBytes: journal.liveBytes, logBytesMax: journal.capBytes,
@@ -154,9 +157,10 @@ struct ClusterView {
   let directory: NodeDirectory
   let generation: Generation
   let configuration: Configuration
-  /// Tables whose voters are not those of the system's shard yet.
+  /// Shards with replicas on nodes that have left, or with too few.
   let following: Int
-  let tables: [Table]
+  let catalog: Catalog
+  private let node: Node
   /// In order of node.
   let heard: [NodeStatus]
 
@@ -165,8 +169,13 @@ struct ClusterView {
     directory = node.nodeDirectory
     generation = node.generation
     configuration = node.system.raft.configuration
-    following = node.replicas.count { $0.raft.configuration != node.system.raft.configuration }
-    tables = node.system.machine.catalog.userTables
+    catalog = node.system.machine.catalog
+    self.node = node
+    following = catalog.servingShards.count { [catalog, configuration] record in
+      let wanted = min(Int(catalog.table(record.table)?.description.replicas ?? 0), configuration.voters.count)
+      guard let members = node.replica(record.id)?.members else { return false }
+      return members.voters.count < wanted || !members.members.allSatisfy(configuration.contains)
+    }
     self.heard = heard.sorted { $0.node < $1.node }
   }
 
@@ -182,7 +191,14 @@ struct ClusterView {
 
   private var voters: [NodeID] { configuration.voters.map(\.node) }
   private var healthy: Int { heard.filter { $0.state == "up" && voters.contains($0.node) }.count }
-  private var toleratedFailures: Int { leader == nil ? 0 : max(0, healthy - (voters.count / 2 + 1)) }
+  /// By the shard that is worst off.
+  private var toleratedFailures: Int {
+    let up = heard.filter { $0.state == "up" }.map(\.node)
+    let spare = node.replicas.map(\.members.voters).map { voters in
+      voters.count { up.contains($0.node) } - (voters.count / 2 + 1)
+    }
+    return leader == nil ? 0 : max(0, spare.min() ?? 0)
+  }
 
   private var health: String {
     if leader == nil { return "down" }
@@ -201,7 +217,9 @@ struct ClusterView {
   /// Some of them by name.
   private var tablesWithoutLeader: [String] {
     let led = Set(heard.flatMap(\.replicas).filter { $0.role == "leader" }.map(\.shard))
-    let names = tables.filter { !led.contains($0.id.shard) }.map(\.name)
+    let names = catalog.userTables.filter { table in
+      catalog.shards(of: table.id).contains { !$0.isPending && !led.contains($0.id) }
+    }.map(\.name)
     if names.isEmpty { return [] }
     let more = names.count > 3 ? " and \(names.count - 3) more" : ""
     return ["nobody leads the table \(names.prefix(3).joined(separator: ", "))\(more)"]
@@ -286,7 +304,7 @@ struct ClusterView {
   private func replicaJSON(_ replica: ReplicaStatus) -> [UInt8] {
     var json = JSONObjectWriter()
     json.add("shard", replica.shard.rawValue)
-    json.add("table", tables.first { $0.id.shard == replica.shard }?.name)
+    json.add("table", catalog.table(of: replica.shard)?.name)
     json.add("role", replica.role)
     json.add("term", replica.term.rawValue)
     json.add("leader", replica.leader?.description)
@@ -296,6 +314,11 @@ struct ClusterView {
     json.add("held_by_all_index", replica.heldByAll.rawValue)
     json.add("state_hash", replica.stateHash.map(hex))
     json.add("rows", replica.rows)
+    if replica.role == RaftGroup.Role.leader.text, let report = node.replica(replica.shard)?.place.report {
+      json.add("bytes", report.bytes)
+      json.add("requests_per_second", report.load)
+      if report.hasHotKey { json.add("note", "one hot key, or keys that only grow: no split divides its load") }
+    }
     json.add("log_bytes", replica.logBytes)
     json.add("log_bytes_max", replica.logBytesMax)
     return json.finish()

@@ -10,7 +10,8 @@ import Tables
 //     dropped   nobody finds it ─► its shard is closed: it takes no command any more ─► out of the catalog ─► replicas go
 //
 // The first replicas are named with the table, by data directory. Whoever else applies it makes one that knows of no members: it
-// hears of them from the table's leader when it is to join. A shard's number is that of its table and never comes again, so what
+// hears of them from the table's leader when it is to join. A table's first shard has its number; no number ever comes
+// again, so what
 // is said to or of one that is gone reaches nobody.
 //
 // A table is closed in its own shard's log before it is gone, since some node may still lead that shard and not know of the drop:
@@ -27,11 +28,9 @@ struct TableWork {
   /// Shards that are gone, and the checkpoints that have to end before no start needs their log.
   var gone: [(shard: ShardID, checkpoints: Int)] = []
   /// Those whose closing is asked for, by this leader of the system's shard.
-  var closing: Set<TableID> = []
+  var closing: Set<ShardID> = []
   /// When one that could not be closed is tried again.
   var closeAgainAt = Instant.zero
-  /// The system's members that the tables were told to follow.
-  var membersSeen = LogIndex.zero
 
   init(_ opened: OpenedShards) { (logs, discards) = (opened.logs, opened.leftovers) }
 }
@@ -42,15 +41,12 @@ extension Node {
   /// At the end of each turn, with nearly always nothing to do.
   func followTables() {
     if !tables.discards.isEmpty { discardTrees() }
-    if tables.membersSeen != membersAt {
-      tables.membersSeen = membersAt
-      for replica in replicas { touch(replica) }
-    }
+
     guard tables.catalogSeen != system.machine.catalog.generation else { return }
     let catalog = system.machine.catalog
-    for replica in replicas where replica !== system && catalog.home(replica.table) == nil { forget(replica) }
+    for replica in replicas where replica !== system && catalog.shard(replica.shard) == nil { forget(replica) }
     var made: [Replica] = []
-    for home in catalog.homes where replica(home.table.shard) == nil {
+    for home in catalog.shards(where: { replica($0) == nil }) {
       guard let table = catalog.table(home.table), let replica = make(home, table) else { return begin(made) }
       made.append(replica)
     }
@@ -60,6 +56,8 @@ extension Node {
     }
     tables.catalogSeen = catalog.generation
     begin(made)
+    applyAgain { $0 == .catalog }
+    awaitRoutes()
   }
 
   /// Others make theirs as soon as they know of the table, and a group begins with a majority.
@@ -67,14 +65,24 @@ extension Node {
     guard !made.isEmpty else { return }
     if system.isLeader { stepRaft(system, .commitUrgent) }
     for replica in made {
-      if system.isLeader, replica.raft.term == .zero { stepRaft(replica, .leaderWanted) }
+      if firstLeader(of: replica) == settings.me.node, replica.raft.term == .zero { stepRaft(replica, .leaderWanted) }
       routeWaiting(replica)
     }
   }
 
+  /// Who leads the shard that it is split from, which has its rows first; or is next to the timestamps.
+  private func firstLeader(of new: Replica) -> NodeID? {
+    let catalog = system.machine.catalog
+    let parent = catalog.shard(new.shard).flatMap {
+      $0.isPending ? replica(catalog.shard(of: $0.table, .at($0.span.start))) : nil
+    }
+    let voters = new.raft.configuration.voters.map(\.node)
+    return voters.first { $0 == (parent ?? system).leader } ?? voters.first
+  }
+
   /// Nil when it is to be tried again.
-  private func make(_ home: TableHome, _ table: Table) -> Replica? {
-    let shard = home.table.shard
+  private func make(_ home: ShardRecord, _ table: Table) -> Replica? {
+    let shard = home.id
     do throws(PrepareFailure) { try store.prepareShard(shard) } catch {
       store.endWrite()
       if case .missing(let missing) = error { load(missing, for: .store) }
@@ -87,6 +95,7 @@ extension Node {
     let state = RestoredState(record: record, machine: ShardMachine(table, shard: shard, beside: system.machine))
     let replica = Node.makeReplica(settings, shard, state, log, checkpointed: nil, now)
     add(replica)
+    if let early = reporting.early.removeValue(forKey: shard) { take(early.report, of: replica, by: early.leader) }
     let level = roomLevel
     if level != .ample { stepRaft(replica, .roomChanged(level)) }
     return replica
@@ -101,14 +110,15 @@ extension Node {
   private func forget(_ replica: Replica) {
     endSending(replica)
     replica.isGone = true
-    if replica.hasLostState { attention.lostStates -= 1 }
+    if replica.isDamaged { attention.lostStates -= 1 }
     replica.claimNothing(in: &attention.claims)
     remove(replica)
     tables.discards.append(replica.shard)
     noteGone(replica.shard)
-    let why = "The table was dropped after the request had reached its leader."
+    let why = "The shard was dropped or merged after the request had reached its leader."
     for handle in requests.handles(where: { $0.shard == replica.shard }) {
-      guard let request = requests[handle] else { continue }
+      guard let request = requests[handle], !maybeResend(handle, request) else { continue }
+      if case .gathering = request.stage { continue }
       if request.stage.mayHaveExecuted(write: request.operation.isWrite) {
         finish(handle, Reply(.outcomeUnknown(why)))
       } else {
@@ -168,26 +178,35 @@ extension Node {
     }
     giveUpKeptWhenShort(system)
     renewTimestamps()
+    if now >= jobs.dueAt { runJobs() }
     let leaving = system.machine.catalog.leaving
     guard !leaving.isEmpty, now >= tables.closeAgainAt else { return }
-    for table in leaving where !tables.closing.contains(table) {
-      tables.closing.insert(table)
-      admit(
-        PendingRequest(
-          origin: .closing(table), deadline: now + .seconds(10), shard: table.shard, operation: .closeTable(table),
-          stage: .waitingForLeader))
+    for table in leaving {
+      // Its first shard goes last.
+      let shards = system.machine.catalog.shards(of: table)
+      for shard in shards.dropFirst(shards.count > 1 ? 1 : 0).prefix(64) where tables.closing.insert(shard.id).inserted
+      {
+        guard !shard.isPending else {
+          shardClosed(shard.id, Reply(status: 204))
+          continue
+        }
+        admit(
+          PendingRequest(
+            origin: .closing(shard.id), deadline: now + .seconds(10), shard: shard.id,
+            operation: .steer(shard.id, .close), stage: .waitingForLeader))
+      }
     }
   }
 
-  /// The shard of a table that is being dropped has answered.
-  func tableClosed(_ table: TableID, _ reply: Reply) {
-    guard system.isLeader, tables.closing.contains(table) else { return }
+  /// A shard of a table that is being dropped has answered.
+  func shardClosed(_ shard: ShardID, _ reply: Reply) {
+    guard system.isLeader, tables.closing.contains(shard) else { return }
     guard reply.problem == nil || reply.problem?.code == .tableNotFound else {
-      tables.closing.remove(table)
+      tables.closing.remove(shard)
       tables.closeAgainAt = now + .milliseconds(100)
       return
     }
-    commands.removeTable(table)
+    commands.removeTable(TableID(of: shard))
     proposeOwn(system)
   }
 
@@ -207,8 +226,9 @@ extension Node {
   /// Somebody leads the table: whoever created it can write to it.
   func tableLed(_ replica: Replica) {
     guard requests.count > 0, replica !== system else { return }
-    for handle in requests.handles(where: { $0.stage == .waitingForTable(replica.table) }) {
-      finish(handle, created(replica.table))
+    let table = TableID(of: replica.shard)
+    for handle in requests.handles(where: { $0.stage == .waitingForTable(table) }) {
+      finish(handle, created(table))
     }
   }
 
@@ -221,7 +241,7 @@ extension Node {
 
   /// Who asked for it waits until it is gone.
   func tableRemoved(_ table: TableID) {
-    tables.closing.remove(table)
+    tables.closing.remove(table.shard)
     for handle in requests.handles(where: { $0.stage == .waitingForRemoval(table) }) {
       finish(handle, Reply(status: 204))
     }
@@ -230,7 +250,6 @@ extension Node {
 }
 
 extension Replica {
-  var table: TableID { TableID(of: shard) }
 
   fileprivate func claimNothing(in claims: inout RoomClaim) {
     claims.bytes -= claim.bytes
@@ -241,16 +260,18 @@ extension Replica {
 }
 
 extension TableID {
-  /// The table whose rows a shard has. Not for the system's.
+  /// The shard's number: that of its table, if it is the first one.
   init(of shard: ShardID) { self.init(UInt32(truncatingIfNeeded: shard.rawValue)) }
 }
 
 extension ReplicaRecord {
   /// Of a shard that is only now made, on a node that has applied its table's creation.
-  static func founding(_ home: TableHome, on me: Member) -> ReplicaRecord {
-    let founders = home.founders.map { Member(node: $0.node, incarnation: $0.incarnation) }
-    return ReplicaRecord(
+  static func founding(_ home: ShardRecord, on me: Member) -> ReplicaRecord {
+    let founders = home.founders.map(Member.init)
+    var record = ReplicaRecord(
       appliedIndex: .zero, appliedTerm: .zero, totals: ShardTotals(), configurationIndex: .zero,
       configuration: founders.contains(me) ? Configuration(voters: founders) : .unknown, hardState: HardState())
+    record.isVacant = !home.isFirst
+    return record
   }
 }

@@ -1,3 +1,4 @@
+import Placement
 import Primitives
 import Raft
 import Tables
@@ -33,7 +34,6 @@ extension Node {
   /// Leaves the command in `commands.bytes`.
   private func encode(_ replica: Replica, _ operation: Operation) throws(Refusal) {
     let catalog = replica.machine.catalog
-    assert(replica === system || catalog.allTables.allSatisfy { $0.id.shard == replica.shard }, "a table's own shard")
     switch operation {
     case .put(let path, let body, let condition):
       let table = try catalog.find(path.table)
@@ -82,12 +82,15 @@ extension Node {
   ) throws(Refusal) {
     switch operation {
     case .createTable(let body):
-      let founders = replica.raft.configuration.voters.map {
-        TableHome.Founder(node: $0.node, incarnation: $0.incarnation)
-      }
-      try withBytes(body, []) { (body, _) throws(Refusal) in
-        commands.createTable(try TableDescription.parse(body), founders: founders)
-      }
+      let description = try TableDescription.parse(body)
+      jobs.founded += 1
+      let goal =
+        replica.raft.configuration.goal.isEmpty ? replica.raft.configuration.voters : replica.raft.configuration.goal
+      let (all, count) = (nodeViews, Int(description.replicas))
+      let staying = all.filter { goal.contains($0.member) }
+      let founders = Scheduler.founders(
+        count, among: staying.count > min(count, all.count) / 2 ? staying : all, turn: jobs.founded)
+      commands.createTable(description, founders: founders.map(\.founder))
     case .dropTable(let name):
       let table = try catalog.find(name)
       guard !table.id.isSystem else {
@@ -103,23 +106,25 @@ extension Node {
       guard var record = knownRecord(of: node) else { throw Refusal(.conflict, "The address book has no \(node).") }
       record.isRemoved = true
       try commands.setNode(record)
-    case .holdVersions(let table, let milliseconds):
-      guard catalog.table(table) != nil, replica !== system else { throw noShard(of: table) }
-      commands.hold(milliseconds: milliseconds)
-    case .closeTable(let table):
-      guard replica !== system else { throw noShard(of: table) }
-      commands.close()
+    case .steer(let shard, _) where replica === system || shard != replica.shard: throw noShard(shard)
+    case .steer(_, .hold(let milliseconds, _)): commands.hold(milliseconds: milliseconds)
+    case .steer(_, .close): commands.close()
+    case .steer(_, .reshape(let order)): commands.reshape(try checked(order, replica))
     default: preconditionFailure("only writes are planned")
     }
   }
 
   /// This node may have had no room for its replica yet.
-  private func noShard(of table: TableID) -> Refusal {
-    system.machine.catalog.home(table) == nil
+  private func noShard(_ shard: ShardID) -> Refusal {
+    system.machine.catalog.shard(shard) == nil
       ? Refusal(.tableNotFound, "The table is gone.") : Refusal(.conflict, "The table's shard is not here yet.")
   }
 
-  private func append(_ replica: Replica, _ handle: RequestHandle) {
+  func append(_ replica: Replica, _ handle: RequestHandle) {
+    // Applying decides; this keeps tries that are bound to fail out of the log.
+    if !replica.machine.span.isPristine, commands.bytes.withBytes({ replica.machine.isOfAnotherShard($0) }) {
+      return finish(handle, .staleRoute)
+    }
     let patchedPages = commands.hasPatches ? patchedPages(replica) : 0
     if let problem = wantOfRoom(replica, patchedPages) { return finish(handle, Reply(problem)) }
     guard journal.canAppend else {
@@ -187,10 +192,16 @@ extension Node {
 
   /// The command in `commands`, which nobody waits for.
   func proposeOwn(_ replica: Replica) {
+    batchOwn(replica)
+    proposeBatch(replica)
+  }
+
+  /// The same, with the other commands of this turn.
+  func batchOwn(_ replica: Replica) {
     if !replica.batch.hasRoom(for: commands.bytes) { proposeBatch(replica) }
     replica.batch.append(commands.bytes)
     replica.batchHandles.append(nil)
-    proposeBatch(replica)
+    touch(replica)
   }
 
   /// Older versions age by the log: the leader says how much time has passed, and drops what is old a bounded step at a
@@ -225,6 +236,8 @@ extension Node {
 
   /// There is something old, or what is kept is not what shall be.
   func isHistoryAging(_ replica: Replica) -> Bool {
+    // The log of a new shard has no command that is older than its rows.
+    guard !replica.isVacant else { return false }
     let history = replica.machine.totals.history
     let pins = system.machine.catalog.pins
     return history.records > 0 || history.isKept != (settings.historyRetention > .zero || !pins.isEmpty)
@@ -239,6 +252,7 @@ extension Node {
       if !isFinished { replica.advanceAt = now }
     case .expired(let isFinished): replica.expiry.isUnfinished = !isFinished
     case .tableRemoved(let table): tableRemoved(table)
+    case .jobSet(let id): jobChanged(id)
     case .tableNotFound: tables.closing.removeAll()
     default: break
     }
@@ -254,10 +268,25 @@ extension Node {
       // Nothing was changed, and the catalog now knows better: encode it again.
       requests.setStage(.waitingForLeader, of: handle)
       route(handle)
+    case .held, .reshaped, .cutWanted: finish(handle, steered(request))
+    case .jobSet(let id):
+      jobChanged(id)
+      finish(handle, jobs(.one(id), status: 202))
     case .tableCreated(let description): requests.setStage(.waitingForTable(description.id), of: handle)
     case .tableDropped(let table): requests.setStage(.waitingForRemoval(table), of: handle)
     default: finish(handle, reply(outcome, to: request.operation))
     }
+  }
+
+  private func steered(_ request: PendingRequest) -> Reply {
+    guard let replica = replica(request.shard) else { return Reply(.noQuorum) }
+    if case .steer(_, .hold(_, let epoch)) = request.operation, epoch != replica.machine.span.epoch {
+      return Reply(Problem(.conflict, "A shard is being split or merged."))
+    }
+    noteChanged(replica)
+    var writer = ByteWriter()
+    replica.machine.span.encode(into: &writer)
+    return Reply(status: 200, body: writer.bytes)
   }
 
   private func reply(_ outcome: Tables.Reply, to operation: Operation) -> Reply {
@@ -268,7 +297,8 @@ extension Node {
       var reply = reply(first, to: operation)
       reply.isReplayed = true
       return reply
-    case .keyMismatch, .superseded, .tooManyKeys:
+    case .wrongShard: return .staleRoute
+    case .keyMismatch, .superseded, .tooManyKeys, .jobRefused:
       guard let refusal = outcome.refusal(table: operation.table) else { preconditionFailure("these are refusals") }
       return Reply(problem(refusal, of: operation))
     case .row(let row): return reply(row, to: operation)
@@ -291,7 +321,7 @@ extension Node {
     case .tooManyTables: return Reply(Problem(.tooLarge, "The limit of tables is reached. Drop one first."))
     case .tooManyNodes:
       return Reply(Problem(.tooLarge, "The limit of recorded nodes is reached. Use the number of a removed one."))
-    case .advanced, .expired, .malformed:
+    case .advanced, .expired, .reshaped, .cutWanted, .jobSet, .malformed:
       return Reply(Problem(.internalError, "The command was not understood. Please report this with the request id."))
     }
   }
@@ -331,6 +361,12 @@ extension Node {
     var problem = Problem(refusal, of: operation)
     guard let position = refusal.operation, let place = place(position, in: operation) else { return problem }
     problem.table = place.table
+    if refusal.code == .crossShard, refusal.table == nil, let key = place.key {
+      let other = shard(of: .get(RowPath(table: place.table, key: key), columns: nil))
+      if other != shard(of: operation) {
+        problem.detail += " They are \(shard(of: operation).rawValue) and \(other.rawValue)."
+      }
+    }
     problem.key = place.key.map { String(decoding: $0, as: UTF8.self) }
     return problem
   }

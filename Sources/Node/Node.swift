@@ -8,9 +8,9 @@
 //
 // # Shards
 //
-// The first shard is the system's: the catalog, which says what tables there are. Each table has a shard of its own, made on every
-// node that applies the table's creation, and gone when its removal is applied (Node+Tables.swift). Its voters follow those of the
-// system's shard (Node+Members.swift).
+// The first shard is the system's: the catalog, which says what tables there are. Each table begins with a shard of its own, and has
+// more as it is split (Node+Tables.swift). Every node knows of every shard; its members have the rows (Node+Vacancy.swift). Leaders tell all nodes how
+// their shards are (Node+Reports.swift), and the leader of the system's has them moved, split and merged (Node+Jobs.swift).
 //
 // # The life of a write
 //
@@ -43,7 +43,7 @@
 //
 // # What it does not do (yet)
 //
-// More than one shard for a table. Transactions over several.
+// Transactions over several shards.
 
 import DequeModule
 import Journal
@@ -65,6 +65,9 @@ package final class Node {
   let system: Replica
   var attention = Attention()
   var tables: TableWork
+  var jobs = JobWork()
+  var reporting = Reporting()
+  var routing = Routing()
   var oracle = TimestampOracle()
   var stamping = Stamping()
   var signs = SignsOfLife()
@@ -149,7 +152,7 @@ package final class Node {
     wheel = DeadlineWheel(now: now)
     nodeDirectory = NodeDirectory(settings, system.machine.catalog)
     peers = nodeDirectory.addresses.map { Peer(node: $0.node) }.filter { $0.node != settings.me.node }
-    attention.lostStates = replicas.count { $0.hasLostState }
+    attention.lostStates = replicas.count { $0.isDamaged }
     for replica in replicas { touch(replica) }
     // Of those that the next checkpoint does not hold anew, both superblocks say the same from then on.
     attention.checkpointed = replicas.filter { $0.checkpointed != nil }
@@ -158,7 +161,7 @@ package final class Node {
   func replica(_ shard: ShardID) -> Replica? { byShard[shard] }
 
   func add(_ replica: Replica) {
-    if replica.hasLostState { attention.lostStates += 1 }
+    if replica.isDamaged { attention.lostStates += 1 }
     if !canGetLog(of: replica) { fail("the log of shard \(replica.shard.rawValue) is damaged, and nobody else has it") }
     replicas.append(replica)
     byShard[replica.shard] = replica
@@ -207,6 +210,7 @@ package final class Node {
     var earliest = min(journal.nextDeadline, wheel.nextDeadline, checkpoint.growAgainAt)
     if isOpen, !isClosing {
       earliest = min(earliest, checkpoint.paceAt, scrub.nextAt, attention.nextDeadline)
+      earliest = min(min(earliest, routing.dueAt), min(reporting.dueAt, system.isLeader ? jobs.dueAt : .never))
       if !peers.isEmpty { earliest = min(earliest, signs.dueAt, admission.nextDeadline) }
     }
     if hasMoreToApply || hasMoreToReclaim { earliest = min(earliest, now) }
@@ -266,15 +270,18 @@ package final class Node {
     followTables()
     if recovery.areTablesUntold { recoverTables() }
     leadSystem()
+    if now >= routing.dueAt { routeAgain() }
     forEachTouched {
       proposeBatch($0)
       proposeAdvance($0)
       if $0.hasKeysToExpire { proposeExpiry($0) }
-      followMembers($0)
+      if $0.membersAt != .never { followMove($0) }
     }
     askForTimestamps()
+    sendReportsWhenDue()
     reclaimPages()
     forEachTouched {
+      if $0.isVacant || $0.place.isElsewhere || $0.vacancyAt != .never { tendVacancy($0) }
       askForState($0)
       receiveSnapshot($0)
       sendSnapshots($0)
@@ -315,6 +322,8 @@ package struct NodeStatistics: Sendable {
   package var replies: UInt64 = 0
   package var forwarded: UInt64 = 0
   package var redirected: UInt64 = 0
+  /// Requests that came to a shard that did not have their rows any more, or not yet.
+  package var staleRoutes: UInt64 = 0
   /// Commands of clients, and those that the leader itself proposes in the background.
   package var commandsApplied: UInt64 = 0
   package var ownCommandsApplied: UInt64 = 0

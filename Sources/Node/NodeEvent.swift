@@ -71,6 +71,12 @@ package enum Notice: Equatable, Sendable {
   case steppedDown(ShardID, Term)
   /// This node is no member of the shard any more, by the configuration committed there.
   case removed(ShardID, LogIndex)
+  /// Its rows are given up here, since others have them.
+  case vacated(ShardID)
+  /// A split has given the new shard its rows here.
+  case split(ShardID, into: ShardID)
+  /// A job has begun or has another state, in words.
+  case job(UInt64, String)
   case checkpointBegan
   /// Those shards stand in it anew.
   case checkpointFinished(shards: Int, pages: Int)

@@ -214,7 +214,7 @@ extension Node {
   static func machine(of shard: ShardID, _ record: ReplicaRecord, beside system: ShardMachine) -> ShardMachine {
     guard shard != systemShard else { return ShardMachine(shard: shard, totals: record.totals) }
     return ShardMachine(
-      record.isClosed ? nil : system.catalog.table(TableID(of: shard)), shard: shard, totals: record.totals,
+      record.isClosed ? nil : system.catalog.table(of: shard), shard: shard, totals: record.totals, span: record.span,
       beside: system)
   }
 
@@ -229,6 +229,7 @@ extension Node {
       appliedTerm: record.appliedTerm, committedIndex: state.applied.appliedIndex,
       lastIndex: log?.lastIndex ?? record.appliedIndex, terms: log?.terms ?? [],
       configurations: log?.configurations ?? [], entries: log?.entries ?? [])
+    restored.room = record.isVacant ? .restoring : .ample
     // Whoever has promised anything has a term on record.
     restored.isNew = shard != systemShard && restored.hardState.term == .zero
     (restored.lostThrough, restored.remains) = (log?.lostThrough, log?.remains ?? [])
@@ -240,8 +241,10 @@ extension Node {
       shard: shard, me: settings.me, settings: shard == systemShard ? settings.ofSystem : settings.ofTables,
       restored: restored,
       random: SeededRandom(seed: shard == systemShard ? settings.seed : seed), now: now)
-    return Replica(
+    let replica = Replica(
       shard: shard, raft: raft, machine: state.machine, record: state.applied, checkpointed: checkpointed)
+    replica.place.isElsewhere = shard != systemShard && !raft.configuration.contains(settings.me)
+    return replica
   }
 }
 
@@ -272,7 +275,7 @@ private struct StoredShards {
     system = EarlyShard(machine, record)
     shards[Node.systemShard] = system
     for shard in records.keys.sorted() where shard != Node.systemShard {
-      guard machine.catalog.home(TableID(of: shard)) == nil else { continue }
+      guard machine.catalog.shard(shard) == nil else { continue }
       incoming.append(shard)
       records[shard] = nil
     }

@@ -1,3 +1,4 @@
+import Placement
 import Primitives
 import Raft
 
@@ -19,6 +20,10 @@ package struct NodeSettings: Sendable {
   private(set) var ofTables: SharedRaftSettings
   private(set) var ofSystem: SharedRaftSettings
   package var limits: NodeLimits
+  /// Those of the node that leads the system's shard count.
+  package var placement = PlacementSettings()
+  /// Replicas of a shard are in as many zones as can be.
+  package var zone = ""
   /// How long versions that were replaced or deleted are kept for reads of the past; zero: not at all. The leader's counts.
   package var historyRetention = Nanoseconds.zero
   /// Everything on the disk is read again within this time, and compared; zero: not at all.
@@ -110,6 +115,8 @@ package struct NodeLimits: Sendable {
   /// The outcome of a write with an idempotency key is kept at least so long, in at most so many bytes of each shard.
   package var idempotencyTime = Nanoseconds.seconds(24 * 3600)
   package var idempotencyBytesMax: UInt64 = 1 << 30
+  /// Rows and outcomes of writes in one command of a merge.
+  package var mergeEntriesMax = 128
   /// Deadlines of clients are cut to this.
   package var deadlineMax = Nanoseconds.seconds(120)
 

@@ -19,6 +19,7 @@ enum PeerLimits {
 private enum Kind: UInt8 {
   case raft = 1
   case forward, forwardReply, statusRequest, statusReply, snapshot, stateHash, checkpointing, alive, admission, recovery
+  case report
 }
 
 extension PeerMessage {
@@ -51,6 +52,7 @@ extension PeerMessage {
       writer.write(state.hash)
     case .checkpointing(let time): writer.write(time.rawValue)
     case .alive: break
+    case .report(let report): report.encode(into: &writer)
     case .recovery(let survivors): writer.writeSized(survivors.encoded())
     case .admission(let message): message.encode(into: &writer)
     }
@@ -68,6 +70,7 @@ extension PeerMessage {
     case .stateHash: .stateHash
     case .checkpointing: .checkpointing
     case .alive: .alive
+    case .report: .report
     case .recovery: .recovery
     case .admission: .admission
     }
@@ -130,6 +133,7 @@ extension PeerMessage {
       return .stateHash(shard, StateHash(index: LogIndex(try body.read()), hash: try body.read()))
     case .checkpointing: return .checkpointing(Nanoseconds(try body.read()))
     case .alive: return .alive
+    case .report: return .report(try NodeReport(from: &body))
     case .recovery:
       return .recovery(survivors: try Configuration(decoding: body.readOwned(limit: Configuration.encodedBytesMax)))
     case .admission: return .admission(try AdmissionMessage(from: &body))

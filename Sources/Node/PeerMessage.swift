@@ -23,6 +23,7 @@ package enum PeerMessage: Equatable, Sendable {
   case admission(AdmissionMessage)
   /// To a node of an earlier generation: who belongs to the sender's.
   case recovery(survivors: Configuration)
+  case report(NodeReport)
 }
 
 extension PeerMessage {

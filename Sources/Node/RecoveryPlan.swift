@@ -31,13 +31,14 @@ struct RecoveryPlan {
     guard survivors.contains(node.settings.me) else { throw .removed }
     (self.statuses, self.survivors) = (statuses, survivors)
     generation = Generation(min(node.generation, .last).rawValue + 1)
-    let all = Set(node.replicas.flatMap(\.raft.configuration.members))
+    let all = Set(node.replicas.flatMap(\.members.members))
     lost = Set(all.subtracting(survivors).map(\.node)).subtracting(survivors.map(\.node)).sorted()
     let copies = Dictionary(grouping: statuses.flatMap(\.replicas), by: \.shard)
-    shards = copies.sorted { $0.key < $1.key }.compactMap { id, copies in
+    shards = Set(copies.keys).union(node.shards).sorted().compactMap { id in
+      let copies = copies[id] ?? []
       let isLed = copies.contains { $0.role == RaftGroup.Role.leader.text }
-      if isLed, node.replica(id)?.raft.hasMajority(in: survivors) != false { return nil }
-      return Shard(id, copies, table: id == Node.systemShard ? nil : node.system.machine.catalog.table(TableID(of: id)))
+      if isLed, node.replica(id)?.hasMajority(in: survivors) != false { return nil }
+      return Shard(id, copies, table: node.system.machine.catalog.table(of: id))
     }
   }
 
@@ -113,9 +114,9 @@ extension NodeStatus {
   }
 }
 
-extension RaftGroup {
+extension Replica {
   /// As far as it knows its voters.
   fileprivate func hasMajority(in survivors: [Member]) -> Bool {
-    !configuration.isKnown || isRecovering || configuration.outcome(granted: survivors, refused: []) == .won
+    !members.isKnown || raft.isRecovering || members.outcome(granted: survivors, refused: []) == .won
   }
 }

@@ -40,7 +40,16 @@ final class Replica {
   var applyStall: ApplyStall?
   /// Set while a page of the tree cannot be had: it is neither read nor changed.
   @Boxed var lost: LostState?
-  var hasLostState: Bool { !_lost.isNil }
+  /// It has no rows; and when that is to be looked at again.
+  private(set) var isVacant: Bool
+  var vacancyAt = Instant.never
+  /// It was vacant, and is again after a crash until so many checkpoints have ended.
+  var checkpointsToKeep: UInt8 = 0
+  var isDamaged: Bool { !_lost.isNil }
+  var hasLostState: Bool { isVacant || isDamaged }
+  /// The split that is being applied.
+  var cut: ShardCut?
+  var place = ShardPlace()
   /// Checkpoints that ended since the next command found no room for its pages.
   var checkpointsForRoom = 0
 
@@ -89,11 +98,9 @@ final class Replica {
   var advanceInFlight = false
   var advanceAt = Instant.zero
   var expiry = KeyExpiry()
-  /// The index at which the system's shard got the voters that this one has, too; and when it is looked at again.
-  var membersFollowed = LogIndex.zero
+  /// The voters that this leader was told to work towards; and when it looks at that again.
+  @Boxed var move: Move?
   var membersAt = Instant.never
-  /// The index of the voters without this node for which it has offered its leadership.
-  var handedOverFor = LogIndex.zero
   /// When another kept snapshot may be given up for want of room.
   var giveUpKeptAt = Instant.zero
   private var clockAt: Instant?
@@ -108,7 +115,8 @@ final class Replica {
     appliedTerm = record.appliedTerm
     resumeOrdinal = record.appliedOrdinal
     presentVersion = record.presentVersion
-    stateHash = record.appliedOrdinal == 0 ? record.totals.stateHash : nil
+    isVacant = record.isVacant
+    stateHash = record.appliedOrdinal == 0 && !isVacant ? record.totals.stateHash : nil
     if record.isWrong { lost = LostState(text: "its rows were not those of the majority", isWrong: true, askAt: .zero) }
   }
 
@@ -120,7 +128,7 @@ final class Replica {
       appliedIndex: appliedIndex, appliedOrdinal: appliedOrdinal, appliedTerm: appliedTerm,
       presentVersion: presentVersion, totals: machine.totals, configurationIndex: configuration.index,
       configuration: configuration.configuration, hardState: raft.hardState)
-    record.isClosed = machine.isClosed
+    (record.isClosed, record.isVacant, record.span) = (machine.isClosed, isVacant, machine.span)
     record.isWrong = hasLostState && lost?.isWrong == true
     return record
   }
@@ -142,7 +150,9 @@ final class Replica {
     return older
   }
 
-  var isMoving: Bool { receiving.hasIncoming || sending.hasOutgoing || sending.wantsCheckpoint || hasLostState }
+  var isMoving: Bool {
+    receiving.hasIncoming || sending.hasOutgoing || sending.wantsCheckpoint || isDamaged || checkpointsToKeep > 0
+  }
 
   /// A snapshot that it gets or sends goes on with this page.
   func awaitsPageToMove(_ page: PageID) -> Bool {
@@ -152,7 +162,7 @@ final class Replica {
 
   /// Something waits for the end of the checkpoint under way.
   var awaitsCheckpoint: Bool {
-    applyStall != nil || receiving.isSettling || sending.wantsCheckpoint || hasLostState
+    applyStall != nil || receiving.isSettling || sending.wantsCheckpoint || isDamaged || checkpointsToKeep > 0
   }
 
   /// No checkpoint says yet that the state is wrong: a start would go by it.
@@ -180,7 +190,8 @@ final class Replica {
     if !logGoesOn { installed += 1 }
     self.machine = machine
     (appliedIndex, appliedTerm) = (record.appliedIndex, record.appliedTerm)
-    (stateHash, presentVersion) = (record.totals.stateHash, record.presentVersion)
+    (isVacant, vacancyAt, cut) = (record.isVacant, .never, nil)
+    (stateHash, presentVersion) = (isVacant ? nil : record.totals.stateHash, record.presentVersion)
     comparison = StateComparison()
     if logGoesOn {
       while let first = committed.first, first.index <= appliedIndex { committed.removeFirst() }
@@ -208,7 +219,12 @@ final class Replica {
 
   var isLeader: Bool { raft.isLeader }
   /// Who leads, as far as this node knows.
-  var leader: NodeID? { raft.leader?.node }
+  var leader: NodeID? {
+    guard place.isElsewhere, let term = place.report?.term, raft.leader == nil || raft.term < term else {
+      return raft.leader?.node
+    }
+    return place.leader
+  }
   var leaderName: String? { leader?.description }
   /// It was removed, and nobody whom it could ask is known.
   var isNobody: Bool { raft.removedAt != nil && raft.leader == nil }

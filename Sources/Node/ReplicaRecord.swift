@@ -14,10 +14,11 @@ import Tables
 ///        118     8  index of the configuration
 ///        126     4  length of the configuration, then the configuration
 ///          …     1  flags: 1 the shard is closed, its table was dropped; 2 the rows are not those of the majority;
-///                        4 there is a promise; 8 there have been idempotency keys
+///                        4 there is a promise; 8 there have been idempotency keys; 16 it is vacant; 32 there is a span
 ///          …     8  term of the hard state
 ///          …     1  1 if a vote was cast; then node u32, incarnation u64
 ///          …    16  a promise: index, term (see `HardState`)
+///          …     …  a `ShardSpan`
 ///          …    16  of idempotency keys: clock, bytes
 package struct ReplicaRecord: Equatable, Sendable {
   package var appliedIndex: LogIndex
@@ -33,6 +34,9 @@ package struct ReplicaRecord: Equatable, Sendable {
   package var isClosed = false
   /// The rows are not those of the majority: others are to take their place, and nothing is answered from them.
   package var isWrong = false
+  /// It has no rows here (Node+Vacancy.swift).
+  package var isVacant = false
+  package var span = ShardSpan()
   package var hardState: HardState
 
   private static let formatVersion: UInt8 = 4
@@ -51,7 +55,7 @@ package struct ReplicaRecord: Equatable, Sendable {
     writer.writeBytes(configuration)
     let hasKeys = totals.idempotency != IdempotencyTotals()
     let flags = UInt8((isClosed ? 1 : 0) | (isWrong ? 2 : 0) | (hardState.promised == nil ? 0 : 4))
-    writer.write(hasKeys ? flags | 8 : flags)
+    writer.write(flags | (hasKeys ? 8 : 0) | (isVacant ? 16 : 0) | (span.isPristine ? 0 : 32))
     writer.write(hardState.term.rawValue)
     writer.write(UInt8(hardState.vote == nil ? 0 : 1))
     if let vote = hardState.vote {
@@ -62,6 +66,7 @@ package struct ReplicaRecord: Equatable, Sendable {
       writer.write(promised.index.rawValue)
       writer.write(promised.term.rawValue)
     }
+    if !span.isPristine { span.encode(into: &writer) }
     if hasKeys {
       writer.write(totals.idempotency.clock)
       writer.write(totals.idempotency.bytes)
@@ -100,8 +105,8 @@ package struct ReplicaRecord: Equatable, Sendable {
     let count: UInt32 = try reader.read()
     configuration = try Configuration(decoding: [UInt8](try reader.readBytes(Int(count))))
     let flags: UInt8 = try reader.read()
-    guard flags <= 15 else { throw .invalid("a shard record with unknown flags") }
-    (isClosed, isWrong) = (flags & 1 != 0, flags & 2 != 0)
+    guard flags <= 63 else { throw .invalid("a shard record with unknown flags") }
+    (isClosed, isWrong, isVacant) = (flags & 1 != 0, flags & 2 != 0, flags & 16 != 0)
     let term = try ReplicaRecord.term(&reader)
     let voted = try reader.readFlag()
     var vote: Member?
@@ -112,6 +117,10 @@ package struct ReplicaRecord: Equatable, Sendable {
     hardState = HardState(term: term, vote: vote)
     if flags & 4 != 0 {
       hardState.promised = LogPosition(index: try ReplicaRecord.index(&reader), term: try ReplicaRecord.term(&reader))
+    }
+    if flags & 32 != 0 {
+      span = try ShardSpan(from: &reader)
+      guard !span.isPristine else { throw .invalid("a span of a shard that was never split") }
     }
     guard flags & 8 != 0 else { return }
     (totals.idempotency.clock, totals.idempotency.bytes) = (try reader.read(), try reader.read())

@@ -77,13 +77,16 @@ extension Operation {
     case .takeTimestamps(let count):
       writer.write(UInt8(22))
       writer.writeVarint(UInt64(count))
-    case .holdVersions(let table, let milliseconds):
+    case .steer(let shard, let order):
       writer.write(UInt8(23))
-      writer.writeVarint(UInt64(table.rawValue))
-      writer.writeVarint(UInt64(milliseconds))
-    case .closeTable(let table):
+      writer.writeVarint(shard.rawValue)
+      order.encode(into: &writer)
+    case .job(let order):
       writer.write(UInt8(24))
-      writer.writeVarint(UInt64(table.rawValue))
+      order.encode(into: &writer)
+    case .listJobs(let query):
+      writer.write(UInt8(27))
+      query.encode(into: &writer)
     case .listShards(let table):
       writer.write(UInt8(25))
       writer.writeOptional(table)
@@ -147,12 +150,9 @@ extension Operation {
       let count = try reader.readNumber()
       guard count > 0, count <= UInt32(TimestampOracle.countMax) else { throw .invalid("a count of timestamps") }
       self = .takeTimestamps(count)
-    case 23:
-      let table = TableID(try reader.readNumber())
-      let milliseconds = try reader.readNumber()
-      guard milliseconds <= TableLimits.holdMillisecondsMax else { throw .invalid("a time over its limit") }
-      self = .holdVersions(table, milliseconds: milliseconds)
-    case 24: self = .closeTable(TableID(try reader.readNumber()))
+    case 23: self = .steer(ShardID(try reader.readVarint()), try ShardOrder(from: &reader))
+    case 24: self = .job(try JobOrder(from: &reader))
+    case 27: self = .listJobs(try JobQuery(from: &reader))
     case 25: self = .listShards(table: try reader.readOptionalText())
     case 26 where !isInner:
       let key = IdempotencyKey(
@@ -200,9 +200,9 @@ extension NodesChange {
 }
 
 extension ByteReader {
-  fileprivate mutating func readNode() throws(DecodeError) -> NodeID { NodeID(try readNumber()) }
+  mutating func readNode() throws(DecodeError) -> NodeID { NodeID(try readNumber()) }
 
-  fileprivate mutating func readNumber() throws(DecodeError) -> UInt32 {
+  mutating func readNumber() throws(DecodeError) -> UInt32 {
     guard let number = UInt32(exactly: try readVarint()) else { throw .invalid("a number over 32 bits") }
     return number
   }

@@ -70,10 +70,11 @@ package enum Operation: Equatable, Sendable {
   case pinSnapshot(owner: String, milliseconds: UInt32)
   case releaseSnapshot(Timestamp)
   case listSnapshots
-  /// What a table's shard is asked by the system's: to keep what is replaced, for so many milliseconds, as a moment is about to be
-  /// pinned; and to take no commands any more.
-  case holdVersions(TableID, milliseconds: UInt32)
-  case closeTable(TableID)
+  /// What a table's shard is asked by the system's.
+  indirect case steer(ShardID, ShardOrder)
+  /// Begins or cancels a job.
+  case job(JobOrder)
+  case listJobs(JobQuery)
   /// Hand the shard's leadership to a node.
   case transferLeadership(ShardID, to: NodeID)
   /// `/v1/cluster` and `/v1/nodes`: answered by any node from what the nodes say of themselves.
@@ -86,8 +87,9 @@ package enum Operation: Equatable, Sendable {
   package var isWrite: Bool {
     switch self {
     case .get, .scan, .lookup, .snapshot, .follower, .presentVersion, .takeTimestamps, .listTables, .describeTable,
-      .listShards, .listSnapshots, .clusterStatus, .nodesStatus, .recover:
+      .listShards, .listSnapshots, .listJobs, .clusterStatus, .nodesStatus, .recover:
       false
+    case .steer(_, let order): order.isWrite
     default: true
     }
   }

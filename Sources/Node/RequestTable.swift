@@ -13,13 +13,17 @@ enum Origin: Equatable, Sendable {
   /// This node, for timestamps.
   case timestamps
   /// This node, as the leader of the system's shard: a table that is being dropped is to take no commands any more.
-  case closing(TableID)
+  case closing(ShardID)
+  /// The same, for a job, in this term.
+  case job(UInt64, Term)
+  /// A part of a client's read, by its number.
+  case part(of: RequestHandle, Int)
   /// A request that is answered when all its parts are.
   case whole(RequestHandle)
 
   var isOfNode: Bool {
     switch self {
-    case .client, .peer: false
+    case .client, .peer, .part: false
     default: true
     }
   }
@@ -29,6 +33,10 @@ enum Origin: Equatable, Sendable {
 enum RequestStage: Equatable {
   /// Nobody is known to lead, or whoever was asked did not. Nothing was executed.
   case waitingForLeader
+  /// Its rows were not where the catalog has them. Nothing was executed.
+  case waitingForRoute
+  /// So many parts of the read are not answered.
+  case gathering(Int)
   /// This node leads; a round confirms it, then the request runs (again).
   case waitingForRead
   /// Runs when the replica has applied through the index.
@@ -190,6 +198,8 @@ struct RequestTable {
   /// It is about another shard than was thought.
   mutating func move(_ handle: RequestHandle, to shard: ShardID) {
     guard holds(handle) else { return }
+    _ = takePartial(of: handle)
+    setPrepared(handle, false)
     slots[handle.slot].request?.shard = shard
     slots[handle.slot].request?.isPassedOn = true
   }

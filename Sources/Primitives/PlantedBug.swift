@@ -51,6 +51,10 @@
     case keyNotRecorded = "key-not-recorded"
     /// A node that has sent a write twice takes the refusal of the second for that of both.
     case resendForgotten = "resend-forgotten"
+    /// A shard takes writes to rows that a split or merge has taken from it.
+    case spanIgnored = "span-ignored"
+    /// A merge leaves the outcomes of writes behind.
+    case mergeForgetsKeys = "merge-forgets-keys"
 
     /// The bug of this process. Set once, before anything runs.
     nonisolated(unsafe) package static var planted: PlantedBug?

@@ -352,7 +352,7 @@ package final class Server {
     case .steppedDown(let shard, let term):
       log.log(level: leadership(of: shard), "leads no more", metadata: ["shard": "\(shard)", "term": "\(term)"])
     case .removed(let shard, let index):
-      log.warning("is no member any more", metadata: ["shard": "\(shard)", "index": "\(index)"])
+      log.info("is no member any more", metadata: ["shard": "\(shard)", "index": "\(index)"])
     case .checkpointBegan: checkpoints.began(at: now, until: ring.now())
     case .checkpointFinished(let applied, let pages):
       checkpoints.finished(at: now)
@@ -407,6 +407,10 @@ package final class Server {
       log.error(
         "a copy of a shard's state is damaged: the leader is asked for another",
         metadata: ["shard": "\(shard)", "damage": "\(text)"])
+    case .vacated(let shard):
+      log.info("the shard's rows are given up here: others have them", metadata: ["shard": "\(shard)"])
+    case .split(let shard, let new): log.info("the shard is split", metadata: ["shard": "\(shard)", "new": "\(new)"])
+    case .job(let id, let text): log.info("\(text)", metadata: ["job": "\(id)"])
     case .salvage(let shard, let step): log.warning(step.text, metadata: ["shard": "\(shard)"])
     case .stateRestored(let shard, let index):
       log.info("the copy of the shard's state is whole again", metadata: ["shard": "\(shard)", "applied": "\(index)"])
@@ -546,7 +550,7 @@ extension HandOverReason {
   fileprivate var text: Logger.Message {
     switch self {
     case .noRoom: "has no room and hands over"
-    case .leaving: "this node leaves the cluster: it hands its leadership over"
+    case .leaving: "the shard moves off this node: it hands its leadership over"
     case .slowDisk: "the disk is slow: hands over"
     case .lostState: "its state is damaged: hands over"
     }

@@ -31,6 +31,7 @@ enum InterestingState: Int, CaseIterable {
   case snapshotMade, snapshotGivenUp, snapshotInstalled, crashBesideSnapshot, startWithSnapshot
   case groupQuiescent, quiescentLeaderDied
   case jointAppended, learnerAppended, leaderLeft, removedTold, diskReplaced, onlyVoter
+  case shardSplit, shardsMerged, shardMoved, reshapeGivenUp, jobResumed, rowsVacated, staleRoute, splitMissed
   case oldCopyRefused, ledApart, staleLeaderResumed, slowLeaderHandedOver
   case stateSalvaged, stateReplayed, superblockRotted, snapshotDamaged, divergenceFound, majorityDiedInJoint, overloaded
 
@@ -42,6 +43,14 @@ enum InterestingState: Int, CaseIterable {
 
   var name: String {
     switch self {
+    case .shardSplit: "shard split"
+    case .shardsMerged: "shards merged"
+    case .shardMoved: "replicas moved"
+    case .reshapeGivenUp: "split or merge given up"
+    case .jobResumed: "job ended by another leader than began it"
+    case .rowsVacated: "rows given up by a former member"
+    case .staleRoute: "request that came to the wrong shard"
+    case .splitMissed: "founder of a shard that missed its split"
     case .crashInCheckpoint: "crash in a checkpoint"
     case .tornWrite: "write torn by a crash"
     case .checkpointInEntry: "checkpoint in the middle of an entry"

@@ -35,6 +35,8 @@ enum Fault: Equatable {
   case changeMembers
   /// Somebody gives up the change that is under way.
   case cancelChange
+  /// Somebody has a shard split, merged or moved.
+  case steer
   /// A machine that knows that it was removed gets an empty disk.
   case wipe(Int)
   /// A process that is stopping, or that failed, is gone now at the latest.
@@ -68,6 +70,8 @@ enum Fault: Equatable {
   /// A voter starts on an empty disk; somebody has it take its own place.
   case loseDisk(Victim)
   case takeBack
+  /// The leader of the system's shard crashes or is cut off when it has begun a job.
+  case steerAndLose(crashes: Bool)
   case replace([Victim], by: [Int])
   case flood(Victim, requests: Int)
   case createTables(Int)
@@ -90,6 +94,7 @@ enum DamagedPart { case log, logTail, superblock, leaf }
 struct Ambush {
   var atAcknowledgement: Fault?
   var inJoint: [Int]?
+  var inJob: (@Sendable (Victim) -> Fault)?
   var damagesSnapshot = false
   var changesRow = false
 }
@@ -166,7 +171,7 @@ extension Fault {
 struct FaultPlan {
   let faults: [(time: Instant, fault: Fault)]
 
-  init(random: inout SeededRandom, nodes: Int, duration: Nanoseconds, changesMembers: Bool) {
+  init(random: inout SeededRandom, nodes: Int, duration: Nanoseconds, changesMembers: Bool, steers: Bool = false) {
     var faults: [(time: Instant, fault: Fault)] = []
     let kinds = FaultPlan.drawKinds(&random)
     let count = 6 + Int(random.below(14))
@@ -181,6 +186,7 @@ struct FaultPlan {
     faults += FaultPlan.fullDisks(after: random, nodes, duration)
     faults += FaultPlan.rot(after: random, nodes, duration)
     if changesMembers { faults += FaultPlan.members(after: random, nodes, duration) }
+    if steers { faults += (0..<50).map { _ in (FaultPlan.moment(&random, duration), .steer) } }
     self.faults = faults.sorted { $0.time < $1.time }
   }
 

@@ -157,6 +157,10 @@ extension Simulation {
     // Quiescent in every longer pause, or only in a lull.
     if options.seed % 2 == 0 { settings.raft.quiesceAfter = .milliseconds(70) }
     settings.raft.leases = traits.hasLeases
+    (settings.placement.splitBytes, settings.placement.deadAfter, settings.limits.mergeEntriesMax) = (
+      60_000, .seconds(3), 8
+    )
+    (settings.placement.coolDown, settings.placement.mergeAfter) = (.milliseconds(500), .seconds(4))
     settings.historyRetention = traits.historyRetention
     settings.scrubEvery = .seconds(1 + options.seed % 3)
     return settings

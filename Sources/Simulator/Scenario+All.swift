@@ -3,7 +3,9 @@ import Primitives
 // The failure modes of Docs/Testing.md, each as a scenario or several.
 
 extension Scenario {
-  package static let all = (damage + identity + network + time + members + resources).sorted { $0.mode < $1.mode }
+  package static let all = (damage + identity + network + time + members + placement + resources).sorted {
+    $0.mode < $1.mode
+  }
 
   /// Somebody notices, and another one leads.
   private static let failover = Nanoseconds.seconds(2)
@@ -121,6 +123,31 @@ extension Scenario {
     ) {
       $0.at(5, .sever(.node(2), .incoming, $0.duration))
       $0.at(8, .replace([.node(2)], by: []))
+    },
+  ]
+
+  private static let placement: [Scenario] = [
+    Scenario(
+      13, "everything-changes-at-once", shows: [.shardSplit, .shardsMerged, .shardMoved, .rowsVacated, .staleRoute],
+      traits: {
+        ($0.hasChurn, $0.hasPlacement, $0.hasIdempotencyKeys, $0.readsThePast, $0.historyRetention) = (
+          true, true, true, false, .zero
+        )
+      },
+      script: {
+        $0.every(1, .steer)
+        $0.every(4, .changeMembers)
+        $0.every(5, .isolate(.leader, .seconds(2)), .crash(.leader, .logWrites(2), restartAfter: .seconds(1)))
+      }),
+    Scenario(
+      17, "split-beside-snapshot", shows: [.shardSplit, .splitMissed, .snapshotInstalled],
+      traits: { ($0.hasPlacement, $0.isLogShort, $0.hasMishaps, $0.keys) = (true, true, true, 150) },
+      script: {
+        $0.every(1, .steer)
+        $0.every(7, .isolate(.follower, .seconds(5)))
+      }),
+    Scenario(37, "placement-away", shows: [.jobResumed], traits: { ($0.hasPlacement, $0.founders) = (true, 5) }) {
+      $0.every(3, .steerAndLose(crashes: true), .steerAndLose(crashes: false))
     },
   ]
 

@@ -7,10 +7,12 @@ import Primitives
 extension Simulation {
   /// The table that all clients use, created before anything else through the first node.
   func createTable() {
+    let description = Workload.description(
+      of: Workload.table, replicas: traits.hasPlacement ? 3 : 5, autoSplits: traits.hasPlacement && traits.autoSplits)
     requestNumber += 1
     let request = ClientRequest(
       number: requestNumber, client: Client.founderIndex, node: 0,
-      operation: .createTable(body: Array(Workload.description(of: Workload.table).utf8)),
+      operation: .createTable(body: Array(description.utf8)),
       timeout: .seconds(10))
     queue.add(.requestArrives(request), at: now + .milliseconds(900))
   }

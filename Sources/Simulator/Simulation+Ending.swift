@@ -2,6 +2,7 @@ import Checkers
 import Node
 import Primitives
 import Raft
+import Tables
 
 // The end of a run: everything heals, and then everything must be well.
 
@@ -77,11 +78,14 @@ extension Simulation {
         let configuration = view.raft.configuration
         let goal = configuration.isSettled ? "" : " to \((configuration.goal + configuration.outgoing).map(\.node))"
         return "\(shard) \(view.raft.role) \(view.raft.term) applied \(view.appliedIndex) of \(view.raft.lastIndex)"
-          + " by \(configuration.voters.map(\.node))\(goal)"
+          + " by \(configuration.voters.map(\.node))\(goal)\(view.isVacant ? " vacant" : "")"
       }
       return "\(machine.id): \(shards?.joined(separator: "; ") ?? "down")"
     }
-    return places.joined(separator: "\n")
+    let jobs = leader(of: Node.systemShard)?.node?.catalog.jobs.filter { !$0.isOver }.map {
+      "job \($0.id): \($0.kind) \($0.shards) \($0.members.map(\.node))"
+    }
+    return (places + (jobs ?? [])).joined(separator: "\n")
   }
 
   /// All probes were answered, and every replica has applied the same, all of it: each shard at some moment, since of many one or
@@ -92,22 +96,33 @@ extension Simulation {
     guard allTablesAnswered else { return false }
     let nodes = members.compactMap(\.node)
     guard let first = nodes.first, nodes.allSatisfy({ $0.shards.count == first.shards.count }) else { return false }
+    guard first.catalog.jobs.allSatisfy({ $0.isOver || $0.kind == .drain }) else { return false }
+    checkSpans(first.catalog)
     for shard in first.shards where settled[shard] != first.raft.configuration {
-      guard isSettled(shard, nodes, like: first.raft.configuration) else { continue }
+      guard let holders = holders(of: shard, as: first) else { continue }
       settled[shard] = first.raft.configuration
-      checkReplicas(of: shard, nodes)
+      checkReplicas(of: shard, holders)
     }
     return nodes.allSatisfy { $0.lostStates + $0.lostLogs == 0 }
       && first.shards.allSatisfy { settled[$0] == first.raft.configuration }
   }
 
-  private func isSettled(_ shard: ShardID, _ nodes: [Node], like configuration: Configuration) -> Bool {
-    let views = nodes.compactMap { $0.view(of: shard) }
-    guard let first = views.first, views.count == nodes.count else { return false }
-    return views.allSatisfy {
-      $0.raft.configuration == configuration && configuration.isSettled && $0.appliedIndex == first.appliedIndex
-        && $0.raft.lastIndex == first.raft.lastIndex && $0.isBetweenEntries
+  /// Its voters, once they are as many as it is to have, have applied all, and are the only members with rows of it.
+  private func holders(of shard: ShardID, as node: Node) -> [Node]? {
+    guard let leader = leader(of: shard)?.node?.view(of: shard), case let configuration = leader.raft.configuration,
+      configuration.isSettled
+    else { return nil }
+    let holders = members.filter { configuration.voters.contains(member($0)) }.compactMap(\.node)
+    let wanted = min(members.count, node.catalog.table(of: shard).map { Int($0.description.replicas) } ?? .max)
+    let span = node.catalog.shard(shard)?.span ?? ShardSpan()
+    let isEven = members.allSatisfy { machine in
+      guard let view = machine.node?.view(of: shard) else { return false }
+      guard configuration.contains(member(machine)) else { return view.totals.rows == 0 }
+      return view.raft.configuration == configuration && view.appliedIndex == leader.appliedIndex
+        && view.raft.lastIndex == leader.raft.lastIndex
+        && view.isBetweenEntries && !view.isVacant && view.span == span
     }
+    return isEven && holders.count == wanted && configuration.voters.count == wanted ? holders : nil
   }
 
   func probeAnswered(_ number: UInt64, _ reply: NodeReply) {
@@ -148,6 +163,7 @@ extension Simulation {
   func countNode(_ machine: Machine) {
     guard let statistics = machine.node?.statistics else { return }
     counters.pageMisses += statistics.pageMisses
+    counters.states[InterestingState.staleRoute.rawValue] += statistics.staleRoutes
     counters.forwarded += statistics.forwarded
     counters.readRounds += statistics.readRounds
     counters.scrubbedPages += statistics.scrubbedPages

@@ -37,6 +37,10 @@ extension Simulation {
       network.slowPerMille = 0
     case .transfer(let to): transfer(to: to)
     case .changeMembers: changeMembers()
+    case .steer: steer()
+    case .steerAndLose(let crashes):
+      ambush.inJob = { crashes ? .crash($0, .atOnce, restartAfter: .seconds(1)) : .isolate($0, .seconds(2)) }
+      steer()
     case .cancelChange: ask(.changeMembers(.cancel), after: .microseconds(100))
     case .wipe(let index): wipe(machines[index])
     case .stop(let victim, let outage): stop(machine(victim), restartAfter: outage)

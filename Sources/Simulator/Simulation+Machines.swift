@@ -78,7 +78,13 @@ extension Simulation {
     case .handsOver(_, _, .slowDisk): counters.count(.slowLeaderHandedOver)
     case .scrubDamage(let text, let outcome): damageReported(machine, text, outcome)
     case .stateLost(_, let text): stateLost(machine, text)
-    case .stateRestored: counters.count(.stateRestored)
+    case .stateRestored(let shard, _):
+      let record = machine.node?.catalog.shard(shard)
+      counters.count(
+        record?.isFirst == false && record?.founders.contains { $0.node == machine.id } == true
+          ? .splitMissed : .stateRestored)
+    case .job(let id, _): jobChanged(id, at: machine)
+    case .vacated: counters.count(.rowsVacated)
     case .salvage(_, .fits): counters.count(.stateSalvaged)
     case .salvage(_, .fitsAfterReplay): counters.count(.stateReplayed)
     case .scrubFinished: checkRot(machine)

@@ -92,7 +92,7 @@ extension Simulation {
   private func observe(_ sight: Sight) {
     let (machine, raft, seen) = (sight.machine, sight.raft, sight.seen)
     if seen.life != machine.life { begin(sight) }
-    if hasChurn { observeMembers(sight) }
+    observeMembers(sight)
     if sight.view.installed != seen.installed { observeInstalled(sight) }
     if !raft.isLeader || seen.isLeader { observeEntries(sight) }
     if raft.isHardStateDurable, raft.hardState != seen.hardState {
@@ -185,6 +185,7 @@ extension Simulation {
 
   private func compareState(_ sight: Sight) {
     let (machine, view) = (sight.machine, sight.view)
+    guard !view.isVacant else { return }
     if view.isBetweenEntries, view.stateHash != view.totals.stateHash {
       fail("the state hash is that of the applied index", "\(machine.id) \(sight.shard) at \(view.appliedIndex)")
     }
@@ -200,7 +201,7 @@ extension Simulation {
   /// Whoever has applied as much goes by the same voters.
   private func compareConfiguration(_ sight: Sight) {
     let applied = sight.raft.appliedConfiguration
-    guard hasChurn, applied.configuration.isKnown, sight.view.isBetweenEntries else { return }
+    guard applied.configuration.isKnown, sight.view.isBetweenEntries else { return }
     let seen = sight.seen
     if seen.hashed.index != applied.index || seen.hashed.configuration != applied.configuration {
       seen.hashed = (applied.index, applied.configuration)

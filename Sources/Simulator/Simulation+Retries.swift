@@ -67,6 +67,8 @@ extension Simulation {
     }
     guard var first = write.ignored else { return }
     first.isReplayed = true
+    // Its text names the shards as they are now.
+    if first.problem?.code == .crossShard { first.problem?.detail = reply.problem?.detail ?? "" }
     if reply != first { fail("exactly once", "a repeat got \(reply), the first try \(first)") }
   }
 }

@@ -49,7 +49,8 @@ extension Simulation {
   func rotLog(_ machine: Machine) {
     defer { machine.logWrites = [] }
     guard traits.hasMishaps, machine.original == nil else { return }
-    guard !hasChurn, machines.contains(where: { $0 !== machine && hasAll($0, that: machine) }) else { return }
+    guard !hasChurn, !traits.hasPlacement, machines.contains(where: { $0 !== machine && hasAll($0, that: machine) })
+    else { return }
     guard random.chance(1, outOf: 6), let last = machine.logWrites.map(\.id).max() else { return }
     let older = machine.logWrites.filter { $0.id + Self.logWritesInFlight < last }.sorted { $0.id < $1.id }
     guard !older.isEmpty else { return }
@@ -114,7 +115,9 @@ extension Simulation {
   /// A page that only the disk has, and another machine its content.
   private func rotBeyondMemory(_ machine: Machine, _ node: Node) {
     // Where members change the damage may be found when nobody else is left.
-    guard !hasChurn, machines.allSatisfy({ $0 === machine || $0.isUp && hasItsStates($0) }) else { return }
+    guard !hasChurn, !traits.hasPlacement, machines.allSatisfy({ $0 === machine || $0.isUp && hasItsStates($0) }) else {
+      return
+    }
     guard let (shard, page) = node.pageOnDiskOnly(after: Int(random.below(64))),
       let raft = node.view(of: shard)?.raft, raft.configuration.isSettled, raft.configuration.voters.count > 2
     else { return }

@@ -18,6 +18,10 @@ extension Simulation {
       return (.get(path, columns: nil), [(key, .get)])
     }
     switch clients[index].random.below(traits.readsThePast ? 100 : 96) {
+    case 0..<5 where traits.hasPlacement:
+      let keys = [0, 7, 3].map { (key + $0) % traits.keys }
+      let body = #"{"table":"\#(Workload.table)","keys":\#(keys.map(Workload.keyName))}"#
+      return (.lookup(body: Array(body.utf8)), keys.map { ($0, .get) })
     case 0..<40: return (.get(path, columns: nil), [(key, .get)])
     case 40..<68:
       let (value, body) = drawRow(index)

@@ -18,6 +18,8 @@
 // In a fifth of the seeds there are five nodes. In two fifths two more machines than founders stand ready, and somebody has members join, leave and replaced all the time;
 // who was removed and knows it may get an empty disk.
 //
+// In half of the seeds shards are split, merged and moved meanwhile.
+//
 // `Traits` says which seed has what. A `Scenario` is one failure mode by name, in place of the drawn plan.
 //
 // In a build of its own (`PLANTED_BUGS`) `simulate --bug NAME` plants a bug, to show that the weather is bad enough.
@@ -49,6 +51,8 @@ package struct SimulationOptions: Sendable {
   package var tellsStory = false
   /// In place of drawn faults: see Failovers.swift.
   package var killsLeaders = false
+  /// Every seed has shards split, merged and moved.
+  package var placesAlways = false
   /// Likewise.
   package var scenario: Scenario?
   /// Of the faults that the seed draws, only these, by number; nil: all. See Shrinking.swift.
@@ -107,6 +111,8 @@ final class Simulation {
   var cluster: FoundedCluster
   let traits: Traits
   var hasChurn: Bool { traits.hasChurn }
+  /// By job: the process that began it.
+  var jobsBegunBy: [UInt64: (machine: Int, life: UInt64)] = [:]
   var ambush = Ambush()
   /// The one of `Traits.hasBadMemory`.
   var badMachine: Machine?
@@ -155,7 +161,9 @@ final class Simulation {
     createTable()
     if options.killsLeaders { return FaultPlan(killingLeadersFor: options.duration, random: &random) }
     if let scenario = options.scenario { return FaultPlan(scenario, random: &random, duration: options.duration) }
-    return FaultPlan(random: &random, nodes: machines.count, duration: options.duration, changesMembers: hasChurn)
+    return FaultPlan(
+      random: &random, nodes: machines.count, duration: options.duration, changesMembers: hasChurn,
+      steers: traits.hasPlacement)
   }
 
   private func runToEnd() {

@@ -69,6 +69,7 @@ extension SimulationOptions {
   package var command: String {
     let usual = SimulationOptions(seed: seed)
     var words = ["simulate --seed \(seed)"]
+    if placesAlways { words.append("--placement") }
     if let scenario { words.append("--scenario \(scenario.name)") }
     if duration != usual.duration { words.append("--seconds \(duration.rawValue / 1_000_000_000)") }
     if operationsMin != usual.operationsMin { words.append("--operations \(operationsMin)") }

@@ -7,6 +7,9 @@ struct Traits {
   /// Two more machines than founders stand ready, and members change.
   var hasChurn: Bool
   var hasLeases: Bool
+  /// The clients' table has three replicas, however many nodes there are, and its shards are split, merged and moved; by their size too.
+  var hasPlacement: Bool
+  var autoSplits: Bool
   /// Processes also end at the moments that matter most, and logs rot between two of them.
   var hasMishaps = true
 
@@ -55,6 +58,8 @@ struct Traits {
     founders = seed % 5 == 4 ? 5 : 3
     hasChurn = seed % 5 == 0 || seed % 5 == 3
     hasLeases = seed % 13 != 12
+    hasPlacement = (options.placesAlways || seed % 17 % 2 == 1) && !options.killsLeaders && options.scenario == nil
+    autoSplits = seed % 19 < 6
     tablesMax = seed % 25 == 7 ? 300 : seed % 3 == 2 ? 5 : 0
     hasIdempotencyKeys = seed % 11 < 5
     hasLulls = seed % 4 == 2
@@ -64,6 +69,9 @@ struct Traits {
     missChance = seed % 4 == 0 ? 0 : 20 + seed % 7 * 20
     checkpointLogBytes = seed % 5 == 2 || appliesSlowly ? 16 << 10 : 192 << 10
     historyRetention = .seconds([2, 0, 10, 60][Int(seed % 4)])
+    // Shards that keep older versions are not merged.
+    if hasPlacement, seed % 23 % 2 == 0 { (readsThePast, historyRetention) = (false, .zero) }
+    if hasPlacement, seed % 29 < 8 { keys = 150 }
     if options.killsLeaders { (hasChurn, tablesMax, hasLulls, isSteady) = (false, 0, false, true) }
     guard let scenario = options.scenario else { return }
     (founders, hasChurn, hasMishaps, tablesMax) = (3, false, false, 0)

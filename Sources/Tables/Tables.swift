@@ -29,6 +29,7 @@
 //   system's own in the first one, one of a user's in each other. (`Schema/`)
 // - *State key*: kind byte, table id, key. *Stored value*: version, row. (`Schema/StateKey.swift`)
 // - *Command* and *Reply*: binary, with a format version. (`Commands/`)
+// - *Span*: the keys that a shard has. *Job*: a split, merge or move, as the catalog has it. (`Shards/`)
 // - *Idempotency record*: the outcome of a write that may be sent again. (`Idempotency/`)
 //
 // The byte layouts stand in Docs/Formats-tables.md; golden-bytes tests fail when they change.
@@ -43,7 +44,7 @@
 //
 // # What it does not do
 //
-// No schema change of an existing table (its version is 1 until there is one), no range over several shards. Older versions
+// No schema change of an existing table (its version is 1 until there is one). Older versions
 // (`History/`) are of rows: a snapshot of a table that was dropped since is not found, and nothing pins one. Text sorts by its
 // UTF-8 bytes; there is no collation.
 
@@ -67,6 +68,13 @@ package enum TableLimits {
   /// Bytes of its JSON, which stands beside it in the catalog: both fit into a row. Escapes can make six bytes of one.
   package static let descriptionJSONBytesMax = 512 << 10
   package static let tablesMax = 10_000
+  /// Of tables that are split, all together.
+  static let shardsMax = 10_000
+  static let hashShardsMax = 256
+  package static let replicasMax = 9
+  /// Jobs under way; and with those that have ended and are remembered.
+  package static let runningJobsMax = 256
+  static let jobsMax = 1024
   package static let lookupKeysMax = 10_000
   /// Keys of a lookup whose pages are looked for together.
   static let keysAheadMax = 1_000

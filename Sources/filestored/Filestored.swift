@@ -37,6 +37,8 @@ struct Filestored: ParsableCommand {
   var scrubEvery: String?
   @Option(help: "Most bytes on disk.") var diskLimit: String?
   @Option(help: "Key for encryption at rest.") var encryptionKeyFile: String?
+  @Option(help: "Nodes of one zone may fail together: replicas are spread over zones.") var zone: String?
+  @Option(help: "Split, merge and spread shards unasked: on or off.") var balance: String?
   @Option(help: "Fault injection, for tests: on or off.") var faults: String?
   @Option(help: "Plain text, on loopback only: on or off.") var insecure: String?
   @Option(help: "Level of the log (debug, info, warning, error), or LEVEL:FILE.") var log: String?
@@ -52,7 +54,7 @@ struct Filestored: ParsableCommand {
       (.key, key), (.peers, peers), (.cores, cores), (.lanes, lanes), (.pin, pin), (.memory, memory),
       (.leases, leases), (.busyPoll, busyPoll), (.historyRetention, historyRetention), (.scrubEvery, scrubEvery),
       (.diskLimit, diskLimit), (.encryptionKeyFile, encryptionKeyFile), (.faults, faults), (.insecure, insecure),
-      (.log, log),
+      (.zone, zone), (.balance, balance), (.log, log),
     ]
     return given.compactMap { setting, text in text.map { (setting, $0) } }
   }

@@ -444,9 +444,11 @@ final class Harness {
     return rest.bytes
   }
 
+  /// On every node.
   static let createTable = Operation.createTable(
     body: Array(
-      #"{"name":"t","columns":[{"name":"k","type":"text"},{"name":"v","type":"int64"}],"primary_key":["k"]}"#.utf8))
+      #"{"name":"t","columns":[{"name":"k","type":"text"},{"name":"v","type":"int64"}],"primary_key":["k"],"replicas":9}"#
+        .utf8))
   static func put(_ value: Int) -> Operation {
     .put(RowPath(table: "t", key: Array("a".utf8)), body: Array("{\"v\":\(value)}".utf8), .none)
   }

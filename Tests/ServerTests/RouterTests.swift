@@ -157,9 +157,7 @@ import Transport
     #expect(refusal(.get, "/v1/tables", [.fsTransaction: "1"]) == .notSupported)
     #expect(refusal(.get, "/v1/tables", unknown: "fs-nonsense") == .invalidArgument)
     #expect(refusal(.patch, "/v1/tables/t", body: "{}") == .notSupported)
-    for path in [
-      "/v1/jobs", "/v1/events", "/v1/transactions", "/v1/sql", "/v1/nodes/n1/drain",
-    ] {
+    for path in ["/v1/transactions", "/v1/sql"] {
       #expect(refusal(.get, path) == .notSupported, "\(path)")
     }
   }

@@ -55,7 +55,7 @@ import Testing
   }
 
   @Test func everyFailureModeOfReplicationHasAScenario() {
-    let modes = Array(1...12) + Array(14...16) + Array(18...25) + [35, 36, 38, 39]
+    let modes = Array(1...25) + Array(35...39)
     #expect(Set(Scenario.all.map(\.mode)) == Set(modes))
     #expect(Set(Scenario.all.map(\.name)).count == Scenario.all.count)
     for scenario in Scenario.all {

@@ -86,12 +86,12 @@ import Testing
     check(
       table("\(a),{\"name\":\"b\",\"type\":\"timestamp\",\"nullable\":true,\"default\":\"now\"}"), .typeMismatch,
       column: "b")
-    check(table(a, rest: ",\"partition\":\"hash\""), .notSupported)
+    check(table(a, rest: ",\"partition\":\"hash\",\"shards\":257"), .invalidArgument)
     check(table(a, rest: ",\"partition\":\"x\""), .invalidArgument)
     check(table(a, rest: ",\"shards\":2"), .notSupported)
     check(table(a, rest: ",\"shards\":0"), .invalidArgument)
     check(table(a, rest: ",\"shards\":\"1\""), .invalidArgument)
-    check(table(a, rest: ",\"replicas\":5"), .notSupported)
+    check(table(a, rest: ",\"replicas\":10"), .invalidArgument)
     check(table(a, rest: ",\"replicas\":1.5"), .invalidArgument)
     check(table(a, rest: ",\"ttl\":5"), .invalidArgument)
     let many = (0...1000).map { "{\"name\":\"c\($0)\",\"type\":\"text\"}" }.joined(separator: ",")
@@ -125,12 +125,12 @@ import Testing
   }
 
   @Test func systemTablesHaveTheirFixedDescriptions() {
-    #expect(SystemTables.all.map(\.id.rawValue) == [1, 2, 4, 5, 6])
-    let names = ["fs_tables", "fs_settings", "fs_revoked", "fs_nodes", "fs_snapshots"]
+    #expect(SystemTables.all.map(\.id.rawValue) == [1, 2, 4, 5, 6, 7, 8])
+    let names = ["fs_tables", "fs_settings", "fs_revoked", "fs_nodes", "fs_snapshots", "fs_shards", "fs_jobs"]
     #expect(SystemTables.all.map(\.name) == names)
     let all = SystemTables.all.flatMap { $0.description.encoded() }
     #expect(all.withUnsafeBytes { stableHash($0) } == systemTablesHash)
   }
 }
 
-private let systemTablesHash: UInt64 = 5_669_391_134_679_827_481
+private let systemTablesHash: UInt64 = 3_067_265_538_914_990_498

@@ -23,8 +23,8 @@ condition-failed wrong-node stale-route overloaded internal not-supported no-quo
 deadline-exceeded""".split()
 NOT_MET = {
     "internal": "always a bug",
-    "stale-route": "no shard is split yet",
-    "job-not-found": "no jobs yet", "node-in-use": "a node that has a replica is a conflict",
+    "stale-route": "nodes route again by themselves",
+    "job-not-found": "an unknown job is not-found", "node-in-use": "a node that has a replica is a conflict",
     "transaction-not-found": "no transactions yet", "transaction-expired": "no transactions yet",
     "deadlock": "no transactions yet", "write-conflict": "no transactions yet",
 }
@@ -147,10 +147,9 @@ class A1_Tables(Case):
 
     def test_what_is_not_built_is_501(self):
         base = {"name": "y", "columns": [{"name": "k", "type": "text"}], "primary_key": ["k"]}
-        for more in ({"partition": "hash"}, {"shards": 2}, {"replicas": 5}):
-            self.expect(501, "not-supported", "POST", "/v1/tables", {**base, **more})
+        self.expect(501, "not-supported", "POST", "/v1/tables", {**base, "shards": 2})
         self.expect(501, "not-supported", "PATCH", "/v1/tables/t", {})
-        for path in ("/v1/jobs", "/v1/events", "/v1/sql", "/v1/transactions"):
+        for path in ("/v1/sql", "/v1/transactions"):
             self.expect(501, "not-supported", "GET", path)
         self.expect(501, "not-supported", "GET", "/v1/tables/t/rows/a", headers={"fs-transaction": "1"})
 

@@ -9,10 +9,11 @@ import schemathesis
 from schemathesis.specs.openapi import checks
 
 ORDER = """createTable listTables getTable changeTable putRow updateRow getRow scan lookup batch deleteRow keepSnapshot listSnapshots
-releaseSnapshot listShards dropTable transferLeadership getCluster recordNode changeMembers listNodes cancelChange forgetNode revoke
+releaseSnapshot transferLeadership listShards splitShard mergeShard moveShard dropTable drainNode listJobs getJob cancelJob listEvents
+getCluster recordNode changeMembers listNodes cancelChange forgetNode revoke
 planRecovery recover injectFaults describeAPI alive ready metrics""".split()
-# Not built; needs the setting `faults`; needs a lost majority.
-REFUSED = {"changeTable": 501, "injectFaults": 403, "recover": 409}
+# Not built; needs the setting `faults`; needs a lost majority; needs a fourth member.
+REFUSED = {"changeTable": 501, "injectFaults": 403, "recover": 409, "moveShard": 404}
 CHECKS = [checks.status_code_conformance, checks.content_type_conformance, checks.response_headers_conformance,
           checks.response_schema_conformance]
 
@@ -24,10 +25,11 @@ operations = {
     one["operationId"]: (path, method, one)
     for path, methods in description["paths"].items() for method, one in methods.items() if method != "parameters"}
 assert sorted(operations) == sorted(ORDER), "each operation has its place in the order"
-segments = {"table": "packages", "key": "bash", "shard": 1, "node": "n4"}
+segments = {"table": "packages", "key": "bash", "shard": 1}
 
 for name in ORDER:
     path, method, operation = operations[name]
+    segments["node"] = "n3" if name == "drainNode" else "n4"
     body = {"body": operation["requestBody"]["content"]["application/json"]["example"]} if "requestBody" in operation else {}
     case = schema[path][method].Case(path_parameters={key: text for key, text in segments.items() if f"{{{key}}}" in path}, **body)
     for _ in range(100):
@@ -38,3 +40,7 @@ for name in ORDER:
     assert answer.status_code < 300 or answer.status_code == REFUSED.get(name), (name, answer.text)
     if name == "keepSnapshot":
         segments["snapshot"] = answer.json()["snapshot"]
+    if name == "listShards":
+        segments["shard"] = next(one["id"] for one in answer.json()["shards"] if one["table"] == segments["table"])
+    if name == "drainNode":
+        segments["job"] = answer.json()["id"]

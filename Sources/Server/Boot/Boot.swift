@@ -178,6 +178,7 @@ package enum Boot {
       seed: Entropy.number())
     settings.scheme = configuration.scheme
     settings.raft.leases = configuration.leases
+    (settings.zone, settings.placement.balances) = (configuration.zone, configuration.balance)
     settings.historyRetention = configuration.historyRetention
     settings.scrubEvery = configuration.scrubEvery
     let memoryBudget = MemoryBudget(configuration)

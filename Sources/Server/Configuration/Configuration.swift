@@ -22,6 +22,10 @@ package struct Configuration: Sendable {
   /// Of clients and other nodes, at once.
   package var connections = 1024
   package var leases = true
+  /// Nodes of one zone may fail together.
+  package var zone = "default"
+  /// Shards are split, merged and spread by the cluster itself.
+  package var balance = true
   /// How long the loop polls before it sleeps while clients work; zero: never.
   package var busyPoll = Nanoseconds.microseconds(200)
   /// How long versions of rows that were replaced or deleted can still be read; zero: not at all.
@@ -106,6 +110,8 @@ package struct Configuration: Sendable {
     case .memory: memory = try parseMemory(text)
     case .connections: connections = try parseCount(text, in: 16...65_536)
     case .leases: leases = try parseSwitch(text)
+    case .zone: zone = try parseZone(text)
+    case .balance: balance = try parseSwitch(text)
     case .busyPoll: busyPoll = try parseBusyPoll(text)
     case .historyRetention: historyRetention = try parseRetention(text)
     case .scrubEvery: scrubEvery = try parseScrubTime(text)
@@ -285,6 +291,8 @@ extension Configuration {
       case .memory: formatSize(memory)
       case .connections: String(connections)
       case .leases: leases ? "on" : "off"
+      case .zone: formatText(zone)
+      case .balance: balance ? "on" : "off"
       case .busyPoll: busyPoll == .zero ? "off" : "\(busyPoll.rawValue / 1000)us"
       case .historyRetention: historyRetention == .zero ? "off" : formatTime(historyRetention)
       case .scrubEvery: scrubEvery == .zero ? "off" : formatTime(scrubEvery)

@@ -6,6 +6,7 @@ package enum Setting: String, CaseIterable, Sendable {
   case scrubEvery = "scrub-every"
   case diskLimit = "disk-limit"
   case encryptionKeyFile = "encryption-key-file"
+  case zone, balance
   case faults, insecure, log
 
   /// `FILESTORED_DISK_LIMIT` for `disk-limit`.

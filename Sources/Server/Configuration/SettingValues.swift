@@ -80,6 +80,14 @@ func parseSwitch(_ text: String) throws(ValueRefusal) -> Bool {
   }
 }
 
+func parseZone(_ text: String) throws(ValueRefusal) -> String {
+  guard (1...63).contains(text.utf8.count), text.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber || $0 == "-") })
+  else {
+    throw ValueRefusal("write 1 to 63 letters, digits and `-`")
+  }
+  return text
+}
+
 func parseCount(_ text: String, in range: ClosedRange<Int>) throws(ValueRefusal) -> Int {
   guard let value = Int(text), range.contains(value) else {
     throw ValueRefusal("a whole number from \(range.lowerBound) to \(range.upperBound)")

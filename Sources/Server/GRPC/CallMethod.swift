@@ -34,7 +34,7 @@ enum CallMethod: String, CaseIterable {
     case .get, .lookup: 3
     case .delete: 4
     case .put, .update: 5
-    case .createTable: 6
+    case .createTable: 7
     case .scan: 8
     }
   }

@@ -35,7 +35,7 @@ struct MessageShape: ExpressibleByDictionaryLiteral, Sendable {
 
   static let table: Self = [
     "name": .string, "columns": .message(["name": .string, "type": .columnType, "nullable": .bool, "default": .value]),
-    "primary_key": .string, "partition": .string, "shards": .unsigned, "replicas": .unsigned,
+    "primary_key": .string, "partition": .string, "shards": .unsigned, "replicas": .unsigned, "auto_split": .bool,
   ]
   static let tableList: Self = ["tables": .message(table)]
 

@@ -62,6 +62,8 @@ package enum Router {
     if collection.equals("cluster") { return asked(head, target, .clusterStatus) }
     if collection.equals("nodes") { return asked(head, target, .nodesStatus) }
     if collection.equals("shards") { return shards(head, target) }
+    if collection.equals("jobs") { return asked(head, target, .listJobs(.running)) }
+    if collection.equals("events") { return asked(head, target, .listJobs(.ended)) }
     if collection.equals("members") { return MemberRoutes.changed(head, target) }
     if collection.equals("recovery") { return MemberRoutes.recovery(head, target) }
     if collection.equals("faults") { return FaultRoutes.route(head, target) }
@@ -141,18 +143,19 @@ package enum Router {
 
   /// Paths of three segments and more that are not about tables.
   private static func deepPath(_ head: RequestHead, _ target: Target) -> Route {
-    if target[1].equals("shards"), target.count == 4, target[3].equals("leader") { return leadership(head, target) }
+    if target[1].equals("shards"), target.count == 4, let route = JobRoutes.shard(head, target) { return route }
+    if target[1].equals("nodes"), target.count == 4, target[3].equals("drain") { return JobRoutes.drain(head, target) }
+    if target[1].equals("jobs"), target.count == 3 { return JobRoutes.job(head, target) }
     if target[1].equals("nodes"), target.count == 3 { return MemberRoutes.node(head, target) }
     if target[1].equals("members"), target.count == 3, target[2].equals("change") {
       return MemberRoutes.cancelled(head, target)
     }
-    return isPlanned(target[1]) || target[1].equals("nodes") ? notBuilt("This path") : unknownPath(head)
+    return isPlanned(target[1]) ? notBuilt("This path") : unknownPath(head)
   }
 
   /// Parts of the API whose time has not come.
   private static func isPlanned(_ collection: UnsafeRawBufferPointer) -> Bool {
-    collection.equals("jobs") || collection.equals("events")
-      || collection.equals("transactions") || collection.equals("sql")
+    collection.equals("transactions") || collection.equals("sql")
   }
 
   static func asked(_ head: RequestHead, _ target: Target, _ operation: Operation) -> Route {
@@ -205,21 +208,6 @@ package enum Router {
     do throws(Problem) {
       let (table, watches) = try shardsQuery(target)
       return watches && head.method == .get ? .watchShards(table: table) : .operation(.listShards(table: table))
-    } catch { return .refused(error) }
-  }
-
-  private static func leadership(_ head: RequestHead, _ target: Target) -> Route {
-    guard head.method == .post else { return notAllowed("POST") }
-    if let problem = notJSON(head) ?? noQuery(target) ?? noCondition(head) { return .refused(problem) }
-    guard let shard = target[2].decimal, shard > 0, shard < 1 << 32 else {
-      return .refused(Problem(.notFound, "There is no shard `\(target[2].text)`: GET /v1/shards lists them."))
-    }
-    do throws(Problem) {
-      let fields = try FlatObject(head.body, names: ["to"])
-      guard let name = fields["to"], let node = NodeID(name: name) else {
-        throw Problem(.invalidArgument, "`to` is the node that shall lead: {\"to\":\"n2\"}.")
-      }
-      return .operation(.transferLeadership(ShardID(shard), to: node))
     } catch { return .refused(error) }
   }
 

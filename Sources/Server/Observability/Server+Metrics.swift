@@ -28,6 +28,9 @@ extension Server {
     page.counter(
       "redirected_total", "Requests with fs-route: direct that came to another node than the leader.",
       statistics.redirected)
+    page.counter(
+      "stale_routes_total", "Requests that were routed again, as their shard was being split or merged.",
+      statistics.staleRoutes)
     page.counter("forwarded_total", "Requests sent on to the leader.", statistics.forwarded)
     page.counter(
       "writes_replayed_total", "Writes answered from the record of their idempotency key.", statistics.writesReplayed)

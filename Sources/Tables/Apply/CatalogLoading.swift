@@ -51,6 +51,12 @@ extension Catalog {
     case SystemTables.snapshots.id:
       guard let pin = SnapshotPin(key: key, row: row) else { break }
       return add(pin)
+    case SystemTables.shards.id:
+      guard let record = ShardRecord(key: key, row: row) else { break }
+      return set(record)
+    case SystemTables.jobs.id:
+      guard let job = Job(key: key, row: row) else { break }
+      return directory.set(job)
     default:
       guard case .text(let kind) = key[0], case .text(let serial) = key[1] else { break }
       let isToken = kind.elementsEqual(Revocation.Kind.token.name.utf8)

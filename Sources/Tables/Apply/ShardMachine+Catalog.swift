@@ -17,11 +17,15 @@ extension ShardMachine {
     let table = Table(description, like: catalog.allTables.last)
     let home = TableHome(table: table.id, founders: founders)
     guard try stagePut(table, home, version, store) else { return .malformed }
-    try stagePut(
-      SystemTables.settings, [.string(SystemTables.nextTableSetting)],
-      [.json(Array(String(table.id.rawValue + 1).utf8))], version, store)
+    try stageNextNumber(version, store)
     room.staging.catalogChanges.append(.added(table, home))
     return .tableCreated(description)
+  }
+
+  /// `catalog.nextTable` is taken.
+  func stageNextNumber(_ version: Timestamp, _ store: Store) throws(PrepareFailure) {
+    let next = Array(String(catalog.nextTable.rawValue + 1).utf8)
+    try stagePut(SystemTables.settings, [.string(SystemTables.nextTableSetting)], [.json(next)], version, store)
   }
 
   /// False when its description is too long.
@@ -59,13 +63,18 @@ extension ShardMachine {
     return .tableDropped(id)
   }
 
-  /// The last word about a table: its shard takes no commands any more, and can go.
+  /// A shard of a dropped table takes no commands any more, and can go. The first one goes last, and the table with it.
   func removeTable(
     _ reader: inout ByteReader, _ version: Timestamp, _ store: Store
   ) throws(PrepareFailure) -> Reply {
     guard let number = number(&reader, as: UInt32.self), reader.isAtEnd else { return .malformed }
     let id = TableID(number)
-    guard let table = catalog.table(id), catalog.home(id)?.isLeaving == true else { return .tableNotFound }
+    guard let record = catalog.shard(id.shard), let table = catalog.table(record.table),
+      catalog.leaving.contains(table.id),
+      !record.isFirst || !catalog.isSplit(id)
+    else { return .tableNotFound }
+    try stageRemoval(of: record, version, store)
+    guard record.isFirst else { return .tableRemoved(id) }
     try stageDelete(SystemTables.tables, [.text(table.nameBytes)], version, store)
     room.staging.catalogChanges.append(.removed(id))
     return .tableRemoved(id)

@@ -20,7 +20,7 @@ extension ShardMachine {
     room.staging.isBatch = true
     for index in 0..<Int(count) {
       guard let view = operationView(&reader) else { return abandoned(.malformed) }
-      let outcome = try stage(view, version, store)
+      let outcome = span.isPristine || span.holds(view.key) ? try stage(view, version, store) : .otherShard
       guard outcome.isSuccess else { return abandoned(.batchFailed(operation: index, outcome)) }
       outcomes.append(outcome)
     }

@@ -15,6 +15,7 @@ package final class ShardMachine {
   /// The shard's tables, as the commands applied so far have left them.
   @exclusivity(unchecked) package private(set) var catalog: Catalog
   @exclusivity(unchecked) package private(set) var totals: ShardTotals
+  @exclusivity(unchecked) package private(set) var span = ShardSpan()
   /// Rises with every command that has changed the tree.
   @exclusivity(unchecked) package private(set) var changes: UInt64 = 0
   /// Parts of the tree may be ahead of the commands (Docs/Decisions/0024).
@@ -32,8 +33,10 @@ package final class ShardMachine {
 
   /// Of a table's shard; nil: it was closed. It never applies a command while `neighbour` does: they share what that needs.
   package init(
-    _ table: Table?, shard: ShardID, totals: ShardTotals = ShardTotals(), beside neighbour: ShardMachine? = nil
+    _ table: Table?, shard: ShardID, totals: ShardTotals = ShardTotals(), span: ShardSpan = ShardSpan(),
+    beside neighbour: ShardMachine? = nil
   ) {
+    self.span = span
     self.shard = shard
     self.totals = totals
     catalog = Catalog(only: table)
@@ -62,8 +65,25 @@ package final class ShardMachine {
     _ command: UnsafeRawBufferPointer, version: Timestamp, store: Store, ahead: LeafAhead = .none
   ) throws(PrepareFailure) -> Reply {
     precondition(version > .zero, "version 0 stands for no row")
+    if !span.isPristine, isOfAnotherShard(command) { return .wrongShard }
     if let reply = try putAtOnce(command, version, store, ahead) { return reply }
     return try staged(store) { () throws(PrepareFailure) in try decide(command, version, store) }
+  }
+
+  /// By its first row, which has the record of its outcome.
+  package func isOfAnotherShard(_ command: UnsafeRawBufferPointer) -> Bool {
+    #if PLANTED_BUGS
+      if PlantedBug.spanIgnored.isPlanted { return false }
+    #endif
+    return OperationView(first: OnceView(command)?.write ?? command).map { !span.holds($0.key) } ?? false
+  }
+
+  /// A split has taken rows out of the tree.
+  func shrink(to rest: ShardSpan, without rows: UInt64, hash: UInt64) {
+    span = rest
+    totals.rows -= rows
+    totals.stateHash &-= hash
+    changes += 1
   }
 
   /// Both passes; `body` is the first.
@@ -94,6 +114,8 @@ package final class ShardMachine {
       guard let view = OnceView(command) else { return .malformed }
       return try once(view, version, store)
     case .expire: return try expire(&reader, store)
+    case .job: return try setJob(&reader, version, store)
+    case .reshape: return try reshape(&reader, store)
     case .close: return close(reader)
     case .hold: return hold(&reader, version)
     case .revoke: return try revoke(&reader, version, store)
@@ -125,7 +147,9 @@ package final class ShardMachine {
     room.staging.carryOut(shard, store, &totals)
     if !room.staging.steps.isEmpty { changes += 1 }
     if room.staging.isStoreTouched { store.endWrite() }
-    for change in room.staging.catalogChanges { catalog.take(change) }
+    for change in room.staging.catalogChanges {
+      if case .spanSet(let next) = change { span = next } else { catalog.take(change) }
+    }
   }
 }
 
@@ -188,6 +212,11 @@ extension Catalog {
     case .nodeSet(let record): set(record)
     case .pinned(let pin): add(pin)
     case .released(let version): release(version)
+    case .shardSet(let record): set(record)
+    case .shardRemoved(let shard): remove(shard)
+    case .jobSet(let job): directory.set(job)
+    case .jobRemoved(let id): directory.removeJob(id)
+    case .spanSet: break
     }
   }
 }

@@ -38,6 +38,12 @@ struct Staging {
     case nodeSet(NodeRecord)
     case pinned(SnapshotPin)
     case released(Timestamp)
+    indirect case shardSet(ShardRecord)
+    case shardRemoved(ShardID)
+    indirect case jobSet(Job)
+    case jobRemoved(UInt64)
+    /// In a table's shard.
+    case spanSet(ShardSpan)
   }
 
   private(set) var steps: [Step] = []

@@ -4,7 +4,7 @@ import Primitives
 //
 //     format     1        1
 //     kind       1        1 operation, 2 batch, 3 create table, 4 drop table, 5 remove table, 6 revoke, 7 advance, 8 set node,
-//                         9 pin, 10 release, 11 close, 12 hold, 13 once, 14 expire
+//                         9 pin, 10 release, 11 close, 12 hold, 13 once, 14 expire, 15 job, 16 reshape
 //
 //     operation:          one operation
 //     batch:     2, …     count, so many operations
@@ -22,6 +22,8 @@ import Primitives
 //     once:      16, 8, 4, 8, …  name, sequence, milliseconds that the outcome is kept, bytes that all records may have; a whole
 //                         command of the kind operation or batch
 //     expire:    4        milliseconds that have passed
+//     job:       8, …     its id, 0 to begin one; its row of `fs_jobs`, sized
+//     reshape:   …        a `Reshape`
 //
 //     an operation:
 //     op         1        1 put, 2 patch, 3 delete, 4 check
@@ -50,6 +52,8 @@ enum CommandKind: UInt8 {
   case hold = 12
   case once = 13
   case expire = 14
+  case job = 15
+  case reshape = 16
 }
 
 package enum OperationKind: UInt8, Sendable, CaseIterable {
@@ -117,6 +121,15 @@ struct OperationView {
 }
 
 extension OperationView {
+  /// The first operation of a command that holds one or many; nil otherwise.
+  init?(first command: UnsafeRawBufferPointer) {
+    guard command.count > 4, let kind = CommandKind(rawValue: command[1]), kind == .operation || kind == .batch else {
+      return nil
+    }
+    var reader = ByteReader(command, offset: kind == .batch ? 4 : 2)
+    do throws(DecodeError) { try self.init(from: &reader) } catch { return nil }
+  }
+
   /// The operation of a command that holds one; nil when it holds anything else, or cannot be read.
   init?(single command: UnsafeRawBufferPointer) {
     guard command.count > 2, command[0] == CommandFormat.version, command[1] == CommandKind.operation.rawValue else {

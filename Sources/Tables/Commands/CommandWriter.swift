@@ -181,10 +181,32 @@ package struct CommandWriter {
     bytes.appendLittleEndian(id.rawValue)
   }
 
-  /// The table was dropped, and its shard is closed.
+  /// The shard with this number is closed, since its table was dropped.
   package mutating func removeTable(_ id: TableID) {
     begin(.removeTable)
     bytes.appendLittleEndian(id.rawValue)
+  }
+
+  /// Begins a job without an id; otherwise sets its state and reason.
+  package mutating func set(_ job: Job) {
+    begin(.job)
+    var writer = ByteWriter()
+    writer.write(job.id)
+    writer.writeSized(SystemTables.jobs.row(job.row))
+    bytes += writer.bytes
+  }
+
+  package mutating func reshape(_ order: Reshape) {
+    begin(.reshape)
+    var writer = ByteWriter()
+    order.encode(into: &writer)
+    bytes += writer.bytes
+    switch order.step {
+    case .fence: break
+    case .split, .freeze: takesIn = true
+    // A record comes with its expiry.
+    case .absorb(let piece): (takesIn, operations) = (true, 2 * ((try? MergePiece(piece))?.entries.count ?? 0))
+    }
   }
 
   /// For a table's shard: it takes no commands any more.

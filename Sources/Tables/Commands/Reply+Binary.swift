@@ -16,6 +16,7 @@ extension RowOutcome {
     case .rowTooLarge(let count): writer.write(11 as UInt8, count)
     case .malformed: writer.write(12 as UInt8)
     case .batchTooLarge: writer.write(13 as UInt8)
+    case .otherShard: writer.write(14 as UInt8)
     }
   }
 
@@ -35,6 +36,7 @@ extension RowOutcome {
     case 11: self = .rowTooLarge(try reader.read())
     case 12: self = .malformed
     case 13: self = .batchTooLarge
+    case 14: self = .otherShard
     default: throw .invalid("an unknown outcome")
     }
   }
@@ -103,6 +105,11 @@ extension Reply {
     case .superseded: writer.write(24 as UInt8)
     case .tooManyKeys: writer.write(25 as UInt8)
     case .expired(let isFinished): writer.write(UInt8(isFinished ? 26 : 27))
+    case .wrongShard: writer.write(28 as UInt8)
+    case .reshaped: writer.write(29 as UInt8)
+    case .cutWanted: writer.write(30 as UInt8)
+    case .jobSet(let id): writer.write(31 as UInt8, id)
+    case .jobRefused: writer.write(32 as UInt8)
     }
   }
 
@@ -151,6 +158,11 @@ extension Reply {
     case 24: self = .superseded
     case 25: self = .tooManyKeys
     case 26, 27: self = .expired(isFinished: tag == 26)
+    case 28: self = .wrongShard
+    case 29: self = .reshaped
+    case 30: self = .cutWanted
+    case 31: self = .jobSet(try reader.read())
+    case 32: self = .jobRefused
     default: throw .invalid("an unknown reply")
     }
   }

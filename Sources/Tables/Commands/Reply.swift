@@ -21,6 +21,8 @@ package enum RowOutcome: Hashable, Sendable {
   case rowTooLarge(UInt64)
   /// The rows that the batch has found and made through this operation are over their limit together.
   case batchTooLarge
+  /// The row is not in the shard of the batch's first one.
+  case otherShard
   /// The bytes are no operation of ours: a bug of the one who made them.
   case malformed
 
@@ -62,6 +64,7 @@ package enum RowOutcome: Hashable, Sendable {
     case .tableNotFound: .tableNotFound
     case .schemaChanged: .conflict
     case .reserved: .forbidden
+    case .otherShard: .crossShard
     case .rowTooLarge, .batchTooLarge: .tooLarge
     default: .internal
     }
@@ -80,6 +83,7 @@ package enum RowOutcome: Hashable, Sendable {
       case .conditionFailed: "The condition does not hold: read the row, decide again, and use its current etag."
       case .tableNotFound: "The table was dropped: create it with POST /v1/tables, or correct the name."
       case .schemaChanged: "The table's schema changed meanwhile: send the request again."
+      case .otherShard: "The row is in another shard than that of the first operation: send a batch for each."
       case .reserved: "Tables whose names begin with fs_ are changed by the cluster only."
       case .rowTooLarge(let count):
         "The row would be \(count) bytes long, the limit is \(TableLimits.rowBytesMax): store less in it."
@@ -129,6 +133,15 @@ package enum Reply: Hashable, Sendable {
   case keyMismatch, superseded, tooManyKeys
   /// False: more records are due.
   case expired(isFinished: Bool)
+  /// Nothing was done: the row is not in this shard.
+  case wrongShard
+  /// The shard's span says what has become of a split or merge.
+  case reshaped
+  /// The command is not applied yet: that is for a `ShardCut`.
+  case cutWanted
+  case jobSet(UInt64)
+  /// It cannot begin, or has ended.
+  case jobRefused
   /// The bytes are no command of ours: a bug of the one who made them.
   case malformed
 
@@ -138,8 +151,10 @@ package enum Reply: Hashable, Sendable {
     case .row(let outcome): outcome.refusal(table: table)
     case .batchFailed(let operation, let outcome): outcome.refusal(table: table, operation: operation)
     case .batch, .tableCreated, .tableDropped, .tableRemoved, .revoked, .advanced, .nodeSet, .pinned, .released,
-      .closed, .held, .expired:
+      .closed, .held, .expired, .reshaped, .cutWanted, .jobSet:
       nil
+    case .wrongShard, .jobRefused:
+      Refusal(.conflict, "The shards have changed meanwhile: look again, and repeat it.", table: table)
     case .replayed(let first): first.refusal(table: table)
     case .keyMismatch:
       Refusal(

@@ -122,14 +122,14 @@ struct OnceView {
   init?(_ command: UnsafeRawBufferPointer) {
     guard command.count > Self.headerBytes + 4, command[1] == CommandKind.once.rawValue else { return nil }
     write = command.rest(Self.headerBytes)
-    guard let kind = CommandKind(rawValue: write[1]), kind == .operation || kind == .batch else { return nil }
-    var (reader, first) = (ByteReader(command, offset: 2), ByteReader(write, offset: kind == .batch ? 4 : 2))
+    guard let first = OperationView(first: write) else { return nil }
+    firstRow = first.stateKey
+    var reader = ByteReader(command, offset: 2)
     do throws(DecodeError) {
       name = try reader.readBytes(IdempotencyKey.nameBytes)
       sequence = try reader.read()
       keepMilliseconds = try reader.read()
       bytesMax = try reader.read()
-      firstRow = try OperationView(from: &first).stateKey
     } catch { return nil }
     guard firstRow.count <= StateKey.bytesMax else { return nil }
   }

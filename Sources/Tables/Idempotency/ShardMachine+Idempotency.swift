@@ -44,6 +44,20 @@ extension ShardMachine {
     }
   }
 
+  /// Takes a record of a shard that is merged into this one, whose clock shows `clock`, for the rest of its time. Of two the later counts.
+  func absorbRecord(_ entry: Entry, clock: UInt64, _ store: Store) throws(PrepareFailure) {
+    #if PLANTED_BUGS
+      if PlantedBug.mergeForgetsKeys.isPlanted { return }
+    #endif
+    let old = try record(entry.key, store)
+    guard var new = entry.value.withBytes({ IdempotencyRecord($0) }),
+      old.map({ ($0.record.sequence, $0.record.version) < (new.sequence, new.version) }) ?? true
+    else { return }
+    new.until = totals.idempotency.clock + min(max(new.until, clock) - clock, UInt64(UInt32.max))
+    try remember(Entry(key: entry.key, value: new.encoded), inPlaceOf: old?.entry, store)
+    if old == nil { try rememberExpiry(of: new, entry.key, store) }
+  }
+
   /// Moves the records' clock on, and drops some of those whose time has passed.
   func expire(_ reader: inout ByteReader, _ store: Store) throws(PrepareFailure) -> Reply {
     guard let elapsed = number(&reader, as: UInt32.self), reader.isAtEnd else { return .malformed }

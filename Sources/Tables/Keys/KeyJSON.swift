@@ -3,7 +3,7 @@
 extension Table {
   /// Calls `body` with each component of a valid key: its position in the key, its column's index, its bytes.
   func forEachComponent(_ key: UnsafeRawBufferPointer, _ body: (Int, Int, UnsafeRawBufferPointer) -> Void) {
-    var start = 0
+    var start = keyOffset
     for (position, index) in keyColumns.enumerated() {
       guard let end = keyComponentEnd(plans[index].type, key, from: start) else {
         preconditionFailure("a key was validated")
@@ -15,7 +15,7 @@ extension Table {
 
   /// One component of a valid key.
   func component(_ wanted: Int, of key: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer {
-    var start = 0
+    var start = keyOffset
     for position in 0...wanted {
       guard let end = keyComponentEnd(plans[keyColumns[position]].type, key, from: start) else {
         preconditionFailure("a key was validated")
@@ -29,7 +29,10 @@ extension Table {
   /// Whether the bytes are a key of this table, in our spelling.
   func isValidKey(_ key: UnsafeRawBufferPointer) -> Bool {
     guard key.count <= TableLimits.keyBytesMax else { return false }
-    var start = 0
+    guard keyOffset == 0 || key.count > keyOffset && key.bigEndian(0) == hash(ofComponents: key.rest(keyOffset)) else {
+      return false
+    }
+    var start = keyOffset
     for index in keyColumns {
       let type = plans[index].type
       guard let end = keyComponentEnd(type, key, from: start) else { return false }
@@ -69,6 +72,7 @@ extension Table {
         throw invalidKey("A value of the key \(mismatch.text). The key is \(types).")
       }
     }
+    addHash(at: start, of: &out)
     try checkKeyLength(out.count - start)
   }
 
@@ -123,6 +127,7 @@ extension Table {
       value.appendCell(to: &cell)
       cell.withBytes { appendKeyComponent(type, cell: $0, to: &out) }
     }
+    addHash(at: 0, of: &out)
     return out
   }
 

@@ -32,7 +32,10 @@ extension Table {
           "The key of table \(name) has \(keyColumns.count) value\(keyColumns.count == 1 ? "" : "s") (\(keyList)), more "
             + "were given. Write a comma inside a value as %2C.")
       }
-      try appendComponent(position, path.part(start, end - start), isOpen: openEnd && end == path.count, to: &out)
+      // What is hashed is whole.
+      let isOpen = openEnd && end == path.count && (position > 0 || keyOffset == 0)
+      try appendComponent(position, path.part(start, end - start), isOpen: isOpen, to: &out)
+      if position == 0 { addHash(at: keyStart, of: &out) }
       try checkKeyLength(out.count - keyStart)
       position += 1
       start = end + 1
@@ -45,9 +48,12 @@ extension Table {
   ) throws(Refusal) {
     let index = keyColumns[position]
     let type = plans[index].type
+    let isEncoded = text.contains(UInt8(ascii: "%"))
+    // Most keys are their own cell.
+    if type == .text, !isEncoded, !isOpen, isUTF8(text) { return appendKeyComponent(type, cell: text, to: &out) }
     var cell: [UInt8] = []
     do throws(Mismatch) {
-      if text.contains(UInt8(ascii: "%")) {
+      if isEncoded {
         try percentDecoded(text).withBytes { (raw) throws(Mismatch) in
           try appendCell(type, written: raw, base64: .url, to: &cell)
         }

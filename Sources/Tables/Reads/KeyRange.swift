@@ -18,6 +18,7 @@ struct KeyRange: Equatable {
   init(_ table: Table, _ parameters: ScanParameters) throws(Refusal) {
     let asked = try KeyRange.isDescending(parameters.order, table)
     self.init(table, isDescending: asked ?? false)
+    if table.keyOffset > 0 { try checkHashed(table, parameters) }
     if let start = parameters.start { narrow(from: try bound(table, start, openEnd: false)) }
     if let end = parameters.end { narrow(to: try bound(table, end, openEnd: false)) }
     if let prefix = parameters.prefix {
@@ -41,6 +42,18 @@ struct KeyRange: Equatable {
     if text.elementsEqual("asc".utf8) { return false }
     if text.elementsEqual("desc".utf8) { return true }
     throw Refusal(.invalidArgument, "order is asc or desc.", table: table.name)
+  }
+
+  /// Only rows with the same first value are in order.
+  private func checkHashed(_ table: Table, _ parameters: ScanParameters) throws(Refusal) {
+    let comma = UInt8(ascii: ",")
+    func first(_ text: UnsafeRawBufferPointer?) -> [UInt8]? { text.map { Array($0.prefix { $0 != comma }) } }
+    let firsts = [parameters.start, parameters.end, parameters.prefix].compactMap(first)
+    guard parameters.start != nil || parameters.end != nil, firsts.count < 2 || Set(firsts).count > 1 else { return }
+    throw Refusal(
+      .invalidArgument,
+      "A table with partition hash is in order only within one value of its first key column: give two of start, end and prefix, "
+        + "beginning with that value.", table: table.name)
   }
 
   private func bound(_ table: Table, _ text: UnsafeRawBufferPointer, openEnd: Bool) throws(Refusal) -> [UInt8] {

@@ -15,6 +15,8 @@ package enum ReadOutcome: Hashable, Sendable {
   case tooLarge
   /// The lookup's rows are more than there is memory for now.
   case noRoom
+  /// A key, or the beginning of the scan, is not in this shard.
+  case wrongShard
   /// The versions of that time are dropped already, or were never kept.
   case snapshotTooOld(horizon: Timestamp)
   /// No command has this version yet.
@@ -33,6 +35,7 @@ package enum ReadOutcome: Hashable, Sendable {
   package func refusal(table: String?) -> Refusal? {
     switch self {
     case .row, .rows, .noRoom: nil
+    case .wrongShard: Reply.wrongShard.refusal(table: table)
     case .rowNotFound: Refusal(.rowNotFound, "There is no row with this key.", table: table)
     case .tableNotFound: RowOutcome.tableNotFound.refusal(table: table)
     case .schemaChanged: RowOutcome.schemaChanged.refusal(table: table)
@@ -81,6 +84,7 @@ package enum ReadOutcome: Hashable, Sendable {
       tag = 9
       version = present.rawValue
     case .noRoom: tag = 10
+    case .wrongShard: tag = 11
     }
     writer.write(ReadOutcome.formatVersion)
     writer.write(tag)
@@ -107,6 +111,7 @@ package enum ReadOutcome: Hashable, Sendable {
     case 8: self = .snapshotTooOld(horizon: version)
     case 9: self = .snapshotInFuture(present: version)
     case 10: self = .noRoom
+    case 11: self = .wrongShard
     default: throw .invalid("an unknown answer to a read")
     }
   }

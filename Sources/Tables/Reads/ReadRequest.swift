@@ -154,7 +154,7 @@ package struct ReadWriter {
 }
 
 /// The body of `POST /v1/lookup`, but for its keys.
-private struct LookupRequest {
+struct LookupRequest {
   var table = ""
   /// Where the array of keys stands in the request.
   var keys = 0..<0

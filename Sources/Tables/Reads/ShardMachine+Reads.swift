@@ -15,6 +15,7 @@ package struct ReadProgress: Sendable {
   /// got its name meanwhile.
   fileprivate var last: [UInt8] = []
   fileprivate var table: TableID?
+  fileprivate var epoch: UInt64 = 0
   /// Where the answer starts in the buffer, and where its complete part ends. Nil before the first run.
   fileprivate var start: Int?
   fileprivate var end = 0
@@ -54,9 +55,10 @@ extension ShardMachine {
     let start = progress.start ?? out.count
     let isStale = progress.start != nil && view.snapshot == nil && progress.changes != changes
     // Rows of another moment must not stand behind those that are there.
-    let isOfAnother = progress.table != view.table
+    let isOfAnother = progress.table != view.table || progress.epoch != span.epoch
     let endsHere = isStale && view.kind == .scan && progress.rows > 0 && !isOfAnother
     if isOfAnother || isStale && !endsHere { progress.restart(at: start, view.table, changes, present) }
+    progress.epoch = span.epoch
     out.removeLast(out.count - progress.end)
     let room = PageRoom(bytesMax: min(bytesMax, TableLimits.pageBytesMax), endsHere: endsHere)
     let outcome = try answer(view, present, store, room, &progress, &out)
@@ -68,6 +70,7 @@ extension ShardMachine {
     _ view: ReadView, _ present: Timestamp, _ store: Store, _ room: PageRoom, _ progress: inout ReadProgress,
     _ out: inout [UInt8]
   ) throws(PageMissing) -> ReadOutcome {
+    if !span.isPristine, !holds(view) { return .wrongShard }
     if let refusal = refusal(of: view.snapshot, present) { return refusal }
     guard let table = catalog.table(view.table) else { return .tableNotFound }
     guard table.schema == view.schema else { return .schemaChanged }
@@ -75,12 +78,30 @@ extension ShardMachine {
     switch view.kind {
     case .get: return try read.get(&out)
     case .lookup: return try read.lookup(room, &progress, &out)
-    case .scan: return try read.scan(room, &progress, &out)
+    case .scan: return try read.scan(in: span, room, &progress, &out)
     }
   }
 }
 
 extension ShardMachine {
+  /// All its keys, or the beginning of its scan. What cannot be read is refused later.
+  private func holds(_ view: ReadView) -> Bool {
+    var reader = view.rest
+    func key() throws(DecodeError) -> UnsafeRawBufferPointer { try reader.readBytes(Int(try reader.read(UInt16.self))) }
+    do throws(DecodeError) {
+      if view.kind == .scan, let table = catalog.table(view.table) {
+        var range = KeyRange(table, isDescending: try reader.read(UInt8.self) & ReadFormat.descending != 0)
+        _ = try reader.read(UInt32.self)
+        (range.lower, range.upper) = (Array(try key()), Array(try key()))
+        return range.beginning(table).isIn(span)
+      }
+      for _ in 0..<(view.kind == .lookup ? try reader.read(UInt16.self) : 1) {
+        guard span.holds(try key().dropFirst(StateKey.rowPrefixBytes)) else { return false }
+      }
+    } catch { return true }
+    return true
+  }
+
   /// Older versions are there between the horizon and the present.
   private func refusal(of snapshot: Timestamp?, _ present: Timestamp) -> ReadOutcome? {
     guard let snapshot, snapshot != present else { return nil }
@@ -207,7 +228,7 @@ private struct TableRead {
   }
 
   func scan(
-    _ room: PageRoom, _ progress: inout ReadProgress, _ out: inout [UInt8]
+    in span: ShardSpan, _ room: PageRoom, _ progress: inout ReadProgress, _ out: inout [UInt8]
   ) throws(PageMissing) -> ReadOutcome {
     var reader = reader
     guard let flags = number(&reader, UInt8.self), let limit = number(&reader, UInt32.self),
@@ -218,13 +239,15 @@ private struct TableRead {
     var range = KeyRange(table, isDescending: flags & ReadFormat.descending != 0)
     range.lower = Array(lower)
     range.upper = Array(upper)
+    let (here, beyond) = range.divided(by: span, table)
     let page = ScanPage(
-      table: table, columns: columns, range: range, asLines: flags & ReadFormat.lines != 0, limit: Int(limit),
+      table: table, columns: columns, range: here, whole: range, beyond: beyond, asLines: flags & ReadFormat.lines != 0,
+      limit: Int(limit),
       bytesMax: room.bytesMax)
     if room.endsHere { return .rows(cursor: page.end(progress, &out)) }
     if let snapshot {
       let cursor = try SnapshotCursor(
-        snapshot, from: range.lower, to: range.upper, keysMax: TableLimits.passedKeysMax)
+        snapshot, from: here.lower, to: here.upper, keysMax: TableLimits.passedKeysMax)
       return .rows(cursor: try page.fill(cursor, &progress, &out))
     }
     return .rows(cursor: try page.fill(try store.cursor(shard), &progress, &out))
@@ -256,7 +279,10 @@ private struct TableRead {
 private struct ScanPage {
   let table: Table
   let columns: [Int]?
+  /// What this shard has of the scan, all of it, and what other shards have.
   let range: KeyRange
+  let whole: KeyRange
+  let beyond: KeyRange?
   let asLines: Bool
   let limit: Int
   let bytesMax: Int
@@ -296,13 +322,15 @@ private struct ScanPage {
       isOnRow = range.isDescending ? try cursor.previous() : try cursor.next()
     }
     if isCut { return end(progress, &out) }
-    if !asLines, !cursor.isSpent { close(nil, &out) }
-    return nil
+    guard !cursor.isSpent else { return nil }
+    let token = beyond.map { ScanCursor($0).encoded(table) }
+    if !asLines { close(token, &out) }
+    return token
   }
 
   /// Ends the page behind the rows that are complete. Returns where to go on.
   func end(_ progress: ReadProgress, _ out: inout [UInt8]) -> [UInt8] {
-    let token = ScanCursor(progress.last.withBytes { range.rest(after: $0) }).encoded(table)
+    let token = ScanCursor(progress.last.withBytes { whole.rest(after: $0) }).encoded(table)
     if !asLines { close(token, &out) }
     return token
   }

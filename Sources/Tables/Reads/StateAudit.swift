@@ -84,16 +84,18 @@ package struct StateAudit {
   private mutating func learn(
     _ table: Table, _ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer
   ) -> String? {
+    guard table.id.isSystem else { return nil }
+    let (key, row) = (table.values(key: key.rest(StateKey.rowPrefixBytes)), table.values(row: StoredValue.row(value)))
     switch table.id {
-    case SystemTables.tables.id: return learnTable(table.values(row: StoredValue.row(value)))
-    case SystemTables.nodes.id:
-      let record = NodeRecord(
-        key: table.values(key: key.rest(StateKey.rowPrefixBytes)), row: table.values(row: StoredValue.row(value)))
-      return record == nil ? "a node that cannot be recorded" : nil
+    case SystemTables.tables.id: return learnTable(row)
+    case SystemTables.nodes.id: return NodeRecord(key: key, row: row) == nil ? "a node that cannot be recorded" : nil
     case SystemTables.snapshots.id:
-      let pin = SnapshotPin(
-        key: table.values(key: key.rest(StateKey.rowPrefixBytes)), row: table.values(row: StoredValue.row(value)))
-      return pin == nil ? "a pinned moment that none can be" : nil
+      return SnapshotPin(key: key, row: row) == nil ? "a pinned moment that none can be" : nil
+    case SystemTables.shards.id:
+      guard let record = ShardRecord(key: key, row: row) else { return "a shard that none can be" }
+      catalog.set(record)
+      return nil
+    case SystemTables.jobs.id: return Job(key: key, row: row) == nil ? "a job that none can be" : nil
     default: return nil
     }
   }

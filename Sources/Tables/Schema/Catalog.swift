@@ -15,6 +15,7 @@ package struct Catalog: Sendable {
     var revoked: [Revocation] = []
     var nodes: [NodeRecord] = []
     var pins: [SnapshotPin] = []
+    var directory = ShardDirectory()
     var nextTable = TableID.firstOfUsers
     var generation: UInt64 = 0
 
@@ -28,6 +29,7 @@ package struct Catalog: Sendable {
     init(_ other: Parts) {
       (byID, byName, byHash) = (other.byID, other.byName, other.byHash)
       (homes, leaving, revoked) = (other.homes, other.leaving, other.revoked)
+      directory = other.directory
       (nodes, pins, nextTable, generation) = (other.nodes, other.pins, other.nextTable, other.generation)
     }
   }
@@ -78,7 +80,12 @@ package struct Catalog: Sendable {
     get { parts.pins }
     _modify { own(); yield &parts.pins }
   }
-  /// The id that the next table will get.
+  /// Changes of jobs leave the generation alone.
+  var directory: ShardDirectory {
+    _read { yield parts.directory }
+    _modify { own(); yield &parts.directory }
+  }
+  /// The id that the next table or shard will get.
   package private(set) var nextTable: TableID {
     get { parts.nextTable }
     set { own(); parts.nextTable = newValue }
@@ -244,6 +251,17 @@ package struct Catalog: Sendable {
     generation += 1
   }
 
+  mutating func set(_ record: ShardRecord) {
+    directory.set(record)
+    nextTable = max(nextTable, TableID(UInt32(truncatingIfNeeded: record.id.rawValue) &+ 1))
+    generation += 1
+  }
+
+  mutating func remove(_ shard: ShardID) {
+    directory.remove(shard)
+    generation += 1
+  }
+
   mutating func setNextTable(_ id: TableID) { nextTable = id }
 
   private func position(_ id: TableID) -> Int { byID.partition { $0.id >= id } }
@@ -255,7 +273,7 @@ package struct Catalog: Sendable {
 
 extension Array {
   /// The first index whose element is `behind`; elements that are stand behind those that are not.
-  fileprivate func partition(_ behind: (Element) -> Bool) -> Int {
+  func partition(_ behind: (Element) -> Bool) -> Int {
     var low = 0
     var high = count
     while low < high {

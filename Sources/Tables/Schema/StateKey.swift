@@ -13,6 +13,8 @@ import Primitives
 
 package enum StateKey {
   package static let rowKind: UInt8 = 0x20
+  /// Behind all rows, and before all else.
+  package static let behindRows = [rowKind + 1]
   /// Bytes before the encoded key of a row.
   package static let rowPrefixBytes = 5
   package static let bytesMax = rowPrefixBytes + TableLimits.keyBytesMax

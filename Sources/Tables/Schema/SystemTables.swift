@@ -2,10 +2,12 @@
 //
 //     fs_tables    name → id, schema, description (JSON, for people), definition (binary, for us), founders (the replicas that its
 //                  shard begins with), state ("ready", or "leaving" while it is being dropped)
-//     fs_settings  name → value (JSON).  next_table_id: the id that the next table will get
+//     fs_settings  name → value (JSON).  next_table_id: the id that the next table or shard will get
 //     fs_revoked   kind, serial → expires.  kind is "token" or "certificate"; rows may go when `expires` has passed
 //     fs_nodes     node → incarnation (hexadecimal), address (HOST:PORT), state ("member" or "removed")
 //     fs_snapshots snapshot → owner, since, until (milliseconds on the shard's clock).  moments that are kept for somebody
+//     fs_shards    shard → table, start, end, epoch, founders, pending.  of tables that were ever split
+//     fs_jobs      job → kind, shard, other, key, members, reason, state
 //
 // Their descriptions are fixed in the program; a change of one of them is a new format version of the cluster.
 
@@ -28,8 +30,22 @@ package enum SystemTables {
     6, "fs_snapshots",
     [("snapshot", .int64, false), ("owner", .text, false), ("since", .int64, false), ("until", .int64, false)], key: 1)
 
+  package static let shards = make(
+    7, "fs_shards",
+    [
+      ("shard", .int64, false), ("table", .int64, false), ("start", .bytes, false), ("end", .bytes, false),
+      ("epoch", .int64, false), ("founders", .text, false), ("pending", .bool, false),
+    ], key: 1)
+
+  package static let jobs = make(
+    8, "fs_jobs",
+    [
+      ("job", .int64, false), ("kind", .text, false), ("shard", .int64, false), ("other", .int64, false),
+      ("key", .bytes, false), ("members", .text, false), ("reason", .text, false), ("state", .text, false),
+    ], key: 1)
+
   /// By id.
-  package static let all: [Table] = [tables, settings, revoked, nodes, snapshots]
+  package static let all: [Table] = [tables, settings, revoked, nodes, snapshots, shards, jobs]
 
   static let nextTableSetting = "next_table_id"
 

@@ -25,6 +25,9 @@ package final class Table: Sendable {
   /// How many columns outside the key a row must name.
   let requiredCount: Int
 
+  /// Bytes of a key before its first component.
+  let keyOffset: Int
+
   package var id: TableID { description.id }
   package var name: String { description.name }
   package var schema: UInt32 { description.schema }
@@ -45,6 +48,7 @@ package final class Table: Sendable {
   private init(_ description: TableDescription, layoutOf other: Table) {
     var description = description
     (description.columns, description.primaryKey) = (other.description.columns, other.description.primaryKey)
+    keyOffset = description.isHashed ? Self.hashBytes : 0
     self.description = description
     (plans, keyColumns, variableColumns) = (other.plans, other.keyColumns, other.variableColumns)
     (byName, labels, nameBytes) = (other.byName, other.labels, Array(description.name.utf8))
@@ -54,6 +58,7 @@ package final class Table: Sendable {
 
   package init(_ description: TableDescription) {
     self.description = description
+    keyOffset = description.isHashed ? Self.hashBytes : 0
     let layout = LayoutBuilder(description)
     plans = layout.plans
     keyColumns = layout.keyColumns

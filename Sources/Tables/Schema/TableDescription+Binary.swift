@@ -17,7 +17,7 @@ extension TableDescription {
     writer.writeSized(name)
     writer.write(schema)
     writer.write(nextColumn)
-    writer.write(UInt8(0))  // partition: range
+    writer.write(UInt8((autoSplits ? 0x80 : 0) | (isHashed ? 1 : 0)))
     writer.write(shards)
     writer.write(replicas)
     writer.writeVarint(UInt64(columns.count))
@@ -45,7 +45,8 @@ extension TableDescription {
     schema = try reader.read()
     nextColumn = try reader.read()
     let partition: UInt8 = try reader.read()
-    guard partition == 0 else { throw .invalid("an unknown partition") }
+    (autoSplits, isHashed) = (partition & 0x80 != 0, partition & 1 != 0)
+    guard partition & 0x7E == 0 else { throw .invalid("an unknown partition") }
     shards = try reader.read()
     replicas = try reader.read()
     columns = []

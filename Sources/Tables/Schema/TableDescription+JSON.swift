@@ -29,10 +29,13 @@ extension TableDescription {
       guard let index = index(ofColumn: id) else { preconditionFailure("a key column is a column") }
       appendJSONString(columns[index].name, to: &out)
     }
-    append("],\"partition\":\"range\",\"shards\":", to: &out)
+    append("],\"partition\":", to: &out)
+    appendJSONString(isHashed ? "hash" : "range", to: &out)
+    append(",\"shards\":", to: &out)
     appendDecimalDigits(UInt64(shards), to: &out)
     append(",\"replicas\":", to: &out)
     appendDecimalDigits(UInt64(replicas), to: &out)
+    if autoSplits { append(",\"auto_split\":true", to: &out) }
     out.append(UInt8(ascii: "}"))
   }
 }
@@ -57,21 +60,34 @@ private struct DescriptionParser {
   var name: String?
   var columns: [Column]?
   var keyNames: [String]?
+  var replicas: UInt32 = 3
+  var autoSplits = false
+  var isHashed = false
+  var shards: UInt32 = 1
 
   mutating func take(_ member: JSONValue.Member) throws(Refusal) {
     switch member.name {
     case "name": name = try tableName(member.value)
     case "columns": columns = try parseColumns(member.value)
     case "primary_key": keyNames = try parseKeyNames(member.value)
-    case "partition": try checkPartition(member.value)
+    case "partition": isHashed = try isHash(member.value)
     case "shards":
-      try checkNumber(member, only: "1", "A table has one shard for now: leave shards out or set it to 1.")
+      shards = try number(member)
+      guard shards <= TableLimits.hashShardsMax else {
+        throw invalid("A table is created with 1 to \(TableLimits.hashShardsMax) shards.")
+      }
     case "replicas":
-      try checkNumber(member, only: "3", "A table has three replicas for now: leave replicas out or set it to 3.")
+      replicas = try number(member)
+      guard replicas <= TableLimits.replicasMax else {
+        throw invalid("A table has 1 to \(TableLimits.replicasMax) replicas.")
+      }
+    case "auto_split":
+      guard case .bool(let value) = member.value else { throw invalid("auto_split is true or false.") }
+      autoSplits = value
     default:
       throw invalid(
-        "A table description has no member \"\(member.name)\": use name, columns, primary_key, partition, shards "
-          + "and replicas.")
+        "A table description has no member \"\(member.name)\": use name, columns, primary_key, partition, shards, "
+          + "replicas and auto_split.")
     }
   }
 
@@ -87,7 +103,14 @@ private struct DescriptionParser {
       }
       primaryKey.append(id)
     }
-    let description = TableDescription(id: TableID(0), name: name, columns: columns, primaryKey: primaryKey)
+    var description = TableDescription(id: TableID(0), name: name, columns: columns, primaryKey: primaryKey)
+    (description.replicas, description.autoSplits) = (replicas, autoSplits)
+    (description.isHashed, description.shards) = (isHashed, shards)
+    guard isHashed || shards == 1 else {
+      throw Refusal(
+        .notSupported,
+        "Where to divide a range of keys is not known yet: use partition hash, auto_split or `fscluster split`.")
+    }
     try checkSize(description.encoded().count, TableLimits.descriptionBytesMax)
     var json: [UInt8] = []
     description.appendJSON(to: &json)
@@ -159,20 +182,19 @@ private struct DescriptionParser {
     return column.id
   }
 
-  private func checkPartition(_ value: JSONValue) throws(Refusal) {
+  private func isHash(_ value: JSONValue) throws(Refusal) -> Bool {
     switch value {
-    case .string("range"): return
-    case .string("hash"):
-      throw Refusal(.notSupported, "Hash partition is not built yet: leave partition out or set it to \"range\".")
+    case .string("range"): false
+    case .string("hash"): true
     default: throw invalid("partition is \"range\" or \"hash\".")
     }
   }
 
-  private func checkNumber(_ member: JSONValue.Member, only: String, _ detail: String) throws(Refusal) {
+  private func number(_ member: JSONValue.Member) throws(Refusal) -> UInt32 {
     guard case .number(let text) = member.value, text.allSatisfy({ $0 &- 0x30 < 10 }), text != [0x30] else {
       throw invalid("\(member.name) is a whole number above zero.")
     }
-    guard text.elementsEqual(only.utf8) else { throw Refusal(.notSupported, detail) }
+    return UInt32(String(decoding: text, as: UTF8.self)) ?? .max
   }
 }
 

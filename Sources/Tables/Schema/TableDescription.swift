@@ -41,8 +41,14 @@ package struct TableDescription: Hashable, Sendable {
   package var primaryKey: [UInt16]
   /// The id that the next column will get.
   package var nextColumn: UInt16
+  /// Its keys begin with a hash of their first value (Keys/KeyHash.swift).
+  package var isHashed = false
+  /// Of a hashed table: so many equal parts have shards of their own.
   package var shards: UInt32 = 1
+  /// Of each of its shards, as far as there are nodes.
   package var replicas: UInt32 = 3
+  /// Its shards are split and merged by their size and load.
+  package var autoSplits = false
 
   init(id: TableID, name: String, columns: [Column], primaryKey: [UInt16]) {
     self.id = id

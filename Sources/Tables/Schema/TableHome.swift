@@ -1,6 +1,6 @@
 import Primitives
 
-/// Where a table's rows are: in a shard of its own, which has the table's number.
+/// Where a table's rows are at first: in a shard of its own, which has the table's number.
 package struct TableHome: Hashable, Sendable {
   /// A replica that a shard begins with: a data directory.
   package struct Founder: Hashable, Sendable {
@@ -37,25 +37,32 @@ extension TableHome {
 
   /// What stands behind a table's definition.
   var columns: [Value] {
-    let names = founders.map { "\($0.node)/\($0.incarnation.digits)" }
-    return [.string(names.joined(separator: " ")), .string(isLeaving ? TableHome.leavingName : TableHome.readyName)]
+    [Self.column(founders), .string(isLeaving ? TableHome.leavingName : TableHome.readyName)]
   }
 
   /// Nil for what `columns` never gives.
   init?(table: TableID, columns: some RandomAccessCollection<Value>) {
-    guard columns.count == 2, case .text(let names)? = columns.first, case .text(let state)? = columns.last else {
-      return nil
-    }
-    self.init(table: table, founders: [])
-    for name in String(decoding: names, as: UTF8.self).split(separator: " ") {
+    guard columns.count == 2, let founders = columns.first.flatMap(Self.founders), case .text(let state)? = columns.last
+    else { return nil }
+    self.init(table: table, founders: founders)
+    isLeaving = state.elementsEqual(TableHome.leavingName.utf8)
+    guard !founders.isEmpty, self.columns.elementsEqual(columns) else { return nil }
+  }
+
+  static func column(_ founders: [Founder]) -> Value {
+    .string(founders.map { "\($0.node)/\($0.incarnation.digits)" }.joined(separator: " "))
+  }
+
+  static func founders(_ column: Value) -> [Founder]? {
+    var founders: [Founder] = []
+    for name in (column.words ?? "").split(separator: " ") {
       let parts = name.split(separator: "/")
       guard parts.count == 2, let node = NodeID(name: parts[0]), let incarnation = Incarnation(digits: parts[1]) else {
         return nil
       }
       founders.append(Founder(node: node, incarnation: incarnation))
     }
-    isLeaving = state.elementsEqual(TableHome.leavingName.utf8)
-    guard !founders.isEmpty, self.columns.elementsEqual(columns) else { return nil }
+    return founders
   }
 
   /// count 1, then of each node 4, incarnation 8.

@@ -1,0 +1,62 @@
+import Node
+import Primitives
+
+/// Steering shards and nodes, and looking at the jobs that do it.
+enum JobRoutes {
+  /// `POST /v1/shards/{id}/{leader,split,merge,move}`; nil for another path.
+  static func shard(_ head: RequestHead, _ target: Target) -> Route? {
+    let verb = target[3].text
+    guard let names = ["leader": ["to"], "split": ["at"], "merge": [], "move": ["from", "to"]][verb] else { return nil }
+    return posted(head, target, names) { (fields) throws(Problem) in
+      guard let number = target[2].decimal, number > 0, number < 1 << 32 else {
+        throw Problem(.notFound, "There is no shard `\(target[2].text)`: GET /v1/shards lists them.")
+      }
+      let shard = ShardID(number)
+      switch verb {
+      case "leader": return .transferLeadership(shard, to: try node(fields?["to"], "`to`"))
+      case "move":
+        return .job(.move(shard, from: try node(fields?["from"], "`from`"), to: try node(fields?["to"], "`to`")))
+      case "merge": return .job(.merge(shard))
+      default:
+        guard let key = fields?["at"], key.utf8.count <= 4096 else {
+          throw Problem(
+            .invalidArgument, "`at` is the first key of the new shard, written as in a path: {\"at\":\"m\"}.")
+        }
+        return .job(.split(shard, at: key))
+      }
+    }
+  }
+
+  /// `POST /v1/nodes/{id}/drain`
+  static func drain(_ head: RequestHead, _ target: Target) -> Route {
+    posted(head, target, []) { (_) throws(Problem) in .job(.drain(try node(target[2].text, "The path"))) }
+  }
+
+  /// `/v1/jobs/{id}`
+  static func job(_ head: RequestHead, _ target: Target) -> Route {
+    guard [.get, .head, .delete].contains(head.method) else { return Router.notAllowed("GET, HEAD, DELETE") }
+    guard let id = target[2].decimal else {
+      return .refused(Problem(.notFound, "There is no job `\(target[2].text)`: GET /v1/jobs lists them."))
+    }
+    return Router.asked(head, target, head.method == .delete ? .job(.cancel(job: id)) : .listJobs(.one(id)))
+  }
+
+  /// A call without fields needs no body.
+  private static func posted(
+    _ head: RequestHead, _ target: Target, _ names: [String], _ operation: (FlatObject?) throws(Problem) -> Operation
+  ) -> Route {
+    guard head.method == .post else { return Router.notAllowed("POST") }
+    do throws(Problem) {
+      if names.isEmpty, head.body.isEmpty { return Router.asked(head, target, try operation(nil)) }
+      if let problem = Router.refusesOrder(head, target) { return .refused(problem) }
+      return .operation(try operation(try FlatObject(head.body, names: names)))
+    } catch { return .refused(error) }
+  }
+
+  private static func node(_ name: String?, _ place: String) throws(Problem) -> NodeID {
+    guard let name, let node = NodeID(name: name) else {
+      throw Problem(.invalidArgument, "\(place) names a node, such as n2.")
+    }
+    return node
+  }
+}

@@ -1,0 +1,112 @@
+// Where requests go in a table that is split. What cannot be read goes to its first shard, whose leader says why.
+
+import Primitives
+
+extension Table {
+  package func place(path: [UInt8]) -> KeyPlace? {
+    var key: [UInt8] = []
+    return path.withBytes { try? appendKey(path: $0, to: &key) }.map { .at(key) }
+  }
+
+  /// Of its first operation.
+  package func place(ofBatch json: UnsafeRawBufferPointer) -> KeyPlace? {
+    var (scanner, reader) = (JSONScanner(json), BatchReader())
+    guard (try? reader.open(&scanner)) != nil, let first = try? reader.next(&scanner) else { return nil }
+    return place(json: json.part(first.key.lowerBound, first.key.count))
+  }
+
+  /// Of its first key.
+  package func place(ofLookup json: UnsafeRawBufferPointer) -> KeyPlace? {
+    (try? LookupRequest(json)).flatMap { elements(json, $0.keys, countMax: 1)?.first }.flatMap { place(json: $0) }
+  }
+
+  package func place(ofScan parameters: ScanParameters) -> KeyPlace? {
+    (try? KeyRange(self, parameters))?.beginning(self)
+  }
+
+  fileprivate func place(json: UnsafeRawBufferPointer) -> KeyPlace? {
+    var key: [UInt8] = []
+    return (try? appendKey(json: json, to: &key)).map { .at(key) }
+  }
+}
+
+extension KeyRange {
+  func beginning(_ table: Table) -> KeyPlace {
+    guard isDescending else { return .at(Array(lower.dropFirst(StateKey.rowPrefixBytes))) }
+    return .before(
+      upper.starts(with: StateKey.rowPrefix(table.id)) ? Array(upper.dropFirst(StateKey.rowPrefixBytes)) : nil)
+  }
+
+  /// What a shard has of a range that begins in it, and what is left for others.
+  func divided(by span: ShardSpan, _ table: Table) -> (here: KeyRange, beyond: KeyRange?) {
+    let key = isDescending ? span.start : span.end
+    guard !key.isEmpty, case let bound = StateKey.rowPrefix(table.id) + key, lower.lexicographicallyPrecedes(bound),
+      bound.lexicographicallyPrecedes(upper)
+    else { return (self, nil) }
+    var (low, high) = (self, self)
+    (low.upper, high.lower) = (bound, bound)
+    return isDescending ? (high, low) : (low, high)
+  }
+}
+
+/// A lookup as one for each shard.
+package struct ScatteredLookup {
+  /// What stands around the keys, and those of each shard.
+  private let head: [UInt8]
+  private let tail: [UInt8]
+  private var bodies: [[UInt8]] = []
+  /// For each key, which of them has it.
+  private var parts: [Int] = []
+
+  /// Nil when its keys are of one shard, or it cannot be read.
+  package init?(_ json: UnsafeRawBufferPointer, of table: Table, _ catalog: Catalog) {
+    var writer = ReadWriter()
+    guard (try? writer.lookup(json: json, catalog: catalog)) != nil, let range = (try? LookupRequest(json))?.keys,
+      let keys = elements(json, range, countMax: .max)
+    else { return nil }
+    // Names have no blanks, and what stands around the keys is repeated for each shard.
+    (head, tail) = (json[..<range.lowerBound].filter { $0 > 0x20 }, json[range.upperBound...].filter { $0 > 0x20 })
+    var numbers: [ShardID: Int] = [:]
+    for key in keys {
+      guard let shard = table.place(json: key).map({ catalog.shard(of: table.id, $0) }) else { return nil }
+      let part = numbers[shard] ?? bodies.count
+      numbers[shard] = part
+      if part == bodies.count { bodies.append([]) } else { bodies[part] += ",".utf8 }
+      bodies[part] += key
+      parts.append(part)
+    }
+    guard bodies.count > 1 else { return nil }
+  }
+
+  package var count: Int { bodies.count }
+
+  package func body(_ part: Int) -> [UInt8] {
+    Array([head, Array("[".utf8), bodies[part], Array("]".utf8), tail].joined())
+  }
+
+  /// One answer of those to its parts, with the rows in the order asked. Nil when they are not such.
+  package func gathered(_ answers: [[UInt8]]) -> [UInt8]? {
+    let head = Array(#"{"rows":"#.utf8)
+    var rows = answers.map { answer in
+      answer.withBytes {
+        (elements($0, min(head.count, $0.count)..<$0.count, countMax: .max) ?? []).map { Array($0) }[...]
+      }
+    }
+    let ordered = parts.compactMap { rows[$0].popFirst() }
+    return ordered.count == parts.count ? head + "[".utf8 + ordered.joined(separator: ",".utf8) + "]}".utf8 : nil
+  }
+}
+
+/// The first elements of the array that begins `part`.
+private func elements(_ json: UnsafeRawBufferPointer, _ part: Range<Int>, countMax: Int) -> [UnsafeRawBufferPointer]? {
+  var scanner = JSONScanner(json, from: part.lowerBound, count: part.count)
+  var (found, first) = ([UnsafeRawBufferPointer](), true)
+  guard scanner.take(UInt8(ascii: "[")) else { return nil }
+  do throws(JSONFault) {
+    while found.count < countMax, try scanner.another(first: &first, close: UInt8(ascii: "]")) {
+      let range = try scanner.skipLightly()
+      found.append(json.part(range.lowerBound, range.count))
+    }
+  } catch { return nil }
+  return found
+}

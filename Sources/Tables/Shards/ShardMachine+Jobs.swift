@@ -1,0 +1,78 @@
+// In the system's shard: jobs begin and end, and with those that split and merge the list of shards changes. Between any two commands the
+// shards that are not pending cover each key once.
+
+import Primitives
+import Store
+
+extension ShardMachine {
+  /// Begins a job that has no id; otherwise sets its state and reason.
+  func setJob(_ reader: inout ByteReader, _ version: Timestamp, _ store: Store) throws(PrepareFailure) -> Reply {
+    guard catalog.isOfSystem, let id = number(&reader, as: Int64.self), let row = try? reader.readSized(limit: 1 << 16),
+      reader.isAtEnd, RowView(row, SystemTables.jobs).isValid(),
+      let wanted = Job(key: [.int64(id)], row: SystemTables.jobs.values(row: row)),
+      (id == 0) == (wanted.state == .running)
+    else { return .malformed }
+    if id == 0 { return try begin(wanted, version, store) }
+    guard var job = catalog.job(wanted.id), !job.isOver, job.state != .saving || wanted.isOver else {
+      return .jobRefused
+    }
+    let isDecided = job.state != .saving && wanted.state != .cancelling
+    (job.state, job.reason) = (wanted.state, wanted.reason)
+    if isDecided, job.changesSpans { try settleShards(of: job, version, store) }
+    return try stage(job, version, store)
+  }
+
+  private func begin(_ wanted: Job, _ version: Timestamp, _ store: Store) throws(PrepareFailure) -> Reply {
+    guard catalog.refusal(of: wanted) == nil else { return .jobRefused }
+    var job = wanted
+    job.id = (catalog.jobs.last?.id ?? 0) + 1
+    if job.kind == .split, let parent = catalog.shard(job.shard) {
+      job.other = catalog.nextTable.shard
+      try stageNextNumber(version, store)
+      try stage(parent, version, store)
+      let span = parent.span.split(at: job.key).right
+      try stage(
+        ShardRecord(id: job.other, table: parent.table, span: span, founders: job.members, isPending: true), version,
+        store)
+    }
+    if catalog.jobs.count >= TableLimits.jobsMax, let oldest = catalog.jobs.first(where: \.isOver) {
+      try stageDelete(SystemTables.jobs, oldest.rowKey, version, store)
+      room.staging.catalogChanges.append(.jobRemoved(oldest.id))
+    }
+    return try stage(job, version, store)
+  }
+
+  /// Does to the catalog what the shards have done to themselves. Those of a table that is being dropped go one by one, as they are.
+  private func settleShards(of job: Job, _ version: Timestamp, _ store: Store) throws(PrepareFailure) {
+    guard var left = catalog.shard(job.shard), var right = catalog.shard(job.other),
+      !catalog.leaving.contains(left.table)
+    else { return }
+    let hasHappened = job.state != .cancelled
+    switch (job.kind, hasHappened) {
+    case (.split, true): (left.span, right.isPending) = (left.span.split(at: job.key).left, false)
+    case (.split, _): left.span = left.span.fenced
+    case (_, true): left.span = left.span.extended(to: right.span.end)
+    default: right.span = right.span.fenced
+    }
+    try stage(left, version, store)
+    let stays = (job.kind == .split) == hasHappened
+    if stays { try stage(right, version, store) } else { try stageRemoval(of: right, version, store) }
+  }
+
+  private func stage(_ job: Job, _ version: Timestamp, _ store: Store) throws(PrepareFailure) -> Reply {
+    try stagePut(SystemTables.jobs, job.rowKey, job.row, version, store)
+    room.staging.catalogChanges.append(.jobSet(job))
+    return .jobSet(job.id)
+  }
+
+  private func stage(_ record: ShardRecord, _ version: Timestamp, _ store: Store) throws(PrepareFailure) {
+    try stagePut(SystemTables.shards, record.key, record.row, version, store)
+    room.staging.catalogChanges.append(.shardSet(record))
+  }
+
+  func stageRemoval(of record: ShardRecord, _ version: Timestamp, _ store: Store) throws(PrepareFailure) {
+    guard catalog.directory.records[record.id] != nil else { return }
+    try stageDelete(SystemTables.shards, record.key, version, store)
+    room.staging.catalogChanges.append(.shardRemoved(record.id))
+  }
+}

@@ -1,0 +1,258 @@
+import Primitives
+import Store
+import Tables
+import Testing
+
+@testable import Node
+
+/// Splits, merges and moves of a table whose keys are numbers.
+@Suite struct ShardTests {
+  private final class World {
+    let harness: Harness
+
+    init(nodes: Int = 3, replicas: Int = 3, retention: Nanoseconds = .zero, more: String = "") throws {
+      harness = try Harness(nodes, room: Harness.Room(frames: 4096, pagesMax: { _ in 8192 }), retention: retention)
+      _ = try harness.elect()
+      harness.pass(.seconds(1))
+      let columns = #"[{"name":"k","type":"int64"},{"name":"v","type":"text"}]"#
+      let table = #"{"name":"t","columns":\#(columns),"primary_key":["k"],"replicas":\#(replicas)\#(more)}"#
+      #expect(try ask(.createTable(body: Array(table.utf8))).status == 201)
+    }
+
+    var catalog: Catalog { (harness.machines.first { $0.node.isLeader } ?? harness.machines[0]).node.catalog }
+    var shards: [ShardID] { catalog.shards.map(\.id) }
+
+    @discardableResult
+    func ask(_ operation: Operation, at node: Int = 0) throws -> NodeReply {
+      let id = harness.request(harness.machines[node], operation)
+      while harness.reply(id) == nil { harness.pass(.milliseconds(5)) }
+      return try #require(harness.reply(id))
+    }
+
+    @discardableResult
+    func run(_ order: JobOrder) throws -> Job.State? {
+      #expect(try ask(.job(order)).problem == nil)
+      for _ in 0..<200 where catalog.jobs.contains(where: { !$0.isOver }) { harness.pass(.milliseconds(50)) }
+      return catalog.jobs.last?.state
+    }
+
+    func split(at key: Int) throws {
+      let table = try #require(catalog.table(named: "t"))
+      #expect(try run(.split(catalog.shard(of: table.id, .at(table.key([.int64(Int64(key))]))), at: "\(key)")) == .done)
+    }
+
+    static func batch(_ keys: some Sequence<Int>, bytes: Int = 1) -> Operation {
+      let puts = keys.map {
+        #"{"op":"put","table":"t","key":\#($0),"row":{"v":"\#(String(repeating: "x", count: bytes))"}}"#
+      }
+      return .batch(body: Array(#"{"operations":[\#(puts.joined(separator: ","))]}"#.utf8))
+    }
+
+    func fill(_ count: Int, bytes: Int = 1) throws {
+      for first in stride(from: 0, to: count, by: 50) {
+        #expect(try ask(Self.batch(first..<min(count, first + 50), bytes: bytes)).status == 200)
+      }
+    }
+
+    /// Of all pages.
+    func keys(at moment: Timestamp? = nil, _ adjust: (inout ScanQuery) -> Void = { _ in }) throws -> [Int] {
+      var (query, keys) = (ScanQuery(table: "t"), [Int]())
+      (query.lines, query.columns) = (true, Array("k".utf8))
+      adjust(&query)
+      repeat {
+        let page = try ask(moment.map { .snapshot($0, .scan(query)) } ?? .scan(query))
+        #expect(page.problem == nil)
+        keys += String(decoding: page.body, as: UTF8.self).split { !$0.isNumber }.compactMap { Int($0) }
+        query.cursor = page.cursor
+      } while query.cursor != nil
+      return keys
+    }
+
+    func crashAll() throws {
+      harness.isolated = Set(harness.machines.map(\.identity.node.rawValue))
+      for index in harness.machines.indices { try harness.restart(index) }
+      harness.isolated = []
+      harness.connect()
+      harness.pass(.seconds(2))
+    }
+  }
+
+  private func path(_ key: Int) -> RowPath { RowPath(table: "t", key: Array("\(key)".utf8)) }
+
+  @Test func readsGoOverAllShardsInOrder() throws {
+    let world = try World()
+    try world.fill(60)
+    for key in [30, 10, 11, 100, -5] { try world.split(at: key) }
+    #expect(try world.keys { $0.limit = Array("5".utf8) } == Array(0..<60))
+    #expect(try world.keys { ($0.order, $0.limit) = (Array("desc".utf8), Array("7".utf8)) } == (0..<60).reversed())
+    for order in ["asc", "desc"] {
+      #expect(
+        try world.keys { ($0.start, $0.end, $0.order) = (Array("10".utf8), Array("30".utf8), Array(order.utf8)) }
+          .sorted() == Array(10..<30))
+    }
+    let lookup = Operation.lookup(body: Array(#"{"keys": [59, 10,200,0,31], "table":"t","columns":["k"]}"#.utf8))
+    for operation in [lookup, .follower(lookup)] {
+      #expect(
+        try world.ask(operation, at: 1).body == Array(#"{"rows":[{"k":59},{"k":10},null,{"k":0},{"k":31}]}"#.utf8))
+    }
+    let refused = try world.ask(World.batch([1, 2, 40])).problem
+    #expect(
+      refused?.code == .crossShard && refused?.operation == 2 && refused?.detail.hasSuffix("105 and 101.") == true)
+    #expect(try world.ask(.dropTable("t")).status == 204)
+    world.harness.pass(.seconds(1))
+    #expect(world.harness.machines.allSatisfy { $0.node.shards == [Node.systemShard] })
+  }
+
+  @Test func aSplitWritesNoRowsAgainAndBothShardsHaveThePast() throws {
+    let world = try World(nodes: 1, retention: .seconds(600))
+    try world.fill(1500, bytes: 2000)
+    let moment = try world.ask(.get(path(1499), columns: nil)).etag
+    for key in [5, 1400] { try world.ask(.delete(path(key), .none)) }
+    try world.split(at: 1490)
+    try world.crashAll()
+    let before = world.harness.machines[0].pagesWritten
+    try world.split(at: 300)
+    #expect(world.harness.machines[0].pagesWritten - before < 20, "150 pages of rows have changed shards")
+    #expect(try world.keys(at: moment) == Array(0..<1500))
+    #expect(try world.keys().count == 1498)
+    #expect(try world.run(.merge(world.shards[1])) == .cancelled, "it keeps older versions")
+  }
+
+  @Test func aKeyedWriteIsKnownAfterSplitAndMerge() throws {
+    let world = try World()
+    func once(_ name: String, _ keys: [Int]) -> Operation {
+      .once(IdempotencyKey(user: "u", key: Array(name.utf8)), World.batch(keys))
+    }
+    try world.fill(300)
+    try world.ask(once("across", [20, 1]))
+    try world.split(at: 10)
+    #expect(try world.ask(once("across", [20, 1])).isReplayed)
+    #expect(try !world.ask(once("right", [30])).isReplayed)
+    #expect(try world.run(.merge(Harness.rows)) == .done)
+    #expect(try world.ask(once("right", [30])).isReplayed)
+    #expect(try world.keys() == Array(0..<300) && world.shards == [Harness.rows])
+  }
+
+  @Test func aShardOutlivesItsParentThroughACrashOfAll() throws {
+    let world = try World()
+    try world.fill(30)
+    for key in [10, 20] { try world.split(at: key) }
+    #expect(try world.run(.merge(Harness.rows)) == .done)
+    try world.crashAll()
+    #expect(try world.keys() == Array(0..<30))
+  }
+
+  @Test func theOnlyReplicaMovesAwayAndBackThroughCrashes() throws {
+    let world = try World(replicas: 1)
+    try world.fill(30)
+    try world.split(at: 10)
+    let shard = world.shards[1]
+    func holders() -> [NodeID] {
+      world.harness.machines.filter { $0.node.view(of: shard)?.totals.rows != 0 }.map(\.identity.node)
+    }
+    let home = try #require(holders().first)
+    let other = NodeID(home.rawValue % 3 + 1)
+    for (from, to) in [(home, other), (other, home)] {
+      #expect(try world.run(.move(shard, from: from, to: to)) == .done)
+      try world.crashAll()
+      #expect(try holders() == [to] && world.keys() == Array(0..<30))
+      let read = try world.ask(.follower(.get(path(20), columns: nil)), at: Int(from.rawValue) - 1)
+      #expect(read.status == 200 && read.staleness != nil)
+    }
+  }
+
+  @Test func aMoveThatCannotEndSaysWhyAndIsCancelled() throws {
+    let world = try World(nodes: 4)
+    let voters = world.harness.machines[0].node.rows.members.voters.map(\.node)
+    let spare = try #require(world.harness.machines.first { !voters.contains($0.identity.node) }).identity.node
+    let asked = Int(voters[0].rawValue) - 1
+    try world.ask(.transferLeadership(Node.systemShard, to: voters[0]))
+    world.harness.pass(.seconds(1))
+    world.harness.isolated = [spare.rawValue]
+    #expect(try world.ask(.job(.move(Harness.rows, from: voters[1], to: spare)), at: asked).status == 202)
+    world.harness.pass(.seconds(2))
+    #expect(
+      String(decoding: try world.ask(.listJobs(.one(1)), at: asked).body, as: UTF8.self).contains(
+        "\(spare) (silent) to get a copy"))
+    #expect(try world.ask(.job(.split(Harness.rows, at: "1")), at: asked).problem?.code == .conflict)
+    try world.ask(.job(.cancel(job: 1)), at: asked)
+    world.harness.pass(.seconds(3))
+    #expect(world.catalog.job(1)?.state == .cancelled)
+    #expect(world.harness.machines[asked].node.rows.raft.configuration.members.map(\.node) == voters)
+  }
+
+  @Test func aShardThatNoSurvivorHasSaysSoAndCanBeDropped() throws {
+    let world = try World(replicas: 1)
+    try world.fill(30)
+    try world.split(at: 10)
+    let lost = world.harness.machines[0].node.rows.members.voters[0].node
+    let asked = Int(lost.rawValue) % 3
+    world.harness.isolated = [lost.rawValue]
+    world.harness.pass(.seconds(3))
+    #expect(
+      try world.ask(.changeMembers(.nodes(add: [], remove: [lost])), at: asked).problem?.detail.contains("[100, 101]")
+        == true)
+    #expect(try world.ask(.recover(lost: [lost]), at: asked).problem == nil)
+    world.harness.pass(.seconds(5))
+    #expect(try world.ask(.get(path(20), columns: nil), at: asked).problem == .forfeit(ShardID(101)))
+    #expect(try world.ask(.scan(ScanQuery(table: "t")), at: asked).problem == .forfeit(Harness.rows))
+    #expect(try world.ask(.dropTable("t"), at: asked).status == 204)
+  }
+
+  @Test func keysThatOnlyGrowAreSpreadByTheirHash() throws {
+    let world = try World(nodes: 1, more: #","partition":"hash","shards":5"#)
+    world.harness.pass(.seconds(5))
+    for key in 0..<200 {
+      #expect(try world.ask(.put(path(key), body: Array(#"{"k":\#(key),"v":""}"#.utf8), .none)).status == 201)
+    }
+    #expect(
+      world.shards.map { world.harness.machines[0].node.view(of: $0)?.totals.rows ?? 0 }.count {
+        (25...55).contains($0)
+      } == 5)
+    #expect(try world.ask(World.batch([7])).status == 200)
+    #expect(try world.keys().sorted() == Array(0..<200))
+    #expect(try world.keys { $0.prefix = Array("7".utf8) } == [7])
+    var query = ScanQuery(table: "t")
+    query.start = Array("7".utf8)
+    #expect(try world.ask(.scan(query)).problem?.code == .invalidArgument)
+  }
+
+  @Test func reportsAndOrdersAreReadAsWrittenAndRefusedWhenCutShort() throws {
+    let (shard, members) = (ShardID(101), Harness.founders(3))
+    let report = ShardReport(
+      shard: shard, term: Term(2), configuration: members, configurationIndex: LogIndex(3), isCommitted: true, bytes: 4,
+      load: 5, epoch: 6, hasHotKey: true, splitKey: [7])
+    let steps: [Reshape.Step] = [.fence, .freeze, .split(at: [1], into: shard), .absorb([2])]
+    let orders: [ShardOrder] = [
+      .hold(milliseconds: 1, epoch: 2), .close, .place(members.voters), .piece(from: [3]), .confirmSaved,
+    ]
+    var operations = (orders + steps.map { .reshape(Reshape($0, epoch: 9)) }).map { Operation.steer(shard, $0) }
+    operations += [
+      .listJobs(.running), .listJobs(.ended), .listJobs(.one(1)), .job(.move(shard, from: NodeID(1), to: NodeID(2))),
+    ]
+    let forwards = operations.map { PeerMessage.forward(shard, id: 1, remaining: .zero, $0) }
+    for message in forwards + [.report(NodeReport(zone: "a", isStrained: true, shards: [report, report]))] {
+      var writer = ByteWriter()
+      message.encode(into: &writer)
+      #expect(try PeerMessage.decodeAll(writer.bytes) == [message])
+      writer.patch(UInt32(writer.count - 6), at: 1)
+      #expect(throws: DecodeError.self) { try PeerMessage.decodeAll(writer.bytes.dropLast()) }
+    }
+  }
+
+  @Test func whatMakesNoSenseIsRefused() throws {
+    let world = try World()
+    try world.split(at: 10)
+    let orders: [(JobOrder, ErrorCode)] = [
+      (.split(Harness.rows, at: "10"), .invalidArgument), (.split(ShardID(101), at: "10"), .invalidArgument),
+      (.split(Harness.rows, at: "ten"), .invalidKey), (.split(Node.systemShard, at: "1"), .notFound),
+      (.merge(ShardID(101)), .invalidArgument),
+      (.move(Harness.rows, from: NodeID(1), to: NodeID(2)), .invalidArgument), (.drain(NodeID(9)), .nodeNotFound),
+      (.cancel(job: 1), .invalidArgument), (.cancel(job: 2), .notFound),
+    ]
+    for (order, code) in orders {
+      for node in 0..<2 { #expect(try world.ask(.job(order), at: node).problem?.code == code, "\(order)") }
+    }
+    #expect(world.catalog.jobs.count == 1)
+  }
+}
