@@ -8,20 +8,25 @@ extension Client {
   func route(_ exchange: Exchange, _ now: Instant) -> Int {
     if let named = exchange.request.endpoint { return named }
     guard let table = exchange.request.table else { return exchange.preferred ?? current }
-    if let leader = routes.leaderToProbe(of: table, now) { probe(leader, now) }
-    if routes.beginMap(of: table, now) { askForMap(of: table, now) }
-    exchange.way = routes.way(to: table)
+    let shard = routes.shard(of: table, key: exchange.request.pathKey)
+    if let leader = routes.leaderToProbe(of: table, shard: shard, now) { probe(leader, now) }
+    if routes.beginMap(of: table, shard: shard, now) { askForMap(of: table, now) }
+    // Its own answer counts over the map: while that lacks a split, requests to the two halves mend it against each other.
+    exchange.way = exchange.redirectedTo.map { routes.way(toLeader: $0) } ?? routes.way(to: table, shard: shard)
     if case .leader(let leader) = exchange.way { return leader }
     return current
   }
 
   func mendRoute(of exchange: Exchange, _ outcome: AttemptOutcome, _ now: Instant) {
     guard let table = exchange.request.table, let asked = exchange.preferred else { return }
+    exchange.redirectedTo = nil
     if case .answered(let response) = outcome {
       guard let problem = response.problem, problem.isOfTheNode else { return }
       if problem.status == 421, let address = problem.leader {
         exchange.metrics.redirections += 1
-        if routes.mend(table, leader: address, now) != asked { return }
+        let shard = routes.shard(of: table, key: exchange.request.pathKey)
+        exchange.redirectedTo = routes.mend(table, shard: shard, leader: address, now)
+        if exchange.redirectedTo != asked { return }
       }
     }
     routes.avoid(asked, now)
@@ -35,13 +40,19 @@ extension Client {
   }
 
   private func askForMap(of table: String, _ now: Instant) {
-    var request = ClientRequest(.get, "/v1/shards?table=" + table.percentEncoded)
-    request.timeoutMilliseconds = 5000
-    submit(request) { [unowned self] result in
-      guard case .success(let response) = result, response.isSuccess,
-        let map = try? JSONDecoder().decode(Routes.Map.self, from: Data(response.body))
-      else { return }
+    fetch("/v1/shards?table=" + table.percentEncoded) { [unowned self] body in
+      guard let map = try? JSONDecoder().decode(Routes.Map.self, from: Data(body)) else { return }
       routes.take(map, of: table, askedAt: now)
+      guard routes.needsDescription(of: table) else { return }
+      fetch("/v1/tables/" + table.percentEncoded) { [unowned self] in routes.take(description: $0, of: table) }
+    }
+  }
+
+  private func fetch(_ path: String, _ take: @escaping ([UInt8]) -> Void) {
+    var request = ClientRequest(.get, path)
+    request.timeoutMilliseconds = 5000
+    submit(request) { result in
+      if case .success(let response) = result, response.isSuccess { take(response.body) }
     }
   }
 }

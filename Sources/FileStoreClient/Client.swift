@@ -11,7 +11,7 @@ import Transport
 ///
 /// **How it works.** One thread and one io_uring. There is at most one connection to each endpoint, opened when a request
 /// needs it. All requests go to one node, the *current* one, until its connection fails; then the next takes its place. A
-/// request may name its node, or its table, whose leader `Routes` finds.
+/// request may name its node, or its table, whose leaders `Routes` finds.
 /// `turn` gives requests to connections, waits for the kernel, and calls the completions; what
 /// became of an attempt is judged by `RetryPolicy`.
 ///

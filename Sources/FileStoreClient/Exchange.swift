@@ -25,6 +25,8 @@ final class Exchange {
   var isAbandoned = false
   /// Of the latest attempt.
   var way = Routes.Way.forwarded
+  /// The leader that the answer to the latest attempt named.
+  var redirectedTo: Int?
   /// Held from the first attempt to the end.
   var slot: WriteSlots.Slot?
   var metrics = FileStore.CallMetrics()

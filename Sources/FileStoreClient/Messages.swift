@@ -35,8 +35,10 @@ package struct ClientRequest: Sendable {
   package var retries = true
   /// The node to ask, by its position in the configuration; nil: whichever answers.
   package var endpoint: Int?
-  /// The table at whose leader the client is to ask; nil: any node, which forwards.
+  /// The table by whose shards the client is to find the leader; nil: any node, which forwards.
   package var table: String?
+  /// Of a batch, whose path has no key.
+  var firstKey: (any FileStoreKey)?
   /// For a write of rows: it carries an idempotency key, so it is sent again whatever `mayRepeat` says.
   package var takesEffectOnce = false
 

@@ -1,12 +1,15 @@
+import Foundation
 import Primitives
 
-/// What a client believes about nodes and the leaders of tables. Pure: time comes in. A wrong belief costs a round trip, never a
+/// What a client believes about nodes and the leaders of shards. Pure: time comes in. A wrong belief costs a round trip, never a
 /// wrong answer.
 ///
 ///     leader not known ── 421, map ──► known ── it fails us ──► avoided: others forward
 ///                                        ▲                         │
 ///                                        └── connected again, or ──┘
 ///                                            the map names another
+///
+/// A shard is named by its position in its table; nil stands for a request that cannot be placed, which is forwarded.
 struct Routes {
   enum Way: Equatable {
     /// With `fs-route: direct`, to this endpoint.
@@ -19,21 +22,38 @@ struct Routes {
 
   /// Of the answer to `GET /v1/shards?table=`.
   struct Map: Decodable {
-    struct Shard: Decodable { var leader: String? }
+    struct Shard: Decodable {
+      var id: UInt64 = 0
+      var start = Data()
+      var end = Data()
+      var leader: String?
+    }
     struct Node: Decodable { var id, address: String }
     var shards: [Shard]
     var nodes: [Node]
   }
 
-  private struct Route {
+  private struct Shard {
+    var start = Data()
+    var end = Data()
     var leader: Int?
     var mendedAt = Instant.zero
+  }
+
+  private struct Route {
+    /// That of the first shard: another one means another table of the same name.
+    var id: UInt64?
+    var ranges = KeyRanges()
+    var shards = [Shard()]
     var mapAskedAt: Instant?
+    /// An answer has contradicted the map since then: the shard may have been split.
+    var isDoubted = false
   }
 
   static let endpointsMax = 1024
   static let tablesMax = 16_384
   static let mapLifetime = Nanoseconds.seconds(30)
+  static let doubtedMapLifetime = Nanoseconds.milliseconds(250)
   /// So often is an avoided leader looked after, and the map asked for another.
   static let avoidance = Nanoseconds.seconds(1)
 
@@ -75,44 +95,70 @@ struct Routes {
 
   // MARK: leaders
 
-  func way(to table: String) -> Way {
-    guard let leader = tables[table]?.leader else { return .asking }
-    return avoidedUntil[leader] == nil ? .leader(leader) : .forwarded
+  func shard(of table: String, key: @autoclosure () -> [UInt8]?) -> Int? {
+    guard let route = tables[table] else { return 0 }
+    return route.ranges.position(of: key())
   }
 
-  /// The table's leader, if it has been avoided for long enough.
-  func leaderToProbe(of table: String, _ now: Instant) -> Int? {
-    guard let leader = tables[table]?.leader, let until = avoidedUntil[leader], until <= now else { return nil }
+  func way(to table: String, shard: Int? = 0) -> Way {
+    guard shard != nil else { return .forwarded }
+    return leader(of: table, shard).map(way(toLeader:)) ?? .asking
+  }
+
+  func way(toLeader leader: Int) -> Way { avoidedUntil[leader] == nil ? .leader(leader) : .forwarded }
+
+  private func leader(of table: String, _ shard: Int?) -> Int? { shard.flatMap { tables[table]?.shards[$0].leader } }
+
+  /// The shard's leader, if it has been avoided for long enough.
+  func leaderToProbe(of table: String, shard: Int? = 0, _ now: Instant) -> Int? {
+    guard let leader = leader(of: table, shard), let until = avoidedUntil[leader], until <= now else { return nil }
     return leader
   }
 
   /// An answer has named the leader. Returns its endpoint.
-  mutating func mend(_ table: String, leader address: String, _ now: Instant) -> Int? {
-    let leader = learn(address)
-    if let leader { members.insert(leader) }
-    tables[table]?.leader = leader
-    tables[table]?.mendedAt = now
-    return leader
+  mutating func mend(_ table: String, shard: Int? = 0, leader address: String, _ now: Instant) -> Int? {
+    let named = learn(address)
+    if let named { members.insert(named) }
+    guard let shard else { return named }
+    if let believed = leader(of: table, shard), believed != named { tables[table]?.isDoubted = true }
+    tables[table]?.shards[shard].leader = named
+    tables[table]?.shards[shard].mendedAt = now
+    return named
   }
 
+  // MARK: maps
+
   /// True when the table's map is to be asked for; it counts as asked for then.
-  mutating func beginMap(of table: String, _ now: Instant) -> Bool {
-    if let asked = tables[table]?.mapAskedAt {
-      guard now >= asked + (way(to: table) == .forwarded ? Self.avoidance : Self.mapLifetime) else { return false }
+  mutating func beginMap(of table: String, shard: Int? = 0, _ now: Instant) -> Bool {
+    if let route = tables[table], let asked = route.mapAskedAt {
+      let isAvoided = shard != nil && way(to: table, shard: shard) == .forwarded
+      let lifetime = route.isDoubted ? Self.doubtedMapLifetime : isAvoided ? Self.avoidance : Self.mapLifetime
+      guard now >= asked + lifetime else { return false }
     } else if tables.count == Self.tablesMax {
       tables = [:]
     }
     tables[table, default: Route()].mapAskedAt = now
+    tables[table]?.isDoubted = false
     return true
   }
 
-  /// What an answer has said since the map was asked for may be newer, and stays.
+  /// What an answer has said of the same range since the map was asked for may be newer, and stays.
   mutating func take(_ map: Map, of table: String, askedAt: Instant) {
-    members = Set(map.nodes.compactMap { learn($0.address) })
-    guard let route = tables[table], route.mendedAt <= askedAt,
-      let node = map.nodes.first(where: { $0.id == map.shards.first?.leader })
-    else { return }
-    let leader = index(of: node.address)
-    tables[table]?.leader = leader
+    var nodes: [String: Int] = [:]
+    for node in map.nodes { nodes[node.id] = learn(node.address) }
+    members = Set(nodes.values)
+    guard var route = tables[table], let first = map.shards.first else { return }
+    route.shards = map.shards.map { told in
+      let known = route.shards[route.ranges.position(ofEncoded: Array(told.start))]
+      let leader = told.leader.flatMap { nodes[$0] }
+      if known.start == told.start, known.end == told.end, known.mendedAt > askedAt || leader == nil { return known }
+      return Shard(start: told.start, end: told.end, leader: leader)
+    }
+    if route.id != first.id { (route.id, route.ranges) = (first.id, KeyRanges()) }
+    route.ranges.cuts = map.shards.dropFirst().map { Array($0.start) }
+    tables[table] = route
   }
+
+  func needsDescription(of table: String) -> Bool { tables[table]?.ranges.needsDescription ?? false }
+  mutating func take(description: [UInt8], of table: String) { tables[table]?.ranges.describe(description) }
 }

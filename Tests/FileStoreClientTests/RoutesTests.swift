@@ -1,3 +1,4 @@
+import Foundation
 import Primitives
 import Testing
 
@@ -35,5 +36,52 @@ import Testing
     let asked = [2, 2, 3].map { routes.beginMap(of: "t", second($0)) }
     #expect(routes.way(to: "t") == .forwarded && asked == [true, false, true])
     #expect([2, 3].map { routes.leaderToProbe(of: "t", second($0)) } == [nil, 1])
+  }
+
+  /// Keys below 10 are led by a, the others by c.
+  private mutating func split(id: UInt64 = 100, isDescribed: Bool = true) {
+    let ten = Data([0x80, 0, 0, 0, 0, 0, 0, 10])
+    var halves = map(leader: "a")
+    halves.shards = [.init(id: id, end: ten, leader: "a"), .init(id: id + 1, start: ten, leader: "c")]
+    routes.take(halves, of: "t", askedAt: second(1))
+    let description = #"{"name":"t","columns":[{"name":"k","type":"int64"}],"primary_key":["k"]}"#
+    if isDescribed { routes.take(description: Array(description.utf8), of: "t") }
+  }
+
+  private func ways(_ endings: String...) -> [Routes.Way] {
+    endings.map {
+      routes.way(to: "t", shard: routes.shard(of: "t", key: ClientRequest(.get, "/v1/tables/t/rows" + $0).pathKey))
+    }
+  }
+
+  @Test mutating func aKeyGoesToTheLeaderOfItsShard() {
+    split()
+    #expect(ways("/-20", "/9", "/10", "/100?columns=k") == [.leader(0), .leader(0), .leader(2), .leader(2)])
+  }
+
+  @Test mutating func whatCannotBePlacedIsForwardedOnceTheTableIsSplit() {
+    #expect(ways("?start=1", "/x") == [.leader(1), .leader(1)])
+    #expect(!routes.needsDescription(of: "t"))
+    split()
+    #expect(ways("?start=1", "/x") == [.forwarded, .forwarded])
+    let asked = routes.beginMap(of: "t", shard: nil, second(9))
+    #expect(!asked)
+  }
+
+  @Test mutating func anAnswerMendsOneShardAndHasTheMapAskedForOnce() {
+    split()
+    _ = routes.mend("t", shard: 1, leader: "https://b:1", second(3))
+    #expect(ways("/9", "/10") == [.leader(0), .leader(1)])
+    let asked = [1, 3, 4].map { routes.beginMap(of: "t", second($0)) }
+    #expect(asked == [false, true, false])
+  }
+
+  @Test mutating func aTableThatWasMadeAnewIsDescribedAnew() {
+    split()
+    split(isDescribed: false)
+    #expect(!routes.needsDescription(of: "t"))
+    split(id: 200, isDescribed: false)
+    #expect(routes.needsDescription(of: "t"))
+    #expect(ways("/9") == [.forwarded])
   }
 }

@@ -8,11 +8,23 @@ extension FileStore {
     public var columns: [Column]
     /// Names of columns, in the order in which they sort.
     public var primaryKey: [String]
+    /// Of each shard, 1 to 9.
+    public var replicas: Int
+    /// The cluster splits and merges the table's shards by size and load. Any batch of several rows may then be `cross-shard`.
+    public var autoSplit: Bool
+    /// Nil: rows are in the order of their keys. Otherwise they are spread over so many shards, 1 to 256, by a hash of the first key column.
+    public var hashShards: Int?
 
-    public init(_ name: String, columns: [Column], primaryKey: [String]) {
+    public init(
+      _ name: String, columns: [Column], primaryKey: [String], replicas: Int = 3, autoSplit: Bool = false,
+      hashShards: Int? = nil
+    ) {
       self.name = name
       self.columns = columns
       self.primaryKey = primaryKey
+      self.replicas = replicas
+      self.autoSplit = autoSplit
+      self.hashShards = hashShards
     }
   }
 
@@ -68,14 +80,31 @@ extension FileStore.Schema {
     name = try json["name"].text()
     columns = try json["columns"].elements().map(FileStore.Column.init(json:))
     primaryKey = try json["primary_key"].elements().map { name throws(FileStoreError) in try name.text() }
+    guard let count = Int(String(decoding: json["replicas"].bytes, as: UTF8.self)) else {
+      throw .coding("a table's description lacks its replicas")
+    }
+    replicas = count
+    autoSplit = json["auto_split"] == .bool(true)
+    if json["partition"] == .string("hash"), case .number(let digits) = json["shards"] {
+      hashShards = Int(String(decoding: digits, as: UTF8.self))
+    }
   }
 
   fileprivate func json() throws(FileStoreError) -> JSONValue {
     let columns = try columns.map { column throws(FileStoreError) in try column.json() }
-    return .object([
+    var members: [JSONValue.Member] = [
       .init(name: "name", value: .string(name)), .init(name: "columns", value: .array(columns)),
       .init(name: "primary_key", value: .array(primaryKey.map(JSONValue.string))),
-    ])
+      .init(name: "replicas", value: .number(Array(String(replicas).utf8))),
+    ]
+    if let hashShards {
+      members += [
+        .init(name: "partition", value: .string("hash")),
+        .init(name: "shards", value: .number(Array(String(hashShards).utf8))),
+      ]
+    }
+    if autoSplit { members.append(.init(name: "auto_split", value: .bool(true))) }
+    return .object(members)
   }
 }
 

@@ -6,7 +6,7 @@
 ///     for try await person in people.scan(prefix: "a") { … }
 ///
 /// **How it works.** A thread of its own holds one HTTP/2 connection to each node that is needed, by io_uring or, where that is
-/// refused, by epoll. A call goes to the leader of its table, or through another node while the leader cannot be reached, and is
+/// refused, by epoll. A call goes to the leader of its shard, or through another node while the leader cannot be reached, and is
 /// repeated until its timeout as the answers allow. Rows are encoded and decoded by the calling task.
 ///
 /// **Invariants.** Reads are linearizable. A write of rows takes effect at most once, however often it is sent. A call that throws

@@ -1,4 +1,4 @@
-// Several writes to one table, all or nothing.
+// Several writes to one shard, all or nothing.
 
 extension FileStore.Table {
   /// One step of a batch. A patch or a delete of a row that is not there fails the batch.
@@ -8,15 +8,24 @@ extension FileStore.Table {
     case delete(any FileStoreKey, if: FileStore.Condition? = nil)
     /// Changes nothing. Without a condition it asks that the row exists.
     case check(any FileStoreKey, if: FileStore.Condition? = nil)
+
+    fileprivate var key: any FileStoreKey {
+      switch self {
+      case .put(let key, _, _), .patch(let key, _, _), .delete(let key, _), .check(let key, _): key
+      }
+    }
   }
 
   /// Up to 1 000 operations, each of which sees what those before it did. An error's problem names the `operation` that failed.
+  /// Rows of several shards are refused with `cross-shard`.
   /// - Returns: for each operation the row's version, where the answer has one: after every put and patch.
   @discardableResult
   public func batch(_ operations: [Operation]) async throws(FileStoreError) -> [FileStore.Version?] {
     guard !operations.isEmpty else { return [] }
     let body = try RowCoding.encode(["operations": operations.map(step)])
-    let response = try await send("batch", ClientRequest(.post, "/v1/batch", body: body))
+    var request = ClientRequest(.post, "/v1/batch", body: body)
+    request.firstKey = operations[0].key
+    let response = try await send("batch", request)
     guard let answer = try? RowCoding.decode(BatchResults.self, response.body) else {
       throw .outcomeUnknown("the answer is not understood")
     }

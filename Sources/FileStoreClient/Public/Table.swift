@@ -46,7 +46,7 @@ extension FileStore.Table {
     }
   }
 
-  /// Up to 10 000 rows as they were at one moment, in the order of `keys`; nil for each that is not there.
+  /// Up to 10 000 rows, those of each shard as they were at one moment, in the order of `keys`; nil for each that is not there.
   public func lookup(_ keys: [some FileStoreKey], columns: [String]? = nil) async throws(FileStoreError) -> [Row?] {
     guard !keys.isEmpty else { return [] }
     let body = try RowCoding.encode(Lookup(table: name, keys: keys.map(\.fileStoreKey.inBody), columns: columns))
