@@ -23,7 +23,7 @@ struct Fscluster: ParsableCommand {
       """,
     subcommands: [
       Init.self, Start.self, Stop.self, Restart.self, Status.self, Token.self, Import.self, Export.self,
-      Snapshots.self, Leader.self,
+      Snapshots.self, Leader.self, Shards.self, Split.self, Merge.self, Move.self, Drain.self, Jobs.self,
       MembersCommand.self, Join.self, Remove.self, Replace.self, Recover.self, Inspect.self, Verify.self, Dump.self,
       Keys.self,
     ])

@@ -16,7 +16,7 @@ HERE = pathlib.Path(__file__).resolve().parent
 ROOT = HERE.parents[1]
 LONG = bool(os.environ.get("FS_LONG"))
 # With any arguments these would take the cluster apart, have it call strangers, or leave the others without their table.
-NOT_GENERATED = "recordNode|changeMembers|forgetNode|recover|dropTable"
+NOT_GENERATED = "recordNode|changeMembers|forgetNode|recover|dropTable|splitShard|mergeShard|moveShard|drainNode"
 
 
 def programs():

@@ -15,6 +15,9 @@ private final class FakeCluster: ImportClient {
   private(set) var inFlightMax = 0
   /// Answers with `unauthenticated` from this request on.
   var failsAfter = Int.max
+  /// The first key of the second shard.
+  var cut = Int.max
+  private(set) var crossings = 0
   private var answered = 0
 
   init(seed: UInt64) { random = SeededRandom(seed: seed) }
@@ -52,6 +55,11 @@ private final class FakeCluster: ImportClient {
       }
       return (text("key"), text("row"))
     }
+    let sides = rows.map { (Int($0.key) ?? 0) < cut }
+    if let stranger = sides.firstIndex(of: !sides[0]) {
+      crossings += 1
+      return problem(409, "cross-shard", #","operation":\#(stranger)"#)
+    }
     if let bad = rows.firstIndex(where: { $0.body.contains("bad") }) {
       return problem(400, "type-mismatch", #","operation":\#(bad)"#)
     }
@@ -79,7 +87,8 @@ private final class FakeCluster: ImportClient {
   }
 
   private func run(
-    _ lines: [String], writers: Int = 4, batch: Int = 1, seed: UInt64 = 1, failsAfter: Int = .max
+    _ lines: [String], writers: Int = 4, batch: Int = 1, seed: UInt64 = 1, failsAfter: Int = .max,
+    cut: Int = .max, ranges: KeyRanges? = nil
   ) throws -> Outcome {
     try withFile(Array((lines.joined(separator: "\n") + "\n").utf8)) { path in
       let acked = path + ".acked"
@@ -91,12 +100,13 @@ private final class FakeCluster: ImportClient {
       let source = try ImportSource(path: path, format: nil)
       let cluster = FakeCluster(seed: seed)
       cluster.failsAfter = failsAfter
+      cluster.cut = cut
       let outputs = try ImportOutputs(
         rejects: rejects, acked: acked, header: nil, statePath: nil, state: nil, append: false)
       let importer = Importer(
         client: cluster, settings: ImportSettings(table: "t", writers: writers, batch: batch, fileBytes: source.size),
         parser: try RowParser(table: table, header: nil), reader: source.reader, start: source.place, outputs: outputs,
-        summary: ImportSummary(table: "t"))
+        summary: ImportSummary(table: "t"), askForRanges: { ranges })
       var failure: CommandError?
       do throws(CommandError) { try importer.run() } catch { failure = error }
       func read(_ path: String) throws -> [String] {
@@ -140,6 +150,24 @@ private final class FakeCluster: ImportClient {
       let last = outcome.cluster.rows.mapValues { $0.split(separator: "\"").dropLast().last.map(String.init) ?? "" }
       #expect(last == ["0": "60", "1": "58", "2": "59"])
     }
+  }
+
+  @Test(arguments: 1...20) func batchesOverTwoShardsAreDividedAndKeepTheOrderOfEachKey(seed: Int) throws {
+    let lines = (1...110).map { #"{"id":\#($0 * 4 % 11),"v":"\#($0)"}"# }
+    let outcome = try run(lines, batch: 8, seed: UInt64(seed), cut: 5)
+    #expect(outcome.error == nil)
+    #expect(outcome.acked.count == 110)
+    #expect(Set(outcome.cluster.rows.values) == Set(lines.suffix(11)))
+  }
+
+  @Test func onceTheShardsAreKnownNoBatchCrossesThem() throws {
+    var ranges = KeyRanges()
+    ranges.cuts = [[0x80, 0, 0, 0, 0, 0, 0, 50]]
+    ranges.describe(Array(Console.json(table).utf8))
+    let lines = (1...100).map { #"{"id":\#($0 * 37 % 101)}"# }
+    let outcome = try run(lines, writers: 1, batch: 10, cut: 50, ranges: ranges)
+    #expect(outcome.cluster.rows.count == 100)
+    #expect(outcome.cluster.crossings == 1)
   }
 
   @Test func aRefusalThatConcernsEveryRowEndsTheImport() throws {

@@ -45,7 +45,7 @@ import Transport
     ["import", "t", "f", "--writers", "0"], ["import", "t", "f", "--batch", "1001"], ["import", "t", "-", "--resume"],
     ["import", "t", "f", "--create"], ["import", "t", "f", "--key", "id"], ["import", "t"], ["export", "t"],
     ["token"], ["token", "--user", "a", "--revoke", "b"], ["token", "--user", "a", "--expires", "tomorrow"],
-    ["shards"], ["status", "--nonsense"], ["leader", "x"], ["import", "t", "f", "--format", "xml"],
+    ["nonsense"], ["status", "--nonsense"], ["leader", "x"], ["import", "t", "f", "--format", "xml"],
   ])
   func wrongUsageIsRefused(arguments: [String]) {
     #expect(throws: (any Error).self) { try Fscluster.parseAsRoot(arguments) }

@@ -21,8 +21,9 @@ struct Import: ParsableCommand {
   @Option(help: ArgumentHelp("With --create: key columns, separated by commas.", valueName: "columns")) var key: String?
   @Option(help: ArgumentHelp("With --create: a file with the table's description.", valueName: "file"))
   var schema: String?
+  @Flag(help: "With --create: the cluster splits the table by size and load.") var autoSplit = false
   @Option(help: ArgumentHelp("Requests in flight.", valueName: "number")) var writers = 16
-  @Option(help: ArgumentHelp("Rows in a request; all or none of them are written.", valueName: "number"))
+  @Option(help: ArgumentHelp("Rows in a request; fewer where they are in several shards.", valueName: "number"))
   var batch = 1
   @Flag(help: "Continue an interrupted import of the same file.") var resume = false
   @Option(help: ArgumentHelp("Write lines that were left out to this file.", valueName: "file")) var rejects: String?
@@ -37,6 +38,7 @@ struct Import: ParsableCommand {
     if resume, file == "-" { throw ValidationError("--resume needs a file; standard input cannot be read again.") }
     if create, key == nil, schema == nil { throw ValidationError("--create needs --key COLUMNS or --schema FILE.") }
     if !create, key != nil || schema != nil { throw ValidationError("--key and --schema belong to --create.") }
+    if autoSplit, !create { throw ValidationError("--auto-split belongs to --create.") }
     if key != nil, schema != nil { throw ValidationError("--schema names the key; leave --key out.") }
   }
 
@@ -61,7 +63,7 @@ struct Import: ParsableCommand {
     let settings = ImportSettings(table: table, writers: writers, batch: batch, fileBytes: source.size)
     let importer = Importer(
       client: cluster.client, settings: settings, parser: parser, reader: source.reader, start: source.place,
-      outputs: outputs, summary: summary)
+      outputs: outputs, summary: summary, askForRanges: { try? cluster.keyRanges(of: table) })
     do throws(CommandError) { try importer.run() } catch { throw interrupted(error, importer.summary, source) }
     try finish(importer.summary)
   }
@@ -90,7 +92,7 @@ struct Import: ParsableCommand {
 
   private func createTable(_ cluster: Cluster, _ source: inout ImportSource) throws(CommandError) {
     if try cluster.answer(ClientRequest(.get, "/v1/tables/\(table)")).isSuccess { return }
-    let body: [UInt8]
+    var body: [UInt8]
     if let schema {
       guard let bytes = FileManager.default.contents(atPath: schema) else { throw .usage("\(schema) cannot be read") }
       guard try TableShape.parse(Array(bytes), source: schema).name == table else {
@@ -100,6 +102,11 @@ struct Import: ParsableCommand {
     } else {
       let names = (key ?? "").split(separator: ",").map(String.init)
       body = Array(Console.json(try source.inferDescription(table: table, key: names)).utf8)
+    }
+    if autoSplit, case .object(let members)? = try? JSONValue.parse(body) {
+      body =
+        JSONValue.object(members.filter { $0.name != "auto_split" } + [.init(name: "auto_split", value: .bool(true))])
+        .bytes
     }
     var request = ClientRequest(.post, "/v1/tables", body: body, mayRepeat: true)
     request.headers = [Header("content-type", "application/json")]

@@ -70,7 +70,7 @@ struct MembersCommand: ParsableCommand {
     let state =
       switch change.state {
       case "joint": "old and new voters decide together"
-      case "tables": "\(Humane.count(Int(change.tablesLeft ?? 0), "table")) still to follow"
+      case "tables": "\(Humane.count(Int(change.tablesLeft ?? 0), "shard")) still to follow"
       default: "those who join get the data"
       }
     return "A change of members is under way: \(voters) are to vote; \(state)."

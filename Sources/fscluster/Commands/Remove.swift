@@ -10,6 +10,7 @@ struct Remove: ParsableCommand {
       """)
 
   @Argument(help: "The node that is to go.") var node: String
+  @Flag(help: "Show the shards that would move, and change nothing.") var plan = false
   @Flag(help: "Print the result as JSON.") var json = false
   @OptionGroup var wait: WaitOptions
   @OptionGroup var connection: ConnectionOptions
@@ -18,6 +19,7 @@ struct Remove: ParsableCommand {
     let place = try MemberPlace(connection, about: node)
     let members = place.members
     try place.check(node)
+    if plan { return try showPlan(members.cluster) }
     if place.sight.node(node)?.member != nil {
       let order = MemberOrder(remove: node)
       if let index = try members.begin(order) {
@@ -28,6 +30,22 @@ struct Remove: ParsableCommand {
     if json { return Console.out(Console.json(left)) }
     for line in left.lines { Console.out(line) }
     try place.warn(members)
+  }
+
+  private func showPlan(_ cluster: Cluster) throws(CommandError) {
+    struct Plan: Encodable {
+      var node: String
+      var shards: [ShardLine]
+      var bytes: UInt64
+    }
+    let shards = try ShardLine.all(cluster).filter { $0.replicas.contains { $0.node == node } }
+    let bytes = shards.compactMap(\.bytes).reduce(0, +)
+    if json { return Console.out(Console.json(Plan(node: node, shards: shards, bytes: bytes))) }
+    for line in ShardLine.table(shards) + [""] { Console.out(line) }
+    Console.out(
+      "\(Humane.count(shards.count, "shard")) with \(Humane.bytes(bytes)) of rows would leave \(node). Nothing was changed."
+    )
+    Console.out("Each is copied to a member that does not have it; where there is none, it has one replica less.")
   }
 }
 

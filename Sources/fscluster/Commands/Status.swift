@@ -90,14 +90,18 @@ struct Status: ParsableCommand {
     if let change = report.change { lines += [MembersCommand.words(change), ""] }
     lines += disks(report.nodes) + scrubs(report.nodes) + memory(report.nodes)
     lines.append(cluster.limits.isEmpty ? "Nothing limits now." : "Limits now:")
-    lines += cluster.limits.map { "- " + $0 }
+    lines += cluster.limits.prefix(limitsMax).map { "- " + $0 }
+    if cluster.limits.count > limitsMax {
+      lines.append("… and \(cluster.limits.count - limitsMax) more: --json shows all")
+    }
     return lines
   }
 
-  /// So many shards are shown; `--json` has all.
+  /// So many shards and limits are shown; `--json` has all.
   private static let shardsMax = 20
+  private static let limitsMax = 20
 
-  /// The system's shard and those of the first tables, each with its replicas.
+  /// The system's shard and the first of the others, each with the nodes that have it.
   private static func shards(_ nodes: [NodeList.Node]) -> [String] {
     var table = [["shard", "table", "node", "role", "term", "applied", "state hash", "rows"]]
     let all = Set(nodes.flatMap(\.replicas).map(\.shard)).sorted()
@@ -111,7 +115,8 @@ struct Status: ParsableCommand {
       }
     }
     let lines = Humane.table(table, right: [0, 4, 5, 7])
-    return all.count > shardsMax ? lines + ["… and \(all.count - shardsMax) more: --json shows all"] : lines
+    return all.count > shardsMax
+      ? lines + ["… and \(all.count - shardsMax) more: `fscluster shards` and --json show all"] : lines
   }
 
   private static func disks(_ nodes: [NodeList.Node]) -> [String] {

@@ -28,11 +28,14 @@ extension Client: ImportClient {}
 ///
 /// **How it works.** One thread: it reads records, parses them, submits requests; their completions come from the same
 /// loop. A unit is one row (a PUT) or several (a batch). A row that the server refuses is rejected with its line; an error
-/// that time may mend is retried by the client; anything else ends the import, which `--resume` continues.
+/// that time may mend is retried by the client; anything else ends the import, which `--resume` continues. Once a batch was
+/// refused as `cross-shard`, the table's shards are asked for, and each batch goes in parts, one for each shard.
 ///
 /// **Invariants.** A row counts as acknowledged, and appears in the file of acknowledged rows, only after the server's
 /// answer of success. Two rows of the same key are never in flight together: they take effect in the file's order.
 final class Importer {
+  private static let rangesIntervalSeconds = 0.25
+
   private let client: any ImportClient
   private let settings: ImportSettings
   private let parser: RowParser
@@ -43,11 +46,16 @@ final class Importer {
 
   private(set) var summary: ImportSummary
   private var inFlight = 0
+  /// With those of `parts`.
   private var keysInFlight: Set<[UInt8]> = []
   /// Rows that come before what is still unread: the rest of a refused batch, or one whose key was in flight.
   private var waiting: [Numbered] = []
-  /// Rows of a batch that was refused without saying which row is at fault: each goes by itself.
-  private var alone: [Numbered] = []
+  /// Batches that were divided, the next part last. They go before all other rows.
+  private var parts: [[Numbered]] = []
+  private let askForRanges: () -> KeyRanges?
+  private var ranges = KeyRanges()
+  private var rangesAskedAt = -Double.infinity
+  private var areRangesStale = false
   private var isAtEnd = false
   private var failure: CommandError?
   /// When the last acknowledgement came; at first, when the first request was sent.
@@ -61,8 +69,9 @@ final class Importer {
   init(
     client: any ImportClient, settings: ImportSettings, parser: RowParser, reader: RecordReader,
     start: PrefixTracker.Place,
-    outputs: ImportOutputs, summary: ImportSummary
+    outputs: ImportOutputs, summary: ImportSummary, askForRanges: @escaping () -> KeyRanges? = { nil }
   ) {
+    self.askForRanges = askForRanges
     self.client = client
     self.settings = settings
     self.parser = parser
@@ -76,6 +85,7 @@ final class Importer {
   /// Imports to the end of the file, or until something happens that concerns every row.
   func run() throws(CommandError) {
     while true {
+      maybeRenewRanges()
       fill()
       if inFlight == 0 { break }
       do throws(ClientError) { try client.turn() } catch { failure = .failed("\(error)") }
@@ -90,19 +100,28 @@ final class Importer {
 
   private func fill() {
     while inFlight < settings.writers, failure == nil {
-      let unit = nextUnit()
+      let unit = parts.popLast() ?? nextUnit()
       guard !unit.isEmpty else { return }
-      send(unit)
+      parts += byShard(unit).reversed()
+      send(parts.removeLast())
+    }
+  }
+
+  private func maybeRenewRanges() {
+    guard areRangesStale, Monotonic.now() >= rangesAskedAt + Self.rangesIntervalSeconds else { return }
+    ranges = askForRanges() ?? ranges
+    (areRangesStale, rangesAskedAt) = (false, Monotonic.now())
+  }
+
+  private func byShard(_ unit: [Numbered]) -> [[Numbered]] {
+    guard !ranges.cuts.isEmpty, unit.count > 1 else { return [unit] }
+    return Dictionary(grouping: unit) { ranges.position(of: $0.row.pathKey) }.values.sorted {
+      $0[0].number < $1[0].number
     }
   }
 
   /// The rows of the next request; empty when there are none, or when the next one has to wait for its key.
   private func nextUnit() -> [Numbered] {
-    if let single = alone.popLast() {
-      // Its key was free when the batch was made, and is only taken by rows behind it in the file.
-      keysInFlight.insert(single.row.pathKey)
-      return [single]
-    }
     var unit: [Numbered] = []
     var bytes = 0
     while unit.count < settings.batch, let next = nextRow() {
@@ -214,6 +233,7 @@ final class Importer {
 
   /// The server refused: the row, when it can be told which one; otherwise each of the batch by itself.
   private func refuse(_ unit: [Numbered], _ problem: ClientProblem) {
+    if problem.code == "cross-shard", unit.count > 1 { return divide(unit, at: problem.operation ?? 1) }
     guard problem.isAboutRow else {
       return fail(CommandError.failed("the server refused: \(problem.detail) (\(problem.code))"))
     }
@@ -221,13 +241,25 @@ final class Importer {
       return reject(unit[0].number, line: unit[0].row.line, source: unit[0].row.source, reason: problem.detail)
     }
     guard let bad = problem.operation, unit.indices.contains(bad) else {
-      alone.append(contentsOf: unit.reversed())
-      return
+      return sendAgain(unit.map { [$0] })
     }
     reject(unit[bad].number, line: unit[bad].row.line, source: unit[bad].row.source, reason: problem.detail)
     var rest = unit
     rest.remove(at: bad)
     waiting.insert(contentsOf: rest, at: 0)
+  }
+
+  /// The rows before `stranger` are of one shard. The rest is halved, lest it be sent again for each of its rows while the ranges are stale.
+  private func divide(_ unit: [Numbered], at stranger: Int) {
+    areRangesStale = true
+    let cut = min(max(stranger, 1), unit.count - 1)
+    let middle = (cut + unit.count) / 2
+    sendAgain([Array(unit[..<cut]), Array(unit[cut..<middle]), Array(unit[middle...])])
+  }
+
+  private func sendAgain(_ units: [[Numbered]]) {
+    for one in units.joined() { keysInFlight.insert(one.row.pathKey) }
+    parts += units.reversed().filter { !$0.isEmpty }
   }
 
   private func reject(_ number: Int, line: Int, source: [UInt8], reason: String) {

@@ -12,9 +12,10 @@ struct TableShape: Equatable, Codable {
   var name: String
   var columns: [Column]
   var primaryKey: [String]
+  var partition: String?
 
   enum CodingKeys: String, CodingKey {
-    case name, columns
+    case name, columns, partition
     case primaryKey = "primary_key"
   }
 

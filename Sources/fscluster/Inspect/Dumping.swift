@@ -37,8 +37,23 @@ extension StoppedData {
     if result.damage.isEmpty, let table, !printer.isFound {
       throw .usage("there is no table `\(table)` in this checkpoint", next: "Without --table all tables are printed.")
     }
+    result.damage += absentShards(report, printer.catalog, of: table)
     result.behind = logBehind(report, superblock.identity)
     return result
+  }
+
+  /// Of all tables or of one: the shards whose rows this node does not have.
+  private func absentShards(_ report: VerifyReport, _ catalog: Catalog, of table: String?) -> [String] {
+    let held = Set(
+      report.shards.filter {
+        (try? ReplicaRecord(decoding: $0.metadata)).map { !$0.isVacant && $0.configuration.isKnown } ?? false
+      }.map(\.shard))
+    return catalog.servingShards.compactMap { shard in
+      guard !held.contains(shard.id), let name = catalog.table(shard.table)?.name, name == table ?? name else {
+        return nil
+      }
+      return "shard \(shard.id.rawValue) of table \(name) is not on this node: dump another one too"
+    }
   }
 
   private func newestSuperblock() throws(CommandError) -> Superblock {
@@ -97,6 +112,8 @@ private struct RowLines {
   private(set) var wrong: [String] = []
 
   init(only: String?) { self.only = only }
+
+  var catalog: Catalog { audit.catalog }
 
   /// The table that was asked for is there.
   var isFound: Bool { only.map { audit.catalog.table(named: $0) != nil } ?? true }

@@ -161,7 +161,8 @@ extension StoppedData {
     let place = "epoch \(superblock.epoch.rawValue), shard \(shard.shard.rawValue)"
     do throws(DecodeError) {
       let record = try ReplicaRecord(decoding: shard.metadata)
-      if isWhole {
+      // A split may have begun to fill a vacant one.
+      if isWhole, !record.isVacant {
         for text in audit.differences(from: record.totals) { result.find(Self.pagesFile, nil, "\(place): \(text)") }
       }
       let identity = superblock.identity

@@ -1,9 +1,9 @@
 import ArgumentParser
 import Foundation
 
-/// How long a command waits for the end of a change of members.
+/// How long a command waits for the end of a change of members, or of a job.
 struct WaitOptions: ParsableArguments {
-  @Option(help: ArgumentHelp("How long to wait for the change of members: 90s, 10m, 2h.", valueName: "time"))
+  @Option(help: ArgumentHelp("How long to wait for the end: 90s, 10m, 2h.", valueName: "time"))
   var timeout = "10m"
 
   var seconds: Double { Double(Lifetime.seconds(timeout) ?? 0) }
@@ -51,6 +51,7 @@ struct ChangeWait {
   private func words(_ sight: MemberSight) -> String {
     guard let change = sight.change else { return "the change has begun" }
     if change.state == "joint" { return "the voters of before and those to be decide together" }
+    if change.state == "tables" { return "\(Humane.count(Int(change.tablesLeft ?? 0), "shard")) left to move" }
     guard let node = order.add else { return "the others have to be heard from" }
     if let snapshot = try? members.limits(of: node).first(where: { $0.contains("snapshot comes") }) { return snapshot }
     guard let behind = sight.entriesBehind(node) else { return "\(node) does not answer" }

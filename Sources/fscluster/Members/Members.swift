@@ -9,6 +9,8 @@ struct Members {
   private static let orderSeconds = 30.0
   /// Until a node that was just started has heard of a change that brings it.
   private static let noticeSeconds = 10.0
+  /// Longer than an election or a split, during which a node cannot be taken out.
+  private static let conflictSeconds = 10.0
 
   let cluster: Cluster
 
@@ -86,16 +88,20 @@ struct Members {
     case .none(let change?): throw Members.busy(change)
     case .none: break
     }
-    let response = try order(.post, "/v1/members", Array(Console.json(wanted).utf8))
-    guard let problem = response.problem else {
-      struct Begun: Decodable { var index: UInt64 }
-      return try Cluster.decode(Begun.self, response.body, of: "/v1/members").index
-    }
-    // It may have been taken up by an earlier attempt that was not answered.
-    switch try standing(of: wanted) {
-    case .underWay(let index): return index
-    case .done: return nil
-    case .none: throw Cluster.error(problem)
+    let end = Monotonic.now() + Members.conflictSeconds
+    while true {
+      let response = try order(.post, "/v1/members", Array(Console.json(wanted).utf8))
+      guard let problem = response.problem else {
+        struct Begun: Decodable { var index: UInt64 }
+        return try Cluster.decode(Begun.self, response.body, of: "/v1/members").index
+      }
+      // It may have been taken up by an earlier attempt that was not answered.
+      switch try standing(of: wanted) {
+      case .underWay(let index): return index
+      case .done: return nil
+      case .none(nil) where problem.code == "conflict" && Monotonic.now() < end: usleep(200_000)
+      case .none: throw Cluster.error(problem)
+      }
     }
   }
 

@@ -41,7 +41,7 @@ struct NodeList: Codable, Equatable {
     var state: String
     /// Those who are to be.
     var voters: [String]
-    /// With `tables`: so many do not have them yet.
+    /// With `tables`: so many shards do not have them yet.
     var tablesLeft: UInt64?
 
     enum CodingKeys: String, CodingKey {
@@ -115,9 +115,14 @@ struct NodeList: Codable, Equatable {
     /// Of log that are kept, and may be.
     var logBytes: UInt64?
     var logBytesMax: UInt64?
+    /// These three of a leader only.
+    var bytes: UInt64?
+    var requestsPerSecond: UInt64?
+    var note: String?
 
     enum CodingKeys: String, CodingKey {
-      case shard, table, role, term, leader, rows
+      case shard, table, role, term, leader, rows, bytes, note
+      case requestsPerSecond = "requests_per_second"
       case logBytes = "log_bytes"
       case logBytesMax = "log_bytes_max"
       case commitIndex = "commit_index"

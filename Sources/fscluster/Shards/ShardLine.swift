@@ -1,0 +1,45 @@
+/// A shard for people: where it is, and what its leader says of it.
+struct ShardLine: Encodable {
+  var id: UInt64
+  var table: String
+  /// As in a path; nil in a table's first shard.
+  var start: String?
+  var leader: String?
+  var replicas: [ShardList.Shard.Replica]
+  var bytes: UInt64?
+  var requestsPerSecond: UInt64?
+  var note: String?
+
+  /// Of one table, or of all but the system's.
+  static func all(_ cluster: Cluster, of table: String? = nil) throws(CommandError) -> [ShardLine] {
+    struct TableList: Decodable { var tables: [TableShape] }
+    let shards = try cluster.decode(ShardList.self, "/v1/shards" + (table.map { "?table=\($0)" } ?? "")).shards
+    let shapes = Dictionary(grouping: try cluster.decode(TableList.self, "/v1/tables").tables, by: \.name)
+    let replicas = try cluster.decode(NodeList.self, "/v1/nodes").nodes.flatMap(\.replicas)
+    let leaders = Dictionary(grouping: replicas.filter { $0.role == "leader" }, by: \.shard)
+    return shards.map { shard in
+      let report = leaders[shard.id]?.max { $0.term < $1.term }
+      // A hash is shown in hex.
+      let types =
+        shapes[shard.table]?.first { $0.partition != "hash" }.map { $0.primaryKey.compactMap($0.column).map(\.type) }
+        ?? []
+      return ShardLine(
+        id: shard.id, table: shard.table,
+        start: shard.start.isEmpty ? nil : BoundText.text(Array(shard.start), types: types),
+        leader: shard.leader, replicas: shard.replicas, bytes: report?.bytes,
+        requestsPerSecond: report?.requestsPerSecond, note: report?.note)
+    }
+  }
+
+  static func table(_ shards: [ShardLine]) -> [String] {
+    let head = ["shard", "table", "start", "leader", "replicas", "bytes", "requests/s", "note"]
+    return Humane.table([head] + shards.map(\.cells), right: [0, 5, 6])
+  }
+
+  private var cells: [String] {
+    let nodes = replicas.map { $0.role == "voter" ? $0.node : "(\($0.node))" }.joined(separator: ",")
+    let size = bytes.map(Humane.bytes) ?? "-"
+    let load = requestsPerSecond.map { Humane.count(Int(clamping: $0)) } ?? "-"
+    return [String(id), table, start ?? "-", leader ?? "-", nodes, size, load, note ?? ""]
+  }
+}
