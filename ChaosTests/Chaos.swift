@@ -20,6 +20,8 @@ import Foundation
 /// - `NemesisScenario`: every kind of fault (`Blows/`) of processes, links, disks and clocks, one after the other.
 /// - `RollingScenario`: every node is stopped and started in turn, as for an upgrade.
 /// - `MembersScenario`: nodes join, the leader is removed, a node is replaced.
+/// - `BalanceScenario`: a thousand shards spread over two new nodes, and stay; a hot range is split and spread.
+/// - `JobsScenario`: the leader of the system's shard dies in a split, a move and a merge.
 /// - `CatchUpScenario`: a node is away for minutes, and comes back beside the load.
 /// - `MixedScenario`: all kinds of requests for minutes, on nodes with little memory: memory, descriptors and disk stay
 ///   within their budgets.
@@ -63,6 +65,12 @@ struct Chaos: ParsableCommand {
   @Flag(help: "Instead: one node's disk gets slow, by 10 ms to 10 s for each write.") var slowDisk = false
   @Flag(help: "Instead: one node's wall clock jumps by minutes and hours .") var clocks = false
   @Flag(help: "Instead: two nodes join, the leader is removed, a node is replaced.") var members = false
+  @Flag(help: "Instead: the leader of the system's shard dies in a split, a move and a merge.") var jobs = false
+  @Option(
+    help: ArgumentHelp(
+      "Instead: 1000 shards spread over new nodes and stay for so many minutes; a hot range is split.",
+      valueName: "minutes"))
+  var balance: UInt8?
   @Option(help: ArgumentHelp("Instead: so many times each node is stopped and started in turn.", valueName: "count"))
   var rolling: Int?
   @Option(
@@ -103,11 +111,12 @@ struct Chaos: ParsableCommand {
     if let catchUp, !(1...1440).contains(catchUp) { throw ValidationError("--catch-up takes minutes, 1 to 1440.") }
     let chosen = [
       mixed != nil, soak != nil, failover != nil, rolling != nil, storm != nil, nemesis != nil, catchUp != nil,
-      slowDisk, clocks, members,
+      slowDisk, clocks, members, jobs, balance != nil,
     ]
     if chosen.count(where: { $0 }) > 1 {
       throw ValidationError(
-        "One of --mixed, --soak, --failover, --rolling, --storm, --nemesis, --catch-up, --slow-disk, --clocks, --members."
+        "One of --mixed, --soak, --failover, --rolling, --storm, --nemesis, --catch-up, --slow-disk, --clocks, --members, "
+          + "--jobs, --balance."
       )
     }
     if !(0...86_400).contains(seconds) { throw ValidationError("--seconds takes a number up to 86400.") }
@@ -139,6 +148,7 @@ struct Chaos: ParsableCommand {
     var settings: [String] = []
     if slowDisk || clocks || (cutsLinks && network == nil) { settings = Faults.settings }
     if nemesis != nil { settings = NemesisScenario.settings }
+    if jobs { settings = ["balance: off"] }
     if mixed != nil { settings = MixedScenario.settings }
     do throws(ChaosError) {
       return try LocalCluster.make(
@@ -181,6 +191,10 @@ struct Chaos: ParsableCommand {
         try SlowDiskScenario(cluster: cluster, report: report, seed: seed).run()
       } else if members {
         try MembersScenario(cluster: cluster, report: report, seed: seed).run()
+      } else if jobs {
+        try JobsScenario(cluster: cluster, report: report, seed: seed).run()
+      } else if let balance {
+        try BalanceScenario(cluster: cluster, report: report, minutes: UInt64(balance), seed: seed).run()
       } else if clocks {
         try ClockScenario(cluster: cluster, report: report, seed: seed).run()
       } else if let soak {

@@ -22,9 +22,11 @@ struct NodesAnswer: Decodable {
     var stateHash: String?
     var logBytes: UInt64
     var logBytesMax: UInt64
+    /// Of rows; only the leader says.
+    var bytes: UInt64?
 
     enum CodingKeys: String, CodingKey {
-      case shard, table, role, term
+      case shard, table, role, term, bytes
       case commitIndex = "commit_index"
       case appliedIndex = "applied_index"
       case stateHash = "state_hash"
@@ -52,16 +54,15 @@ struct NodesAnswer: Decodable {
     nodes.first { $0.id == node && $0.state == "up" }.flatMap { replica($0, of: shard)?.appliedIndex }
   }
 
-  /// All are up, three at least, with the same applied index and state hash of each shard.
+  /// All are up, and each shard has three replicas at least, with the same applied index and state hash.
   var areEqual: Bool {
     let up = nodes.filter { $0.state == "up" }
-    guard up.count == nodes.count, up.count >= LocalCluster.nodes.count, let first = up.first, !first.replicas.isEmpty
-    else { return false }
-    return first.replicas.allSatisfy { expected in
-      up.allSatisfy { node in
-        guard let found = replica(node, of: expected.shard), found.stateHash != nil else { return false }
-        return found.appliedIndex == expected.appliedIndex && found.stateHash == expected.stateHash
-      }
+    guard up.count == nodes.count, up.count >= LocalCluster.nodes.count else { return false }
+    return Dictionary(grouping: up.flatMap(\.replicas), by: \.shard).values.allSatisfy { copies in
+      copies.count >= LocalCluster.nodes.count
+        && copies.allSatisfy {
+          $0.stateHash != nil && ($0.appliedIndex, $0.stateHash) == (copies[0].appliedIndex, copies[0].stateHash)
+        }
     }
   }
 
