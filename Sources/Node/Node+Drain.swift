@@ -11,6 +11,11 @@ extension Node {
       return finish(handle, Reply(Problem(.nodeNotFound, "\(node) holds no voting replica of this shard.")))
     }
     if target == settings.me { return finish(handle, Reply(status: 204)) }
+    // It would hand over at once, and each time the snapshot for it would begin anew.
+    if replica.raft.followers.contains(where: { $0.member == target && $0.room == .restoring }) {
+      return finish(
+        handle, Reply(Problem(.conflict, "\(node) is still getting its copy of this shard: repeat it in a moment.")))
+    }
     requests.setStage(.transferring, of: handle)
     stepRaft(replica, .transferRequested(target))
   }
