@@ -49,7 +49,7 @@ extension Simulation {
   func rotLog(_ machine: Machine) {
     defer { machine.logWrites = [] }
     guard traits.hasMishaps, machine.original == nil else { return }
-    guard !hasChurn, !traits.hasPlacement, machines.contains(where: { $0 !== machine && hasAll($0, that: machine) })
+    guard haveAllShards, machines.contains(where: { $0 !== machine && hasAll($0, that: machine) })
     else { return }
     guard random.chance(1, outOf: 6), let last = machine.logWrites.map(\.id).max() else { return }
     let older = machine.logWrites.filter { $0.id + Self.logWritesInFlight < last }.sorted { $0.id < $1.id }
@@ -66,6 +66,9 @@ extension Simulation {
       return machine.disk.damage(Machine.logName(write.file), write.offset..<write.offset + write.count, &random)
     }
   }
+
+  /// Every machine is a member of the clients' shards, and stays one.
+  private var haveAllShards: Bool { !hasChurn && (!traits.hasPlacement || machines.count == 3) }
 
   /// Its states and logs are whole, and it can lead all shards whatever others are without.
   private func hasAll(_ machine: Machine, that stopped: Machine) -> Bool {
@@ -115,7 +118,7 @@ extension Simulation {
   /// A page that only the disk has, and another machine its content.
   private func rotBeyondMemory(_ machine: Machine, _ node: Node) {
     // Where members change the damage may be found when nobody else is left.
-    guard !hasChurn, !traits.hasPlacement, machines.allSatisfy({ $0 === machine || $0.isUp && hasItsStates($0) }) else {
+    guard haveAllShards, machines.allSatisfy({ $0 === machine || $0.isUp && hasItsStates($0) }) else {
       return
     }
     guard let (shard, page) = node.pageOnDiskOnly(after: Int(random.below(64))),
