@@ -113,13 +113,17 @@ extension Node {
     carryOutRaft(replica)
   }
 
-  /// Nobody goes while somebody who stays lacks the state: it might be the last one to have it.
+  /// Nobody goes unless a majority of those to be has said that it has the state, or has to get it first; nor while somebody who stays is
+  /// getting it. Who is silent may be vacant, and gets no snapshot from those who have left.
   private func keepsState(_ replica: Replica, on voters: [Member]) -> Bool {
-    let lacking =
-      replica.raft.followers.filter { $0.room == .restoring }.map(\.member.node) + replica.sending.needs.map(\.node)
-    let staying = voters.filter(replica.raft.configuration.isVoter).map(\.node)
-    return !replica.hasLostState && replica.checkpointsToKeep == 0
-      && !staying.contains { lacking.contains($0) && isHeard($0) }
+    guard !replica.hasLostState, replica.checkpointsToKeep == 0 else { return false }
+    let staying = replica.raft.followers.filter {
+      voters.contains($0.member) && replica.raft.configuration.isVoter($0.member)
+    }
+    let doubtful = staying.count { $0.answeredSentAt == .zero || $0.room != .ample && $0.room != .scarce }
+    let needs = replica.sending.needs.map(\.node)
+    return voters.count - doubtful > voters.count / 2
+      && !staying.contains { isHeard($0.member.node) && ($0.room == .restoring || needs.contains($0.member.node)) }
   }
 
   private static let membersInterval = Nanoseconds.milliseconds(50)

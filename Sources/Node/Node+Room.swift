@@ -109,7 +109,9 @@ extension Node {
 
   /// One without a state has room, and should not be asked to lead.
   func roomLevel(of replica: Replica) -> RoomLevel {
-    (replica.hasLostState || replica.checkpointsToKeep > 0) && room.told == .ample ? .restoring : room.told
+    // Little room must not hide that it has no rows: the others would give theirs up.
+    if replica.isVacant || replica.checkpointsToKeep > 0, room.told.takesEntries { return .restoring }
+    return replica.hasLostState && room.told == .ample ? .restoring : room.told
   }
 
   var roomLevel: RoomLevel {
