@@ -32,6 +32,8 @@ struct JobWork {
   var leadingSince = Instant.zero
   /// Tables that this leader has given founders.
   var founded = 0
+  /// It has named founders of a shard that may not be in the catalog yet.
+  var isFounding = false
 }
 
 struct JobProgress {
@@ -311,6 +313,7 @@ extension Node {
     case .move(let voters): job.members = voters.map(\.founder)
     case .lead(let member): (job.kind, job.members) = (.leader, [member.founder])
     case .split(let key):
+      jobs.isFounding = true
       (job.kind, job.key, job.members) = (.split, key, replica(decision.shard)?.members.voters.map(\.founder) ?? [])
     case .merge(let right): (job.kind, job.other) = (.merge, right)
     }

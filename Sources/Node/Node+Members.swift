@@ -1,3 +1,4 @@
+import Placement
 import Primitives
 import Raft
 import Tables
@@ -66,6 +67,10 @@ extension Node {
   /// A node that has left hears no more of the catalog: shards that it has not heard of by then could never get it back.
   private func checkCanDoWithout(_ leaving: [Member]) throws(Problem) {
     guard !leaving.isEmpty else { return }
+    if system.batchedBytes == 0, system.appliedIndex == system.raft.lastIndex { jobs.isFounding = false }
+    guard !jobs.isFounding else {
+      throw Problem(.conflict, "A table or shard is being made, perhaps on \(leaving): repeat it in a moment.")
+    }
     let stuck = system.machine.catalog.shards.filter { record in
       let report = replica(record.id)?.place.report
       let voters = report?.configuration.voters ?? record.founders.map(Member.init)
@@ -77,6 +82,22 @@ extension Node {
       .conflict,
       "\(stuck.count) shards cannot be moved off \(leaving) now, among them \(stuck.prefix(10).map(\.id.rawValue)): they have no leader, "
         + "or are being split. Repeat it in a moment; `fscluster status` and `fscluster jobs` say more.")
+  }
+
+  /// The first replicas of a table: nodes that are members whether a change under way ends or is given up. One that leaves may never
+  /// hear of the table, and its vote would be waited for for ever.
+  func founders(_ count: Int) throws(Refusal) -> [Member] {
+    let (all, configuration) = (nodeViews, system.raft.configuration)
+    let goal = configuration.goal.isEmpty ? configuration.voters : configuration.goal
+    let staying = all.filter { goal.contains($0.member) }
+    guard staying.count > min(count, all.count) / 2 else {
+      throw Refusal(
+        .conflict, "The cluster's members are changing, and too few of them stay for a new table: repeat it after that."
+      )
+    }
+    jobs.founded += 1
+    jobs.isFounding = true
+    return Scheduler.founders(count, among: staying, turn: jobs.founded)
   }
 
   // MARK: A table's shard

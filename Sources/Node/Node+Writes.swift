@@ -1,4 +1,3 @@
-import Placement
 import Primitives
 import Raft
 import Tables
@@ -83,14 +82,7 @@ extension Node {
     switch operation {
     case .createTable(let body):
       let description = try TableDescription.parse(body)
-      jobs.founded += 1
-      let goal =
-        replica.raft.configuration.goal.isEmpty ? replica.raft.configuration.voters : replica.raft.configuration.goal
-      let (all, count) = (nodeViews, Int(description.replicas))
-      let staying = all.filter { goal.contains($0.member) }
-      let founders = Scheduler.founders(
-        count, among: staying.count > min(count, all.count) / 2 ? staying : all, turn: jobs.founded)
-      commands.createTable(description, founders: founders.map(\.founder))
+      commands.createTable(description, founders: try founders(Int(description.replicas)).map(\.founder))
     case .dropTable(let name):
       let table = try catalog.find(name)
       guard !table.id.isSystem else {
