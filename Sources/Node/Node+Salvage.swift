@@ -10,8 +10,8 @@ import Tables
 //     collecting ── the hash is that of its own state ─────────────────────────────────────────► takes the damaged tree's place
 //          └─ those who gave ranges are ahead ─► replaying the log as far ─► the hash is theirs ──┘
 //
-// Replicas stop where they meet their damage, so a range may come from later in the log. Commands on rows that are ahead of them
-// end in the same rows, as in ZooKeeper's fuzzy snapshots (Hunt et al., 2010, section 4.3). Nothing rests on that: a tree is used only
+// Replicas stop where they meet their damage, so a range may come from later in the log. Its rows are left alone until the replay has got
+// there: a command with a condition, run again on a row that is ahead of it, may end in another row. Nothing rests on that: a tree is used only
 // when its hash is one that applying the log has made. Otherwise it is thrown away, and another replica is asked first, later.
 //
 // What it does not do: replay for the system's shard, over a split, or over older versions of rows. There a range has to be the same at both.
@@ -39,6 +39,8 @@ final class Salvage {
   var giveUpAt = Instant.never
   /// The state of this replica, or the latest one that a range came from.
   var goal: StatePoint
+  /// The ranges that others gave, and of which state.
+  var borrowed: [(start: [UInt8], end: [UInt8], point: StatePoint)] = []
   var replay: SalvageReplay?
 
   init(donor: Int, own: StatePoint) { (self.donor, goal) = (donor, own) }
@@ -171,6 +173,7 @@ extension Node {
       return goOn(replica, after: Self.salvagePause)
     }
     if salvage.goal.isBefore(point) { salvage.goal = point }
+    salvage.borrowed.append((start, range.end ?? [], point))
     take(range, replica, salvage)
   }
 
@@ -206,7 +209,7 @@ extension Node {
     guard replay.hasMetGoal || replay.point.isBefore(goal) else { return adoptOutcomes(replica, replay, of: salvage) }
     guard let entry = replay.entries.first else { return loadToReplay(replica, replay) }
     do throws(DecodeError) {
-      if entry.kind == .command, try !apply(entry, replica, replay, goal) { return }
+      if entry.kind == .command, try !apply(entry, replica, replay, of: salvage) { return }
     } catch { return giveUpSalvage(replica) }
     replay.entries.removeFirst()
     (replay.record.appliedIndex, replay.record.appliedTerm, replay.record.appliedOrdinal) = (entry.index, entry.term, 0)
@@ -235,11 +238,13 @@ extension Node {
 
   /// False when a page or room is missing, or the goal is missed.
   private func apply(
-    _ entry: Entry, _ replica: Replica, _ replay: SalvageReplay, _ goal: StatePoint
+    _ entry: Entry, _ replica: Replica, _ replay: SalvageReplay, of salvage: Salvage
   ) throws(DecodeError) -> Bool {
+    let goal = salvage.goal
     var cursor = try EntryCursor(entry.payload, skipping: replay.record.appliedOrdinal)
     while !cursor.isAtEnd {
       let (range, version) = (try cursor.current(), cursor.version)
+      replay.machine.keysAhead = salvage.borrowed.filter { replay.point.isBefore($0.point) }.map { ($0.start, $0.end) }
       do throws(PrepareFailure) {
         let outcome = try entry.payload.withBytes { raw throws(PrepareFailure) in
           try replay.machine.apply(UnsafeRawBufferPointer(rebasing: raw[range]), version: version, store: store)

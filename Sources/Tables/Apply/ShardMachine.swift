@@ -19,7 +19,9 @@ package final class ShardMachine {
   /// Rises with every command that has changed the tree.
   @exclusivity(unchecked) package private(set) var changes: UInt64 = 0
   /// Parts of the tree may be ahead of the commands (Docs/Decisions/0024).
-  package var isReplaying = false
+  @exclusivity(unchecked) package var isReplaying = false
+  /// While it replays: these state keys are as the next command has left them, or a later one. An empty end is open.
+  package var keysAhead: [(start: [UInt8], end: [UInt8])] = []
   let room: StagingRoom
   @exclusivity(unchecked) var usual: UsualTable?
 
@@ -66,7 +68,7 @@ package final class ShardMachine {
   ) throws(PrepareFailure) -> Reply {
     precondition(version > .zero, "version 0 stands for no row")
     if !span.isPristine, isOfAnotherShard(command) { return .wrongShard }
-    if let reply = try putAtOnce(command, version, store, ahead) { return reply }
+    if !isReplaying, let reply = try putAtOnce(command, version, store, ahead) { return reply }
     return try staged(store) { () throws(PrepareFailure) in try decide(command, version, store) }
   }
 

@@ -32,8 +32,8 @@ extension ShardMachine {
   /// What is kept for idempotency keys stands from here on in the tree.
   package static let firstRecordKey = [IdempotencyRecord.ofRowKind]
 
-  /// Takes such an entry from another replica. A write that is replayed on a row that has it already leaves the same row, and another
-  /// outcome. Anything else is passed over.
+  /// Takes such an entry from another replica. A write that is replayed on a row that has it already leaves the row alone, and has
+  /// another outcome. Anything else is passed over.
   package func adoptRecord(key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer, store: Store)
     throws(PrepareFailure)
   {
