@@ -97,6 +97,14 @@ extension Node {
     for replica in attention.settled where !replica.isTouched && !replica.isGone { shards.append(replica.shard) }
     return shards
   }
+  /// The same without a list: in the middle of a turn those of this one, behind its end those of the one that has ended too.
+  package func forEachActive(isTurnOver: Bool, _ body: (ShardID, ReplicaView) -> Void) {
+    for replica in attention.touched where !replica.isGone { body(replica.shard, ReplicaView(replica)) }
+    guard isTurnOver else { return }
+    for replica in attention.settled where !replica.isTouched && !replica.isGone {
+      body(replica.shard, ReplicaView(replica))
+    }
+  }
   /// What observers see of a shard; nil when there is no replica here.
   package func view(of shard: ShardID) -> ReplicaView? { replica(shard).map(ReplicaView.init) }
 }
@@ -118,4 +126,26 @@ package struct ReplicaView {
   package var totals: ShardTotals { replica.machine.totals }
   /// Snapshots that took the state's place in this process.
   package var installed: UInt64 { replica.installed }
+
+  /// Equal for as long as nothing has changed of log, state, members, term, vote and role.
+  package struct Marks: Equatable {
+    let last, commit, durable, applied, configuration, appliedConfiguration: LogIndex
+    let term, lastTerm: Term
+    let vote, stateHash, totalHash, installed: UInt64
+    let ordinal: UInt32
+    let isLeader, isQuiescent, isHardStateDurable, hasPromised, isVacant, isBetweenEntries: Bool
+  }
+
+  package var marks: Marks {
+    let raft = replica.raft
+    let hardState = raft.hardState
+    return Marks(
+      last: raft.lastIndex, commit: raft.commitIndex, durable: raft.durableIndex, applied: replica.appliedIndex,
+      configuration: raft.configurationIndex, appliedConfiguration: raft.appliedConfigurationIndex,
+      term: hardState.term,
+      lastTerm: raft.lastTerm, vote: hardState.vote?.incarnation.rawValue ?? 0, stateHash: replica.stateHash ?? 0,
+      totalHash: replica.machine.totals.stateHash, installed: replica.installed, ordinal: replica.appliedOrdinal,
+      isLeader: raft.isLeader, isQuiescent: raft.isQuiescent, isHardStateDurable: raft.isHardStateDurable,
+      hasPromised: hardState.promised != nil, isVacant: replica.isVacant, isBetweenEntries: replica.isBetweenEntries)
+  }
 }

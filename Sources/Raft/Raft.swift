@@ -206,7 +206,7 @@ extension RaftGroup {
     }
   }
 
-  package var isLeader: Bool { leadership != nil }
+  package var isLeader: Bool { if case .leader = state { true } else { false } }
   package var term: Term { hardState.term }
   package var vote: Member? { hardState.vote }
 

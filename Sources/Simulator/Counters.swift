@@ -41,6 +41,9 @@ enum InterestingState: Int, CaseIterable {
     .overloaded,
   ]
 
+  /// Only splits and merges lead there.
+  static let ofPlacement: [InterestingState] = [.shardSplit, .shardsMerged, .reshapeGivenUp, .staleRoute, .splitMissed]
+
   var name: String {
     switch self {
     case .shardSplit: "shard split"
@@ -145,9 +148,11 @@ extension SimulationCounters {
   package var lines: [String] { named.map { "\($0.name): \($0.count)" } }
 
   /// What never happened, of what the scenario is to show; without one, of all that drawn plans lead to.
-  package func missing(in scenario: Scenario?) -> [String] {
+  package func missing(in scenario: Scenario?, hasPlacement: Bool = true) -> [String] {
     if let scenario { return scenario.shows.filter { states[$0.rawValue] == 0 }.map(\.name) }
-    let excused = InterestingState.ofScenarios.map { "state: \($0.name)" }
+    let excused = (InterestingState.ofScenarios + (hasPlacement ? [] : InterestingState.ofPlacement)).map {
+      "state: \($0.name)"
+    }
     return named.filter { $0.count == 0 && !excused.contains($0.name) }.map(\.name)
   }
 }

@@ -61,7 +61,7 @@ final class Machine {
   /// Which other machines' links it takes for open.
   var linksUp: [Bool]
   /// Of each shard.
-  var seen: [ShardID: LastSeen] = [:]
+  var seen = ShardMap<LastSeen>()
   /// What this process found in its log, by shard.
   var found: [ShardID: RecoveredShard] = [:]
   /// Turns since the whole log of the node was checked.

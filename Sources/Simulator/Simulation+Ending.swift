@@ -64,7 +64,7 @@ extension Simulation {
     }
     if violation == nil, !allTablesAnswered {
       let silent = tableNames.filter { !answeredTables.contains($0) }
-      fail("liveness", "after healing, the tables \(silent.prefix(5)) took no write")
+      fail("liveness", "after healing, the tables \(silent.prefix(5)) took no write\n\(positions)")
     }
     if violation == nil, !isSettled { fail("liveness", "replicas did not reach the same index:\n\(positions)") }
   }

@@ -18,12 +18,9 @@ extension Simulation {
   func scheduleTurn(_ machine: Machine) {
     guard !machine.isTurnScheduled else { return }
     (machine.isTurnScheduled, machine.turnBeganAt) = (true, now)
-    let length = Nanoseconds.microseconds(10 + random.below(turnMicrosecondsMax))
+    let length = Nanoseconds.microseconds(10 + random.below(traits.turnMicrosecondsMax))
     queue.add(.turnEnd(machine.index, life: machine.life), at: now + length)
   }
-
-  /// In some seeds nodes are busy: turns are long, and entries hold several commands.
-  var turnMicrosecondsMax: UInt64 { options.seed % 3 == 1 || traits.appliesSlowly ? 4000 : 60 }
 
   func isPaused(_ machine: Machine) -> Bool { machine.pausedUntil > now }
 
@@ -54,7 +51,7 @@ extension Simulation {
     noteOpened(machine, node.openedStart)
     perform(effects, of: machine)
     node.checkInvariants(walkingLog: isWalkDue(machine, node))
-    observe(machine)
+    observe(machine, isTurnOver: true)
     goOnStopping(machine, drained: effects.drained)
     scheduleTick(machine)
   }

@@ -85,7 +85,7 @@ extension Simulation {
     #endif
     (identity.incarnation, identity.directory) = drawn
     cluster.identities[machine.index] = identity
-    (machine.seen, machine.found) = ([:], [:])
+    (machine.seen, machine.found) = (ShardMap(), [:])
     machine.tracked = NodeID(machine.tracked.rawValue + 100)
     trackedNames[identity.incarnation] = machine.tracked
     emptyDisk(machine)

@@ -8,6 +8,7 @@ import Raft
 final class LastSeen {
   /// The process that it was seen in.
   var life: UInt64 = 0
+  var marks: ReplicaView.Marks?
   var lastIndex = LogIndex.zero
   var facts: [LogFact] = []  // of entry i at [i - 1]
   var durable = LogIndex.zero
@@ -48,13 +49,15 @@ struct Sight {
 
 extension Simulation {
   /// After a step of the node: tells the trackers what changed.
-  func observe(_ machine: Machine) {
+  func observe(_ machine: Machine, isTurnOver: Bool = false) {
     guard let node = machine.node, violation == nil else { return }
     guard machine.original == nil else { return observeOldCopy(machine, node) }
-    for shard in node.activeShards {
-      guard let view = node.view(of: shard) else { continue }
-      let seen = machine.seen[shard] ?? LastSeen()
+    node.forEachActive(isTurnOver: isTurnOver) { shard, view in
+      let (seen, marks) = (machine.seen[shard] ?? LastSeen(), view.marks)
       if seen.life == 0 { machine.seen[shard] = seen }
+      // Most steps are heartbeats.
+      guard seen.life != machine.life || seen.marks != marks else { return }
+      seen.marks = marks
       observe(Sight(machine: machine, node: node, shard: shard, view: view, seen: seen))
     }
   }

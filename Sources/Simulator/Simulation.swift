@@ -51,10 +51,10 @@ package struct SimulationOptions: Sendable {
   package var tellsStory = false
   /// In place of drawn faults: see Failovers.swift.
   package var killsLeaders = false
-  /// Every seed has shards split, merged and moved.
-  package var placesAlways = false
   /// Likewise.
   package var scenario: Scenario?
+  /// Whether shards are split, merged and moved on request; nil: in half of the seeds.
+  package var placement: Bool?
   /// Of the faults that the seed draws, only these, by number; nil: all. See Shrinking.swift.
   package var faults: Set<Int>?
   package init(seed: UInt64) { self.seed = seed }

@@ -54,7 +54,9 @@ package enum SimulatorProgram {
       if count == 1 { print("seed \(seed) passed, trace hash \(String(result.traceHash, radix: 16))") }
     }
     if name == nil || count == 1 { for line in total.lines { print("  \(line)") } }
-    let (missing, label) = (total.missing(in: options.scenario), name.map { "\($0): " } ?? "")
+    let (missing, label) = (
+      total.missing(in: options.scenario, hasPlacement: options.placement != false), name.map { "\($0): " } ?? ""
+    )
     if needsCoverage, count >= (name == nil ? seedsForCoverage : seedsForScenario), !missing.isEmpty {
       print("\(label)never happened in \(count) seeds: \(missing.joined(separator: ", "))")
       return false
@@ -69,7 +71,7 @@ extension SimulationOptions {
   package var command: String {
     let usual = SimulationOptions(seed: seed)
     var words = ["simulate --seed \(seed)"]
-    if placesAlways { words.append("--placement") }
+    if let placement { words.append(placement ? "--placement" : "--no-placement") }
     if let scenario { words.append("--scenario \(scenario.name)") }
     if duration != usual.duration { words.append("--seconds \(duration.rawValue / 1_000_000_000)") }
     if operationsMin != usual.operationsMin { words.append("--operations \(operationsMin)") }

@@ -31,6 +31,9 @@ struct Traits {
   // Nodes
   /// A turn applies one command, and entries have several: a checkpoint begins in the middle of one.
   var appliesSlowly: Bool
+  /// Turns are long, and entries hold several commands.
+  var isBusy: Bool
+  var turnMicrosecondsMax: UInt64 { isBusy || appliesSlowly ? 4000 : 60 }
   /// Nodes that were away for a while find that the log has lost what they lack.
   var isLogShort: Bool
   /// A start leaves most of its log on disk.
@@ -58,12 +61,13 @@ struct Traits {
     founders = seed % 5 == 4 ? 5 : 3
     hasChurn = seed % 5 == 0 || seed % 5 == 3
     hasLeases = seed % 13 != 12
-    hasPlacement = (options.placesAlways || seed % 17 % 2 == 1) && !options.killsLeaders && options.scenario == nil
+    hasPlacement = (options.placement ?? (seed % 17 % 2 == 1)) && !options.killsLeaders && options.scenario == nil
     autoSplits = seed % 19 < 6
     tablesMax = seed % 25 == 7 ? 300 : seed % 3 == 2 ? 5 : 0
     hasIdempotencyKeys = seed % 11 < 5
     hasLulls = seed % 4 == 2
     appliesSlowly = seed % 7 == 3
+    isBusy = seed % 3 == 1
     isLogShort = seed % 3 == 1
     startsOnPartOfTheLog = seed % 3 == 0
     missChance = seed % 4 == 0 ? 0 : 20 + seed % 7 * 20

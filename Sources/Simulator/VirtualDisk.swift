@@ -28,12 +28,7 @@ struct VirtualDisk {
   var allNames: [String] { names }
 
   mutating func create(_ name: String, bytes count: Int) {
-    if let index = index(name) {
-      if files[index].bytes.count < count {
-        files[index].bytes.append(contentsOf: [UInt8](repeating: 0, count: count - files[index].bytes.count))
-      }
-      return
-    }
+    if let index = index(name) { return grow(index, to: count) }
     names.append(name)
     files.append(VirtualFile(bytes: [UInt8](repeating: 0, count: count)))
   }
@@ -147,7 +142,7 @@ struct VirtualDisk {
 
   private mutating func grow(_ index: Int, to count: Int) {
     guard files[index].bytes.count < count else { return }
-    files[index].bytes.append(contentsOf: [UInt8](repeating: 0, count: count - files[index].bytes.count))
+    files[index].bytes.append(contentsOf: repeatElement(0, count: count - files[index].bytes.count))
   }
 }
 

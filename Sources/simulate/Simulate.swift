@@ -19,7 +19,9 @@ struct Simulate: ParsableCommand {
   @Option(help: "Requests of clients, at least: a run goes on until they were sent.") var operations: UInt64 = 2000
   @Option(help: "Only kill so many leaders under steady writes, and say how long these waited.") var kills: Int?
   @Option(help: "In place of drawn faults: this failure mode, again and again.") var scenario: String?
-  @Flag(help: "Shards are split, merged and moved in every seed, not in half of them.") var placement = false
+  @Flag(
+    inversion: .prefixedNo, help: "Shards are split, merged and moved in every seed, or in none (default: in half).")
+  var placement: Bool?
   @Flag(help: "List the scenarios, one a line, behind the number of its failure mode.") var listScenarios = false
   @Flag(help: "Tell the story of each run.") var trace = false
   @Option(help: "Of the faults that the seed draws, only these, by number, as 3,17.") var faults: String?
@@ -63,7 +65,7 @@ struct Simulate: ParsableCommand {
     var options = SimulationOptions(seed: seed ?? firstSeed)
     (options.duration, options.operationsMin, options.tellsStory) = (.seconds(seconds), operations, trace)
     options.faults = try faults.map(numbers)
-    options.placesAlways = placement
+    options.placement = placement
     options.scenario = Scenario.all.first { $0.name == scenario }
     if let scenario, options.scenario == nil {
       throw refuse("there is no scenario \(scenario); --list-scenarios names them")
