@@ -134,7 +134,7 @@ let package = Package(
     tests("TablesTests", ["Tables", "Store", "Primitives", "TestScale"]),
     tests("PlacementTests", ["Placement", "Raft", "Primitives"]),
     tests("CheckersTests", ["Checkers", "Primitives"]),
-    tests("NodeTests", ["Node", "Raft", "Journal", "Store", "Tables", "Primitives", "TestScale"]),
+    tests("NodeTests", ["Node", "Raft", "Journal", "Store", "Tables", "Placement", "Primitives", "TestScale"]),
     tests("RingTests", ["Ring", "Primitives"]),
     tests("TransportTests", ["Transport", "Primitives"]),
     tests("SealingTests", ["Sealing", "Primitives"]),

@@ -29,11 +29,14 @@ struct JobWork {
   var nodes: [NodeView] = []
   /// Its last decisions are in the catalog when this is applied.
   var decidedThrough = LogIndex.zero
-  var leadingSince = Instant.zero
+  let leadingSince: Instant
+  var census: WriteCensus
   /// Tables that this leader has given founders.
   var founded = 0
   /// It has named founders of a shard that may not be in the catalog yet.
   var isFounding = false
+
+  init(leadingSince: Instant = .zero) { (self.leadingSince, census) = (leadingSince, WriteCensus(at: leadingSince)) }
 }
 
 struct JobProgress {
@@ -68,8 +71,16 @@ extension Node {
       jobs.dueAt = min(jobs.dueAt, jobs.progress[job.id]?.dueAt ?? .never)
     }
     let pause = nodes != jobs.nodes ? .zero : jobs.hasNews ? JobWork.scheduleInterval : JobWork.idleInterval
-    guard now >= jobs.scheduledAt + pause, system.appliedIndex >= jobs.decidedThrough else { return }
-    schedule(nodes, beside: running)
+    if now >= jobs.scheduledAt + pause, system.appliedIndex >= jobs.decidedThrough { schedule(nodes, beside: running) }
+    followWrites(nodes)
+  }
+
+  private func followWrites(_ nodes: [NodeView]) {
+    let rules = settings.placement
+    guard let successor = jobs.census.successor(of: settings.labels, among: nodes, busyLoad: rules.busyLoad, at: now),
+      rules.balances, system.raft.configuration.isSettled
+    else { return }
+    offerLeadership(system, because: .mostWrites, among: [successor.member])
   }
 
   /// A job has begun, or has another state.
@@ -255,7 +266,7 @@ extension Node {
         } else if drained.contains(member.founder) { .drained } else {
           peer?.isStrained ?? isStrained ? .strained : .up
         }
-      return NodeView(member, state, zone: peer?.zone ?? settings.zone)
+      return NodeView(member, state, labels: peer?.labels ?? settings.labels)
     }
   }
 

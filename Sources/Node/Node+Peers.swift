@@ -1,3 +1,4 @@
+import Placement
 import Primitives
 import Raft
 
@@ -18,7 +19,7 @@ struct Peer {
   /// `sent` when signs of life were last due.
   var sentBefore: UInt64 = 0
   /// What it has reported of itself.
-  var zone = ""
+  var labels = NodeLabels()
   var isStrained = true
   /// It was sent something since.
   var hasSpoken: Bool { sent != sentBefore }

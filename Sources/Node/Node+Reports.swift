@@ -94,7 +94,7 @@ extension Node {
     reporting.changed = []
     for replica in changed { replica.place.isChanged = false }
     let shards = changed.filter { $0.isLeader && !$0.isGone }.map(report)
-    let own = NodeReport(zone: settings.zone, isStrained: isStrained, shards: shards)
+    let own = NodeReport(labels: settings.labels, isStrained: isStrained, shards: shards)
     for peer in peers { send(.report(own), to: peer.node) }
     reported(own, by: settings.me.node)
   }
@@ -156,7 +156,7 @@ extension Node {
 
   func reported(_ report: NodeReport, by node: NodeID) {
     if let index = peers.firstIndex(where: { $0.node == node }) {
-      (peers[index].zone, peers[index].isStrained) = (report.zone, report.isStrained)
+      (peers[index].labels, peers[index].isStrained) = (report.labels, report.isStrained)
     }
     var led: [Replica] = []
     for shard in report.shards where shard.shard != system.shard {

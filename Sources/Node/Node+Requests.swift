@@ -1,4 +1,5 @@
 import Journal
+import Placement
 import Primitives
 import Raft
 import Tables
@@ -215,6 +216,7 @@ extension Node {
     guard let replica = replica(shard), replica.isLeader || fault != nil || relays(operation, of: node) else {
       return send(.forwardReply(id: id, .notLeader(self.replica(shard)?.leader)), to: node)
     }
+    if case .takeTimestamps(let count) = operation { jobs.census.count(UInt64(count) - 1, at: node) }
     // A read there waits to hear what is committed.
     if case .presentVersion = operation, replica !== system { stepRaft(replica, .commitUrgent) }
     let remaining = min(remaining, settings.limits.deadlineMax)

@@ -1,3 +1,4 @@
+import Placement
 import Primitives
 import Raft
 import Tables
@@ -154,6 +155,7 @@ extension Node {
   func proposeFirst(of replica: Replica, _ first: Timestamp) {
     var batch = replica.unstamped.removeFirst()
     EntryBuilder.stamp(&batch.payload, first)
+    jobs.census.own &+= UInt64(batch.handles.count)
     do throws(ProposeRefusal) {
       let proposal = try replica.raft.propose(batch.payload, at: now, into: &raftEffects)
       for case .some(let handle) in batch.handles { requests.setStage(.appended(proposal.index), of: handle) }

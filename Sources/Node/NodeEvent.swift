@@ -134,4 +134,6 @@ package enum HandOverReason: Equatable, Sendable {
   case slowDisk
   case lostState
   case leaving
+  /// Of the system's shard: the other node needs more of its timestamps.
+  case mostWrites
 }

@@ -4,6 +4,9 @@ import Raft
 
 /// What a node is told at start and never changes.
 package struct NodeSettings: Sendable {
+  /// Of these programs.
+  package static let release = "0.1.0"
+
   /// The cluster's name, for people.
   package var clusterName: String
   /// Its identity: 16 random bytes in hex.
@@ -22,8 +25,7 @@ package struct NodeSettings: Sendable {
   package var limits: NodeLimits
   /// Those of the node that leads the system's shard count.
   package var placement = PlacementSettings()
-  /// Replicas of a shard are in as many zones as can be.
-  package var zone = ""
+  package var labels = NodeLabels()
   /// How long versions that were replaced or deleted are kept for reads of the past; zero: not at all. The leader's counts.
   package var historyRetention = Nanoseconds.zero
   /// Everything on the disk is read again within this time, and compared; zero: not at all.

@@ -1,3 +1,4 @@
+import Placement
 import Primitives
 import Raft
 import Store
@@ -28,7 +29,7 @@ package struct ShardReport: Equatable, Sendable {
 
 /// A node's word about itself and some of the shards that it leads.
 package struct NodeReport: Equatable, Sendable {
-  var zone: String
+  var labels: NodeLabels
   /// It is short of room, slow, or stopping.
   var isStrained: Bool
   var shards: [ShardReport]
@@ -73,8 +74,10 @@ package enum JobQuery: Equatable, Sendable {
 
 extension NodeReport {
   func encode(into writer: inout ByteWriter) {
-    writer.writeSized(zone)
-    writer.write(isStrained)
+    writer.writeSized(labels.zone)
+    let hasDatacenter = !labels.datacenter.isEmpty
+    writer.write(UInt8((isStrained ? 1 : 0) | (labels.prefersLeading ? 2 : 0) | (hasDatacenter ? 4 : 0)))
+    if hasDatacenter { writer.writeSized(labels.datacenter) }
     var last: Configuration?
     for report in shards {
       for number in [
@@ -89,7 +92,12 @@ extension NodeReport {
   }
 
   init(from reader: inout ByteReader) throws(DecodeError) {
-    self.init(zone: try reader.readText(limit: PeerLimits.textBytesMax), isStrained: try reader.readFlag(), shards: [])
+    let (zone, flags) = (try reader.readText(limit: PeerLimits.textBytesMax), try reader.read(UInt8.self))
+    let datacenter = flags & 4 == 0 ? "" : try reader.readText(limit: PeerLimits.textBytesMax)
+    guard flags < 8, datacenter.isEmpty == (flags & 4 == 0) else { throw .invalid("a report with unknown flags") }
+    self.init(
+      labels: NodeLabels(datacenter: datacenter, zone: zone, prefersLeading: flags & 2 != 0),
+      isStrained: flags & 1 != 0, shards: [])
     while !reader.isAtEnd {
       let (shard, term, index) = (ShardID(try reader.readVarint()), try reader.readTerm(), try reader.readIndex())
       let (bytes, load, epoch) = (try reader.readVarint(), try reader.readVarint(), try reader.readVarint())

@@ -2,8 +2,8 @@
 //
 //     Scheduler(nodes:shards:settings:).decisions()
 //
-// In this order, one decision for a shard at most: repair (count of replicas, nodes that left or died, zones), leaders off drained nodes,
-// split, merge, then balance of replicas, bytes, load and leaders.
+// In this order, one decision for a shard at most: repair (count of replicas, nodes that left or died, datacenters and zones), leaders off drained nodes,
+// split, merge, leaders to preferred nodes, then balance of replicas, bytes, load and leaders.
 //
 // # Why it comes to rest
 //
@@ -13,7 +13,7 @@
 //
 // # What it does not do
 //
-// All nodes count as equally large and fast. Load moves leaders, not replicas. No datacenters, no preferred leaders.
+// All nodes count as equally large and fast. Load and preference move leaders, not replicas.
 
 import Primitives
 import Raft
@@ -42,6 +42,46 @@ package struct PlacementSettings: Sendable {
   package init() {}
 }
 
+/// What a node says of itself.
+package struct NodeLabels: Equatable, Sendable {
+  /// Nodes of one zone may fail together, and so may the zones of a datacenter: a shard's replicas are in as many datacenters as can be,
+  /// and then in as many zones.
+  package var datacenter: String
+  package var zone: String
+  /// It leads the shards that it has, rather than a node that does not say so.
+  package var prefersLeading: Bool
+
+  package init(datacenter: String = "", zone: String = "", prefersLeading: Bool = false) {
+    (self.datacenter, self.zone, self.prefersLeading) = (datacenter, zone, prefersLeading)
+  }
+
+  func isBeside(_ other: NodeLabels) -> Bool { (datacenter, zone) == (other.datacenter, other.zone) }
+  /// No preference speaks against a leader going from here to there.
+  func mayHandOver(to other: NodeLabels) -> Bool { other.prefersLeading || !prefersLeading }
+}
+
+/// Over how much of what may fail together replicas are spread. Greater is better.
+struct Spread: Comparable, CustomStringConvertible {
+  var datacenters: Int
+  var zones: Int
+
+  init(_ labels: [NodeLabels]) {
+    datacenters = Set(labels.map(\.datacenter)).count
+    zones = Set(labels.map { [$0.datacenter, $0.zone] }).count
+  }
+
+  /// What so many replicas can have of it.
+  func limited(to count: Int) -> Spread {
+    var spread = self
+    (spread.datacenters, spread.zones) = (min(datacenters, count), min(zones, count))
+    return spread
+  }
+
+  var score: Int { datacenters * (Configuration.membersMax + 1) + zones }
+  var description: String { "\(zones) zones" + (datacenters > 1 ? " of \(datacenters) datacenters" : "") }
+  static func < (a: Spread, b: Spread) -> Bool { a.score < b.score }
+}
+
 /// A member of the cluster.
 package struct NodeView: Equatable, Sendable {
   package enum State: Comparable, Sendable {
@@ -54,11 +94,10 @@ package struct NodeView: Equatable, Sendable {
 
   package var member: Member
   package var state: State
-  /// Nodes of one zone may fail together.
-  package var zone: String
+  package var labels: NodeLabels
 
-  package init(_ member: Member, _ state: State = .up, zone: String = "") {
-    (self.member, self.state, self.zone) = (member, state, zone)
+  package init(_ member: Member, _ state: State = .up, labels: NodeLabels = NodeLabels()) {
+    (self.member, self.state, self.labels) = (member, state, labels)
   }
 }
 

@@ -42,7 +42,7 @@ extension Scheduler {
     }
     return shards.indices.filter { i in
       shards[i].voters.contains(from.member) && !shards[i].voters.contains(to.member) && isRested(i)
-        && (from.node.zone == to.node.zone || zones(voters(i, from, to)) >= zones(shards[i].voters))
+        && (from.node.labels.isBeside(to.node.labels) || spread(voters(i, from, to)) >= spread(shards[i].voters))
     }.min { rank($0) < rank($1) }
   }
 
@@ -71,6 +71,7 @@ extension Scheduler {
 
   private func mayLead(_ i: Int, from: Share, to: Share) -> Bool {
     shards[i].leader == from.member.node && shards[i].voters.contains(to.member) && isRested(i)
+      && from.node.labels.mayHandOver(to: to.node.labels)
   }
 
   private mutating func moveLoad(from: Share, to: Share) -> Bool {

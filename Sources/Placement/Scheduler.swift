@@ -17,6 +17,8 @@ package struct Scheduler {
   }
 
   let settings: PlacementSettings
+  /// That of all nodes.
+  private let widest: Spread
   private(set) var shares: [Share]
   private(set) var shards: [ShardView]
   private var taken: [Decision] = []
@@ -25,6 +27,7 @@ package struct Scheduler {
   /// `shards` by table, then by key.
   package init(nodes: [NodeView], shards: [ShardView], settings: PlacementSettings) {
     (self.settings, self.shards, shares) = (settings, shards, nodes.map { Share(node: $0) })
+    widest = Spread(nodes.map(\.labels))
     for shard in shards { count(shard, 1) }
   }
 
@@ -41,6 +44,9 @@ package struct Scheduler {
     }
     guard settings.balances else { return taken }
     for i in shards.indices where isRested(i) { reshape(i) }
+    if shares.contains(where: \.node.labels.prefersLeading) {
+      for i in shards.indices where isRested(i) { prefer(i) }
+    }
     balance()
     return taken
   }
@@ -55,7 +61,7 @@ package struct Scheduler {
 
   func share(_ member: Member) -> Share? { shares.first { $0.member == member } }
   func state(_ member: Member) -> NodeView.State { share(member)?.node.state ?? .dead }
-  func zones(_ voters: [Member]) -> Int { Set(voters.compactMap { share($0)?.node.zone }).count }
+  func spread(_ voters: [Member]) -> Spread { Spread(voters.compactMap { share($0)?.node.labels }) }
   func isFree(_ i: Int) -> Bool { room > 0 && !shards[i].hasJob && shards[i].leader != nil }
 
   /// Nothing is wrong with it, and nothing was done to it just now.
@@ -120,7 +126,7 @@ package struct Scheduler {
   private func filled(_ voters: [Member], to count: Int, isEager: Bool) -> [Member] {
     var goal = voters
     func rank(_ share: Share) -> (NodeView.State, Int, Int) {
-      (share.node.state, -zones(goal + [share.member]), share.replicas)
+      (share.node.state, -spread(goal + [share.member]).score, share.replicas)
     }
     while goal.count < count {
       let others = shares.filter { !goal.contains($0.member) && (isEager || $0.node.state < .down) }
@@ -132,19 +138,19 @@ package struct Scheduler {
 
   private func mostDispensable(of voters: [Member]) -> Member? {
     func rank(_ member: Member) -> (NodeView.State, Int, Int) {
-      (state(member), zones(voters.filter { $0 != member }), share(member)?.replicas ?? 0)
+      (state(member), spread(voters.filter { $0 != member }).score, share(member)?.replicas ?? 0)
     }
     return voters.max { rank($0) < rank($1) }
   }
 
   private mutating func diversify(_ i: Int) {
     let voters = shards[i].voters
-    guard shares.count > voters.count, isRested(i), zones(voters) < min(voters.count, zones(shares.map(\.member))),
+    guard shares.count > voters.count, widest.zones > 1, isRested(i), spread(voters) < widest.limited(to: voters.count),
       let spare = mostDispensable(of: voters)
     else { return }
     let goal = filled(voters.filter { $0 != spare }, to: voters.count, isEager: false)
-    guard zones(goal) > zones(voters), goal.allSatisfy(takesMore) else { return }
-    decide(i, .move(voters: goal), "its replicas are in \(zones(voters)) zones and can be in \(zones(goal))")
+    guard spread(goal) > spread(voters), goal.allSatisfy(takesMore) else { return }
+    decide(i, .move(voters: goal), "its replicas are in \(spread(voters)) and can be in \(spread(goal))")
   }
 
   private mutating func drain(_ i: Int) {
@@ -153,6 +159,14 @@ package struct Scheduler {
     }
     let others = shards[i].voters.compactMap(share).filter { $0.node.state == .up }
     if let to = others.min(by: { $0.leaders < $1.leaders }) { decide(i, .lead(to.member), "\(from.member) is drained") }
+  }
+
+  private mutating func prefer(_ i: Int) {
+    let preferred = shards[i].voters.compactMap(share).filter(\.node.labels.prefersLeading)
+    guard !preferred.contains(where: { $0.member.node == shards[i].leader }),
+      let to = preferred.filter({ $0.node.state == .up }).min(by: { $0.leaders < $1.leaders })
+    else { return }
+    decide(i, .lead(to.member), "\(to.member) has the setting prefer-leading, and its leader has not")
   }
 
   // MARK: Splits and merges

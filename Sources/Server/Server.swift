@@ -368,8 +368,8 @@ package final class Server {
       log.error("a peer runs on an old copy of its data directory and is not heard", metadata: ["peer": "\(node)"])
     case .shortage(.cap): log.warning("the log is full: writes are refused until a checkpoint has shortened it")
     case .handsOver(let shard, let node, let reason):
-      log.warning(
-        reason.text,
+      log.log(
+        level: reason == .mostWrites ? .info : .warning, reason.text,
         metadata: ["shard": "\(shard)", "to": "\(node)"])
     case .shortage(.pages): log.warning("the data fill disk-limit: writes are refused until rows are deleted")
     case .shortage(.disk): log.warning("the disk has no room: writes are refused until it has")
@@ -553,6 +553,7 @@ extension HandOverReason {
     case .leaving: "the shard moves off this node: it hands its leadership over"
     case .slowDisk: "the disk is slow: hands over"
     case .lostState: "its state is damaged: hands over"
+    case .mostWrites: "another node leads most writes: hands the timestamps over to it"
     }
   }
 }

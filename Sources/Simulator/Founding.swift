@@ -161,6 +161,10 @@ extension Simulation {
       60_000, .seconds(3), 8
     )
     (settings.placement.coolDown, settings.placement.mergeAfter) = (.milliseconds(500), .seconds(4))
+    if traits.hasLabels {
+      (settings.labels.datacenter, settings.labels.zone) = ("d\(machine.index % 2)", "z\(machine.index % 4)")
+      settings.labels.prefersLeading = machine.index % 3 == 1
+    }
     settings.historyRetention = traits.historyRetention
     settings.scrubEvery = .seconds(1 + options.seed % 3)
     return settings

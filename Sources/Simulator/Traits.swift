@@ -10,6 +10,8 @@ struct Traits {
   /// The clients' table has three replicas, however many nodes there are, and its shards are split, merged and moved; by their size too.
   var hasPlacement: Bool
   var autoSplits: Bool
+  /// Nodes are in datacenters and zones, and some prefer to lead.
+  var hasLabels: Bool
   /// Processes also end at the moments that matter most, and logs rot between two of them.
   var hasMishaps = true
 
@@ -62,6 +64,7 @@ struct Traits {
     hasChurn = seed % 5 == 0 || seed % 5 == 3
     hasLeases = seed % 13 != 12
     hasPlacement = (options.placement ?? (seed % 17 % 2 == 1)) && !options.killsLeaders && options.scenario == nil
+    hasLabels = hasPlacement && seed % 31 < 8
     autoSplits = seed % 19 < 6
     tablesMax = seed % 25 == 7 ? 300 : seed % 3 == 2 ? 5 : 0
     hasIdempotencyKeys = seed % 11 < 5

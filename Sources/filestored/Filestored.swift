@@ -37,6 +37,8 @@ struct Filestored: ParsableCommand {
   var scrubEvery: String?
   @Option(help: "Most bytes on disk.") var diskLimit: String?
   @Option(help: "Key for encryption at rest.") var encryptionKeyFile: String?
+  @Option(help: "Replicas are spread over datacenters first.") var datacenter: String?
+  @Option(help: "Lead shards rather than nodes without this: on or off.") var preferLeading: String?
   @Option(help: "Nodes of one zone may fail together: replicas are spread over zones.") var zone: String?
   @Option(help: "Split, merge and spread shards unasked: on or off.") var balance: String?
   @Option(help: "Fault injection, for tests: on or off.") var faults: String?
@@ -54,7 +56,7 @@ struct Filestored: ParsableCommand {
       (.key, key), (.peers, peers), (.cores, cores), (.lanes, lanes), (.pin, pin), (.memory, memory),
       (.leases, leases), (.busyPoll, busyPoll), (.historyRetention, historyRetention), (.scrubEvery, scrubEvery),
       (.diskLimit, diskLimit), (.encryptionKeyFile, encryptionKeyFile), (.faults, faults), (.insecure, insecure),
-      (.zone, zone), (.balance, balance), (.log, log),
+      (.datacenter, datacenter), (.zone, zone), (.preferLeading, preferLeading), (.balance, balance), (.log, log),
     ]
     return given.compactMap { setting, text in text.map { (setting, $0) } }
   }

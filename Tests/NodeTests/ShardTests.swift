@@ -1,3 +1,4 @@
+import Placement
 import Primitives
 import Store
 import Tables
@@ -217,6 +218,18 @@ import Testing
     #expect(try world.ask(.scan(query)).problem?.code == .invalidArgument)
   }
 
+  @Test func theOracleMovesToTheNodeThatLeadsMostWrites() throws {
+    let world = try World()
+    let writer = try #require(world.harness.machines.firstIndex { !$0.node.isLeader })
+    let node = world.harness.machines[writer]
+    #expect(try world.ask(.transferLeadership(Harness.rows, to: node.identity.node)).status == 204)
+    for _ in 0..<32 where !node.node.isLeader {
+      for _ in 0..<600 { _ = world.harness.begin(node, .delete(path(1), .none)) }
+      world.harness.pass(.seconds(1))
+    }
+    #expect(node.node.isLeader)
+  }
+
   @Test func reportsAndOrdersAreReadAsWrittenAndRefusedWhenCutShort() throws {
     let (shard, members) = (ShardID(101), Harness.founders(3))
     let report = ShardReport(
@@ -231,7 +244,10 @@ import Testing
       .listJobs(.running), .listJobs(.ended), .listJobs(.one(1)), .job(.move(shard, from: NodeID(1), to: NodeID(2))),
     ]
     let forwards = operations.map { PeerMessage.forward(shard, id: 1, remaining: .zero, $0) }
-    for message in forwards + [.report(NodeReport(zone: "a", isStrained: true, shards: [report, report]))] {
+    let reports = [NodeLabels(zone: "a"), NodeLabels(datacenter: "b", zone: "a", prefersLeading: true)].map {
+      PeerMessage.report(NodeReport(labels: $0, isStrained: true, shards: [report, report]))
+    }
+    for message in forwards + reports {
       var writer = ByteWriter()
       message.encode(into: &writer)
       #expect(try PeerMessage.decodeAll(writer.bytes) == [message])

@@ -62,13 +62,43 @@ private struct World {
     var random = SeededRandom(seed: seed)
     var world = World(nodes: 3 + UInt32(random.below(5)), shards: 1 + random.below(40))
     world.settings.leadersSlack = 1
-    for n in world.nodes.indices { world.nodes[n].zone = "\(random.below(3))" }
+    for n in world.nodes.indices { world.nodes[n].labels.zone = "\(random.below(3))" }
     for i in world.shards.indices {
       (world.shards[i].bytes, world.shards[i].load) = (1 << random.below(28), 1 << random.below(14))
     }
     world.comeToRest()
     for shard in world.shards {
-      #expect(Set(world.nodes.filter { shard.voters.contains($0.member) }.map(\.zone)) == Set(world.nodes.map(\.zone)))
+      #expect(
+        Set(world.nodes.filter { shard.voters.contains($0.member) }.map(\.labels.zone))
+          == Set(world.nodes.map(\.labels.zone)))
+    }
+  }
+
+  @Test(arguments: 0..<40 as Range<UInt64>) func replicasSpreadOverDatacentersAndLeadersGoWherePreferred(seed: UInt64) {
+    var random = SeededRandom(seed: seed)
+    var world = World(nodes: 4 + UInt32(random.below(5)), shards: 1 + random.below(40))
+    world.settings.leadersSlack = 1
+    for n in world.nodes.indices {
+      world.nodes[n].labels = NodeLabels(
+        datacenter: "\(random.below(3))", zone: "\(random.below(3))", prefersLeading: random.chance(1, outOf: 3))
+    }
+    for i in world.shards.indices { world.shards[i].load = 1 << random.below(14) }
+    world.comeToRest()
+    for shard in world.shards {
+      let voters = world.nodes.filter { shard.voters.contains($0.member) }
+      #expect(Set(voters.map(\.labels.datacenter)) == Set(world.nodes.map(\.labels.datacenter)))
+      let preferred = voters.filter(\.labels.prefersLeading).map(\.member.node)
+      #expect(preferred.isEmpty || preferred.contains { $0 == shard.leader })
+    }
+  }
+
+  @Test func aPreferredNodeThatIsDrainedOrStrainedGetsNoLeaders() {
+    var world = World(nodes: 3, shards: 1)
+    world.nodes[2].labels.prefersLeading = true
+    #expect(world.decisions.map(\.action) == [.lead(members(3)[0])])
+    for state in [NodeView.State.drained, .strained] {
+      world.nodes[2].state = state
+      #expect(world.decisions.isEmpty)
     }
   }
 

@@ -37,7 +37,7 @@ struct NodeIdentity {
 /// From a configuration to a server, in the order in which refusing changes nothing: certificates, io_uring, whose data it
 /// is; then the lock and recovery, which only read; then the start is counted.
 package enum Boot {
-  package static let version = "0.1.0"
+  package static let version = NodeSettings.release
 
   package static func start(
     _ configuration: Configuration, log: Logger, limits: EdgeLimits? = nil
@@ -178,7 +178,8 @@ package enum Boot {
       seed: Entropy.number())
     settings.scheme = configuration.scheme
     settings.raft.leases = configuration.leases
-    (settings.zone, settings.placement.balances) = (configuration.zone, configuration.balance)
+    (settings.labels.datacenter, settings.labels.zone) = (configuration.datacenter, configuration.zone)
+    (settings.labels.prefersLeading, settings.placement.balances) = (configuration.preferLeading, configuration.balance)
     settings.historyRetention = configuration.historyRetention
     settings.scrubEvery = configuration.scrubEvery
     let memoryBudget = MemoryBudget(configuration)

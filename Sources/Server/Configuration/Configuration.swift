@@ -22,8 +22,11 @@ package struct Configuration: Sendable {
   /// Of clients and other nodes, at once.
   package var connections = 1024
   package var leases = true
-  /// Nodes of one zone may fail together.
+  /// Nodes of one zone may fail together, and so may the zones of a datacenter.
+  package var datacenter = "default"
   package var zone = "default"
+  /// It leads the shards that it has, rather than a node without this.
+  package var preferLeading = false
   /// Shards are split, merged and spread by the cluster itself.
   package var balance = true
   /// How long the loop polls before it sleeps while clients work; zero: never.
@@ -110,7 +113,9 @@ package struct Configuration: Sendable {
     case .memory: memory = try parseMemory(text)
     case .connections: connections = try parseCount(text, in: 16...65_536)
     case .leases: leases = try parseSwitch(text)
-    case .zone: zone = try parseZone(text)
+    case .datacenter: datacenter = try parseLabel(text)
+    case .zone: zone = try parseLabel(text)
+    case .preferLeading: preferLeading = try parseSwitch(text)
     case .balance: balance = try parseSwitch(text)
     case .busyPoll: busyPoll = try parseBusyPoll(text)
     case .historyRetention: historyRetention = try parseRetention(text)
@@ -291,7 +296,9 @@ extension Configuration {
       case .memory: formatSize(memory)
       case .connections: String(connections)
       case .leases: leases ? "on" : "off"
+      case .datacenter: formatText(datacenter)
       case .zone: formatText(zone)
+      case .preferLeading: preferLeading ? "on" : "off"
       case .balance: balance ? "on" : "off"
       case .busyPoll: busyPoll == .zero ? "off" : "\(busyPoll.rawValue / 1000)us"
       case .historyRetention: historyRetention == .zero ? "off" : formatTime(historyRetention)

@@ -6,7 +6,9 @@ package enum Setting: String, CaseIterable, Sendable {
   case scrubEvery = "scrub-every"
   case diskLimit = "disk-limit"
   case encryptionKeyFile = "encryption-key-file"
-  case zone, balance
+  case datacenter, zone
+  case preferLeading = "prefer-leading"
+  case balance
   case faults, insecure, log
 
   /// `FILESTORED_DISK_LIMIT` for `disk-limit`.

@@ -80,7 +80,7 @@ func parseSwitch(_ text: String) throws(ValueRefusal) -> Bool {
   }
 }
 
-func parseZone(_ text: String) throws(ValueRefusal) -> String {
+func parseLabel(_ text: String) throws(ValueRefusal) -> String {
   guard (1...63).contains(text.utf8.count), text.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber || $0 == "-") })
   else {
     throw ValueRefusal("write 1 to 63 letters, digits and `-`")

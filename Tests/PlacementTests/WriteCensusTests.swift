@@ -1,0 +1,32 @@
+import Placement
+import Primitives
+import Raft
+import Testing
+
+@Suite struct WriteCensusTests {
+  /// Who is to have the oracle after each period, in which n2 and the oracle's own node had so many writes.
+  private func successors(
+    _ periods: [(other: UInt64, own: UInt64)], state: NodeView.State = .up, me: NodeLabels = NodeLabels()
+  ) -> [Bool] {
+    let other = NodeView(Member(node: NodeID(2), incarnation: Incarnation(1)), state)
+    var (census, now) = (WriteCensus(at: .zero), Instant.zero)
+    return periods.map { period in
+      census.count(period.other, at: NodeID(2))
+      census.own += period.own
+      now = now + WriteCensus.period
+      return census.successor(of: me, among: [other], busyLoad: 100, at: now) == other
+    }
+  }
+
+  @Test func theOracleGoesWhereMostWritesStay() {
+    #expect(successors([(5000, 2000), (5000, 2000)]) == [false, true])
+    #expect(successors([(5000, 0), (0, 0), (5000, 0)]) == [false, false, false])
+  }
+
+  @Test func itStaysForFewWritesASmallLeadOrANodeThatIsNotToHaveIt() {
+    #expect(successors([(900, 0), (900, 0)]) == [false, false])
+    #expect(successors([(5000, 2500), (5000, 2500)]) == [false, false])
+    #expect(successors([(5000, 0), (5000, 0)], state: .drained) == [false, false])
+    #expect(successors([(5000, 0), (5000, 0)], me: NodeLabels(prefersLeading: true)) == [false, false])
+  }
+}
