@@ -89,7 +89,7 @@ components:
           type: string
           enum: [invalid-json, invalid-key, invalid-row, invalid-argument, unknown-column, type-mismatch, unauthenticated, forbidden,
                  not-found, table-not-found, row-not-found, node-not-found, method-not-allowed, table-exists, cross-shard, conflict,
-                 snapshot-too-old, condition-failed, too-large, unsupported-type, wrong-node, idempotency-mismatch, overloaded,
+                 node-in-use, snapshot-too-old, condition-failed, too-large, unsupported-type, wrong-node, idempotency-mismatch, overloaded,
                  internal, not-supported, no-quorum, not-ready, disk-full, draining, outcome-unknown, deadline-exceeded]
         retry:
           type: string
@@ -603,6 +603,71 @@ paths:
             schema: {type: object, additionalProperties: false, required: [lost], properties: {lost: *nodes}}
             example: {lost: "n2,n3"}
       responses: {<<: *orderErrors, "202": {description: "The plan, now under way.", content: *recovery}}
+
+  /v1/join:
+    parameters: *common
+    post:
+      operationId: enrol
+      summary: Use a token for joining up, and record its node
+      description: All of /v1/join takes only such a token, and that is good for nothing else. Each step may be repeated.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              required: [address, incarnation, public_key, version, time]
+              properties:
+                name: {type: string, description: Without it the next that no node ever had.}
+                address: *text
+                incarnation: {type: string, pattern: "^[0-9a-fA-F]{16}$"}
+                public_key: {type: string, description: "Of P-256: SubjectPublicKeyInfo as DER, in base64url."}
+                version: {type: string, description: Has to be the cluster's.}
+                time: {type: string, description: "Seconds since 1970, within 60 of the asked node's."}
+            example: {address: "10.0.0.4:7101", incarnation: 00000000000000ff, public_key: MFkwEwYHKoZIzj0CAQ, version: 0.1.0, time: "1800000000"}
+      responses:
+        <<: *orderErrors
+        "204": {description: The node is in the address book.}
+    get:
+      operationId: getJoin
+      summary: How far the token's node is
+      responses:
+        <<: *orderErrors
+        "200":
+          description: As the node that is asked knows it.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [cluster, node, address, member, state, peers]
+                properties:
+                  cluster: *text
+                  node: *text
+                  address: *text
+                  member: {type: [string, "null"]}
+                  state: {type: string, enum: [up, down]}
+                  peers: {type: object, additionalProperties: *text}
+
+  /v1/join/certificate:
+    parameters: *common
+    post:
+      operationId: certify
+      summary: A certificate for the key that the token's node was recorded with
+      responses:
+        <<: *orderErrors
+        "200":
+          description: Both in PEM.
+          content:
+            application/json:
+              schema: {type: object, required: [certificate, clients_authority], properties: {certificate: *text, clients_authority: *text}}
+
+  /v1/join/member:
+    parameters: *common
+    post:
+      operationId: enter
+      summary: Make the token's node a member
+      responses: *changing
 
   /v1/revocations:
     parameters: *common

@@ -34,6 +34,8 @@ extension Node {
         commands.set(try job(for: order))
         append(replica, handle)
       } catch { finish(handle, Reply(error)) }
+    case .join(let token, let step):
+      do throws(Problem) { try planJoin(token, step, handle) } catch { finish(handle, Reply(error)) }
     case .removeNode(let node):
       guard let problem = refusesRemoval(replica, of: node) else { return false }
       finish(handle, Reply(problem))
@@ -42,7 +44,7 @@ extension Node {
     return true
   }
 
-  private func changeMembers(_ replica: Replica, _ handle: RequestHandle, _ change: NodesChange) {
+  func changeMembers(_ replica: Replica, _ handle: RequestHandle, _ change: NodesChange) {
     do throws(Problem) {
       let (before, wanted) = (replica.raft.configuration.voters, try memberChange(replica, change))
       if case .voters(let goal) = wanted { try checkCanDoWithout(before.filter { !goal.contains($0) }) }

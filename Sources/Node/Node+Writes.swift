@@ -292,7 +292,7 @@ extension Node {
       reply.isReplayed = true
       return reply
     case .wrongShard: return .staleRoute
-    case .keyMismatch, .superseded, .tooManyKeys, .jobRefused:
+    case .keyMismatch, .superseded, .tooManyKeys, .jobRefused, .joinRefused:
       guard let refusal = outcome.refusal(table: operation.table) else { preconditionFailure("these are refusals") }
       return Reply(problem(refusal, of: operation))
     case .row(let row): return reply(row, to: operation)

@@ -19,6 +19,7 @@ package enum ErrorCode: UInt8, CaseIterable, Sendable {
   case snapshotTooOld
   case crossShard
   case idempotencyMismatch
+  case nodeInUse
 
   package var name: String {
     switch self {
@@ -53,6 +54,7 @@ package enum ErrorCode: UInt8, CaseIterable, Sendable {
     case .snapshotTooOld: "snapshot-too-old"
     case .crossShard: "cross-shard"
     case .idempotencyMismatch: "idempotency-mismatch"
+    case .nodeInUse: "node-in-use"
     }
   }
 
@@ -64,7 +66,7 @@ package enum ErrorCode: UInt8, CaseIterable, Sendable {
     case .forbidden: 403
     case .notFound, .tableNotFound, .rowNotFound, .nodeNotFound: 404
     case .methodNotAllowed: 405
-    case .tableExists, .conflict, .crossShard: 409
+    case .tableExists, .conflict, .crossShard, .nodeInUse: 409
     case .snapshotTooOld: 410
     case .conditionFailed: 412
     case .tooLarge: 413
@@ -112,6 +114,7 @@ package enum ErrorCode: UInt8, CaseIterable, Sendable {
     case .snapshotTooOld: "The snapshot is no longer kept"
     case .crossShard: "The request is about several shards"
     case .idempotencyMismatch: "The idempotency key belongs to another request"
+    case .nodeInUse: "Another node has this name or address"
     }
   }
 

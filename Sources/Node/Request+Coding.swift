@@ -96,6 +96,10 @@ extension Operation {
       writer.writeSized(key.key)
       writer.writeVarint(key.sequence)
       write.encode(into: &writer)
+    case .join(let token, let step):
+      writer.write(UInt8(28))
+      writer.writeSized(token)
+      step.encode(into: &writer)
     case .follower, .clusterStatus, .nodesStatus, .recover: preconditionFailure("every node answers these itself")
     }
   }
@@ -153,6 +157,7 @@ extension Operation {
     case 23: self = .steer(ShardID(try reader.readVarint()), try ShardOrder(from: &reader))
     case 24: self = .job(try JobOrder(from: &reader))
     case 27: self = .listJobs(try JobQuery(from: &reader))
+    case 28: self = .join(token: try reader.readText(limit: PeerLimits.textBytesMax), try JoinStep(from: &reader))
     case 25: self = .listShards(table: try reader.readOptionalText())
     case 26 where !isInner:
       let key = IdempotencyKey(

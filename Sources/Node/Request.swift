@@ -66,6 +66,8 @@ package enum Operation: Equatable, Sendable {
   /// The node, which has no replica any more, does not belong to the cluster.
   case removeNode(NodeID)
   case changeMembers(NodesChange)
+  /// By the holder of the token with this serial.
+  indirect case join(token: String, JoinStep)
   /// Keeps the present for reads of the past, for so many milliseconds.
   case pinSnapshot(owner: String, milliseconds: UInt32)
   case releaseSnapshot(Timestamp)

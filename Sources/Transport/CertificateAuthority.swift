@@ -14,6 +14,31 @@ package struct Credentials: Sendable, Equatable {
   }
 }
 
+/// A key that stays where it was made: only its public half goes to the authority.
+package struct KeyPair: Sendable {
+  /// In PEM.
+  package let privateKey: [UInt8]
+  /// Base64url of its SubjectPublicKeyInfo (DER).
+  package let publicKey: String
+
+  /// A new one, of P-256.
+  package init() throws(TLSRefusal) { try self.init(taking: generateKey()) }
+  package init(_ source: PEMSource) throws(TLSRefusal) { try self.init(taking: readKey(source)) }
+
+  private init(taking key: OpaquePointer) throws(TLSRefusal) {
+    defer { EVP_PKEY_free(key) }
+    privateKey = try pem(key: key)
+    publicKey = String(decoding: Base64URL.encode(try collect("key") { i2d_PUBKEY_bio($0, key) }), as: UTF8.self)
+  }
+
+  /// Whether a certificate can be made for it.
+  package static func isPublicKey(_ text: String) -> Bool {
+    guard let key = try? readPublicKey(text) else { return false }
+    EVP_PKEY_free(key)
+    return true
+  }
+}
+
 /// Makes certificates: a self-signed authority (P-256), and nodes' and clients' certificates signed by it.
 ///
 /// A cluster has two, so that one kind can never pass for the other: the nodes' and the clients'. The clients' key signs tokens too
@@ -72,6 +97,15 @@ package final class CertificateAuthority {
   package func issueNode(
     cluster: String, id: NodeID, hosts: [String] = [], validity: Validity = .days(3650)
   ) throws(TLSRefusal) -> Credentials {
+    let pair = try KeyPair()
+    let certificate = try certifyNode(pair.publicKey, cluster: cluster, id: id, hosts: hosts, validity: validity)
+    return Credentials(certificate: certificate, key: pair.privateKey)
+  }
+
+  /// The same in PEM, for the `KeyPair.publicKey` of somebody else.
+  package func certifyNode(
+    _ publicKey: String, cluster: String, id: NodeID, hosts: [String], validity: Validity = .days(3650)
+  ) throws(TLSRefusal) -> [UInt8] {
     var names = ["URI:filestore://\(cluster)/node/\(id)", "IP:127.0.0.1", "IP:::1", "DNS:localhost"]
     for host in hosts where !["127.0.0.1", "::1", "localhost"].contains(host) {
       guard isHost(host) else { throw TLSRefusal(host, "it is no host name and no IP address") }
@@ -80,19 +114,22 @@ package final class CertificateAuthority {
     guard isPlainName(cluster) else {
       throw TLSRefusal(cluster, "a cluster's name has letters, digits, `.`, `-` and `_`")
     }
-    return try issue("\(id).\(cluster)", validity, usage: "serverAuth,clientAuth", names: names.joined(separator: ","))
+    return try certify(
+      publicKey, of: "\(id).\(cluster)", validity, usage: "serverAuth,clientAuth", names: names.joined(separator: ","))
   }
 
   /// A client's certificate: the common name is the user.
   package func issueClient(user: String, validity: Validity = .days(365)) throws(TLSRefusal) -> Credentials {
     guard !user.isEmpty, user.utf8.count <= 64 else { throw TLSRefusal(user, "a user's name has 1 to 64 bytes") }
-    return try issue(user, validity, usage: "clientAuth", names: nil)
+    let pair = try KeyPair()
+    let certificate = try certify(pair.publicKey, of: user, validity, usage: "clientAuth", names: nil)
+    return Credentials(certificate: certificate, key: pair.privateKey)
   }
 
-  private func issue(
-    _ subject: String, _ validity: Validity, usage: String, names: String?
-  ) throws(TLSRefusal) -> Credentials {
-    let leafKey = try generateKey()
+  private func certify(
+    _ publicKey: String, of subject: String, _ validity: Validity, usage: String, names: String?
+  ) throws(TLSRefusal) -> [UInt8] {
+    let leafKey = try readPublicKey(publicKey)
     defer { EVP_PKEY_free(leafKey) }
     var maker = try CertificateMaker(subject: subject, key: leafKey, validity: validity)
     try maker.setIssuer(certificate)
@@ -104,7 +141,7 @@ package final class CertificateAuthority {
     if let names { try maker.add(NID_subject_alt_name, names) }
     let leaf = try maker.sign(by: key)
     defer { X509_free(leaf) }
-    return Credentials(certificate: try pem(certificate: leaf), key: try pem(key: leafKey))
+    return try pem(certificate: leaf)
   }
 }
 
@@ -170,6 +207,18 @@ private func generateKey() throws(TLSRefusal) -> OpaquePointer {
   return key
 }
 
+/// The caller frees it by `EVP_PKEY_free`.
+private func readPublicKey(_ text: String) throws(TLSRefusal) -> OpaquePointer {
+  let bytes = Array(text.utf8).withUnsafeBytes { Base64URL.decode($0) } ?? []
+  let key = withMemory(bytes) { d2i_PUBKEY_bio($0, nil) } ?? nil
+  ERR_clear_error()
+  guard let key, EVP_PKEY_is_a(key, "EC") == 1, EVP_PKEY_get_bits(key) == 256 else {
+    EVP_PKEY_free(key)
+    throw TLSRefusal("the public key", "it is no key of P-256")
+  }
+  return key
+}
+
 /// A value that stands between commas in a list of names must not bring its own.
 private func isPlainName(_ text: String) -> Bool {
   !text.isEmpty && text.utf8.count <= 200
@@ -178,7 +227,8 @@ private func isPlainName(_ text: String) -> Bool {
     }
 }
 
-private func isHost(_ text: String) -> Bool { isIPAddress(text) || isPlainName(text) }
+/// Whether a certificate can name it.
+package func isHost(_ text: String) -> Bool { isIPAddress(text) || isPlainName(text) }
 
 func isIPAddress(_ text: String) -> Bool {
   guard let address = a2i_IPADDRESS(text) else {

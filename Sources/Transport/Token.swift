@@ -10,6 +10,9 @@ package struct TokenClaims: Equatable, Sendable {
   package var expires: UInt64
   /// By which it is revoked.
   package var serial: String
+  /// Of a token that lets one node join, and nothing else: the certificate of the nodes' authority in PEM, by which its holder knows the
+  /// cluster.
+  package var joinAuthority: String?
 
   /// `serial` nil: 64 random bits in hexadecimal.
   package init(user: String, cluster: String, expires: UInt64, serial: String? = nil) {
@@ -39,7 +42,7 @@ package enum TokenFailure: Error, Equatable, Sendable, CustomStringConvertible {
 
 /// Makes tokens `fst1.PAYLOAD.SIGNATURE`: the payload is base64url of
 /// `{"sub":"USER","aud":"CLUSTER","exp":SECONDS,"jti":"SERIAL"}` (claims named as in RFC 7519: a token comes with every request,
-/// so it is short), the signature base64url of ECDSA P-256 with SHA-256 (DER) over
+/// so it is short; one for joining has `"join":"PEM"` too), the signature base64url of ECDSA P-256 with SHA-256 (DER) over
 /// `fst1.PAYLOAD`, by the key of the client authority.
 package final class TokenAuthority {
   private let key: OpaquePointer
@@ -147,8 +150,9 @@ enum TokenText {
   static func write(_ claims: TokenClaims) -> [UInt8] {
     var text = "{\"sub\":"
     text += quoted(claims.user) + ",\"aud\":" + quoted(claims.cluster)
-    text += ",\"exp\":\(claims.expires),\"jti\":" + quoted(claims.serial) + "}"
-    return Array(text.utf8)
+    text += ",\"exp\":\(claims.expires),\"jti\":" + quoted(claims.serial)
+    if let authority = claims.joinAuthority { text += ",\"join\":" + quoted(authority) }
+    return Array((text + "}").utf8)
   }
 
   private static func quoted(_ value: String) -> String {
@@ -175,8 +179,10 @@ enum TokenText {
     guard case .number(let expires)? = fields.first(where: { $0.0 == "exp" })?.1 else {
       throw .malformed("`exp` is missing")
     }
-    return TokenClaims(
+    var claims = TokenClaims(
       user: try text("sub"), cluster: try text("aud"), expires: expires, serial: try text("jti"))
+    if fields.contains(where: { $0.0 == "join" }) { claims.joinAuthority = try text("join") }
+    return claims
   }
 }
 

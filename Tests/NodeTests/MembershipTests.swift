@@ -204,6 +204,69 @@ import Testing
     #expect(leader.node.system.raft.configuration.changeJSON() == nil)
   }
 
+  private func createTable(_ name: String) -> Operation {
+    .createTable(body: Array(#"{"name":"\#(name)","columns":[{"name":"k","type":"text"}],"primary_key":["k"]}"#.utf8))
+  }
+
+  /// Those who leave may never hear of it, and it would wait for their votes for ever.
+  @Test func noTableIsFoundedOnNodesThatLeave() throws {
+    let world = try makeWorld(3)
+    let leader = try #require(world.machines.first { $0.node.isLeader })
+    let others = world.machines.filter { $0 !== leader }.map(\.identity.node)
+    try met(world, try world.join(4))
+    world.isolated = [4]
+    let leaving = Operation.changeMembers(.nodes(add: [NodeID(4)], remove: others))
+    let (created, early) = (world.begin(leader, createTable("a")), world.begin(leader, leaving))
+    world.pass(.seconds(1))
+    #expect(world.reply(created)?.status == 201 && world.reply(early)?.problem?.code == .conflict)
+    #expect(world.reply(world.request(leader, leaving))?.status == 202)
+    #expect(world.reply(world.request(leader, createTable("b")))?.problem?.code == .conflict)
+    world.isolated = []
+    world.pass(.seconds(5))
+    let again = world.request(leader, createTable("b"))
+    world.pass(.seconds(1))
+    #expect(world.reply(again)?.status == 201)
+  }
+
+  private func enrol(_ token: String, name: UInt32? = nil, at address: String, key: String = "k") -> Operation {
+    .join(
+      token: token,
+      .enrol(
+        name: name.map(NodeID.init), incarnation: Harness.identity(4).incarnation, address: address, publicKey: key))
+  }
+
+  @Test func aTokenLetsOneNodeJoinWhoeverLeadsAndWhateverRestarts() throws {
+    let world = try makeWorld(3)
+    let (leader, follower) = (try world.leader(), try #require(world.machines.first { !$0.node.isLeader }))
+    func code(_ operation: Operation) -> ErrorCode? {
+      let id = world.request(follower, operation)
+      while world.reply(id) == nil { world.pass(.milliseconds(50)) }
+      return world.reply(id)?.problem?.code
+    }
+    #expect(code(.join(token: "a", .enter)) == .nodeNotFound)
+    #expect(code(enrol("a", name: 2, at: "n4")) == .nodeInUse && code(enrol("a", at: "n2")) == .nodeInUse)
+    // In one turn both are planned with the same token, and with the same number.
+    let rivals = [enrol("a", at: "n4"), enrol("a", name: 7, at: "n7", key: "other"), enrol("b", at: "n5")].map {
+      world.begin(leader, $0)
+    }
+    world.settle()
+    #expect(rivals.map { world.reply($0)?.status } == [204, 409, 409])
+    for machine in world.machines { machine.node.scrub.checkpointsToBegin = 2 }
+    world.pass(.seconds(3))
+    for index in world.machines.indices { try world.restart(index) }
+    #expect(code(enrol("a", at: "n4")) == nil && code(enrol("a", at: "n7", key: "other")) == .forbidden)
+    try world.join(4)
+    #expect(code(.join(token: "a", .enter)) == nil)
+    world.pass(.seconds(2))
+    #expect(follower.node.joinStanding("a")?.member == "voter")
+    #expect(code(.changeMembers(.nodes(add: [], remove: [NodeID(4)]))) == nil)
+    world.pass(.seconds(5))
+    #expect(code(.removeNode(NodeID(4))) == nil)
+    #expect(code(enrol("a", at: "n4")) == .forbidden && code(.join(token: "a", .enter)) == .nodeNotFound)
+    #expect(code(enrol("b", name: 4, at: "n4")) == .nodeInUse && code(enrol("b", at: "n4")) == nil)
+    #expect(world.machines.contains { $0.node.joinStanding("b")?.record.node == NodeID(5) })
+  }
+
   @Test func aFollowerForwardsAChange() throws {
     let world = try makeWorld(3)
     let leader = try world.leader()

@@ -242,6 +242,8 @@ import Testing
     var operations = (orders + steps.map { .reshape(Reshape($0, epoch: 9)) }).map { Operation.steer(shard, $0) }
     operations += [
       .listJobs(.running), .listJobs(.ended), .listJobs(.one(1)), .job(.move(shard, from: NodeID(1), to: NodeID(2))),
+      .join(token: "t", .enter),
+      .join(token: "t", .enrol(name: nil, incarnation: Incarnation(1), address: "a", publicKey: "k")),
     ]
     let forwards = operations.map { PeerMessage.forward(shard, id: 1, remaining: .zero, $0) }
     let reports = [NodeLabels(zone: "a"), NodeLabels(datacenter: "b", zone: "a", prefersLeading: true)].map {

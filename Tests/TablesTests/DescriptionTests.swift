@@ -125,8 +125,10 @@ import Testing
   }
 
   @Test func systemTablesHaveTheirFixedDescriptions() {
-    #expect(SystemTables.all.map(\.id.rawValue) == [1, 2, 4, 5, 6, 7, 8])
-    let names = ["fs_tables", "fs_settings", "fs_revoked", "fs_nodes", "fs_snapshots", "fs_shards", "fs_jobs"]
+    #expect(SystemTables.all.map(\.id.rawValue) == [1, 2, 4, 5, 6, 7, 8, 9])
+    let names = [
+      "fs_tables", "fs_settings", "fs_revoked", "fs_nodes", "fs_snapshots", "fs_shards", "fs_jobs", "fs_joins",
+    ]
     #expect(SystemTables.all.map(\.name) == names)
     let all = SystemTables.all.flatMap { $0.description.encoded() }
     #expect(all.withUnsafeBytes { stableHash($0) } == systemTablesHash)

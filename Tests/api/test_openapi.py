@@ -17,6 +17,8 @@ ROOT = HERE.parents[1]
 LONG = bool(os.environ.get("FS_LONG"))
 # With any arguments these would take the cluster apart, have it call strangers, or leave the others without their table.
 NOT_GENERATED = "recordNode|changeMembers|forgetNode|recover|dropTable|splitShard|mergeShard|moveShard|drainNode"
+# These refuse the token that the others take.
+NOT_GENERATED += "|^enrol$|^getJoin$|^certify$|^enter$"
 
 
 def programs():

@@ -227,6 +227,7 @@ package enum Boot {
     let clients = Clients(
       ring: ring, node: node, inbox: inbox, log: log, limits: limits, context: contexts.server, scratch: scratch,
       answers: answers, authenticator: Authenticator(verifier, node: node), arrivals: arrivals)
+    clients.authorities = configuration.ca
     let linkSettings = LinkSettings(
       context: contexts.client, scratch: scratch, clusterID: identity.clusterID, hello: hello,
       bytesMax: limits.linkBytesMax)

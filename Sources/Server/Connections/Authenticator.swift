@@ -54,6 +54,11 @@ package final class Authenticator {
     return "unknown"
   }
 
+  /// The serial of the request's token, if that is good and for joining.
+  func joinToken(_ problem: Problem, _ remembered: Remembered) -> String? {
+    problem == .onlyForJoining ? remembered.claims?.serial : nil
+  }
+
   private func isSame(_ a: UnsafeRawBufferPointer, _ b: [UInt8]) -> Bool {
     guard a.count == b.count, let start = a.baseAddress else { return false }
     return b.withUnsafeBytes { $0.baseAddress.map { memcmp($0, start, a.count) == 0 } ?? false }
@@ -79,7 +84,7 @@ package final class Authenticator {
   private func refusal(of claims: TokenClaims, now: UInt64) -> Problem? {
     if claims.expires <= now { return unauthenticated("The token has expired. Get a new one by `fscluster token`.") }
     if node.isRevoked(.token, serial: claims.serial) { return unauthenticated("The token was revoked.") }
-    return nil
+    return claims.joinAuthority == nil ? nil : .onlyForJoining
   }
 
   private func refusal(of identity: PeerIdentity, now: UInt64) -> Problem? {
@@ -96,4 +101,9 @@ package final class Authenticator {
   }
 
   private func unauthenticated(_ detail: String) -> Problem { Problem(.unauthenticated, detail) }
+}
+
+extension Problem {
+  fileprivate static let onlyForJoining = Problem(
+    .forbidden, "This token lets a node join, and nothing else. Get another one by `fscluster token --user NAME`.")
 }

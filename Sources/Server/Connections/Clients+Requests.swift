@@ -76,6 +76,7 @@ extension Clients {
     _ view: RequestView, _ handle: StreamHandle, _ connection: Connection, _ session: HTTP2ServerSession
   ) -> Bool {
     if let problem = identityProblem(view, connection) {
+      if serveJoin(problem, view, handle, connection, session) { return false }
       answer(problem, to: handle, session)
       if connection.remembered.failures > limits.tokenFailuresMax {
         session.terminate("a client sends wrong tokens without end")
@@ -129,7 +130,7 @@ extension Clients {
       view.header(.authorization), connection.transport.identity, &connection.remembered, now: wallSeconds)
   }
 
-  private func submit(
+  func submit(
     _ operation: Operation, _ head: RequestHead, _ startedAt: Instant, _ handle: StreamHandle,
     _ connection: Connection, _ session: HTTP2ServerSession
   ) {
@@ -221,7 +222,7 @@ extension Clients {
     markDirty(connection)
   }
 
-  private func answer(_ reply: Reply, to handle: StreamHandle, _ session: HTTP2ServerSession) {
+  func answer(_ reply: Reply, to handle: StreamHandle, _ session: HTTP2ServerSession) {
     if let problem = reply.problem { return answer(problem, Provenance(reply), to: handle, session) }
     counters.answers[Int(reply.status) / 100] += 1
     answers.send(reply, to: handle, of: session)

@@ -51,6 +51,8 @@ package final class Clients {
   var faults: InjectedFaults? {
     didSet { faults?.isPeer = { [weak self] slot in self?.connections[slot]?.peer != nil } }
   }
+  /// The directory of the setting `ca`.
+  var authorities = ""
   /// Answers `/metrics`; set by the server.
   var metrics: () -> [UInt8] = { [] }
   /// Of this turn.

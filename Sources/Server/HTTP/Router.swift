@@ -55,6 +55,9 @@ package enum Router {
     let collection = target[1]
     if collection.equals("tables") { return tables(head, target) }
     if collection.equals("snapshots") { return SnapshotRoutes.route(head, target) }
+    if collection.equals("join") {
+      return .refused(Problem(.forbidden, "This path takes only a token that `fscluster token --join` has made."))
+    }
     guard target.count == 2 else { return deepPath(head, target) }
     if collection.equals("lookup") { return posted(head, target) { .lookup(body: $0) } }
     if collection.equals("batch") { return posted(head, target) { .batch(body: $0) } }

@@ -57,6 +57,9 @@ extension Catalog {
     case SystemTables.jobs.id:
       guard let job = Job(key: key, row: row) else { break }
       return directory.set(job)
+    case SystemTables.joins.id:
+      guard let join = JoinRecord(key: key, row: row) else { break }
+      return add(join)
     default:
       guard case .text(let kind) = key[0], case .text(let serial) = key[1] else { break }
       let isToken = kind.elementsEqual(Revocation.Kind.token.name.utf8)

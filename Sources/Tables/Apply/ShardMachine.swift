@@ -123,6 +123,7 @@ package final class ShardMachine {
     case .revoke: return try revoke(&reader, version, store)
     case .advance: return try advance(&reader, version, store)
     case .setNode: return try setNode(&reader, version, store)
+    case .join: return try join(&reader, version, store)
     case .pin: return try pin(&reader, version, store)
     case .release: return try release(&reader, version, store)
     }
@@ -212,6 +213,7 @@ extension Catalog {
     case .removed(let id): remove(id)
     case .revoked(let revocation): add(revocation)
     case .nodeSet(let record): set(record)
+    case .joined(let join): add(join)
     case .pinned(let pin): add(pin)
     case .released(let version): release(version)
     case .shardSet(let record): set(record)

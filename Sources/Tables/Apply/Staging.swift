@@ -36,6 +36,7 @@ struct Staging {
     case removed(TableID)
     case revoked(Revocation)
     case nodeSet(NodeRecord)
+    indirect case joined(JoinRecord)
     case pinned(SnapshotPin)
     case released(Timestamp)
     indirect case shardSet(ShardRecord)

@@ -4,7 +4,7 @@ import Primitives
 //
 //     format     1        1
 //     kind       1        1 operation, 2 batch, 3 create table, 4 drop table, 5 remove table, 6 revoke, 7 advance, 8 set node,
-//                         9 pin, 10 release, 11 close, 12 hold, 13 once, 14 expire, 15 job, 16 reshape
+//                         9 pin, 10 release, 11 close, 12 hold, 13 once, 14 expire, 15 job, 16 reshape, 17 join
 //
 //     operation:          one operation
 //     batch:     2, …     count, so many operations
@@ -24,6 +24,7 @@ import Primitives
 //     expire:    4        milliseconds that have passed
 //     job:       8, …     its id, 0 to begin one; its row of `fs_jobs`, sized
 //     reshape:   …        a `Reshape`
+//     join:      …        as set node; then the token's serial and the public key, both sized
 //
 //     an operation:
 //     op         1        1 put, 2 patch, 3 delete, 4 check
@@ -54,6 +55,7 @@ enum CommandKind: UInt8 {
   case expire = 14
   case job = 15
   case reshape = 16
+  case join = 17
 }
 
 package enum OperationKind: UInt8, Sendable, CaseIterable {

@@ -239,6 +239,19 @@ package struct CommandWriter {
     record.append(to: &bytes)
   }
 
+  /// Records a node that never was, and that it has used its token.
+  package mutating func join(_ join: JoinRecord, at address: String) throws(Refusal) {
+    guard join.isWellFormed else {
+      throw Refusal(.invalidArgument, "A token's serial and a public key have 1 to \(JoinRecord.textBytesMax) bytes.")
+    }
+    try setNode(NodeRecord(node: join.node, incarnation: join.incarnation, address: address))
+    bytes[1] = CommandKind.join.rawValue
+    var writer = ByteWriter()
+    writer.writeSized(join.token)
+    writer.writeSized(join.publicKey)
+    bytes += writer.bytes
+  }
+
   /// Moves the shard's clock on, and drops older versions that are older than `retention`, a bounded step at a time: to be
   /// repeated while the reply says that more is due. Both in milliseconds. `pinned` is the oldest moment that the system's shard keeps.
   package mutating func advance(elapsed: UInt32, retention: UInt32, pinned: Timestamp? = nil) {

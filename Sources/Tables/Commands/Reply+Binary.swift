@@ -110,6 +110,7 @@ extension Reply {
     case .cutWanted: writer.write(30 as UInt8)
     case .jobSet(let id): writer.write(31 as UInt8, id)
     case .jobRefused: writer.write(32 as UInt8)
+    case .joinRefused: writer.write(33 as UInt8)
     }
   }
 
@@ -163,6 +164,7 @@ extension Reply {
     case 30: self = .cutWanted
     case 31: self = .jobSet(try reader.read())
     case 32: self = .jobRefused
+    case 33: self = .joinRefused
     default: throw .invalid("an unknown reply")
     }
   }

@@ -142,6 +142,8 @@ package enum Reply: Hashable, Sendable {
   case jobSet(UInt64)
   /// It cannot begin, or has ended.
   case jobRefused
+  /// Its token, number or address is taken.
+  case joinRefused
   /// The bytes are no command of ours: a bug of the one who made them.
   case malformed
 
@@ -155,6 +157,7 @@ package enum Reply: Hashable, Sendable {
       nil
     case .wrongShard, .jobRefused:
       Refusal(.conflict, "The shards have changed meanwhile: look again, and repeat it.", table: table)
+    case .joinRefused: Refusal(.conflict, "Another node has joined at the same moment: repeat it.")
     case .replayed(let first): first.refusal(table: table)
     case .keyMismatch:
       Refusal(

@@ -96,6 +96,7 @@ package struct StateAudit {
       catalog.set(record)
       return nil
     case SystemTables.jobs.id: return Job(key: key, row: row) == nil ? "a job that none can be" : nil
+    case SystemTables.joins.id: return JoinRecord(key: key, row: row) == nil ? "a join that none can be" : nil
     default: return nil
     }
   }

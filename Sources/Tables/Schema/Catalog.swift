@@ -15,6 +15,7 @@ package struct Catalog: Sendable {
     var revoked: [Revocation] = []
     var nodes: [NodeRecord] = []
     var pins: [SnapshotPin] = []
+    var joins: [JoinRecord] = []
     var directory = ShardDirectory()
     var nextTable = TableID.firstOfUsers
     var generation: UInt64 = 0
@@ -29,7 +30,7 @@ package struct Catalog: Sendable {
     init(_ other: Parts) {
       (byID, byName, byHash) = (other.byID, other.byName, other.byHash)
       (homes, leaving, revoked) = (other.homes, other.leaving, other.revoked)
-      directory = other.directory
+      (directory, joins) = (other.directory, other.joins)
       (nodes, pins, nextTable, generation) = (other.nodes, other.pins, other.nextTable, other.generation)
     }
   }
@@ -180,6 +181,9 @@ package struct Catalog: Sendable {
     return index < nodes.count && nodes[index].node == node ? nodes[index] : nil
   }
 
+  /// Who has used the token of this serial.
+  package func join(_ token: String) -> JoinRecord? { parts.joins.first { $0.token == token } }
+
   /// Who keeps a moment, and for how long.
   package func pin(_ version: Timestamp) -> SnapshotPin? { pins.first { $0.version == version } }
 
@@ -238,6 +242,11 @@ package struct Catalog: Sendable {
     let index = nodes.partition { $0.node >= record.node }
     if known == nil { nodes.insert(record, at: index) } else { nodes[index] = record }
     generation += 1
+  }
+
+  mutating func add(_ join: JoinRecord) {
+    own()
+    parts.joins.append(join)
   }
 
   /// Newer than all that there are.

@@ -8,6 +8,7 @@
 //     fs_snapshots snapshot → owner, since, until (milliseconds on the shard's clock).  moments that are kept for somebody
 //     fs_shards    shard → table, start, end, epoch, founders, pending.  of tables that were ever split
 //     fs_jobs      job → kind, shard, other, key, members, reason, state
+//     fs_joins     token → node, incarnation, public_key.  tokens for joining that were used
 //
 // Their descriptions are fixed in the program; a change of one of them is a new format version of the cluster.
 
@@ -44,8 +45,13 @@ package enum SystemTables {
       ("key", .bytes, false), ("members", .text, false), ("reason", .text, false), ("state", .text, false),
     ], key: 1)
 
+  package static let joins = make(
+    9, "fs_joins",
+    [("token", .text, false), ("node", .int64, false), ("incarnation", .text, false), ("public_key", .text, false)],
+    key: 1)
+
   /// By id.
-  package static let all: [Table] = [tables, settings, revoked, nodes, snapshots, shards, jobs]
+  package static let all: [Table] = [tables, settings, revoked, nodes, snapshots, shards, jobs, joins]
 
   static let nextTableSetting = "next_table_id"
 

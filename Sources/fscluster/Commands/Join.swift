@@ -7,6 +7,8 @@ struct Join: ParsableCommand {
     discussion: """
       Makes the node's directory, tells the other nodes of it, starts it, and has it get all data. Repeated, it goes on where it \
       was. With --name of a node that lost its data, that one is built anew; its data directory must be empty or away.
+
+      On a machine that has nothing of the cluster: --via, --token, --address and --data.
       """)
 
   @Option(
@@ -18,10 +20,16 @@ struct Join: ParsableCommand {
     help:
       "Make it and tell the others, no more: its settings can be changed before the command is repeated without this.")
   var prepare = false
+  @Option(help: ArgumentHelp("A node of the cluster that has ca/nodes.key: HOST:PORT.", valueName: "address"))
+  var via: String?
+  @Option(help: ArgumentHelp("With --via: made by `fscluster token --join` (else FS_TOKEN).", valueName: "token"))
+  var token: String?
+  @Option(help: ArgumentHelp("With --via: an empty directory for all that the node has.", valueName: "dir"))
+  var data: String?
   @OptionGroup var wait: WaitOptions
   @OptionGroup var local: LocalOptions
 
-  private struct Joined: Encodable {
+  struct Joined: Encodable {
     var node: String
     var address: String
     var directory: String
@@ -30,7 +38,18 @@ struct Join: ParsableCommand {
     var member: String?
   }
 
+  func validate() throws {
+    guard via != nil || token != nil || data != nil else { return }
+    guard via != nil, address != nil, data != nil, local.directory == nil else {
+      throw ValidationError("--via, --token, --address and --data go together, and without --directory.")
+    }
+  }
+
   func run() throws(CommandError) {
+    if let via, let address, let data {
+      let joiner = try TokenJoiner(via: via, token: token, name: name, address: address, path: data)
+      return show(try prepare ? joiner.prepare() : joiner.join(within: wait.seconds))
+    }
     let directory = try ClusterDirectory.named(local.directory)
     let joiner = try Joiner(directory, name: name, address: address)
     guard !prepare else { return try show(prepared(joiner)) }
@@ -56,7 +75,8 @@ struct Join: ParsableCommand {
     if local.json { return Console.out(Console.json(joined)) }
     guard joined.member != nil else {
       Console.out("\(joined.node)  \(joined.address)  is made in \(joined.directory) and known to the other nodes")
-      return Console.out("go on with: fscluster join --name \(joined.node)")
+      return Console.out(
+        "go on with: " + (via == nil ? "fscluster join --name \(joined.node)" : "the same without --prepare"))
     }
     Console.out("\(joined.node)  \(joined.address)  joined\(joined.pid.map { "  pid \($0)" } ?? "")")
   }

@@ -3,30 +3,36 @@ import FileStoreClient
 import Foundation
 import Transport
 
-/// `fscluster token --user NAME`: a token for a client; `--revoke SERIAL` makes one invalid.
+/// `fscluster token --user NAME`: a token for a client; `--join`: one for a new node; `--revoke SERIAL` makes one invalid.
 struct Token: ParsableCommand {
   static let configuration = CommandConfiguration(
-    abstract: "Make a client token, or revoke one.",
+    abstract: "Make a token for a client or for a node that joins, or revoke one.",
     discussion:
       "Making one needs the cluster's directory (DIR/ca/clients.key signs it); revoking one needs a running node.")
 
   @Option(help: ArgumentHelp("Whom the token is for.", valueName: "name")) var user: String?
-  @Option(help: ArgumentHelp("How long it holds: 45s, 90m, 12h or 30d.", valueName: "time")) var expires = "30d"
+  @Flag(help: "For `fscluster join --via` on another machine: it lets one node join, and nothing else.") var join =
+    false
+  @Option(
+    help: ArgumentHelp("How long it holds: 45s, 90m, 12h or 30d (default: 30d; 12h with --join).", valueName: "time"))
+  var expires: String?
   @Option(help: ArgumentHelp("Revoke the token of this serial (or the token itself).", valueName: "serial"))
   var revoke: String?
   @Flag(help: "Print the result as JSON.") var json = false
   @OptionGroup var connection: ConnectionOptions
 
   func validate() throws {
-    guard (user == nil) != (revoke == nil) else { throw ValidationError("Give either --user NAME or --revoke SERIAL.") }
+    guard [user != nil, join, revoke != nil].count(where: { $0 }) == 1 else {
+      throw ValidationError("Give either --user NAME, --join or --revoke SERIAL.")
+    }
     if let user, user.isEmpty || user.utf8.count > 64 { throw ValidationError("A user's name has 1 to 64 bytes.") }
-    guard Lifetime.seconds(expires) != nil else {
+    if let expires, Lifetime.seconds(expires) == nil {
       throw ValidationError("`\(expires)` is no length of time: write 45s, 90m, 12h or 30d, at most 3650d.")
     }
   }
 
   func run() throws(CommandError) {
-    if let user { try issue(user) }
+    if let user = join ? "join" : user { try issue(user) }
     if let revoke { try revokeToken(revoke) }
   }
 
@@ -39,8 +45,8 @@ struct Token: ParsableCommand {
 
   private func issue(_ user: String) throws(CommandError) {
     let directory = try ClusterDirectory.named(connection.place.directory)
-    let seconds = Lifetime.seconds(expires) ?? 0
-    let (token, claims) = try directory.issueToken(user: user, seconds: seconds)
+    let seconds = Lifetime.seconds(expires ?? (join ? "12h" : "30d")) ?? 0
+    let (token, claims) = try directory.issueToken(user: user, seconds: seconds, isForJoining: join)
     guard json else { return Console.out(token) }
     let date = Date(timeIntervalSince1970: Double(claims.expires))
     Console.out(
@@ -79,8 +85,16 @@ struct Token: ParsableCommand {
 
 extension ClusterDirectory {
   /// Signs a token with the key of the clients' CA.
-  func issueToken(user: String, seconds: UInt64) throws(CommandError) -> (String, TokenClaims) {
-    let claims = TokenClaims(user: user, cluster: file.id, expires: UInt64(Date().timeIntervalSince1970) + seconds)
+  func issueToken(user: String, seconds: UInt64, isForJoining: Bool = false) throws(CommandError) -> (
+    String, TokenClaims
+  ) {
+    var claims = TokenClaims(user: user, cluster: file.id, expires: UInt64(Date().timeIntervalSince1970) + seconds)
+    if isForJoining {
+      guard let authority = try? String(contentsOfFile: nodeAuthority, encoding: .utf8),
+        (1...1024).contains(authority.utf8.count)
+      else { throw .usage("\(nodeAuthority) cannot be read, or is more than one certificate") }
+      claims.joinAuthority = authority
+    }
     do throws(TLSRefusal) {
       return (try TokenAuthority(key: .file(clientAuthorityKey)).issue(claims), claims)
     } catch {

@@ -13,7 +13,7 @@ struct NodeMaker {
 
   /// The incarnation of its data.
   func make() throws(CommandError) -> Incarnation {
-    if plan.state == .begun { return try begun() }
+    if plan.state == .begun { return try Self.incarnation(in: path) }
     let incarnation = DataFormat.freshIncarnation()
     if plan.state == .wiped {
       try fill(path, data: directory.data(of: plan.name), incarnation)
@@ -31,8 +31,9 @@ struct NodeMaker {
     return incarnation
   }
 
-  private func begun() throws(CommandError) -> Incarnation {
-    let mark = directory.joiningMark(of: plan.name)
+  /// Of the node that has begun to join in this directory.
+  static func incarnation(in path: String) throws(CommandError) -> Incarnation {
+    let mark = path + "/joining"
     let text = try? String(contentsOfFile: mark, encoding: .utf8)
     guard let text, let incarnation = Incarnation(digits: text.trimmingCharacters(in: .whitespacesAndNewlines)) else {
       throw .failed("\(mark) holds no incarnation", next: "Move \(path) away and repeat the command.")

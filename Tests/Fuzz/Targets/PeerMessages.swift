@@ -37,6 +37,9 @@ extension FuzzTarget {
       .statusRequest(id: 4), .statusReply(id: 5, status),
       .stateHash(Node.systemShard, StateHash(index: LogIndex(256), hash: 7)), .checkpointing(.seconds(5)), .alive,
       .forward(Node.systemShard, id: 1, remaining: .seconds(1), .job(.split(ShardID(100), at: "m"))),
+      .forward(
+        Node.systemShard, id: 3, remaining: .seconds(1),
+        .join(token: "t", .enrol(name: NodeID(4), incarnation: Incarnation(1), address: "h:1", publicKey: "k"))),
       .forward(ShardID(100), id: 2, remaining: .seconds(1), .steer(ShardID(100), .reshape(.init(.freeze, epoch: 1)))),
     ] + snapshots.map { .snapshot(Node.systemShard, $0) }
 

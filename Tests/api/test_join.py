@@ -1,0 +1,110 @@
+"""A node joins by a token, from a directory that has nothing of the cluster."""
+
+import base64
+import json
+import os
+import pathlib
+import subprocess
+import time
+import unittest
+
+from cluster import FSCLUSTER, Cluster, encode, free_ports
+
+
+def fscluster(*arguments):
+    return subprocess.run([FSCLUSTER, *arguments], stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=120)
+
+
+class Joining(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.cluster = Cluster("join")
+        cls.addClassCleanup(cls.cluster.destroy, keep=bool(os.environ.get("FS_KEEP")))
+        cls.cluster.start()
+        cls.cluster.wait_ready()
+        table = {"name": "t", "columns": [{"name": "k", "type": "text"}], "primary_key": ["k"], "replicas": 9}
+        cls.cluster.ask("POST", "/v1/tables", table)
+        cls.cluster.ask("PUT", "/v1/tables/t/rows/before", {})
+
+    def token(self, *more, of=None):
+        return fscluster("token", "--join", "--directory", (of or self.cluster).path, *more).stdout.strip()
+
+    def join(self, code, token, place, *more, port=None):
+        path = os.path.join(self.cluster.directory, place)
+        self.addCleanup(fscluster, "stop", "--force", "--directory", path)
+        done = fscluster(
+            "join", "--via", f"127.0.0.1:{self.cluster.ports[1]}", "--token", token, "--data", path, "--json",
+            "--address", f"127.0.0.1:{port or free_ports(1)[0]}", *more)
+        self.assertEqual(done.returncode, code, done.stderr)
+        return json.loads(done.stdout) if code == 0 else done.stderr
+
+    def nodes(self):
+        return [node["id"] for node in self.cluster.ask("GET", "/v1/nodes").json["nodes"]]
+
+    def test_one_command_brings_one_node_and_may_be_repeated(self):
+        cluster, token, port = self.cluster, self.token(), free_ports(1)[0]
+        self.assertEqual(self.join(0, token, "far", "--prepare", port=port)["node"], "n4")
+        self.assertIsNone(cluster.member(4))
+        joined = self.join(0, token, "far", port=port)
+        self.assertEqual((joined["node"], joined["member"]), ("n4", "voter"))
+        self.assertEqual(self.join(0, token, "far", port=port), joined)
+        far = pathlib.Path(cluster.directory, "far")
+        self.assertEqual([str(key.relative_to(far)) for key in far.rglob("*.key")], ["n4/node.key"])
+        cluster.ports.append(port)
+        cluster.wait(lambda: len(cluster.replicas(4).get("n4", {})) == 2, "n4 has the table")
+        self.assertEqual(cluster.ask("GET", "/v1/tables/t/rows/before", node=4).status, 200)
+
+        self.assertIn("was used by n4", self.join(2, token, "second"))
+        self.assertEqual(cluster.ask("POST", "/v1/join/certificate", token=token).code, "forbidden")
+        self.assertEqual(fscluster("restart", "--directory", far).returncode, 0)
+        self.assertEqual(fscluster("remove", "n4", "--directory", cluster.path).returncode, 0)
+        self.assertEqual(cluster.ask("POST", "/v1/join/member", token=token).code, "node-not-found")
+        self.assertIn("no name comes again", self.join(2, self.token(), "second", "--name", "n4"))
+
+    def test_what_is_wrong_is_refused_and_leaves_nothing(self):
+        cluster, token, before = self.cluster, self.token(), self.nodes()
+        other = Cluster("other")
+        self.addCleanup(other.destroy, keep=False)
+        expired, revoked = self.token("--expires", "1s"), self.token()
+        fscluster("token", "--revoke", revoked, "--directory", cluster.path)
+        time.sleep(1.5)
+        for words, wrong in (("no token for joining", cluster.token), ("no token for joining", "nonsense"), ("has expired", expired),
+                             ("revoked", revoked), ("no secure connection", self.token(of=other))):
+            self.assertIn(words, self.join(2, wrong, "refused"))
+        self.assertIn("node-in-use", self.join(2, token, "refused", "--name", "n2"))
+        self.assertIn("`name` is", self.join(2, token, "refused", "--name", "two"))
+        self.assertIn("is taken", self.join(2, token, "refused", port=cluster.ports[0]))
+        self.assertIn("not an empty directory", self.join(2, token, "cluster/client"))
+        key = f"{cluster.path}/ca/nodes.key"
+        os.rename(key, key + ".away")
+        try:
+            self.assertIn("cannot sign", self.join(2, token, "refused"))
+        finally:
+            os.rename(key + ".away", key)
+        self.assertEqual(os.listdir(os.path.join(cluster.directory, "refused")), [])
+        self.assertEqual(self.nodes(), before)
+
+    def test_the_server_checks_whatever_the_command_does(self):
+        cluster, token, before = self.cluster, self.token(), self.nodes()
+        public = subprocess.check_output(["openssl", "pkey", "-in", cluster.make_key("joiner"), "-pubout", "-outform", "DER"])
+        good = {"address": "127.0.0.1:1", "incarnation": "00000000000000ff", "public_key": encode(public), "time": str(int(time.time())),
+                "version": cluster.ask("GET", "/v1/cluster").json["version"]}
+        for words, wrong in (("version", {"version": "0.0.1"}), ("version", {"version": "99.0.0"}), ("behind", {"time": "1"}),
+                             ("ahead", {"time": str(2**64 - 1)}), ("public_key", {"public_key": encode(public[:-1])}),
+                             ("address", {"address": "a,URI:b:1"}), ("address", {"address": "h"}), ("incarnation", {"incarnation": "0"})):
+            answer = cluster.ask("POST", "/v1/join", {**good, **wrong}, token=token)
+            self.assertEqual(answer.code, "invalid-argument", wrong)
+            self.assertIn(words, answer.json["detail"])
+        taken = {**good, "address": f"127.0.0.1:{cluster.ports[2]}"}
+        self.assertEqual(cluster.ask("POST", "/v1/join", taken, token=token, node=2).code, "node-in-use")
+        self.assertEqual(cluster.ask("POST", "/v1/join", good).code, "forbidden")
+        self.assertEqual(cluster.ask("POST", "/v1/join/certificate", token=token).code, "node-not-found")
+        for method, path in (("GET", "/v1/tables/t/rows/before"), ("GET", "/v1/nodes"), ("DELETE", "/v1/join"), ("GET", "/v1/join/../tables")):
+            self.assertEqual(cluster.ask(method, path, token=token).code, "forbidden", path)
+        # Without the claim that confines it, its signature does not fit.
+        _, payload, signature = token.split(".")
+        claims = json.loads(base64.urlsafe_b64decode(payload + "=="))
+        del claims["join"]
+        freed = f"fst1.{encode(json.dumps(claims, separators=(',', ':')).encode())}.{signature}"
+        self.assertEqual(cluster.ask("GET", "/v1/nodes", token=freed).code, "unauthenticated")
+        self.assertEqual(self.nodes(), before)
