@@ -1,3 +1,4 @@
+import Placement
 import Primitives
 import Raft
 import Store
@@ -169,6 +170,17 @@ private func encoded(_ messages: [PeerMessage]) -> [UInt8] {
           1, 0,  // ends the request, not the last ones
           4, 1, 9, 1, 5,  // key and value
         ])
+  }
+
+  @Test func aReportAndAJoinHaveTheirGoldenBytes() {
+    var writer = ByteWriter()
+    NodeReport(labels: NodeLabels(datacenter: "d", zone: "z", prefersLeading: true), isStrained: false, shards: [])
+      .encode(into: &writer)
+    #expect(writer.bytes == [1, 0x7A, 6, 1, 0x64])
+    writer = ByteWriter()
+    Operation.join(token: "t", .enrol(name: NodeID(4), incarnation: Incarnation(5), address: "a", publicKey: "k"))
+      .encode(into: &writer)
+    #expect(writer.bytes == [28, 1, 0x74, 1, 4, 5, 0, 0, 0, 0, 0, 0, 0, 1, 0x61, 1, 0x6B])
   }
 
   @Test func rowsThatWereChangedOnTheirWayAreRefused() {

@@ -10,6 +10,12 @@ import Testing
     return writer.bytes
   }
 
+  @Test func aJoinHasItsGoldenBytes() throws {
+    let join = JoinRecord(token: "t", node: NodeID(4), incarnation: Incarnation(5), publicKey: "k")
+    let bytes = try command { (writer) throws(Refusal) in try writer.join(join, at: "a") }
+    #expect(hex(bytes) == "0111" + "04000000" + "0500000000000000" + "01" + "0161" + "0174" + "016b")
+  }
+
   @Test func commandsHaveTheirGoldenBytes() throws {
     let table = try makeTable(simple)
     let key = "0800" + "20" + "00000064" + "610001"

@@ -135,4 +135,4 @@ import Testing
   }
 }
 
-private let systemTablesHash: UInt64 = 3_067_265_538_914_990_498
+private let systemTablesHash: UInt64 = 7_474_095_163_650_536_752
