@@ -17,6 +17,7 @@ final class ClientThread: @unchecked Sendable {
   private enum Order {
     case begin(Call, ClientRequest)
     case cancel(Call)
+    case tellRanges(of: String, Promise<KeyRanges>)
     case stop
   }
 
@@ -59,6 +60,12 @@ final class ClientThread: @unchecked Sendable {
     }
   }
 
+  /// As they are known now: nobody is asked.
+  func ranges(of table: String) async -> KeyRanges {
+    let told = Promise<KeyRanges>()
+    return post(.tellRanges(of: table, told)) ? await told.value() : KeyRanges()
+  }
+
   func stop() { post(.stop) }
 
   /// False behind a `stop`.
@@ -90,6 +97,7 @@ final class ClientThread: @unchecked Sendable {
       switch order {
       case .begin(let call, let request): begin(call, request, client)
       case .cancel(let call): abandon(call, .cancelled)
+      case .tellRanges(let table, let told): told.fulfil(client.routes.ranges(of: table))
       case .stop: return false
       }
     }

@@ -1,7 +1,7 @@
 import Tables
 
 /// How a table's keys are divided among its shards, which are known here by their positions in the order of keys.
-package struct KeyRanges {
+package struct KeyRanges: Sendable {
   /// The encoded key at which each shard but the first begins, ascending.
   package var cuts: [[UInt8]] = []
   private var table: Table?
@@ -33,7 +33,7 @@ package struct KeyRanges {
 }
 
 extension ClientRequest {
-  /// The key by which it is routed, as in a path; nil for scans and lookups.
+  /// The key by which it is routed, as in a path; nil for scans.
   var pathKey: [UInt8]? {
     if let firstKey { return Array(firstKey.fileStoreKey.inPath.utf8) }
     // /v1/tables/{table}/rows/{key}

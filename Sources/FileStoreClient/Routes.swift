@@ -100,6 +100,8 @@ struct Routes {
     return route.ranges.position(of: key())
   }
 
+  func ranges(of table: String) -> KeyRanges { tables[table]?.ranges ?? KeyRanges() }
+
   func way(to table: String, shard: Int? = 0) -> Way {
     guard shard != nil else { return .forwarded }
     return leader(of: table, shard).map(way(toLeader:)) ?? .asking

@@ -117,6 +117,37 @@ import Testing
     }
   }
 
+  @Test func manyRowsGoToTheirShardsAndComeBackInOrder() async throws {
+    try await withCluster { _, client in
+      let (counters, keys) = (client.counters, [30, 1, 20, 2])
+      try await counters.put(0, CounterRow(count: 0))
+      // Behind the client's back.
+      _ = try await client.store.send(
+        "split", ClientRequest(.post, "/v1/shards/100/split", body: Array(#"{"at":"10"}"#.utf8)))
+      try await eventually {
+        try await client.store.send("shards", ClientRequest(.get, "/v1/jobs")).body == Array(#"{"jobs":[]}"#.utf8)
+      }
+      let written = await counters.batchByShard(keys.map { .put($0, CounterRow(count: $0)) })
+      let versions = written.compactMap { try? $0.get() }
+      #expect(versions.count == 4)
+      let half = await counters.batchByShard([.delete(30), .delete(1), .delete(21)])
+      let failed = half.map { result -> Int? in
+        guard case .failure(let error) = result else { return nil }
+        return error.problem?.operation
+      }
+      #expect(failed == [2, nil, 2])
+      #expect(try await counters.lookup(keys).map { $0?.count } == [30, nil, 20, 2])
+
+      let other = try await FileStore(client.store.configuration).table("counters", of: CounterRow.self)
+      try await eventually {
+        let before = client.calls.count
+        let counts = try await other.lookup(keys).map { $0?.count }
+        #expect(counts == [30, nil, 20, 2])
+        return client.calls.count == before + 2
+      }
+    }
+  }
+
   private func nodeHitAtOnce(_ client: Observed) async throws -> Endpoint? {
     try await client.counters.delete(0)
     return client.calls.last { $0.operation == "delete" }.flatMap { $0.isDirect && $0.sends == 1 ? $0.node : nil }

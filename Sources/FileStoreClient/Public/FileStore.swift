@@ -37,6 +37,8 @@ public final class FileStore: Sendable {
     Table(store: self, name: name, timeout: configuration.timeout)
   }
 
+  func ranges(of table: String) async -> KeyRanges { await thread.ranges(of: table) }
+
   /// The way of every call. Returns only an answer of success; `operation` is for metrics.
   package func send(
     _ operation: String, _ request: ClientRequest, timeout: Duration? = nil

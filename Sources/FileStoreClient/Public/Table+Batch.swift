@@ -9,7 +9,7 @@ extension FileStore.Table {
     /// Changes nothing. Without a condition it asks that the row exists.
     case check(any FileStoreKey, if: FileStore.Condition? = nil)
 
-    fileprivate var key: any FileStoreKey {
+    var key: any FileStoreKey {
       switch self {
       case .put(let key, _, _), .patch(let key, _, _), .delete(let key, _), .check(let key, _): key
       }
@@ -17,7 +17,7 @@ extension FileStore.Table {
   }
 
   /// Up to 1 000 operations, each of which sees what those before it did. An error's problem names the `operation` that failed.
-  /// Rows of several shards are refused with `cross-shard`.
+  /// Rows of several shards are refused with `cross-shard`: see `batchByShard`.
   /// - Returns: for each operation the row's version, where the answer has one: after every put and patch.
   @discardableResult
   public func batch(_ operations: [Operation]) async throws(FileStoreError) -> [FileStore.Version?] {

@@ -46,14 +46,6 @@ extension FileStore.Table {
     }
   }
 
-  /// Up to 10 000 rows, those of each shard as they were at one moment, in the order of `keys`; nil for each that is not there.
-  public func lookup(_ keys: [some FileStoreKey], columns: [String]? = nil) async throws(FileStoreError) -> [Row?] {
-    guard !keys.isEmpty else { return [] }
-    let body = try RowCoding.encode(Lookup(table: name, keys: keys.map(\.fileStoreKey.inBody), columns: columns))
-    let response = try await send("lookup", ClientRequest(.post, "/v1/lookup", body: body, mayRepeat: true))
-    return try RowCoding.decode(Found.self, response.body).rows
-  }
-
   /// Creates or replaces a row. A column that is not encoded, as Swift does with nil, takes its default, or null: so a null that was
   /// read and is put back becomes the default. `patch` keeps it.
   @discardableResult
@@ -86,14 +78,6 @@ extension FileStore.Table {
   }
 
   // MARK: requests
-
-  private struct Lookup: Encodable {
-    var table: String
-    var keys: [AnyValue]
-    var columns: [String]?
-  }
-
-  private struct Found: Decodable { var rows: [Row?] }
 
   var rowsPath: String { "/v1/tables/\(name.percentEncoded)/rows" }
   private func path(_ key: some FileStoreKey) -> String { rowsPath + "/" + key.fileStoreKey.inPath }
