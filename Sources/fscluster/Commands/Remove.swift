@@ -1,4 +1,5 @@
 import ArgumentParser
+import Node
 
 /// `fscluster remove NODE`: the node has no replica any more, and the others forget it.
 struct Remove: ParsableCommand {
@@ -37,15 +38,20 @@ struct Remove: ParsableCommand {
       var node: String
       var shards: [ShardLine]
       var bytes: UInt64
+      /// That one node needs to send them.
+      var seconds: Double
     }
     let shards = try ShardLine.all(cluster).filter { $0.replicas.contains { $0.node == node } }
     let bytes = shards.compactMap(\.bytes).reduce(0, +)
-    if json { return Console.out(Console.json(Plan(node: node, shards: shards, bytes: bytes))) }
+    let seconds = Double(bytes) / Double(NodeLimits().snapshotBytesPerSecond)
+    if json { return Console.out(Console.json(Plan(node: node, shards: shards, bytes: bytes, seconds: seconds))) }
     for line in ShardLine.table(shards) + [""] { Console.out(line) }
     Console.out(
       "\(Humane.count(shards.count, "shard")) with \(Humane.bytes(bytes)) of rows would leave \(node). Nothing was changed."
     )
     Console.out("Each is copied to a member that does not have it; where there is none, it has one replica less.")
+    Console.out(
+      "One node would send that in \(Humane.seconds(seconds)); the removal itself tells how long it has left.")
   }
 }
 

@@ -24,7 +24,7 @@ struct ChangeWait {
 
   /// `index`: where the change begins in the log.
   func end(of index: UInt64) throws(CommandError) {
-    var ticker = Ticker()
+    var (ticker, forecast) = (Ticker(), Forecast())
     defer { ticker.clear() }
     let deadline = Monotonic.now() + seconds
     while true {
@@ -33,7 +33,9 @@ struct ChangeWait {
       case .success(let sight) where sight.change == nil && sight.isAsNew(as: index):
         guard order.isReached(sight) else { throw givenUp }
         return
-      case .success(let sight): state = words(sight)
+      case .success(let sight):
+        let seconds = sight.change?.tablesLeft.flatMap { forecast.secondsLeft($0, at: Monotonic.now()) }
+        state = words(sight) + (seconds.map { ", about \(Humane.seconds($0)) more" } ?? "")
       case .failure(let error): state = error.message
       }
       ticker.show(state)
@@ -69,6 +71,20 @@ struct ChangeWait {
       "the change of members is not done after \(Humane.seconds(seconds)): \(state)",
       next: "It goes on by itself: `fscluster status` shows how far it is, the same command waits again, "
         + "`fscluster members --cancel` gives it up.")
+  }
+}
+
+/// When something will be done, if it goes on as fast as it has since it was first seen.
+struct Forecast {
+  private var first: (left: UInt64, at: Double)?
+
+  /// Nil until some of it is done. More than there was at first is a new beginning.
+  mutating func secondsLeft(_ left: UInt64, at now: Double) -> Double? {
+    guard let first, left <= first.left else {
+      first = (left, now)
+      return nil
+    }
+    return left == first.left ? nil : (now - first.at) * Double(left) / Double(first.left - left)
   }
 }
 
