@@ -654,6 +654,12 @@ paths:
     post:
       operationId: certify
       summary: A certificate for the key that the token's node was recorded with
+      requestBody: &proof
+        required: true
+        content:
+          application/json:
+            schema: {type: object, additionalProperties: false, required: [incarnation], properties: {incarnation: *text}}
+            example: {incarnation: 00000000000000ff}
       responses:
         <<: *orderErrors
         "200":
@@ -667,6 +673,7 @@ paths:
     post:
       operationId: enter
       summary: Make the token's node a member
+      requestBody: *proof
       responses: *changing
 
   /v1/revocations:

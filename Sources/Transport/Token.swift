@@ -13,6 +13,8 @@ package struct TokenClaims: Equatable, Sendable {
   /// Of a token that lets one node join, and nothing else: the certificate of the nodes' authority in PEM, by which its holder knows the
   /// cluster.
   package var joinAuthority: String?
+  /// The only host at which that node may be.
+  package var joinHost: String?
 
   /// `serial` nil: 64 random bits in hexadecimal.
   package init(user: String, cluster: String, expires: UInt64, serial: String? = nil) {
@@ -152,6 +154,7 @@ enum TokenText {
     text += quoted(claims.user) + ",\"aud\":" + quoted(claims.cluster)
     text += ",\"exp\":\(claims.expires),\"jti\":" + quoted(claims.serial)
     if let authority = claims.joinAuthority { text += ",\"join\":" + quoted(authority) }
+    if let host = claims.joinHost { text += ",\"host\":" + quoted(host) }
     return Array((text + "}").utf8)
   }
 
@@ -182,6 +185,7 @@ enum TokenText {
     var claims = TokenClaims(
       user: try text("sub"), cluster: try text("aud"), expires: expires, serial: try text("jti"))
     if fields.contains(where: { $0.0 == "join" }) { claims.joinAuthority = try text("join") }
+    if fields.contains(where: { $0.0 == "host" }) { claims.joinHost = try text("host") }
     return claims
   }
 }

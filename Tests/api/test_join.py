@@ -38,12 +38,22 @@ class Joining(unittest.TestCase):
         self.assertEqual(done.returncode, code, done.stderr)
         return json.loads(done.stdout) if code == 0 else done.stderr
 
+    def enrolment(self, cluster, address):
+        public = subprocess.check_output(["openssl", "pkey", "-in", cluster.make_key("joiner"), "-pubout", "-outform", "DER"])
+        return {"address": address, "incarnation": "00000000000000ff", "public_key": encode(public), "time": str(int(time.time())),
+                "version": cluster.ask("GET", "/v1/cluster").json["version"]}
+
     def nodes(self):
         return [node["id"] for node in self.cluster.ask("GET", "/v1/nodes").json["nodes"]]
 
     def test_one_command_brings_one_node_and_may_be_repeated(self):
         cluster, token, port = self.cluster, self.token(), free_ports(1)[0]
         self.assertEqual(self.join(0, token, "far", "--prepare", port=port)["node"], "n4")
+        proof = {"incarnation": pathlib.Path(cluster.directory, "far/n4/joining").read_text().strip()}
+        self.assertEqual(cluster.ask("POST", "/v1/join/member", proof, token=token, node=2).code, "conflict", "it does not run")
+        for step in ("member", "certificate"):
+            seen = cluster.ask("POST", f"/v1/join/{step}", {"incarnation": "00000000000000ff"}, token=token, node=2)
+            self.assertEqual(seen.code, "forbidden", "who has only seen the token")
         self.assertIsNone(cluster.member(4))
         joined = self.join(0, token, "far", port=port)
         self.assertEqual((joined["node"], joined["member"]), ("n4", "voter"))
@@ -55,10 +65,10 @@ class Joining(unittest.TestCase):
         self.assertEqual(cluster.ask("GET", "/v1/tables/t/rows/before", node=4).status, 200)
 
         self.assertIn("was used by n4", self.join(2, token, "second"))
-        self.assertEqual(cluster.ask("POST", "/v1/join/certificate", token=token).code, "forbidden")
+        self.assertEqual(cluster.ask("POST", "/v1/join/certificate", proof, token=token).code, "forbidden")
         self.assertEqual(fscluster("restart", "--directory", far).returncode, 0)
         self.assertEqual(fscluster("remove", "n4", "--directory", cluster.path).returncode, 0)
-        self.assertEqual(cluster.ask("POST", "/v1/join/member", token=token).code, "node-not-found")
+        cluster.wait(lambda: cluster.ask("POST", "/v1/join/member", proof, token=token).code == "node-not-found", "n4 is forgotten")
         self.assertIn("no name comes again", self.join(2, self.token(), "second", "--name", "n4"))
 
     def test_what_is_wrong_is_refused_and_leaves_nothing(self):
@@ -73,6 +83,7 @@ class Joining(unittest.TestCase):
             self.assertIn(words, self.join(2, wrong, "refused"))
         self.assertIn("node-in-use", self.join(2, token, "refused", "--name", "n2"))
         self.assertIn("`name` is", self.join(2, token, "refused", "--name", "two"))
+        self.assertIn("for a node at 10.0.0.9", self.join(2, self.token("--host", "10.0.0.9"), "refused"))
         self.assertIn("is taken", self.join(2, token, "refused", port=cluster.ports[0]))
         self.assertIn("not an empty directory", self.join(2, token, "cluster/client"))
         key = f"{cluster.path}/ca/nodes.key"
@@ -86,12 +97,13 @@ class Joining(unittest.TestCase):
 
     def test_the_server_checks_whatever_the_command_does(self):
         cluster, token, before = self.cluster, self.token(), self.nodes()
-        public = subprocess.check_output(["openssl", "pkey", "-in", cluster.make_key("joiner"), "-pubout", "-outform", "DER"])
-        good = {"address": "127.0.0.1:1", "incarnation": "00000000000000ff", "public_key": encode(public), "time": str(int(time.time())),
-                "version": cluster.ask("GET", "/v1/cluster").json["version"]}
+        good = self.enrolment(cluster, "127.0.0.1:1")
+        public = base64.urlsafe_b64decode(good["public_key"] + "==")
         for words, wrong in (("version", {"version": "0.0.1"}), ("version", {"version": "99.0.0"}), ("behind", {"time": "1"}),
                              ("ahead", {"time": str(2**64 - 1)}), ("public_key", {"public_key": encode(public[:-1])}),
-                             ("address", {"address": "a,URI:b:1"}), ("address", {"address": "h"}), ("incarnation", {"incarnation": "0"})):
+                             ("address", {"address": "a,URI:b:1"}), ("address", {"address": "h"}), ("incarnation", {"incarnation": "0"}),
+                             ("public_key", {"public_key": encode(public + bytes(100_000))}), ("name", {"name": "n4294967295"}),
+                             ("address", {"address": "h:" + "0" * 100_000 + "1"})):
             answer = cluster.ask("POST", "/v1/join", {**good, **wrong}, token=token)
             self.assertEqual(answer.code, "invalid-argument", wrong)
             self.assertIn(words, answer.json["detail"])
@@ -108,3 +120,14 @@ class Joining(unittest.TestCase):
         freed = f"fst1.{encode(json.dumps(claims, separators=(',', ':')).encode())}.{signature}"
         self.assertEqual(cluster.ask("GET", "/v1/nodes", token=freed).code, "unauthenticated")
         self.assertEqual(self.nodes(), before)
+
+    def test_the_host_of_another_node_takes_a_token_that_names_it(self):
+        cluster = Cluster("hosts")
+        self.addCleanup(cluster.destroy, keep=False)
+        cluster.start()
+        cluster.wait_ready()
+        cluster.ask("PUT", "/v1/nodes/n4", {"address": "127.0.0.9:1", "incarnation": "00000000000000ff"})
+        cluster.wait(lambda: len(cluster.ask("GET", "/v1/nodes").json["nodes"]) == 4, "n1 knows n4")
+        body = self.enrolment(cluster, "127.0.0.9:2")
+        self.assertEqual(cluster.ask("POST", "/v1/join", body, token=self.token(of=cluster)).code, "forbidden")
+        self.assertEqual(cluster.ask("POST", "/v1/join", body, token=self.token("--host", "127.0.0.9", of=cluster)).status, 204)

@@ -54,9 +54,9 @@ package final class Authenticator {
     return "unknown"
   }
 
-  /// The serial of the request's token, if that is good and for joining.
-  func joinToken(_ problem: Problem, _ remembered: Remembered) -> String? {
-    problem == .onlyForJoining ? remembered.claims?.serial : nil
+  /// What the request's token says, if it is good and for joining.
+  func joinToken(_ problem: Problem, _ remembered: Remembered) -> TokenClaims? {
+    problem == .onlyForJoining ? remembered.claims : nil
   }
 
   private func isSame(_ a: UnsafeRawBufferPointer, _ b: [UInt8]) -> Bool {

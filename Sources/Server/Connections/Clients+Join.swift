@@ -3,12 +3,16 @@ import Primitives
 import Ring
 import Transport
 
+import struct Tables.JoinRecord
+
 // `/v1/join`: all that a token for joining may ask for (Docs/API.md, section 8; Docs/Decisions/0030). Whether the token is used, and by
 // whom, is the node's to say; here is what needs files, the wall clock and OpenSSL.
 
 extension Clients {
   /// Nothing's safety rests on wall clocks, but tokens and certificates expire by them.
   private static let clockSkewSecondsMax: UInt64 = 60
+  /// Nodes without a name get the next number: there has to be one.
+  private static let nameMax = NodeID(9999)
 
   /// False when the request is not one of a joining node: then `refusal` stands.
   @inline(never)
@@ -20,7 +24,6 @@ extension Clients {
     guard let token = authenticator.joinToken(refusal, connection.remembered), !CallFraming.isCall(view),
       (2...3).contains(target.count), target[0].equals("v1"), target[1].equals("join")
     else { return false }
-    connection.isKnown = true
     do throws(Problem) {
       if let problem = Router.checkHeaders(head) ?? Router.refusesOrder(head, target) { throw problem }
       guard head.idempotencyKey == nil, head.read == nil else {
@@ -28,13 +31,18 @@ extension Clients {
           .invalidArgument, "`idempotency-key` and `fs-read` are for rows. Each step of joining may be repeated.")
       }
       func submit(_ step: JoinStep) {
-        self.submit(.join(token: token, step), head, view.startedAt, handle, connection, session)
+        self.submit(.join(token: token.serial, step), head, view.startedAt, handle, connection, session)
       }
       switch (head.method, target.count == 3 ? target[2].text : "") {
-      case (.post, ""): submit(try enrolment(head.body))
-      case (.post, "member"): submit(.enter)
+      case (.post, ""): submit(try enrolment(head.body, host: token.joinHost))
       case (.get, ""), (.head, ""): answer(describe(try standing(token)), to: handle, session)
-      case (.post, "certificate"): answer(try certify(try standing(token)), to: handle, session)
+      case (.post, "certificate"): answer(try certify(try standing(token, proof: head.body)), to: handle, session)
+      case (.post, "member"):
+        // A change for a node that does not run would stand in the way of all others.
+        guard try standing(token, proof: head.body).isHeard else {
+          throw Problem(.conflict, "The node is not heard: start it, and see that the others reach it.")
+        }
+        submit(.enter)
       default: return false
       }
     } catch { answer(error, to: handle, session) }
@@ -42,27 +50,49 @@ extension Clients {
   }
 
   /// What would make a later step fail is refused here, while the token is still good.
-  private func enrolment(_ body: UnsafeRawBufferPointer) throws(Problem) -> JoinStep {
+  private func enrolment(_ body: UnsafeRawBufferPointer, host allowed: String?) throws(Problem) -> JoinStep {
     let fields = try FlatObject(body, names: ["name", "address", "incarnation", "public_key", "version", "time"])
     func field<T>(_ name: String, _ meaning: String, _ read: (String) -> T?) throws(Problem) -> T {
-      guard let value = fields[name].flatMap(read) else { throw Problem(.invalidArgument, "`\(name)` is \(meaning).") }
+      guard let text = fields[name], text.utf8.count <= JoinRecord.textBytesMax, let value = read(text) else {
+        throw Problem(.invalidArgument, "`\(name)` is \(meaning).")
+      }
       return value
     }
     try checkFit(
       version: try field("version", "that of the node's programs") { $0 },
       time: try field("time", "that of the node's clock, in seconds since 1970") { UInt64($0) })
-    let name = fields["name"] == nil ? nil : try field("name", "n1, n2, …") { NodeID(name: $0) }
+    let name =
+      fields["name"] == nil
+      ? nil
+      : try field("name", "one of n1 to \(Self.nameMax)") { NodeID(name: $0).flatMap { $0 <= Self.nameMax ? $0 : nil } }
+    let (address, host) = try field("address", "where the others reach the node: HOST:PORT") { text in
+      Self.host(of: text).map { (text, $0) }
+    }
+    try checkHost(host, of: address, allowed: allowed)
     let step = JoinStep.enrol(
       name: name,
       incarnation: try field("incarnation", "that of the node's data: 16 hexadecimal digits") {
         Incarnation(digits: $0)
       },
-      address: try field("address", "where the others reach the node: HOST:PORT") {
-        Self.host(of: $0) == nil ? nil : $0
-      },
+      address: address,
       publicKey: try field("public_key", "of P-256, as DER in base64url") { KeyPair.isPublicKey($0) ? $0 : nil })
     _ = try nodesAuthority()
     return step
+  }
+
+  /// Clients take whoever has a certificate of a host for the node there. Every node's names the loopback addresses.
+  private func checkHost(_ host: String, of address: String, allowed: String?) throws(Problem) {
+    if let allowed {
+      guard host == allowed.lowercased() else { throw Problem(.forbidden, "The token is for a node at \(allowed).") }
+      return
+    }
+    // The address itself may be this node's, which asks again; otherwise the leader refuses it.
+    guard !["127.0.0.1", "::1", "localhost"].contains(host),
+      !node.nodeDirectory.addresses.contains(where: { $0.address == address }),
+      let other = node.nodeDirectory.addresses.first(where: { Self.host(of: $0.address) == host })
+    else { return }
+    throw Problem(
+      .forbidden, "\(other.node) is at \(host) too: that takes a token of `fscluster token --join --host \(host)`.")
   }
 
   private func checkFit(version: String, time: UInt64) throws(Problem) {
@@ -85,11 +115,17 @@ extension Clients {
     guard let colon = address.lastIndex(of: ":"), UInt16(address[colon...].dropFirst()) ?? 0 > 0 else { return nil }
     let (text, isBracketed) = (address[..<colon], address.hasPrefix("[") && address[..<colon].hasSuffix("]"))
     let host = String(isBracketed ? text.dropFirst().dropLast() : text)
-    return isHost(host) && host.contains(":") == isBracketed ? host : nil
+    return isHost(host) && host.contains(":") == isBracketed ? host.lowercased() : nil
   }
 
-  private func standing(_ token: String) throws(Problem) -> JoinStanding {
-    guard let standing = node.joinStanding(token) else { throw .notEnrolled }
+  /// The incarnation shows that who asks has used the token, and has not only seen it.
+  private func standing(_ token: TokenClaims, proof: UnsafeRawBufferPointer? = nil) throws(Problem) -> JoinStanding {
+    guard let standing = node.joinStanding(token.serial) else { throw .notEnrolled }
+    guard let proof else { return standing }
+    let given = try FlatObject(proof, names: ["incarnation"])["incarnation"]
+    guard given.flatMap({ Incarnation(digits: $0) }) == standing.record.incarnation else {
+      throw Problem(.forbidden, "`incarnation` is the one with which the token was used.")
+    }
     return standing
   }
 

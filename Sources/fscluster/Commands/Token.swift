@@ -16,6 +16,8 @@ struct Token: ParsableCommand {
   @Option(
     help: ArgumentHelp("How long it holds: 45s, 90m, 12h or 30d (default: 30d; 12h with --join).", valueName: "time"))
   var expires: String?
+  @Option(help: ArgumentHelp("With --join: the only host at which the node may be.", valueName: "host")) var host:
+    String?
   @Option(help: ArgumentHelp("Revoke the token of this serial (or the token itself).", valueName: "serial"))
   var revoke: String?
   @Flag(help: "Print the result as JSON.") var json = false
@@ -24,6 +26,9 @@ struct Token: ParsableCommand {
   func validate() throws {
     guard [user != nil, join, revoke != nil].count(where: { $0 }) == 1 else {
       throw ValidationError("Give either --user NAME, --join or --revoke SERIAL.")
+    }
+    if let host, !join || !isHost(host) {
+      throw ValidationError("--host goes with --join, and is a name or an IP address.")
     }
     if let user, user.isEmpty || user.utf8.count > 64 { throw ValidationError("A user's name has 1 to 64 bytes.") }
     if let expires, Lifetime.seconds(expires) == nil {
@@ -46,7 +51,7 @@ struct Token: ParsableCommand {
   private func issue(_ user: String) throws(CommandError) {
     let directory = try ClusterDirectory.named(connection.place.directory)
     let seconds = Lifetime.seconds(expires ?? (join ? "12h" : "30d")) ?? 0
-    let (token, claims) = try directory.issueToken(user: user, seconds: seconds, isForJoining: join)
+    let (token, claims) = try directory.issueToken(user: user, seconds: seconds, isForJoining: join, host: host)
     guard json else { return Console.out(token) }
     let date = Date(timeIntervalSince1970: Double(claims.expires))
     Console.out(
@@ -85,15 +90,17 @@ struct Token: ParsableCommand {
 
 extension ClusterDirectory {
   /// Signs a token with the key of the clients' CA.
-  func issueToken(user: String, seconds: UInt64, isForJoining: Bool = false) throws(CommandError) -> (
-    String, TokenClaims
-  ) {
+  func issueToken(user: String, seconds: UInt64, isForJoining: Bool = false, host: String? = nil) throws(CommandError)
+    -> (
+      String, TokenClaims
+    )
+  {
     var claims = TokenClaims(user: user, cluster: file.id, expires: UInt64(Date().timeIntervalSince1970) + seconds)
     if isForJoining {
       guard let authority = try? String(contentsOfFile: nodeAuthority, encoding: .utf8),
         (1...1024).contains(authority.utf8.count)
       else { throw .usage("\(nodeAuthority) cannot be read, or is more than one certificate") }
-      claims.joinAuthority = authority
+      (claims.joinAuthority, claims.joinHost) = (authority, host)
     }
     do throws(TLSRefusal) {
       return (try TokenAuthority(key: .file(clientAuthorityKey)).issue(claims), claims)

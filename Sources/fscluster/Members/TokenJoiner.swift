@@ -103,7 +103,7 @@ struct TokenJoiner {
         "\(joined.node) runs, and \(via) does not hear it",
         next: "Do they reach each other, at \(address) too? See \(joined.directory)/log, then repeat the command.")
     }
-    if heard.member == nil { try enter(cluster, within: seconds) }
+    if heard.member == nil { try enter(joined, cluster, within: seconds) }
     guard try standing(cluster, within: seconds, where: { $0.member == "voter" }) != nil else {
       throw .failed(
         "\(joined.node) does not vote after \(Humane.seconds(seconds))",
@@ -153,9 +153,10 @@ struct TokenJoiner {
     ]
     let refusal: CommandError
     do throws(ClientError) {
-      guard let problem = try cluster.client.send(Self.post("", fields.compactMapValues { $0 })).problem else { return }
+      let response = try cluster.client.send(Self.post("", fields.compactMapValues { $0 }))
+      guard let problem = response.problem else { return }
       refusal =
-        problem.retry == .never
+        problem.retry == .never && !response.mayHaveExecutedBefore
         ? .usage("\(via) refuses the node (\(problem.code))", next: problem.detail) : Cluster.error(problem)
     } catch {
       refusal =
@@ -180,14 +181,15 @@ struct TokenJoiner {
         case clientsAuthority = "clients_authority"
       }
     }
-    let papers = try Cluster.decode(
-      Papers.self, cluster.send(Self.post("/certificate")).body, of: "/v1/join/certificate")
+    let incarnation = try NodeMaker.incarnation(in: making)
+    let request = Self.post("/certificate", ["incarnation": incarnation.digits])
+    let papers = try Cluster.decode(Papers.self, cluster.send(request).body, of: request.path)
     let file = try ClusterFile.parse(
       ClusterFile(name: standing.cluster, id: claims.cluster, nodes: [standing.node: standing.address]).yaml)
     let peers = standing.peers.sorted { ($0.key.count, $0.key) < ($1.key.count, $1.key) }.map { ($0.key, $0.value) }
     let settings = NodeConfiguration(cluster: file.name, node: standing.node, nodes: peers, insecure: !via.isSecure)
     try? FileManager.default.removeItem(atPath: making + "/data")
-    try DataFormat.formatJoining(node, NodeMaker.incarnation(in: making), of: file, to: making + "/data")
+    try DataFormat.formatJoining(node, incarnation, of: file, to: making + "/data")
     try disk {
       for (name, text) in [
         ("making/node.pem", papers.certificate), ("making/config.yaml", settings.yaml),
@@ -199,11 +201,16 @@ struct TokenJoiner {
   }
 
   /// Another node's change is waited for. A conflict is also what a repetition gets.
-  private func enter(_ cluster: Cluster, within seconds: Double) throws(CommandError) {
+  private func enter(_ joined: Join.Joined, _ cluster: Cluster, within seconds: Double) throws(CommandError) {
+    guard FileSystem.exists(joined.directory + "/joining") else {
+      throw .failed(
+        "\(joined.node) was a member, and is being removed",
+        next: "Stop it; join anew with another token and directory.")
+    }
     var ticker = Ticker()
     defer { ticker.clear() }
     let end = Monotonic.now() + seconds
-    var request = Self.post("/member")
+    var request = Self.post("/member", ["incarnation": try NodeMaker.incarnation(in: joined.directory).digits])
     request.retries = false
     while let problem = try cluster.answer(request).problem {
       if try standing(cluster, within: 0.5, where: { $0.member != nil }) != nil { return }
@@ -218,8 +225,8 @@ struct TokenJoiner {
     try Cluster(ClientConfiguration(endpoints: [via], authority: authority, identity: .token(token)))
   }
 
-  private static func post(_ step: String, _ fields: [String: String]? = nil) -> ClientRequest {
-    ClientRequest(.post, "/v1/join" + step, body: fields.map { Array(Console.json($0).utf8) } ?? [], mayRepeat: true)
+  private static func post(_ step: String, _ fields: [String: String]) -> ClientRequest {
+    ClientRequest(.post, "/v1/join" + step, body: Array(Console.json(fields).utf8), mayRepeat: true)
   }
 
   /// Nil when it was not so in time.
