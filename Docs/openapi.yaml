@@ -627,13 +627,13 @@ paths:
                 time: {type: string, description: "Seconds since 1970, within 60 of the asked node's."}
             example: {address: "10.0.0.4:7101", incarnation: 00000000000000ff, public_key: MFkwEwYHKoZIzj0CAQ, version: 0.1.0, time: "1800000000"}
       responses:
-        <<: *orderErrors
+        <<: &joinErrors {<<: *orderErrors, "403": *problem}
         "204": {description: The node is in the address book.}
     get:
       operationId: getJoin
       summary: How far the token's node is
       responses:
-        <<: *orderErrors
+        <<: *joinErrors
         "200":
           description: As the node that is asked knows it.
           content:
@@ -661,7 +661,7 @@ paths:
             schema: {type: object, additionalProperties: false, required: [incarnation], properties: {incarnation: *text}}
             example: {incarnation: 00000000000000ff}
       responses:
-        <<: *orderErrors
+        <<: *joinErrors
         "200":
           description: Both in PEM.
           content:
@@ -674,7 +674,7 @@ paths:
       operationId: enter
       summary: Make the token's node a member
       requestBody: *proof
-      responses: *changing
+      responses: {<<: *changing, "403": *problem}
 
   /v1/revocations:
     parameters: *common
