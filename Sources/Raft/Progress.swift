@@ -90,6 +90,9 @@ struct Progress: Sendable {
     next = last.index.next
   }
 
+  /// It has said so in an answer to what was sent then.
+  func isRestoring(asOf sentAt: Instant) -> Bool { room == .restoring && answeredSentAt == sentAt }
+
   /// It answered something that was sent at `sentAt`; late and repeated answers move nothing back.
   mutating func heard(sentAt: Instant, readRound: UInt64, room newRoom: RoomLevel) {
     isAway = false

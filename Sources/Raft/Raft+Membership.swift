@@ -123,9 +123,10 @@ extension RaftGroup {
   private func isReady(_ preparing: Configuration) -> Bool {
     let roundMax = settings.electionTimeoutMin
     for member in preparing.goal where preparing.learners.contains(member) {
-      // One that has the log and no state, or no room, is not to take the place of one that has.
-      guard let learner = progress(of: member), learner.hasCaughtUp(at: clock, roundMax: roundMax),
-        learner.room == .ample
+      // One that has the log and no state, or no room, is not to take the place of one that has. Who left a moment ago may give its
+      // state up until it knows that it is back: only what it has said since then counts.
+      guard configuration.contains(member), let learner = progress(of: member), learner.match >= configurationIndex,
+        learner.hasCaughtUp(at: clock, roundMax: roundMax), learner.room == .ample
       else { return false }
     }
     return preparing.goal.count(where: isHeard) > preparing.goal.count / 2

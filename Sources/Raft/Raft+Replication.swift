@@ -214,7 +214,10 @@ extension RaftGroup {
     guard message.term == term, let i = leadership?.position(of: message.from) else { return }
     guard reply.sentAt <= clock else { return }
     let provenAt = provenTime(reply)
-    leadership?.followers[i].heard(sentAt: provenAt, readRound: reply.readRound, room: reply.room)
+    // Answers to the same message may overtake each other: of those, the one that keeps a learner from voting counts.
+    let isDoubted = isMembershipMoving && leadership?.followers[i].isRestoring(asOf: provenAt) == true
+    leadership?.followers[i].heard(
+      sentAt: provenAt, readRound: reply.readRound, room: isDoubted ? .restoring : reply.room)
     if provenAt > leadership?.quorumSentAt ?? .zero { refreshQuorumSentAt() }
     heardOfQuiescence(i, reply, into: &effects)
     switch reply.outcome {

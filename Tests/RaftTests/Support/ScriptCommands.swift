@@ -70,7 +70,9 @@ extension ScriptWorld {
     case "silent": step(line.replica(0), .silent(member(line.replica(1))))
     case "reachable": step(line.replica(0), .reachable(member(line.replica(1))))
     case "room":
-      let levels: [String: RoomLevel] = ["scarce": .scarce, "exhausted": .exhausted, "busy": .busy]
+      let levels: [String: RoomLevel] = [
+        "scarce": .scarce, "exhausted": .exhausted, "busy": .busy, "restoring": .restoring,
+      ]
       step(line.replica(0), .roomChanged(levels[line.words[1]] ?? .ample))
     case "load": runLoad(line)
     case "install": runInstall(line)
