@@ -139,6 +139,12 @@ final class Replica {
   /// The log is durable here as far as the checkpoint under way speaks of it.
   var hasLogOfCheckpoint: Bool {
     guard !_checkpointing.isNil, let record = checkpointing else { return true }
+    // Damage took the entry that the start found begun. A snapshot may have to bring it back, and waits for the checkpoint.
+    if raft.hardState.promised != nil, resumeOrdinal > 0,
+      (record.appliedIndex, record.appliedOrdinal) == (appliedIndex, resumeOrdinal)
+    {
+      return raft.durableIndex >= record.appliedIndex
+    }
     return raft.durableIndex >= (record.appliedOrdinal > 0 ? record.appliedIndex.next : record.appliedIndex)
   }
 
