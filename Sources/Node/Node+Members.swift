@@ -268,7 +268,11 @@ extension Problem {
     case .changing:
       self.init(
         .conflict, "Another change of members is under way: wait, or give it up with DELETE /v1/members/change.")
-    case .unchanged: self.init(.conflict, "There is nothing to change.")
+    case .unchanged:
+      self.init(
+        .conflict,
+        "There is nothing to change or to give up. Tables follow a change that is decided: ask for the members that were before."
+      )
     case .outOfRange: self.init(.invalidArgument, "There are 1 to \(Configuration.membersMax) voting replicas.")
     case .quorumAtRisk(let heard, let count):
       self.init(
