@@ -241,7 +241,8 @@ extension Journal {
   }
 
   /// False when so much waits that no new client write should be taken in.
-  package var canAppend: Bool { waitingBytes < settings.waitingBytesMax }
+  package var canAppend: Bool { waitingBytes < waitingBytesMax }
+  package var waitingBytesMax: Int { settings.waitingBytesMax }
 
   /// When to step `.tick`; `never` when nothing is to be done by time.
   package var nextDeadline: Instant {

@@ -60,6 +60,8 @@ struct Attention {
 struct RoomClaim: Equatable {
   /// Of their commands.
   var bytes = 0
+  /// Of those that are not in the log yet.
+  var batchedBytes = 0
   /// Of entries in memory, those included that are applied.
   var cachedBytes = 0
   /// Beside that, for rows that patches find.
@@ -122,6 +124,7 @@ extension Node {
     if replica.hasLostState { earliest = min(earliest, replica.lost?.askAt ?? .never) }
     if replica.isLeader, isHistoryAging(replica) { earliest = min(earliest, replica.advanceAt) }
     if replica.hasKeysToExpire { earliest = min(earliest, replica.expiry.deadline) }
+    if isLetThrough(replica) { earliest = min(earliest, now) }
     return earliest
   }
 
@@ -143,10 +146,12 @@ extension Node {
   /// What the replica has in its log, or will have soon, and not in its tree.
   func noteClaim(of replica: Replica) {
     let claim = RoomClaim(
-      bytes: replica.raft.unappliedBytes + replica.batchedBytes, cachedBytes: replica.raft.cachedBytes,
+      bytes: replica.raft.unappliedBytes + replica.batchedBytes, batchedBytes: replica.batchedBytes,
+      cachedBytes: replica.raft.cachedBytes,
       patchedPages: replica.patchedPages + replica.batchPatchedPages)
     guard claim != replica.claim else { return }
     attention.claims.bytes += claim.bytes - replica.claim.bytes
+    attention.claims.batchedBytes += claim.batchedBytes - replica.claim.batchedBytes
     attention.claims.cachedBytes += claim.cachedBytes - replica.claim.cachedBytes
     attention.claims.patchedPages += claim.patchedPages - replica.claim.patchedPages
     replica.claim = claim

@@ -253,6 +253,7 @@ extension Replica {
 
   fileprivate func claimNothing(in claims: inout RoomClaim) {
     claims.bytes -= claim.bytes
+    claims.batchedBytes -= claim.batchedBytes
     claims.cachedBytes -= claim.cachedBytes
     claims.patchedPages -= claim.patchedPages
     claim = RoomClaim()

@@ -83,10 +83,12 @@ extension Node {
     guard !stamping.replicas.isEmpty || !stamping.reads.isEmpty else { return }
     var count = 1
     for replica in stamping.replicas {
+      var room = windowRoom(of: replica)
       for position in replica.unstamped.indices {
         let more = replica.unstamped[position].handles.count
-        guard count + more <= TimestampOracle.countMax else { break }
+        guard room > 0, count + more <= TimestampOracle.countMax else { break }
         replica.unstamped[position].isAsked = true
+        room -= replica.unstamped[position].payload.count
         count += more
       }
     }
@@ -124,9 +126,11 @@ extension Node {
     return leader != node
   }
 
-  /// Leaders that are none any more have given up their batches, and reads that waited too long are answered.
+  /// Leaders that are none any more have given up their batches, others have no room for them, and reads that waited too long are answered.
   private func forgetWhoNeedsNone() {
-    for replica in stamping.replicas where replica.unstamped.isEmpty { replica.awaitsTimestamps = false }
+    for replica in stamping.replicas where replica.unstamped.isEmpty || windowRoom(of: replica) <= 0 {
+      replica.awaitsTimestamps = false
+    }
     stamping.replicas.removeAll { !$0.awaitsTimestamps }
     stamping.reads.removeAll { requests[$0]?.stage != .waitingForTimestamp }
   }
@@ -138,6 +142,8 @@ extension Node {
     stamping.askedReads = []
     guard var next = reply.snapshot else {
       stamping.reads = reads + stamping.reads
+      // The next question may be for fewer.
+      for replica in replicas { replica.forgetAsked() }
       return
     }
     stamping.replicas = []

@@ -120,7 +120,7 @@ extension Node {
     }
     let patchedPages = commands.hasPatches ? patchedPages(replica) : 0
     if let problem = wantOfRoom(replica, patchedPages) { return finish(handle, Reply(problem)) }
-    guard journal.canAppend else {
+    guard !isFlooded(replica) else {
       statistics.overloaded += 1
       return finish(handle, Reply(.overloaded))
     }
@@ -138,6 +138,7 @@ extension Node {
   /// Ends the batch, and appends to the log what has its timestamps. Its requests are then `.appended`.
   func proposeBatch(_ replica: Replica) {
     if !replica.batch.isEmpty {
+      replica.unstampedBytes += replica.batch.byteCount
       replica.unstamped.append(
         UnstampedBatch(
           payload: replica.batch.finish(), handles: replica.batchHandles, patchedPages: replica.batchPatchedPages))
@@ -145,8 +146,14 @@ extension Node {
       replica.patchedPages += replica.batchPatchedPages
       replica.batchPatchedPages = 0
     }
-    while let count = replica.unstamped.first?.handles.count {
+    proposeUnstamped(replica)
+  }
+
+  func proposeUnstamped(_ replica: Replica) {
+    while let count = replica.unstamped.first?.handles.count, windowRoom(of: replica) > 0 {
       guard let first = takeTimestamps(count, for: replica) else { return awaitTimestamps(replica) }
+      // What an answer may still bring for those behind it is older.
+      if replica.unstamped[0].isAsked { replica.forgetAsked() }
       proposeFirst(of: replica, first)
     }
   }
@@ -154,6 +161,7 @@ extension Node {
   /// The commands of its first batch have these timestamps.
   func proposeFirst(of replica: Replica, _ first: Timestamp) {
     var batch = replica.unstamped.removeFirst()
+    replica.unstampedBytes -= batch.payload.count
     EntryBuilder.stamp(&batch.payload, first)
     jobs.census.own &+= UInt64(batch.handles.count)
     do throws(ProposeRefusal) {

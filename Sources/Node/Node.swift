@@ -272,7 +272,7 @@ package final class Node {
     leadSystem()
     if now >= routing.dueAt { routeAgain() }
     forEachTouched {
-      proposeBatch($0)
+      proposeWithinWindow($0)
       proposeAdvance($0)
       if $0.hasKeysToExpire { proposeExpiry($0) }
       if $0.membersAt != .never { followMove($0) }
@@ -333,6 +333,8 @@ package struct NodeStatistics: Sendable {
   package var reads: UInt64 = 0
   package var readRounds: UInt64 = 0
   package var overloaded: UInt64 = 0
+  /// Times that writes of a shard began to wait for room in its window.
+  package var writesHeldBack: UInt64 = 0
   package var deadlinesMissed: UInt64 = 0
   package var leaderChanges: UInt64 = 0
   package var checkpoints: UInt64 = 0

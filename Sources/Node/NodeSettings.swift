@@ -67,6 +67,8 @@ package struct NodeLimits: Sendable {
   package var requestsMax = 16_384
   /// Bytes that they hold.
   package var requestBytesMax = 96 << 20
+  /// A table's leader proposes nothing while its entries of so many bytes are not applied. No more would be on the way to a follower.
+  package var windowBytes = 4 << 20
   /// Bytes of answers in one turn, those included that wait for a page. Beyond, reads are refused, and pages of scans end sooner.
   package var answerBytesMax = 256 << 20
   /// Bytes of one page of a stream: its reader asks for the next when it has taken most of it.
@@ -104,7 +106,7 @@ package struct NodeLimits: Sendable {
   package var logKeptOnFullDisk = Nanoseconds.seconds(5)
   /// Replicas compare their states behind every entry whose index is a multiple of this.
   package var compareEvery: UInt64 = 256
-  /// Snapshots are sent no faster than this, all receivers together.
+  /// Snapshots are sent no faster than this, all receivers together; but for one that the log behind it would not wait for.
   package var snapshotBytesPerSecond: UInt64 = 64 << 20
   /// Bytes of one payload to a peer, but for a single larger message.
   package var payloadBytes = 256 << 10

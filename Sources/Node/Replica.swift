@@ -83,7 +83,10 @@ final class Replica {
   var batchHandles: [RequestHandle?] = []
   /// Finished batches that wait for timestamps, in order.
   var unstamped: Deque<UnstampedBatch> = []
+  var unstampedBytes = 0
   var awaitsTimestamps = false
+  /// Commands wait for room in its window.
+  var isHeldBack = false
   /// All commands with timestamps up to this one are applied, or will never be; and what has to be applied for a later one.
   private(set) var closedThrough = Timestamp.zero
   private var closing: [(through: LogIndex, moment: Timestamp)] = []
@@ -244,7 +247,10 @@ final class Replica {
   var appliedOrdinal: UInt32 { cursor?.ordinal ?? resumeOrdinal }
 
   /// Bytes of commands that are not in the log yet.
-  var batchedBytes: Int { unstamped.reduce(batch.byteCount) { $0 + $1.payload.count } }
+  var batchedBytes: Int { batch.byteCount + unstampedBytes }
+
+  /// None of its batches gets a timestamp from the question that is under way, or was.
+  func forgetAsked() { for position in unstamped.indices { unstamped[position].isAsked = false } }
 
   /// Who waits for commands that are not in the log yet; those are given up.
   func takeBatched() -> [RequestHandle?] {
@@ -252,6 +258,7 @@ final class Replica {
     batch = EntryBuilder()
     batchHandles.removeAll()
     unstamped.removeAll()
+    (unstampedBytes, isHeldBack) = (0, false)
     return handles
   }
 

@@ -23,7 +23,7 @@ package struct SimulationCounters: Sendable {
 enum InterestingState: Int, CaseIterable {
   case crashInCheckpoint, tornWrite, checkpointInEntry, applyWaits, applyGoesOn, entryInParts, startOnPartOfTheLog
   case leaderDeposed, logCutOff, logReadBack, segmentReused
-  case nodeFailed, cleanStop, duplicate
+  case nodeFailed, cleanStop, duplicate, heldBack
   case followerRead, answerReplayed, doubtResolved, redirected
   case snapshotRead, snapshotTooOld, keptRead, keptGivenUp
   case segmentRefused, growthRefused, writesRefused
@@ -68,6 +68,7 @@ enum InterestingState: Int, CaseIterable {
     case .nodeFailed: "node stopped by its disk"
     case .cleanStop: "node closed in order"
     case .duplicate: "payload delivered twice"
+    case .heldBack: "writes that wait for room in their shard's window"
     case .segmentRefused: "no room for a log segment"
     case .growthRefused: "no room for a longer page file"
     case .writesRefused: "writes refused for want of room"

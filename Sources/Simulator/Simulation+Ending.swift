@@ -164,6 +164,7 @@ extension Simulation {
     guard let statistics = machine.node?.statistics else { return }
     counters.pageMisses += statistics.pageMisses
     counters.states[InterestingState.staleRoute.rawValue] += statistics.staleRoutes
+    counters.states[InterestingState.heldBack.rawValue] += statistics.writesHeldBack
     counters.forwarded += statistics.forwarded
     counters.readRounds += statistics.readRounds
     counters.scrubbedPages += statistics.scrubbedPages

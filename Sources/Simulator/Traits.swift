@@ -33,6 +33,8 @@ struct Traits {
   // Nodes
   /// A turn applies one command, and entries have several: a checkpoint begins in the middle of one.
   var appliesSlowly: Bool
+  /// A table has one entry under way at a time, or few: commands wait in front of the log.
+  var hasNarrowWindow: Bool
   /// Turns are long, and entries hold several commands.
   var isBusy: Bool
   var turnMicrosecondsMax: UInt64 { isBusy || appliesSlowly ? 4000 : 60 }
@@ -70,6 +72,7 @@ struct Traits {
     hasIdempotencyKeys = seed % 11 < 5
     hasLulls = seed % 4 == 2
     appliesSlowly = seed % 7 == 3
+    hasNarrowWindow = seed % 37 % 4 == 1
     isBusy = seed % 3 == 1
     isLogShort = seed % 3 == 1
     startsOnPartOfTheLog = seed % 3 == 0

@@ -75,6 +75,7 @@ struct MemoryBudget: Equatable {
   func apply(to settings: inout NodeSettings) {
     settings.raft.cacheBytesMax = Int(raftCacheBytes)
     settings.raft.unappliedBytesMax = Int(unappliedBytes)
+    settings.limits.windowBytes = min(settings.limits.windowBytes, Int(logWaitingBytes / 4))
     settings.limits.recoveredBytesMax = Int(raftCacheBytes)
     settings.limits.requestBytesMax = Int(requestBytes)
     settings.limits.answerBytesMax = Int(answerBytes)
