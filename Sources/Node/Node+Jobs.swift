@@ -19,6 +19,8 @@ struct JobWork {
   static let scheduleInterval = Nanoseconds.milliseconds(500)
   /// Without news: cool-downs end by themselves.
   static let idleInterval = Nanoseconds.seconds(5)
+  /// When that has brought nothing either, and there are many shards: a look at one takes some microseconds.
+  static let idleIntervalPerShard = Nanoseconds.milliseconds(12)
 
   var dueAt = Instant.zero
   /// Of jobs under way. Only looked up.
@@ -26,6 +28,8 @@ struct JobWork {
   /// Something was reported since the scheduler last looked; when that was, and what it saw of the nodes.
   var hasNews = true
   var scheduledAt = Instant.zero
+  /// Until it looks again without news.
+  var idlePause = idleInterval
   var nodes: [NodeView] = []
   /// Its last decisions are in the catalog when this is applied.
   var decidedThrough = LogIndex.zero
@@ -70,7 +74,7 @@ extension Node {
       advance(job, nodes)
       jobs.dueAt = min(jobs.dueAt, jobs.progress[job.id]?.dueAt ?? .never)
     }
-    let pause = nodes != jobs.nodes ? .zero : jobs.hasNews ? JobWork.scheduleInterval : JobWork.idleInterval
+    let pause = nodes != jobs.nodes ? .zero : jobs.hasNews ? JobWork.scheduleInterval : jobs.idlePause
     if now >= jobs.scheduledAt + pause, system.appliedIndex >= jobs.decidedThrough { schedule(nodes, beside: running) }
     followWrites(nodes)
   }
@@ -271,9 +275,12 @@ extension Node {
   }
 
   private func schedule(_ nodes: [NodeView], beside running: [Job]) {
+    let isQuiet = !jobs.hasNews && nodes == jobs.nodes
     (jobs.hasNews, jobs.scheduledAt, jobs.nodes) = (false, now, nodes)
     let byShard = Dictionary(running.flatMap { job in job.shards.map { ($0, job) } }) { first, _ in first }
     let views = system.machine.catalog.servingShards.map { view(of: $0, byShard[$0.id]) }
+    let quietPause = Nanoseconds(JobWork.idleIntervalPerShard.rawValue * UInt64(views.count))
+    jobs.idlePause = max(JobWork.idleInterval, isQuiet ? quietPause : .zero)
     var rules = settings.placement
     // Nothing is evened out by half a picture, nor among nodes that are about to change.
     rules.balances = rules.balances && system.raft.configuration.isSettled && now - jobs.leadingSince >= rules.coolDown
