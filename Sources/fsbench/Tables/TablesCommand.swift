@@ -11,7 +11,7 @@ struct TablesCommand: ParsableCommand {
     abstract: "What thousands of idle tables cost, and writes into many tables beside writes into one.",
     discussion: """
       Each table has a Raft group of its own. First the nodes rest, then the tables are made (they stay), then the nodes rest \
-      again: tables/idle/cpu is the share of a processor that a node uses meanwhile, its reference the share before; \
+      again: tables/idle/cpu is the share of a processor that the busiest node uses meanwhile, its reference the share before; \
       tables/idle/bytes what each replica has added to a node's memory. Then rounds of writes of one row each, into one table \
       after the other and into one table alone: tables/write/CxM, and tables/write/log-blocks, those that the node writes in a \
       second.
@@ -86,8 +86,8 @@ final class TablesLoad {
     plan.secondsMax = 600
     let made = try Load(system.endpoint, tls: tls, plan: plan).run(CreateTable(tables), .sequence(0))
     note(String(format: "made in %.1f s", made.seconds))
-    // What was begun with them ends: elections, checkpoints, quiescence.
-    pause(15)
+    // What was begun with them ends: elections, the spreading of leaders, checkpoints, quiescence.
+    pause(20)
     let cpu = try share(seconds)
     let bytes = (try memory() - memoryBefore) / Double(tables.count)
     return [
@@ -99,11 +99,14 @@ final class TablesLoad {
     ]
   }
 
-  /// Of one processor, the mean of the nodes.
+  /// Of one processor, at the busiest node.
   private func share(_ seconds: Double) throws(BenchError) -> Double {
-    let before = try Counting.processorTime(system.processes)
+    func times() throws(BenchError) -> [Double] {
+      try system.processes.map { (process) throws(BenchError) in try Counting.processorTime([process]) }
+    }
+    let before = try times()
     pause(seconds)
-    return (try Counting.processorTime(system.processes) - before) / seconds / Double(system.processes.count)
+    return (zip(try times(), before).map(-).max() ?? 0) / seconds
   }
 
   /// Resident bytes, the mean of the nodes.
