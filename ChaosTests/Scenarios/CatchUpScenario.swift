@@ -39,6 +39,11 @@ struct CatchUpScenario {
     var logShare: Double
   }
 
+  /// Of the longest log among the nodes that answer.
+  private func logShare(_ answer: NodesAnswer) -> Double? {
+    answer.nodes.flatMap(\.replicas).map { Double($0.logBytes) / Double($0.logBytesMax) }.max()
+  }
+
   private func measurePeak() throws(ChaosError) -> Double {
     let crew = DriverCrew(
       [Overwriter(cluster: cluster, number: 0), Overwriter(cluster: cluster, number: 1)], rate: nil)
@@ -58,29 +63,31 @@ struct CatchUpScenario {
     guard let away = LocalCluster.nodes.first(where: { $0 != leader }) else { throw ChaosError(message: "one node") }
     _ = try cluster.kill([away])
     say("\(away) is away for \(minutes) minutes")
-    var logShare = 0.0
-    for _ in 0..<minutes * 60 {
+    var shares: [Double] = []
+    let back = Clock.now() + .seconds(UInt64(minutes) * 60)
+    while Clock.now() < back {
       Clock.sleep(.seconds(1))
-      let replicas = view.look()?.nodes.flatMap(\.replicas) ?? []
-      logShare = max(logShare, replicas.map { Double($0.logBytes) / Double($0.logBytesMax) }.max() ?? 0)
+      if let share = view.look().flatMap(logShare) { shares.append(share) }
+    }
+    guard shares.count >= minutes * 20 else {
+      throw ChaosError(message: "the others do not say how long their logs are")
     }
     crew.keepTimes(in: 2)
     let begun = Clock.now()
     try cluster.start([away])
     let caughtUp = view.wait(Self.caughtUpWithin) { answer in
+      if let share = logShare(answer) { shares.append(share) }
       guard let applied = answer.applied(away), let leader = answer.leader else { return false }
       return applied + 100 >= leader.replica.commitIndex
     }
     guard caughtUp != nil else { throw ChaosError(message: "\(away) does not catch up") }
     let time = Clock.now() - begun
-    // A short time says little by itself.
-    if time < Self.control { Clock.sleep(Nanoseconds(Self.control.rawValue - time.rawValue)) }
     crew.keepTimes(in: 0)
     Clock.sleep(.seconds(3))
     crew.keepTimes(in: 3)
     Clock.sleep(Self.control)
     crew.keepTimes(in: 0)
-    return Figures(caughtUpAfter: time, logShare: logShare)
+    return Figures(caughtUpAfter: time, logShare: shares.max() ?? 0)
   }
 
   private func add(_ figures: Figures, _ result: Overwriter.Result) {
@@ -91,6 +98,8 @@ struct CatchUpScenario {
     let control = (late[0] + late[2]) / 2
     report.add("\(Self.name)/refused", Double(result.refused), "writes", .atMost(0))
     report.add("\(Self.name)/time", figures.caughtUpAfter.seconds, "s")
+    let fewest = (1...3).map { result.times[$0]?.count ?? 0 }.min() ?? 0
+    report.add("\(Self.name)/timed", Double(fewest), "writes", .atLeast(100))
     report.add("\(Self.name)/p99-before", late[0], "s")
     report.add("\(Self.name)/p99-after", late[2], "s")
     report.add("\(Self.name)/p99", late[1], "s")

@@ -17,23 +17,24 @@ struct CrashScenario {
     let trial = try Trial.run(Self.name, cluster, report, load: Crew.Load(seed: seed &+ 1), harm: crashAll)
     report.addFlushes(flushes, before: flushed, log: trial.log, scenario: Self.name)
     report.add("\(Self.name)/count", Double(crashes), "crashes")
-    report.add("\(Self.name)/restart-max", trial.outcome.max() ?? 0, "s")
-    try trial.conclude()
+    report.add("\(Self.name)/restart-max", trial.outcome.pauses.max() ?? 0, "s")
+    try trial.conclude(marks: trial.outcome.marks)
   }
 
   /// The times from each start command to the next acknowledged write.
-  private func crashAll(_ crew: Crew, _ view: ClusterView) throws(ChaosError) -> [Double] {
+  private func crashAll(_ crew: Crew, _ view: ClusterView) throws(ChaosError) -> (pauses: [Double], marks: [Mark]) {
     var random = SeededRandom(seed: seed &+ 1)
-    var pauses: [Double] = []
+    var (pauses, marks) = ([Double](), [Mark]())
     for crash in 1...crashes {
       guard crew.awaitProgress(500, limit: Self.answerWithin) else {
         throw ChaosError(message: "no load before a crash")
       }
       Clock.sleep(random.milliseconds(200...2500))
       _ = try cluster.kill(LocalCluster.nodes)
-      let before = crew.acknowledged
+      let (killed, before) = (Clock.now(), crew.acknowledged)
       Clock.sleep(random.milliseconds(200...1000))
       let begun = Clock.now()
+      marks.append(Mark(at: killed, until: begun, text: "all nodes are down"))
       try cluster.start(LocalCluster.nodes)
       guard crew.awaitProgress(1, limit: Self.answerWithin) else {
         throw ChaosError(message: "no write within \(Self.answerWithin.seconds) s of the restart of all nodes")
@@ -43,6 +44,6 @@ struct CrashScenario {
       report.tell("crash \(crash) of all nodes after \(before) writes; started again, written again after \(time) ms")
     }
     guard crew.awaitProgress(500, limit: Self.answerWithin) else { throw ChaosError(message: "no load after a crash") }
-    return pauses
+    return (pauses, marks)
   }
 }

@@ -24,7 +24,7 @@ struct HandOverScenario {
     report.tell("handed over \(count) times; the longest write each time: \(longest.map { Int($0 * 1000) }) ms")
     report.add("\(Self.name)/count", Double(moments.count), "times", .atLeast(Double(count)))
     report.add("\(Self.name)/longest-write", longest.max() ?? 0, "s", .atMost(Self.longestMax))
-    try trial.conclude()
+    try trial.conclude(marks: moments.map { Mark(at: $0, until: $0, text: "handed over") })
   }
 
   private func handOverAll(_ crew: Crew, _ view: ClusterView) throws(ChaosError) -> [Instant] {

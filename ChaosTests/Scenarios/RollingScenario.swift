@@ -16,6 +16,8 @@ struct RollingScenario {
     let failed = log.rows.count { if case .acknowledged = $0.outcome { false } else { true } }
     report.add("\(Self.name)/restarts", Double(marks.count), "restarts", .atLeast(Double(3 * rounds)))
     report.add("\(Self.name)/failed", Double(failed), "writes", .atMost(0))
+    let unread = log.operations.count { if case .ok = $0.outcome { false } else { $0.call == .get } }
+    report.add("\(Self.name)/failed-reads", Double(unread), "reads", .atMost(0))
     report.add("\(Self.name)/longest-write", log.acknowledged.map { ($0.ended - $0.begun).seconds }.max() ?? 0, "s")
     try trial.conclude(marks: marks)
   }

@@ -42,6 +42,7 @@ struct SlowDiskScenario {
     mark.until = Clock.now()
     // What hung for ten seconds ends first.
     Clock.sleep(.milliseconds(UInt64(delay) + 1000))
+    try view.awaitCatchUp(of: [victim])
     let healthy = (before + crew.rate(over: Self.measured)) / 2
     let role = isLeader ? "leader" : "follower"
     report.tell(
