@@ -120,6 +120,7 @@ final class Harness {
     var scrubEvery = Nanoseconds.zero
     /// Entries that Raft keeps in memory though they are applied.
     var cacheBytesMax = RaftSettings().cacheBytesMax
+    var waitingBytesMax = JournalSettings().waitingBytesMax
     /// By node.
     var pagesMax: (UInt32) -> UInt32 = { _ in 2048 }
   }
@@ -150,6 +151,7 @@ final class Harness {
     journal.segmentBytes = room.segmentBytes
     journal.logBytesMax = room.logBytesMax
     journal.reserveBytes = 1 << 20
+    journal.waitingBytesMax = room.waitingBytesMax
     var store = StoreLimits(framesMax: room.frames, pagesMax: room.pagesMax(identity.node.rawValue))
     store.growPages = 64
     var settings = settings(identity.node.rawValue, of: count, limits)

@@ -126,6 +126,28 @@ import struct Tables.NodeRecord
     #expect(try ask(world, new, Harness.get).status == 200)
   }
 
+  /// Two of three are being replaced. With either pair gone nobody is elected, and so nobody can give the change up.
+  @Test(arguments: [false, true]) func aJointConfigurationIsLeftWithEitherMajorityLost(areNewLost: Bool) throws {
+    let (world, old) = try makeWorld(3)
+    let new = [try join(world, by: old[0]), try join(world, 5, by: old[0])]
+    let lost = areNewLost ? new : Array(old[1...])
+    world.tampers = { _, payload in
+      guard world.isolated.isEmpty, !old[0].node.system.raft.configuration.outgoing.isEmpty else { return payload }
+      world.isolated = Set(lost.map(\.identity.node.rawValue))
+      return try Harness.dropping(from: payload) { _ in true }
+    }
+    try ask(
+      world, old[0], .changeMembers(.nodes(add: new.map(\.identity.node), remove: old[1...].map(\.identity.node))))
+    world.pass(.seconds(3))
+    try #require(!old[0].node.system.raft.configuration.outgoing.isEmpty)
+    #expect(try ask(world, old[0], .changeMembers(.cancel)).problem?.code == .noQuorum)
+    try recover(world)
+    world.pass(.seconds(3))
+    let configuration = old[0].node.system.raft.configuration
+    #expect(configuration.isSettled && configuration.members.allSatisfy { !world.isolated.contains($0.node.rawValue) })
+    #expect(try ask(world, old[0], Harness.put(2)).status == 200)
+  }
+
   @Test func aDamagedLogCountsUpToItsFirstGap() {
     let founders = Harness.founders(3)
     var restored = RestoredGroup(
@@ -144,10 +166,10 @@ import struct Tables.NodeRecord
       group.lastIndex == LogIndex(2) && effects.persist.first?.hardState == HardState(term: Generation(1).firstTerm))
   }
 
-  private func join(_ world: Harness, by member: Machine) throws -> Machine {
-    let new = try world.join(4)
-    try ask(
-      world, member, .setNode(NodeRecord(node: NodeID(4), incarnation: new.identity.incarnation, address: "n4:1")))
+  private func join(_ world: Harness, _ number: UInt32 = 4, by member: Machine) throws -> Machine {
+    let new = try world.join(number)
+    let record = NodeRecord(node: NodeID(number), incarnation: new.identity.incarnation, address: "n\(number):1")
+    try ask(world, member, .setNode(record))
     world.pass(.milliseconds(100))
     world.connect()
     return new

@@ -177,6 +177,27 @@ import Testing
     #expect(try away.node.store.shards() == [Node.systemShard, Harness.rows])
   }
 
+  @Test func afterALostPartItGoesOnFromThere() throws {
+    let world = try makeWorld()
+    let away = try leaveBehind(world)
+    // The key behind which each part begins.
+    var parts: [[UInt8]?] = []
+    world.tampers = { _, payload in
+      let before = parts.count
+      for case .snapshot(Harness.rows, .rows(_, let rows)) in try PeerMessage.decodeAll(
+        payload, from: PayloadEnvelope.byteCount)
+      {
+        parts.append(rows.after)
+      }
+      return before <= 3 && parts.count > 3 ? Array(payload[..<PayloadEnvelope.byteCount]) : payload
+    }
+    world.isolated = []
+    world.pass(.seconds(5))
+    try #require(installed(away) == 1 && parts.count > 4)
+    #expect(parts[...3].map { part in parts.count { $0 == part } } == [1, 1, 1, 2])
+    try expectEqual(world)
+  }
+
   @Test func writesGoOnWhileItIsSent() throws {
     let world = try makeWorld { $0.snapshotBytesPerSecond = 20_000 }
     let away = try leaveBehind(world)

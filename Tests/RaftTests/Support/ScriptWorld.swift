@@ -25,6 +25,8 @@ final class ScriptWorld {
   let checker = RunChecker()
   var output: [String] = []
   private var effects = RaftEffects()
+  /// What was committed when each read began.
+  private var reads: [UInt64: LogIndex] = [:]
 
   func found(_ n: Int) {
     count = n
@@ -50,6 +52,7 @@ final class ScriptWorld {
 
   func step(_ i: Int, _ event: RaftEvent) {
     guard replicas[i]?.group != nil else { return output.append("n\(i) is down") }
+    if case .readRequested(let id) = event { reads[id] = checker.committedIndex }
     effects.removeAll()
     replicas[i]?.group?.step(event, at: now, into: &effects)
     settle(i)
@@ -96,8 +99,17 @@ final class ScriptWorld {
     }
     let disks = Dictionary(uniqueKeysWithValues: replicas.map { (member($0.key), $0.value.disk) })
     if !effects.committed.isEmpty { checker.committed(effects.committed, by: group, disks) }
+    checkReads(i)
     carryOut(i, effects)
     output += checker.violations.map { "VIOLATION: \($0)" }
+  }
+
+  /// Those that are ready, and those that anybody would serve under a lease now.
+  private func checkReads(_ i: Int) {
+    for read in effects.readsReady { checker.checkRead(read.index, notBefore: reads[read.id] ?? .zero, at: member(i)) }
+    for case .some(let group) in replicas.values.map(\.group) where group.isLeader && group.canServeRead(at: now) {
+      checker.checkRead(group.commitIndex, notBefore: checker.committedIndex, at: group.me)
+    }
   }
 
   private func carryOut(_ i: Int, _ done: RaftEffects) {

@@ -1,0 +1,75 @@
+import Primitives
+import Testing
+
+@testable import Node
+
+/// A table that is flooded leaves room for the others.
+@Suite struct FairnessTests {
+  private typealias Machine = Harness.Machine
+
+  /// The machine leads the tables `t` and `quiet`.
+  private func makeWorld(_ count: Int, queueBytes: Int = 1 << 20, requestsMax: Int = 1000) throws -> (Harness, Machine)
+  {
+    var limits = NodeLimits()
+    (limits.windowBytes, limits.requestsMax) = (2 << 10, requestsMax)
+    let world = try Harness(count, limits: limits, room: Harness.Room(waitingBytesMax: queueBytes))
+    let leader = try world.elect()
+    for (number, name) in ["t", "quiet"].enumerated() {
+      let columns = #"[{"name":"k","type":"text"},{"name":"v","type":"text"}]"#
+      world.request(
+        leader, .createTable(body: Array(#"{"name":"\#(name)","columns":\#(columns),"primary_key":["k"]}"#.utf8)))
+      world.pass(.milliseconds(100))
+      lead(ShardID(Harness.rows.rawValue + UInt64(number)), at: leader, world)
+    }
+    return (world, leader)
+  }
+
+  private func lead(_ shard: ShardID, at machine: Machine, _ world: Harness) {
+    world.request(machine, .transferLeadership(shard, to: machine.identity.node))
+    world.pass(.milliseconds(100))
+  }
+
+  private func put(_ table: String, _ row: Int, bytes: Int) -> Operation {
+    let body = #"{"v":"\#(String(repeating: "v", count: bytes))"}"#
+    return .put(RowPath(table: table, key: Array("r\(row)".utf8)), body: Array(body.utf8), .none)
+  }
+
+  /// Each in a turn of its own, while neither disks nor links do anything.
+  private func flood(_ world: Harness, _ leader: Machine, count: Int, bytes: Int) -> [UInt64] {
+    (0..<count).map { row in
+      defer { world.tell(leader, .turnEnded) }
+      return world.begin(leader, put("t", row, bytes: bytes))
+    }
+  }
+
+  @Test(arguments: [false, true]) func aWriteToAnotherTableWaitsForAWindowOnly(isOracleElsewhere: Bool) throws {
+    let (world, leader) = try makeWorld(3)
+    let other = try #require(world.machines.first { $0 !== leader })
+    lead(Node.systemShard, at: isOracleElsewhere ? other : leader, world)
+    let flood = flood(world, leader, count: 40, bytes: 1000)
+    let quiet = world.request(leader, put("quiet", 0, bytes: 1))
+    let order = leader.replies.map(\.id).filter { flood.contains($0) || $0 == quiet }
+    #expect(try #require(order.firstIndex(of: quiet)) <= 3)
+    // No time had to pass for the others either.
+    let versions = try flood.map { try #require(world.reply($0)?.etag) }
+    #expect(versions == versions.sorted() && Set(versions + [world.reply(quiet)?.etag]).count == 41)
+  }
+
+  /// By the log's queue, or by the table of requests.
+  @Test(arguments: [(30_000, 1000), (1 << 20, 30)])
+  func onlyTheFloodedTableIsRefused(queueBytes: Int, requestsMax: Int) throws {
+    let (world, leader) = try makeWorld(1, queueBytes: queueBytes, requestsMax: requestsMax)
+    let flood = flood(world, leader, count: 40, bytes: 1000)
+    let quiet = world.request(leader, put("quiet", 0, bytes: 1000))
+    let statuses = flood.map { world.reply($0)?.status }
+    #expect(statuses.prefix(18).allSatisfy { $0 == 201 } && statuses.suffix(16).allSatisfy { $0 == 429 })
+    #expect(world.reply(quiet)?.status == 201)
+  }
+
+  @Test func whatWaitsGoesToTheNextLeader() throws {
+    let (world, leader) = try makeWorld(3)
+    let flood = flood(world, leader, count: 10, bytes: 1000)
+    lead(Harness.rows, at: try #require(world.machines.first { $0 !== leader }), world)
+    #expect(!leader.node.rows.isLeader && flood.allSatisfy { world.reply($0)?.status == 201 })
+  }
+}
