@@ -161,6 +161,10 @@ if hasThreadsOnly {
   ]
   package.targets.removeAll { others.contains($0.name) }
 }
+if isOptimized {
+  // No test imports them, and the release build has them.
+  package.targets.removeAll { ["ChaosTests", "BudgetMeter", "budgets", "bank"].contains($0.name) }
+}
 if isFuzzing {
   package.targets.removeAll { $0.type == .executable || $0.type == .test }
   package.targets += [
