@@ -5,6 +5,7 @@ import Journal
 import Primitives
 import Raft
 import Store
+import TestScale
 import Testing
 
 @testable import Node
@@ -45,12 +46,12 @@ final class MemoryFiles: LaneFiles {
     _ bytes: [UInt8], _ offset: UInt64, _ target: UnsafeMutableRawBufferPointer
   ) throws(JournalReadError) {
     guard Int(offset) + target.count <= bytes.count else { throw JournalReadError(errno: 5) }
-    target.copyBytes(from: bytes[Int(offset)..<Int(offset) + target.count])
+    bytes.read(at: Int(offset), into: target)
   }
 
   func writeLog(_ file: UInt32, _ offset: UInt64, _ bytes: UnsafeRawBufferPointer) {
     guard let place = segments.firstIndex(where: { $0.number == file }) else { return }
-    segments[place].bytes.replaceSubrange(Int(offset)..<Int(offset) + bytes.count, with: bytes)
+    segments[place].bytes.overwrite(at: Int(offset), with: bytes)
   }
 
   func prepare(_ file: UInt32, bytes: UInt64) {
@@ -349,11 +350,11 @@ final class Harness {
     case .writePage where machine.holdsPages: machine.heldPages.append(order)
     case .writePage(let page, let offset):
       machine.pagesWritten += 1
-      pages.pages.replaceSubrange(Int(offset)..<Int(offset) + Store.pageBytes, with: machine.node.bytes(of: page))
+      pages.pages.overwrite(at: Int(offset), with: machine.node.bytes(of: page))
       tell(machine, .checkpoint(.written(page)))
     case .sync: tell(machine, .checkpoint(.synced))
     case .writeSuperblock(let page, let offset):
-      pages.pages.replaceSubrange(Int(offset)..<Int(offset) + Store.pageBytes, with: machine.node.bytes(of: page))
+      pages.pages.overwrite(at: Int(offset), with: machine.node.bytes(of: page))
       machine.checkpoints += 1
       tell(machine, .checkpoint(.superblockWritten))
     default: break

@@ -81,7 +81,7 @@ private struct World {
 
   /// The shard of a key.
   private func home(_ key: [UInt8]) -> ShardID {
-    guard let boundary, !key.lexicographicallyPrecedes(boundary) else { return shard }
+    guard let boundary, !key.precedes(boundary) else { return shard }
     return upper
   }
 

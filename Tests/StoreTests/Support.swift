@@ -1,6 +1,7 @@
 // What the tests share: a disk that can lose and tear unsynced writes, a driver, and a plain model of a shard.
 
 import Primitives
+import TestScale
 
 @testable import Store
 
@@ -87,7 +88,7 @@ struct VirtualDisk {
 
 extension VirtualDisk: PageSource {
   mutating func read(_ page: PageID, into buffer: UnsafeMutableRawBufferPointer) -> Bool {
-    buffer.copyBytes(from: self.page(page))
+    self.page(page).read(at: 0, into: buffer)
     return true
   }
 
@@ -305,6 +306,8 @@ extension Harness {
 struct Row: Equatable {
   var key: [UInt8]
   var value: [UInt8]
+
+  static func == (a: Row, b: Row) -> Bool { a.key.isEqual(to: b.key) && a.value.isEqual(to: b.value) }
 }
 
 // MARK: Checkpoints
@@ -381,9 +384,9 @@ struct Model: Equatable {
     var (low, high) = (0, rows.count)
     while low < high {
       let middle = (low + high) / 2
-      if rows[middle].key.lexicographicallyPrecedes(key) { low = middle + 1 } else { high = middle }
+      if rows[middle].key.precedes(key) { low = middle + 1 } else { high = middle }
     }
-    return (low, low < rows.count && rows[low].key == key)
+    return (low, low < rows.count && rows[low].key.isEqual(to: key))
   }
 
   func get(_ key: [UInt8]) -> [UInt8]? {
@@ -467,7 +470,7 @@ func withAppendRows<T>(_ rows: [Row], _ body: (UnsafeBufferPointer<AppendRow>) t
   var end = 0
   func take(_ part: [UInt8]) -> UnsafeRawBufferPointer {
     let place = UnsafeMutableRawBufferPointer(rebasing: bytes[end..<end + part.count])
-    place.copyBytes(from: part)
+    part.read(at: 0, into: place)
     end += part.count
     return UnsafeRawBufferPointer(place)
   }

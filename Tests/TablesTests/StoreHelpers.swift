@@ -1,5 +1,6 @@
 import Primitives
 import Store
+import TestScale
 import Testing
 
 // A store over a file in memory, and what a node does for it: loads pages, performs checkpoints.
@@ -95,7 +96,6 @@ final class TestStore {
   }
 
   private func write(_ page: PageID, _ offset: UInt64) {
-    let bytes = store.bytes(of: page)
-    file.replaceSubrange(Int(offset)..<Int(offset) + bytes.count, with: bytes)
+    file.overwrite(at: Int(offset), with: store.bytes(of: page))
   }
 }

@@ -202,7 +202,6 @@ final class TestCluster {
 
   private func check(_ i: Int) {
     let me = replicas[i].member
-    let disks = self.disks
     for change in effects.changes {
       if case .removed(let index) = change { noticed(i, removedBy: index) }
       guard case .becameLeader(let term) = change else { continue }
@@ -216,7 +215,7 @@ final class TestCluster {
       let previousTerm = replicas[i].group!.term(at: first.index.previous) ?? .zero
       checker.appended(order.entries, previousTerm: previousTerm, at: me)
     }
-    checkCommits(i, disks)
+    checkCommits(i)
     for read in effects.readsReady {
       checker.checkRead(read.index, notBefore: reads.removeValue(forKey: read.id)!, at: me)
       counts.roundReads += 1
@@ -239,7 +238,7 @@ final class TestCluster {
     }
   }
 
-  private func checkCommits(_ i: Int, _ disks: [Member: TestDisk]) {
+  private func checkCommits(_ i: Int) {
     for entry in effects.committed {
       if entry.index != replicas[i].applied.next { checker.fail("\(entry.index) is handed out in disorder") }
       replicas[i].applied = entry.index

@@ -1,0 +1,23 @@
+import Glibc
+
+/// Tests are not optimized: there the standard library's generic algorithms go byte by byte, and some allocate for each.
+extension [UInt8] {
+  package mutating func overwrite(at offset: Int, with source: UnsafeRawBufferPointer) {
+    withUnsafeMutableBytes {
+      UnsafeMutableRawBufferPointer(rebasing: $0[offset..<offset + source.count]).copyMemory(from: source)
+    }
+  }
+
+  /// Fills all of `target`.
+  package func read(at offset: Int, into target: UnsafeMutableRawBufferPointer) {
+    withUnsafeBytes { target.copyMemory(from: UnsafeRawBufferPointer(rebasing: $0[offset..<offset + target.count])) }
+  }
+
+  /// In lexicographical order.
+  package func precedes(_ other: [UInt8]) -> Bool {
+    let order = memcmp(self, other, Swift.min(count, other.count))
+    return order == 0 ? count < other.count : order < 0
+  }
+
+  package func isEqual(to other: [UInt8]) -> Bool { count == other.count && memcmp(self, other, count) == 0 }
+}
