@@ -125,9 +125,9 @@ package final class RaftGroup {
 
   // What leaves when.
   var lastOrder: PersistID = 0
-  var persistedOrder: PersistID = 0
+  package internal(set) var persistedOrder: PersistID = 0
   /// The order that makes the present hard state durable.
-  var hardStateOrder: PersistID = 0
+  package internal(set) var hardStateOrder: PersistID = 0
   var hardStateChanged = false
   /// The entries that this step appended: the end of the log. Its order and its messages share them.
   var unsaved: [Entry] = []

@@ -13,6 +13,8 @@ final class LastSeen {
   var facts: [LogFact] = []  // of entry i at [i - 1]
   var durable = LogIndex.zero
   var hardState = HardState()
+  /// The last one that was not durable yet, and the order that persists it.
+  var ordered: (hardState: HardState, order: PersistID)?
   var isLeader = false
   var isQuiescent = false
   var commit = LogIndex.zero
@@ -86,7 +88,7 @@ extension Simulation {
     seen.facts.append(contentsOf: log)
     seen.lastIndex = applied + UInt64(log.count)
     seen.durable = seen.lastIndex
-    (seen.hardState, seen.isLeader, seen.installed) = (hardState, false, 0)
+    (seen.hardState, seen.ordered, seen.isLeader, seen.installed) = (hardState, nil, false, 0)
     (seen.commit, seen.applied) = (applied, applied)
     (seen.configuration, seen.compared) = (raft.configuration, nil)
     (seen.life, seen.lacksLog) = (machine.life, lacksLog)
@@ -98,11 +100,7 @@ extension Simulation {
     observeMembers(sight)
     if sight.view.installed != seen.installed { observeInstalled(sight) }
     if !raft.isLeader || seen.isLeader { observeEntries(sight) }
-    if raft.isHardStateDurable, raft.hardState != seen.hardState {
-      seen.hardState = raft.hardState
-      let vote = raft.vote.flatMap { trackedNames[$0.incarnation] }
-      note(.votePersisted(machine.tracked, raft.term, vote: vote), sight)
-    }
+    observeVote(sight)
     if !seen.lacksLog, raft.durableIndex != seen.durable {
       seen.durable = raft.durableIndex
       note(.logPersisted(machine.tracked, through: raft.durableIndex), sight)
@@ -113,6 +111,17 @@ extension Simulation {
     (seen.isLeader, seen.isQuiescent) = (raft.isLeader, raft.isQuiescent)
     observeEntries(sight)
     observeProgress(sight)
+  }
+
+  /// The step in which a hard state becomes durable, and its vote leaves, may make the next one: that a promise is kept, for one.
+  private func observeVote(_ sight: Sight) {
+    let (raft, seen) = (sight.raft, sight.seen)
+    let earlier = seen.ordered.flatMap { $0.order <= raft.persistedOrder ? $0.hardState : nil }
+    seen.ordered = raft.isHardStateDurable ? nil : (raft.hardState, raft.hardStateOrder)
+    guard let durable = raft.isHardStateDurable ? raft.hardState : earlier, durable != seen.hardState else { return }
+    seen.hardState = durable
+    let vote = durable.vote.flatMap { trackedNames[$0.incarnation] }
+    note(.votePersisted(sight.machine.tracked, durable.term, vote: vote), sight)
   }
 
   /// A snapshot took the place of state and log: what led to it is what others committed.
