@@ -210,12 +210,18 @@ package final class Node {
     var earliest = min(journal.nextDeadline, wheel.nextDeadline, checkpoint.growAgainAt)
     if isOpen, !isClosing {
       earliest = min(earliest, checkpoint.paceAt, scrub.nextAt, attention.nextDeadline)
-      earliest = min(min(earliest, routing.dueAt), min(reporting.dueAt, system.isLeader ? jobs.dueAt : .never))
+      earliest = min(min(earliest, routing.dueAt), choresDeadline)
       if !peers.isEmpty { earliest = min(earliest, signs.dueAt, admission.nextDeadline) }
     }
     if hasMoreToApply || hasMoreToReclaim { earliest = min(earliest, now) }
     for round in statusRounds { earliest = min(earliest, round.deadline) }
     return earliest
+  }
+
+  /// What is done at intervals waits for the turn of a heartbeat: waking up is most of what an idle node costs.
+  private var choresDeadline: Instant {
+    let due = min(reporting.dueAt, system.isLeader ? jobs.dueAt : .never)
+    return due > now && jobs.progress.isEmpty ? due + settings.raft.heartbeatInterval : due
   }
 
   /// Whether `/readyz` says yes: there is a leader, and nothing failed.

@@ -16,6 +16,8 @@ import Transport
 final class Link {
   static let silenceMax = Nanoseconds.seconds(3)
   private static let pingInterval = Nanoseconds.seconds(1)
+  /// So long a ping waits for a turn that comes anyway.
+  private static let pingSlack = Nanoseconds.milliseconds(100)
   private static let openTime = Nanoseconds.seconds(3)
   private static let backoffMin = Nanoseconds.milliseconds(20)
   private static let backoffMax = Nanoseconds.milliseconds(500)
@@ -86,13 +88,17 @@ final class Link {
     switch state {
     case .waiting: retryAt
     case .connecting, .greeting: since + Self.openTime
-    case .open: min(lastPing + Self.pingInterval, lastReceived + Self.silenceMax)
+    case .open: min(lastPing + Self.pingInterval + Self.pingSlack, lastReceived + Self.silenceMax)
     case .closing, .closed: .never
     }
   }
 
+  private func isPingDue(_ now: Instant) -> Bool {
+    if case .open = state { now >= lastPing + Self.pingInterval } else { false }
+  }
+
   func tick(_ now: Instant) {
-    guard now >= nextDeadline else { return }
+    guard now >= nextDeadline || isPingDue(now) else { return }
     switch state {
     case .waiting: dial(now)
     case .connecting, .greeting: fail("it does not answer", now)
