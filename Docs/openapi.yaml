@@ -367,7 +367,7 @@ paths:
               type: object
               additionalProperties: false
               required: [operations]
-              properties: {operations: {type: array, minItems: 1, maxItems: 1000, items: {$ref: "#/components/schemas/Operation"}}}
+              properties: {operations: {type: array, minItems: 1, maxItems: 10000, items: {$ref: "#/components/schemas/Operation"}}}
             example: {operations: [{op: put, table: packages, key: bash, row: {size: 7}}]}
       responses:
         <<: *writeErrors

@@ -102,6 +102,11 @@ extension Node {
       statistics.entriesApplied += 1
       dropAppended(replica, through: entry)
       appliedAny = true
+      if replica.isInBatch {
+        // Reads have waited, and come before the next such entry.
+        replica.isInBatch = false
+        if !replica.waitingForApply.isEmpty { break }
+      }
     }
     return appliedAny
   }
@@ -149,7 +154,7 @@ extension Node {
         if replica.awaitedPage != nil { loadAhead(replica, entry, cursor) }
         return false
       }
-      count(outcome)
+      count(outcome, replica)
       applyRoom -= range.count + Self.commandCost
       if !replica.appended.isEmpty { answerApplied(replica, entry, cursor.ordinal, outcome) }
       cursor.advance(over: range)
@@ -163,10 +168,15 @@ extension Node {
   }
 
   /// What the node itself proposes is no client's command.
-  private func count(_ outcome: Tables.Reply) {
+  private func count(_ outcome: Tables.Reply, _ replica: Replica) {
     switch outcome {
-    case .advanced, .expired, .tableRemoved, .jobSet, .jobRefused, .reshaped, .cutWanted:
+    case .advanced, .expired, .tableRemoved, .jobSet, .jobRefused, .reshaped, .cutWanted, .partStaged:
       statistics.ownCommandsApplied += 1
+    case .partApplied:
+      statistics.ownCommandsApplied += 1
+      replica.isInBatch = true
+      // Its few bytes stand for those of a part.
+      applyRoom -= TableLimits.partBytesMax
     default: statistics.commandsApplied += 1
     }
   }

@@ -19,7 +19,7 @@ extension Replica {
 
 extension Node {
   /// A minute of a day: the group sleeps in between.
-  private var expiryInterval: Nanoseconds {
+  var expiryInterval: Nanoseconds {
     max(.seconds(1), Nanoseconds(settings.limits.idempotencyTime.rawValue / 1440))
   }
 

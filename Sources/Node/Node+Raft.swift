@@ -145,7 +145,13 @@ extension Node {
   func abandonAppended(_ replica: Replica, _ why: String) {
     for entry in replica.appended {
       replica.patchedPages -= entry.patchedPages
-      for case .some(let handle) in entry.handles { finish(handle, Reply(.outcomeUnknown(why))) }
+      for case .some(let handle) in entry.handles {
+        if isStaging(handle, at: replica), requests[handle]?.stage == .appended(entry.index) {
+          requests.setStage(.waitingToStage, of: handle)
+        } else {
+          finish(handle, Reply(.outcomeUnknown(why)))
+        }
+      }
     }
     replica.appended.removeAll()
   }

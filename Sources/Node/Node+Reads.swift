@@ -6,8 +6,9 @@ import Tables
 // Linearizable reads: on the leader, from the applied state, once it is certain that nothing newer exists.
 
 extension Node {
-  /// Answers a read without keeping it; false when a page is missing, or its rows are elsewhere.
+  /// Answers a read without keeping it; false when a page is missing, a batch is written in part, or its rows are elsewhere.
   func serveNow(_ replica: Replica, _ request: PendingRequest) -> Bool {
+    guard !replica.isInBatch else { return false }
     var partial = PartialRead()
     do throws(PageMissing) {
       let reply = try perform(replica, request.operation, &partial)
@@ -77,6 +78,7 @@ extension Node {
     guard let request = requests[handle] else { return }
     guard let replica = replica(request.shard), isHere(request), !replica.hasLostState else { return route(handle) }
     if request.operation.isWrite { return planConfirmed(replica, handle, request) }
+    if replica.isInBatch { return waitForApply(replica, handle, through: replica.appliedIndex.next) }
     if isOfUnsureMoment(replica, request) { return awaitMoment(handle) }
     var partial = requests.takePartial(of: handle) ?? PartialRead()
     do throws(PageMissing) {

@@ -198,7 +198,7 @@ extension Node {
       statistics.deadlinesMissed += 1
       // What this turn has taken in is proposed at its end all the same.
       let executed = request.stage == .batched || request.stage.mayHaveExecuted(write: request.operation.isWrite)
-      finish(handle, Reply(expired(request, executed: executed)))
+      finish(handle, Reply(expired(request, executed: executed && !isStaging(handle, at: replica(request.shard)))))
     }
   }
 

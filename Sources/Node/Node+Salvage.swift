@@ -14,7 +14,8 @@ import Tables
 // there: a command with a condition, run again on a row that is ahead of it, may end in another row. Nothing rests on that: a tree is used only
 // when its hash is one that applying the log has made. Otherwise it is thrown away, and another replica is asked first, later.
 //
-// What it does not do: replay for the system's shard, over a split, or over older versions of rows. There a range has to be the same at both.
+// What it does not do: replay for the system's shard, over a split, over older versions of rows, or over a staged batch
+// whose parts are among the ranges that others gave. There a range has to be the same at both.
 
 /// A state between two commands.
 package struct StatePoint: Equatable, Sendable {

@@ -10,6 +10,7 @@ extension Node {
   /// catalog is certainly current.
   func plan(_ replica: Replica, _ handle: RequestHandle, _ request: PendingRequest) {
     if replica.raft.isTransferring { return requests.setStage(.waitingForLeader, of: handle) }
+    if !staged.isEmpty, waitsToStage(handle, request.operation) { return }
     do throws(Refusal) {
       try encode(replica, request.operation)
       append(replica, handle)
@@ -119,11 +120,25 @@ extension Node {
       return finish(handle, .staleRoute)
     }
     let patchedPages = commands.hasPatches ? patchedPages(replica) : 0
-    if let problem = wantOfRoom(replica, patchedPages) { return finish(handle, Reply(problem)) }
-    guard !isFlooded(replica) else {
-      statistics.overloaded += 1
-      return finish(handle, Reply(.overloaded))
+    if commands.needsStaging(partOperations: settings.limits.partOperations) {
+      return queueToStage(replica, handle, patchedPages)
     }
+    if isTaken(replica, handle, patchedPages) { batchCommand(replica, handle, patchedPages) }
+  }
+
+  /// Whether there is room for the command in `commands`. If not, its request is answered.
+  func isTaken(_ replica: Replica, _ handle: RequestHandle, _ patchedPages: Int) -> Bool {
+    if let problem = wantOfRoom(replica, patchedPages) {
+      finish(handle, Reply(problem))
+      return false
+    }
+    guard isFlooded(replica) else { return true }
+    statistics.overloaded += 1
+    finish(handle, Reply(.overloaded))
+    return false
+  }
+
+  func batchCommand(_ replica: Replica, _ handle: RequestHandle, _ patchedPages: Int) {
     if !replica.batch.hasRoom(for: commands.bytes) { proposeBatch(replica) }
     replica.batch.append(commands.bytes)
     replica.batchHandles.append(handle)
@@ -270,6 +285,7 @@ extension Node {
       // Nothing was changed, and the catalog now knows better: encode it again.
       requests.setStage(.waitingForLeader, of: handle)
       route(handle)
+    case .partStaged: requests.setStage(.waitingToStage, of: handle)
     case .held, .reshaped, .cutWanted: finish(handle, steered(request))
     case .jobSet(let id):
       jobChanged(id)
@@ -300,7 +316,7 @@ extension Node {
       reply.isReplayed = true
       return reply
     case .wrongShard: return .staleRoute
-    case .keyMismatch, .superseded, .tooManyKeys, .jobRefused, .joinRefused:
+    case .keyMismatch, .superseded, .tooManyKeys, .jobRefused, .joinRefused, .notStaged:
       guard let refusal = outcome.refusal(table: operation.table) else { preconditionFailure("these are refusals") }
       return Reply(problem(refusal, of: operation))
     case .row(let row): return reply(row, to: operation)
@@ -323,7 +339,7 @@ extension Node {
     case .tooManyTables: return Reply(Problem(.tooLarge, "The limit of tables is reached. Drop one first."))
     case .tooManyNodes:
       return Reply(Problem(.tooLarge, "The limit of recorded nodes is reached. Use the number of a removed one."))
-    case .advanced, .expired, .reshaped, .cutWanted, .jobSet, .malformed:
+    case .advanced, .expired, .reshaped, .cutWanted, .jobSet, .partStaged, .partApplied, .malformed:
       return Reply(Problem(.internalError, "The command was not understood. Please report this with the request id."))
     }
   }

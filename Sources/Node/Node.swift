@@ -36,7 +36,8 @@
 //    applied only when committed, committed only when a majority has it durably.
 // 2. A request is answered exactly once, by its deadline (plus one bucket of the wheel).
 // 3. After `.appended` (or `.forwarded`, for writes) the only refusals are ones that say `unknown`.
-// 4. A command is applied whole or waits for a page; nothing is read or frozen in the middle of one.
+// 4. A command is applied whole or waits for a page; nothing is read or frozen in the middle of one, and nothing is read
+//    in the middle of the entry that writes a staged batch.
 // 5. After a fault of the disk the node sends, acknowledges and answers nothing that could depend on it.
 // 6. A checkpoint names an applied index only after the log through it is durable here.
 // 7. Commands stand in a shard's log in the order of their timestamps.
@@ -70,6 +71,7 @@ package final class Node {
   var routing = Routing()
   var oracle = TimestampOracle()
   var stamping = Stamping()
+  var staged = StagedWrites()
   var signs = SignsOfLife()
   var requests: RequestTable
   var wheel: DeadlineWheel
@@ -277,6 +279,7 @@ package final class Node {
     if recovery.areTablesUntold { recoverTables() }
     leadSystem()
     if now >= routing.dueAt { routeAgain() }
+    if !staged.isEmpty { goOnStaging() }
     forEachTouched {
       proposeWithinWindow($0)
       proposeAdvance($0)
@@ -341,6 +344,8 @@ package struct NodeStatistics: Sendable {
   package var overloaded: UInt64 = 0
   /// Times that writes of a shard began to wait for room in its window.
   package var writesHeldBack: UInt64 = 0
+  /// Batches that went into the log in parts.
+  package var batchesStaged: UInt64 = 0
   package var deadlinesMissed: UInt64 = 0
   package var leaderChanges: UInt64 = 0
   package var checkpoints: UInt64 = 0

@@ -1,6 +1,7 @@
 import Placement
 import Primitives
 import Raft
+import Tables
 
 /// What a node is told at start and never changes.
 package struct NodeSettings: Sendable {
@@ -119,6 +120,10 @@ package struct NodeLimits: Sendable {
   /// The outcome of a write with an idempotency key is kept at least so long, in at most so many bytes of each shard.
   package var idempotencyTime = Nanoseconds.seconds(24 * 3600)
   package var idempotencyBytesMax: UInt64 = 1 << 30
+  /// A batch of more operations is staged, in parts of so many.
+  package var partOperations = TableLimits.partOperationsMax
+  /// Bytes of such batches, encoded, that are under way or wait for their turn; or they are one.
+  package var stagedBytesMax = TableLimits.batchBytesMax * 3 / 2
   /// Rows and outcomes of writes in one command of a merge.
   package var mergeEntriesMax = 128
   /// Deadlines of clients are cut to this.

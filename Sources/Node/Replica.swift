@@ -18,6 +18,8 @@ final class Replica {
   var isNotedAsMoving = false
   var scheduledAt = Instant.never
   var claim = RoomClaim()
+  /// The next entry is applied in part, and is that of a staged batch, or may be, after a start: nothing is read until its end.
+  var isInBatch: Bool
   /// Its table is gone: nothing is done for it any more.
   var isGone = false
 
@@ -116,7 +118,7 @@ final class Replica {
     self.checkpointed = checkpointed.map(CheckpointedReplica.init)
     appliedIndex = record.appliedIndex
     appliedTerm = record.appliedTerm
-    resumeOrdinal = record.appliedOrdinal
+    (resumeOrdinal, isInBatch) = (record.appliedOrdinal, record.appliedOrdinal > 0)
     presentVersion = record.presentVersion
     isVacant = record.isVacant
     stateHash = record.appliedOrdinal == 0 && !isVacant ? record.totals.stateHash : nil
@@ -208,7 +210,7 @@ final class Replica {
       committed.removeAll()
     }
     backlog.clear()
-    (cursor, ahead, resumeOrdinal) = (nil, nil, 0)
+    (cursor, ahead, resumeOrdinal, isInBatch) = (nil, nil, 0, false)
   }
 
   /// Gives back memory that the next request would use again.

@@ -45,6 +45,8 @@ enum RequestStage: Equatable {
   case waitingForFreshness
   /// Runs again when the page has come.
   case waitingForPage(PageID)
+  /// A large batch waits for its turn, or for its next step. Nothing was executed.
+  case waitingToStage
   /// Its command is in the entry that the end of the turn proposes, if the node does not fail before. Nothing was executed yet.
   case batched
   /// Its command is in the log of this leader: from here only its result says what became of it.
@@ -63,6 +65,13 @@ enum RequestStage: Equatable {
   case waitingForTable(TableID)
   /// The table is dropped, and not gone yet.
   case waitingForRemoval(TableID)
+
+  var isProposed: Bool {
+    switch self {
+    case .batched, .appended: true
+    default: false
+    }
+  }
 
   /// What a missed deadline means for the request.
   func mayHaveExecuted(write: Bool) -> Bool {

@@ -38,6 +38,8 @@ struct Client {
   var snapshot: Timestamp?
   /// The key that it asked a follower for.
   var followed: Int?
+  /// It has asked for `Workload.pair`.
+  var readsPair = false
   /// The last version seen of each key.
   var versions: [Timestamp?]
 
@@ -94,6 +96,14 @@ enum Workload {
 
   static func keyName(_ key: Int) -> String { "key-\(key)" }
   static func path(_ key: Int) -> RowPath { RowPath(table: table, key: Array(keyName(key).utf8)) }
+
+  /// Rows that are only written together. No split parts keys that agree for so long.
+  static let pair = ["a", "b"].map { String(repeating: "p", count: 300) + $0 }
+
+  static func batch(_ rows: [(key: String, value: UInt64)]) -> [UInt8] {
+    let puts = rows.map { #"{"op":"put","table":"\#(table)","key":"\#($0.key)","row":{"v":\#($0.value)}}"# }
+    return Array(#"{"operations":[\#(puts.joined(separator: ","))]}"#.utf8)
+  }
 
   static let padByte = UInt8(ascii: "x")
 

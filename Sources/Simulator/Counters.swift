@@ -23,7 +23,7 @@ package struct SimulationCounters: Sendable {
 enum InterestingState: Int, CaseIterable {
   case crashInCheckpoint, tornWrite, checkpointInEntry, applyWaits, applyGoesOn, entryInParts, startOnPartOfTheLog
   case leaderDeposed, logCutOff, logReadBack, segmentReused
-  case nodeFailed, cleanStop, duplicate, heldBack
+  case nodeFailed, cleanStop, duplicate, heldBack, batchStaged
   case followerRead, answerReplayed, doubtResolved, redirected
   case snapshotRead, snapshotTooOld, keptRead, keptGivenUp
   case segmentRefused, growthRefused, writesRefused
@@ -41,8 +41,10 @@ enum InterestingState: Int, CaseIterable {
     .overloaded,
   ]
 
-  /// Only splits and merges lead there.
-  static let ofPlacement: [InterestingState] = [.shardSplit, .shardsMerged, .reshapeGivenUp, .staleRoute, .splitMissed]
+  /// Only seeds with placement lead there.
+  static let ofPlacement: [InterestingState] = [
+    .shardSplit, .shardsMerged, .reshapeGivenUp, .staleRoute, .splitMissed, .batchStaged,
+  ]
 
   var name: String {
     switch self {
@@ -69,6 +71,7 @@ enum InterestingState: Int, CaseIterable {
     case .cleanStop: "node closed in order"
     case .duplicate: "payload delivered twice"
     case .heldBack: "writes that wait for room in their shard's window"
+    case .batchStaged: "batch that goes into the log in parts"
     case .segmentRefused: "no room for a log segment"
     case .growthRefused: "no room for a longer page file"
     case .writesRefused: "writes refused for want of room"

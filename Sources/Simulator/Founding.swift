@@ -141,6 +141,7 @@ extension Simulation {
     limits.compareEvery = 16
     limits.idempotencyTime = traits.idempotencyTime
     if traits.appliesSlowly { limits.applyBytesMax = 1 }
+    if traits.stagesBatches { limits.partOperations = 1 }
     if traits.hasNarrowWindow { limits.windowBytes = options.seed % 2 == 0 ? 1 : 400 }
     if traits.startsOnPartOfTheLog {
       (limits.recoveredBytesMax, limits.backlogReadBytes) = (Int(options.seed % 2) << 12, 700)

@@ -126,9 +126,10 @@ extension Simulation {
         fail("no request ends in a bug", problem.detail)
       }
       noteKept(reply)
+      if clients[index].readsPair { comparePair(reply) }
       compareMoments(reply, client: index, isScan: waiting.parts.count == traits.keys)
     }
-    (clients[index].snapshot, clients[index].followed) = (nil, nil)
+    (clients[index].snapshot, clients[index].followed, clients[index].readsPair) = (nil, nil, false)
     for (position, part) in waiting.parts.enumerated() {
       let outcome: Outcome =
         if isInDoubt {

@@ -165,6 +165,7 @@ extension Simulation {
     counters.pageMisses += statistics.pageMisses
     counters.states[InterestingState.staleRoute.rawValue] += statistics.staleRoutes
     counters.states[InterestingState.heldBack.rawValue] += statistics.writesHeldBack
+    counters.states[InterestingState.batchStaged.rawValue] += statistics.batchesStaged
     counters.forwarded += statistics.forwarded
     counters.readRounds += statistics.readRounds
     counters.scrubbedPages += statistics.scrubbedPages

@@ -14,6 +14,7 @@ extension Simulation {
       return (.put(path, body: Workload.row(nextValue, padding: 0), .none), [(key, .put(value: nextValue))])
     }
     if let operation = drawTableOperation(index) { return (operation, []) }
+    if traits.stagesBatches, clients[index].random.chance(1, outOf: 5) { return (drawPairOperation(index), []) }
     if clients[index].random.chance(clients[index].habits.moreReads, outOf: 100) {
       return (.get(path, columns: nil), [(key, .get)])
     }
@@ -73,15 +74,31 @@ extension Simulation {
   private func drawBatch(_ index: Int, first: Int) -> (ClientOperation, [(key: Int, call: Call)]) {
     let second = (first + 1 + Int(clients[index].random.below(UInt64(traits.keys - 1)))) % traits.keys
     var calls: [(key: Int, call: Call)] = []
-    var texts: [String] = []
+    var rows: [(key: String, value: UInt64)] = []
     for key in [first, second] {
       nextValue += 1
       calls.append((key, .put(value: nextValue)))
-      texts.append(
-        "{\"op\":\"put\",\"table\":\"\(Workload.table)\",\"key\":\"\(Workload.keyName(key))\",\"row\":{\"v\":\(nextValue)}}"
-      )
+      rows.append((Workload.keyName(key), nextValue))
     }
-    return (.batch(body: Array("{\"operations\":[\(texts.joined(separator: ","))]}".utf8)), calls)
+    return (.batch(body: Workload.batch(rows)), calls)
+  }
+
+  /// Two rows get the same value, or are read: at the leader, or wherever the client is.
+  private func drawPairOperation(_ index: Int) -> ClientOperation {
+    guard clients[index].random.chance(2, outOf: 3) else {
+      nextValue += 1
+      return .batch(body: Workload.batch(Workload.pair.map { ($0, nextValue) }))
+    }
+    clients[index].readsPair = true
+    let lookup = ClientOperation.lookup(body: Array(#"{"table":"\#(Workload.table)","keys":\#(Workload.pair)}"#.utf8))
+    return clients[index].random.chance(1, outOf: 3) ? lookup : .follower(lookup)
+  }
+
+  func comparePair(_ reply: NodeReply) {
+    guard reply.problem == nil else { return }
+    let behind = Workload.firstRange(of: Array(Workload.pair[1].utf8), in: reply.body[...]) ?? reply.body.count
+    let values = [reply.body[..<behind], reply.body[behind...]].map(Workload.value)
+    if let found = checkBatchAtomicity(group: ["first", "second"], values: values) { fail(found.rule, found.detail) }
   }
 
   /// What a reply says about one key's share of the request.

@@ -35,6 +35,8 @@ struct Traits {
   var appliesSlowly: Bool
   /// A table has one entry under way at a time, or few: commands wait in front of the log.
   var hasNarrowWindow: Bool
+  /// Each row of a batch is staged as a part of its own.
+  var stagesBatches: Bool
   /// Turns are long, and entries hold several commands.
   var isBusy: Bool
   var turnMicrosecondsMax: UInt64 { isBusy || appliesSlowly ? 4000 : 60 }
@@ -67,6 +69,7 @@ struct Traits {
     hasLeases = seed % 13 != 12
     hasPlacement = (options.placement ?? (seed % 17 % 2 == 1)) && !options.killsLeaders && options.scenario == nil
     hasLabels = hasPlacement && seed % 31 < 8
+    stagesBatches = hasPlacement && seed % 41 % 2 == 0
     autoSplits = seed % 19 < 6
     tablesMax = seed % 25 == 7 ? 300 : seed % 3 == 2 ? 5 : 0
     hasIdempotencyKeys = seed % 11 < 5

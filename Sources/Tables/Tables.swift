@@ -31,6 +31,7 @@
 // - *Command* and *Reply*: binary, with a format version. (`Commands/`)
 // - *Span*: the keys that a shard has. *Job*: a split, merge or move, as the catalog has it. (`Shards/`)
 // - *Idempotency record*: the outcome of a write that may be sent again. (`Idempotency/`)
+// - *Staged batch*: one that is too large for a command, in parts. (`Batches/`)
 //
 // The byte layouts stand in Docs/Formats-tables.md; golden-bytes tests fail when they change.
 //
@@ -56,11 +57,14 @@ package enum TableLimits {
   package static let rowBytesMax = 1 << 20
   package static let columnsMax = 1000
   package static let nameBytesMax = 63
-  package static let batchOperationsMax = 1000
+  package static let batchOperationsMax = 10_000
   /// Bytes of an encoded batch.
-  package static let batchBytesMax = 1 << 20
-  /// Bytes of the rows that a batch finds and of those that it makes, together: all of them are in memory at a time.
-  package static let batchRowBytesMax = 8 << 20
+  package static let batchBytesMax = 16 << 20
+  /// Operations of a batch that one command runs, and their bytes. A larger batch is staged in parts.
+  package static let partOperationsMax = 1000
+  package static let partBytesMax = 1 << 20
+  /// Bytes of the rows that they find and of those that they make, together: all of them are in memory at a time.
+  package static let partRowBytesMax = 8 << 20
   /// Bytes of any command: a row of the largest size with its key.
   package static let commandBytesMax = rowBytesMax + keyBytesMax + 1024
   /// Bytes of an encoded table description.

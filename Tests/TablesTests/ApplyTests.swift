@@ -221,11 +221,11 @@ import Testing
     check(batch("{\"op\":\"delete\",\"op\":\"delete\",\"table\":\"simple\",\"key\":\"a\"}"), .invalidJSON, operation: 0)
     check(batch("{\"op\":\"delete\",\"table\":\"simple\",\"key\":\"a\",\"ttl\":1}"), .invalidArgument, operation: 0)
     check(batch("{\"op\":\"delete\",\"table\":\"simple\",\"key\":\"a}"), .invalidJSON, operation: 0)
-    let many = Array(repeating: good, count: 1001).joined(separator: ",")
-    check("{\"operations\":[\(many)]}", .tooLarge, limit: 1000)
-    let value = String(repeating: "x", count: 400_000)
+    let many = Array(repeating: good, count: 10_001).joined(separator: ",")
+    check("{\"operations\":[\(many)]}", .tooLarge, limit: 10_000)
+    let value = String(repeating: "x", count: 1_000_000)
     let put = "{\"op\":\"put\",\"table\":\"simple\",\"key\":\"a\",\"row\":{\"v\":\"\(value)\"}}"
-    check(batch(put, put, put), .tooLarge, operation: 2, limit: 1 << 20)
+    check(batch(Array(repeating: put, count: 17).joined(separator: ",")), .tooLarge, operation: 16, limit: 16 << 20)
   }
 
   // MARK: The catalog

@@ -165,6 +165,7 @@ struct Shard {
         totals.history.records += 1
         totals.history.bytes += UInt64(key.count + value.count)
       }
+      if key[0] >= IdempotencyRecord.ofRowKind { totals.idempotency.bytes += UInt64(key.count + value.count) }
       totals.stateHash &+= key.withBytes { key in value.withBytes { entryHash(key: key, value: $0) } }
     }
     #expect(totals == machine.totals)

@@ -324,6 +324,21 @@ class A2_Rows(Case):
         self.assertEqual([failed.json[field] for field in ("operation", "table", "key")], [1, "t", "b2"])
         self.assertEqual(self.ask("GET", "/v1/tables/t/rows/b1").status, 200)
 
+    def test_a_batch_at_the_limits_is_all_or_nothing(self):
+        keys = [f"large{number:05}" for number in range(10_000)]
+        puts = [{"op": "put", "table": "t", "key": key, "row": {"r": 1, "s": "x" * 1500}} for key in keys]
+        slow = {"fs-timeout-ms": "60000"}
+        once = {**slow, "idempotency-key": "large"}
+        done = self.ask("POST", "/v1/batch", {"operations": puts}, once, node=2)
+        self.assertEqual(done.status, 200, done.body[:300])
+        self.assertEqual(done.json["results"], [{"status": 201, "etag": done.json["results"][0]["etag"]}] * 10_000)
+        self.assertEqual(self.ask("POST", "/v1/batch", {"operations": puts}, once, node=3).json, done.json)
+        deletes = [{"op": "delete", "table": "t", "key": key} for key in keys]
+        failed = self.expect(404, "row-not-found", "POST", "/v1/batch", {"operations": deletes[:-1] + deletes[:1]}, slow)
+        self.assertEqual([failed.json[field] for field in ("operation", "key")], [9999, keys[0]])
+        self.assertEqual(self.ask("POST", "/v1/batch", {"operations": deletes}, slow).status, 200)
+        self.assertEqual(self.ask("GET", "/v1/tables/t/rows?start=large&end=largf").json["rows"], [])
+
     def test_scans_page_by_page_and_as_a_stream(self):
         for number in range(25):
             operations = [{"op": "put", "table": "pairs", "key": [f"s{number:02}", row], "row": {}} for row in range(100)]
@@ -423,8 +438,7 @@ class A3_BadInput(Case):
         self.expect(413, "too-large", "PUT", "/v1/tables/t/rows/a", b" " * ((16 << 20) + 1))
         put = {"op": "put", "table": "t", "key": "a", "row": {"r": 1}}
         self.expect(413, "too-large", "POST", "/v1/batch", {"operations": [put] * 1001})
-        big = {**put, "row": {"r": 1, "s": "x" * 300_000}}
-        self.expect(413, "too-large", "POST", "/v1/batch", {"operations": [dict(big, key=f"b{i}") for i in range(5)]})
+        self.expect(413, "too-large", "POST", "/v1/batch", {"operations": [dict(put, key=f"b{i}") for i in range(10_001)]})
         self.expect(413, "too-large", "GET", "/v1/tables", headers={"x-filler": "x" * 20_000})
         self.assertIn(self.ask("GET", "/v1/tables/t/rows?limit=10001").code, ("invalid-argument", "too-large"))
 

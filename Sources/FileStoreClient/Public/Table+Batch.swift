@@ -16,7 +16,7 @@ extension FileStore.Table {
     }
   }
 
-  /// Up to 1 000 operations, each of which sees what those before it did. An error's problem names the `operation` that failed.
+  /// Up to 10 000 operations, each of which sees what those before it did. An error's problem names the `operation` that failed.
   /// Rows of several shards are refused with `cross-shard`: see `batchByShard`.
   /// - Returns: for each operation the row's version, where the answer has one: after every put and patch.
   @discardableResult

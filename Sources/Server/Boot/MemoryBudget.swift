@@ -106,7 +106,9 @@ struct MemoryBudget: Equatable {
       Part(
         name: "log",
         bytes: entries + Self.journalBytes + disk.logBytesMax / Self.logEntryBytes * Self.logPlaceBytes),
-      Part(name: "requests", bytes: bodyBytes + requestBytes + Self.requestTableBytes),
+      Part(
+        name: "requests", bytes: bodyBytes + requestBytes + UInt64(NodeLimits().stagedBytesMax) + Self.requestTableBytes
+      ),
       Part(name: "answers", bytes: 2 * answerBytes + waitingBytes),
       Part(name: "connections", bytes: connections * Self.connectionBytes),
       Part(name: "peers", bytes: peers * (Self.raftMessageBytes + linkBytes + UInt64(LinkFrame.payloadBytesMax))),

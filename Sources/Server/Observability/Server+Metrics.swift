@@ -44,6 +44,7 @@ extension Server {
     page.counter("overloaded_total", "Requests refused by the node for want of room.", statistics.overloaded)
     page.counter(
       "writes_held_back_total", "Times that a flooded shard's writes began to wait.", statistics.writesHeldBack)
+    page.counter("batches_staged_total", "Batches that went into the log in parts.", statistics.batchesStaged)
     page.counter("deadlines_missed_total", "Requests whose deadline passed.", statistics.deadlinesMissed)
     page.counter("leader_changes_total", "Times that this node began to lead.", statistics.leaderChanges)
     page.counter("checkpoints_total", "Checkpoints finished.", statistics.checkpoints)

@@ -8,6 +8,7 @@ extension ShardMachine {
   package func missingPages(
     for command: UnsafeRawBufferPointer, store: Store, limit: Int = 64
   ) -> [PageMissing] {
+    if Self.runsPart(command) { return missingPages(ofPart: command[2], store, limit) }
     let once = OnceView(command)
     var reader = ByteReader(once?.write ?? command)
     var result: [PageMissing] = []
@@ -19,13 +20,40 @@ extension ShardMachine {
       var count: UInt16 = 1
       if kind == CommandKind.batch.rawValue { count = try reader.read() }
       guard kind == CommandKind.batch.rawValue || kind == CommandKind.operation.rawValue else { return [] }
-      for _ in 0..<count where result.count < limit {
-        let key = try OperationView(from: &reader).stateKey
-        if key.count > StateKey.bytesMax { return result }
-        if let page = missing(key, store), !result.contains(page) { result.append(page) }
-      }
+      for _ in 0..<count where result.count < limit { try addMissing(&reader, store, to: &result) }
     } catch { return result }
     return result
+  }
+
+  /// Whether the command checks or writes a part of a staged batch. Its rows cannot be looked for before that is staged.
+  package static func runsPart(_ command: UnsafeRawBufferPointer) -> Bool {
+    command.count > 2 && (command[1] == CommandKind.checkPart.rawValue || command[1] == CommandKind.writePart.rawValue)
+  }
+
+  private func missingPages(ofPart part: UInt8, _ store: Store, _ limit: Int) -> [PageMissing] {
+    let staged: [UInt8]?
+    do throws(PageMissing) {
+      staged = try StagedKey.part(part).withBytes { (key) throws(PageMissing) in
+        try store.get(shard, key).map(Array.init)
+      }
+    } catch { return [error] }
+    var result: [PageMissing] = []
+    try? staged?.withBytes { (value) throws(DecodeError) in
+      var reader = ByteReader(value, offset: StagedKey.countOffset)
+      for _ in 0..<(try reader.read(UInt16.self)) where result.count < limit {
+        _ = try reader.read(UInt16.self)
+        try addMissing(&reader, store, to: &result)
+      }
+    }
+    return result
+  }
+
+  /// Of the next operation.
+  private func addMissing(_ reader: inout ByteReader, _ store: Store, to pages: inout [PageMissing]) throws(DecodeError)
+  {
+    let key = try OperationView(from: &reader).stateKey
+    guard key.count <= StateKey.bytesMax else { throw .invalid("a key over its limit") }
+    if let page = missing(key, store), !pages.contains(page) { pages.append(page) }
   }
 
   /// Bytes of the rows that the patches of `command` find. One that cannot be looked up at once counts as the longest.

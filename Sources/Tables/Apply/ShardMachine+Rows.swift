@@ -20,7 +20,7 @@ extension ShardMachine {
     room.staging.isBatch = true
     for index in 0..<Int(count) {
       guard let view = operationView(&reader) else { return abandoned(.malformed) }
-      let outcome = span.isPristine || span.holds(view.key) ? try stage(view, version, store) : .otherShard
+      let outcome = try stageInBatch(view, version, store)
       guard outcome.isSuccess else { return abandoned(.batchFailed(operation: index, outcome)) }
       outcomes.append(outcome)
     }
@@ -28,12 +28,16 @@ extension ShardMachine {
     return .batch(outcomes)
   }
 
+  func stageInBatch(_ view: OperationView, _ version: Timestamp, _ store: Store) throws(PrepareFailure) -> RowOutcome {
+    span.isPristine || span.holds(view.key) ? try stage(view, version, store) : .otherShard
+  }
+
   private func abandoned(_ reply: Reply) -> Reply {
     room.staging.abandon(totals.history)
     return reply
   }
 
-  private func operationView(_ reader: inout ByteReader) -> OperationView? {
+  func operationView(_ reader: inout ByteReader) -> OperationView? {
     do throws(DecodeError) { return try OperationView(from: &reader) } catch { return nil }
   }
 
@@ -85,7 +89,7 @@ extension ShardMachine {
         throw .missing(error)
       }
     }
-    return room.staging.rowBytes <= TableLimits.batchRowBytesMax
+    return room.staging.rowBytes <= TableLimits.partRowBytesMax
   }
 
   private func put(

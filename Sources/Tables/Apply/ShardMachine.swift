@@ -109,6 +109,10 @@ package final class ShardMachine {
     switch kind {
     case .operation: return try operation(&reader, version, store)
     case .batch: return try batch(&reader, version, store)
+    case .stagePart: return try stagePart(&reader, version, store)
+    case .checkPart: return try checkPart(&reader, version, store)
+    case .concludeBatch: return try concludeBatch(version, store)
+    case .writePart: return try writePart(&reader, version, store)
     case .createTable: return try createTable(&reader, version, store)
     case .dropTable: return try dropTable(&reader, version, store)
     case .removeTable: return try removeTable(&reader, version, store)

@@ -56,8 +56,8 @@ struct Staging {
   var idempotency = IdempotencyTotals()
   /// More of the history is due to be dropped.
   var isHistoryUnfinished = false
-  /// Versions that this command keeps, and what they add to the state hash.
-  private var keptCount: UInt16 = 0
+  /// The ordinal of the next version that this command keeps, and what those before add to the state hash.
+  var keptCount: UInt16 = 0
   private(set) var keptHash: UInt64 = 0
   /// Something was prepared, whether or not it stays staged.
   private(set) var isStoreTouched = false

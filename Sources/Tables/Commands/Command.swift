@@ -4,7 +4,8 @@ import Primitives
 //
 //     format     1        1
 //     kind       1        1 operation, 2 batch, 3 create table, 4 drop table, 5 remove table, 6 revoke, 7 advance, 8 set node,
-//                         9 pin, 10 release, 11 close, 12 hold, 13 once, 14 expire, 15 job, 16 reshape, 17 join
+//                         9 pin, 10 release, 11 close, 12 hold, 13 once, 14 expire, 15 job, 16 reshape, 17 join,
+//                         18 stage part, 19 check part, 20 conclude batch, 21 write part
 //
 //     operation:          one operation
 //     batch:     2, …     count, so many operations
@@ -20,11 +21,16 @@ import Primitives
 //     close:              nothing
 //     hold:      4        milliseconds that all versions are kept from here on
 //     once:      16, 8, 4, 8, …  name, sequence, milliseconds that the outcome is kept, bytes that all records may have; a whole
-//                         command of the kind operation or batch
+//                         command of the kind operation, batch or conclude batch
 //     expire:    4        milliseconds that have passed
 //     job:       8, …     its id, 0 to begin one; its row of `fs_jobs`, sized
 //     reshape:   …        a `Reshape`
 //     join:      …        as set node; then the token's serial and the public key, both sized
+//     stage:     1, 4, 8, 2, …  part, milliseconds that it is kept, the batch's fingerprint, count; of each operation its position
+//                         (2) and the operation
+//     check:     1, 1, 2, 8  part, parts, operations of the batch, its fingerprint
+//     conclude:  2, …, 8  operations of the batch, a check of its first row, its fingerprint
+//     write:     1, 1     part, parts
 //
 //     an operation:
 //     op         1        1 put, 2 patch, 3 delete, 4 check
@@ -56,6 +62,10 @@ enum CommandKind: UInt8 {
   case job = 15
   case reshape = 16
   case join = 17
+  case stagePart = 18
+  case checkPart = 19
+  case concludeBatch = 20
+  case writePart = 21
 }
 
 package enum OperationKind: UInt8, Sendable, CaseIterable {
@@ -125,10 +135,10 @@ struct OperationView {
 extension OperationView {
   /// The first operation of a command that holds one or many; nil otherwise.
   init?(first command: UnsafeRawBufferPointer) {
-    guard command.count > 4, let kind = CommandKind(rawValue: command[1]), kind == .operation || kind == .batch else {
-      return nil
-    }
-    var reader = ByteReader(command, offset: kind == .batch ? 4 : 2)
+    guard command.count > 4, let kind = CommandKind(rawValue: command[1]),
+      kind == .operation || kind == .batch || kind == .concludeBatch
+    else { return nil }
+    var reader = ByteReader(command, offset: kind == .operation ? 2 : 4)
     do throws(DecodeError) { try self.init(from: &reader) } catch { return nil }
   }
 

@@ -14,6 +14,9 @@ package struct CommandWriter {
 
   /// What the store may ask for to keep its outcome; and what has to stay free for `expire`, since with a key even a delete takes room.
   private var recordPages = 0
+  private static let pagesOfRecordMax = 20 + pagesOfOwnMax
+  private var isBatch = false
+  private var hasDeletes = false
 
   package init() {}
 
@@ -23,7 +26,7 @@ package struct CommandWriter {
   /// its rows fill; but it asks for the worst case, in which each row splits every level of the tree. Where older versions are kept,
   /// a row that goes leaves its last one and two notes of that behind.
   package func pagesMax(keepingHistory: Bool) -> Int {
-    let perRow = keepingHistory ? (takesIn ? 12 : 20) : (takesIn ? 8 : 3)
+    let perRow = keepingHistory ? (takesIn && !hasDeletes ? 12 : 20) : (takesIn ? 8 : 3)
     return 16 + recordPages + operations * perRow + bytes.count / 8192
   }
   /// The same of the cluster's own commands, whose rows are neighbours.
@@ -72,6 +75,7 @@ package struct CommandWriter {
     operations += 1
     if kind == .put || kind == .patch { takesIn = true }
     if kind == .patch { hasPatches = true }
+    if kind == .delete { hasDeletes = true }
     appendOperation(kind, condition, schema: table.schema, to: &bytes)
     let start = bytes.count
     bytes.appendLittleEndian(UInt16(0))
@@ -99,6 +103,7 @@ package struct CommandWriter {
   /// The body of `POST /v1/batch`: `{"operations":[…]}`. A refusal names the operation.
   package mutating func batch(json: UnsafeRawBufferPointer, catalog: Catalog) throws(Refusal) {
     begin(.batch)
+    if json.count > TableLimits.partBytesMax { bytes.reserveCapacity(json.count) }
     let countOffset = bytes.count
     bytes.appendLittleEndian(UInt16(0))
     var scanner = JSONScanner(json)
@@ -145,6 +150,60 @@ package struct CommandWriter {
     return table
   }
 
+  // MARK: Staged batches
+
+  /// What stands in `bytes` is a batch of more operations or bytes than a command may have.
+  package func needsStaging(partOperations: Int) -> Bool {
+    isBatch && (operations > partOperations || bytes.count > TableLimits.partBytesMax)
+  }
+
+  /// Such a batch, in parts; `bytes` gives its memory back.
+  package mutating func takeBatch(partOperations: Int) throws(Refusal) -> StagedBatch {
+    defer { bytes = [] }
+    return try StagedBatch(bytes, hasDeletes: hasDeletes, partOperations: partOperations)
+  }
+
+  /// Puts a part into the tree, for at least so many milliseconds of `expire` commands.
+  package mutating func stage(part: Int, of batch: StagedBatch, keepMilliseconds: UInt32) {
+    begin(.stagePart)
+    bytes.append(UInt8(part))
+    bytes.appendLittleEndian(keepMilliseconds)
+    bytes.appendLittleEndian(batch.fingerprint)
+    bytes.appendLittleEndian(UInt16(batch.parts[part].count))
+    for position in batch.parts[part] {
+      bytes.appendLittleEndian(position)
+      bytes.append(contentsOf: batch.command[batch.operations[Int(position)]])
+    }
+    (takesIn, operations) = (true, 2)
+  }
+
+  /// For the last entry, which has a check of each part, the conclusion and a write of each part, one behind the other.
+  package mutating func check(part: Int, of batch: StagedBatch) {
+    begin(.checkPart)
+    bytes += [UInt8(part), UInt8(batch.parts.count)]
+    bytes.appendLittleEndian(UInt16(batch.operations.count))
+    bytes.appendLittleEndian(batch.fingerprint)
+  }
+
+  /// Its reply is that of the batch. `pagesMax` is that of the largest command of its entry.
+  package mutating func conclude(_ batch: StagedBatch) {
+    begin(.concludeBatch)
+    bytes.appendLittleEndian(UInt16(batch.operations.count))
+    appendOperation(.check, .none, schema: 0, to: &bytes)
+    bytes.appendLittleEndian(UInt16(batch.firstKey.count))
+    bytes += batch.firstKey
+    bytes.appendLittleEndian(UInt32(0))
+    bytes.appendLittleEndian(batch.fingerprint)
+    bytes.insert(contentsOf: batch.command[..<batch.onceBytes], at: 0)
+    (takesIn, operations, recordPages) = (true, batch.parts.map(\.count).max() ?? 0, Self.pagesOfRecordMax)
+    hasDeletes = batch.hasDeletes
+  }
+
+  package mutating func write(part: Int, of batch: StagedBatch) {
+    begin(.writePart)
+    bytes += [UInt8(part), UInt8(batch.parts.count)]
+  }
+
   // MARK: Exactly once
 
   /// The operation or batch in `bytes` is to take effect once. Its outcome is kept for so many milliseconds; it is refused while the
@@ -157,7 +216,7 @@ package struct CommandWriter {
     header.appendLittleEndian(keepMilliseconds)
     header.appendLittleEndian(bytesMax)
     bytes.insert(contentsOf: header, at: 0)
-    recordPages = 20 + Self.pagesOfOwnMax
+    recordPages = Self.pagesOfRecordMax
   }
 
   /// So many milliseconds have passed: outcomes that were kept long enough go. To be repeated while the reply says that more is due.
@@ -291,11 +350,11 @@ package struct CommandWriter {
   }
 
   private mutating func begin(_ kind: CommandKind) {
-    bytes.removeAll(keepingCapacity: true)
+    bytes.removeAll(keepingCapacity: bytes.capacity <= 4 * TableLimits.partBytesMax)
     bytes.append(CommandFormat.version)
     bytes.append(kind.rawValue)
     (operations, recordPages) = (0, 0)
     takesIn = kind == .createTable || kind == .pin
-    hasPatches = false
+    (hasPatches, hasDeletes, isBatch) = (false, false, kind == .batch)
   }
 }

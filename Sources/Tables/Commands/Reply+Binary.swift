@@ -111,6 +111,9 @@ extension Reply {
     case .jobSet(let id): writer.write(31 as UInt8, id)
     case .jobRefused: writer.write(32 as UInt8)
     case .joinRefused: writer.write(33 as UInt8)
+    case .partStaged: writer.write(34 as UInt8)
+    case .partApplied: writer.write(35 as UInt8)
+    case .notStaged: writer.write(36 as UInt8)
     }
   }
 
@@ -165,6 +168,9 @@ extension Reply {
     case 31: self = .jobSet(try reader.read())
     case 32: self = .jobRefused
     case 33: self = .joinRefused
+    case 34: self = .partStaged
+    case 35: self = .partApplied
+    case 36: self = .notStaged
     default: throw .invalid("an unknown reply")
     }
   }

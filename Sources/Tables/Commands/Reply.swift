@@ -88,12 +88,13 @@ package enum RowOutcome: Hashable, Sendable {
       case .rowTooLarge(let count):
         "The row would be \(count) bytes long, the limit is \(TableLimits.rowBytesMax): store less in it."
       case .batchTooLarge:
-        "The rows that a batch finds and makes have \(TableLimits.batchRowBytesMax) bytes at most together: split it."
+        "The rows that \(TableLimits.partOperationsMax) operations of a batch find and make have at most "
+          + "\(TableLimits.partRowBytesMax) bytes together: split it."
       default: "The command could not be read: this is a bug, please report it with the request id."
       }
     var refusal = Refusal(refusalCode, detail, table: table, operation: operation)
     if case .rowTooLarge = self { refusal.limit = TableLimits.rowBytesMax }
-    if case .batchTooLarge = self { refusal.limit = TableLimits.batchRowBytesMax }
+    if case .batchTooLarge = self { refusal.limit = TableLimits.partRowBytesMax }
     return refusal
   }
 }
@@ -105,6 +106,10 @@ package enum Reply: Hashable, Sendable {
   case batch([RowOutcome])
   /// The first operation that failed, from zero; nothing was changed.
   case batchFailed(operation: Int, RowOutcome)
+  /// Of a staged batch: a part is in the tree; a part is checked, or written.
+  case partStaged, partApplied
+  /// Nothing was done: a part of the batch was not there.
+  case notStaged
   case tableCreated(TableDescription)
   case tableExists
   /// A table of this name is being dropped.
@@ -153,8 +158,11 @@ package enum Reply: Hashable, Sendable {
     case .row(let outcome): outcome.refusal(table: table)
     case .batchFailed(let operation, let outcome): outcome.refusal(table: table, operation: operation)
     case .batch, .tableCreated, .tableDropped, .tableRemoved, .revoked, .advanced, .nodeSet, .pinned, .released,
-      .closed, .held, .expired, .reshaped, .cutWanted, .jobSet:
+      .closed, .held, .expired, .reshaped, .cutWanted, .jobSet, .partStaged, .partApplied:
       nil
+    case .notStaged:
+      Refusal(
+        .overloaded, "A part of the batch did not reach the log, and nothing was changed: repeat it.", table: table)
     case .wrongShard, .jobRefused:
       Refusal(.conflict, "The shards have changed meanwhile: look again, and repeat it.", table: table)
     case .joinRefused: Refusal(.conflict, "Another node has joined at the same moment: repeat it.")

@@ -6,7 +6,8 @@ import Primitives
 //     state key                                               value
 //     30 | the first row's state key without its kind | name  a record, of a key that is used once
 //     31 | name                                               a record, of a slot
-//     32 | until 8 | version 8                                the state key of a record that is to be looked at then; big-endian
+//     32 | until 8 | version 8                                the state key of a record, or of a staged batch's part, that is to be looked at
+//                                                             then; big-endian
 
 /// What makes a write take effect once, however often it is sent.
 package struct IdempotencyKey: Equatable, Sendable {
@@ -37,7 +38,7 @@ package struct IdempotencyKey: Equatable, Sendable {
 package struct IdempotencyTotals: Equatable, Sendable {
   /// Milliseconds that `expire` commands have counted. It never goes faster than the clocks of the leaders.
   package var clock: UInt64 = 0
-  /// Of keys and values of the kinds 30 to 32.
+  /// Of keys and values of the kinds 30 to 33.
   package var bytes: UInt64 = 0
 
   package init() {}
@@ -63,11 +64,16 @@ struct IdempotencyRecord {
     reply.encode(into: &writer)
     return writer.bytes
   }
+}
+
+extension ShardMachine.Entry {
+  /// Of a record, or of a staged batch's part: both begin with until and version.
+  var until: UInt64 { value.withBytes { $0.littleEndian(0) } }
 
   var expiryKey: [UInt8] {
-    var key = [Self.expiryKind]
+    var key = [IdempotencyRecord.expiryKind]
     key.appendBigEndian(until)
-    key.appendBigEndian(version.rawValue)
+    key.appendBigEndian(value.withBytes { $0.littleEndian(8, as: UInt64.self) })
     return key
   }
 }
@@ -84,9 +90,13 @@ extension IdempotencyRecord {
     guard reader.isAtEnd, reply.isAboutRows else { return nil }
   }
 
-  /// Whether an entry of the tree is a record or its expiry.
+  /// Whether an entry of the tree is a record, something of a staged batch, or an expiry.
   static func isEntry(_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) -> Bool {
-    key.first == expiryKind ? key.count == 17 && isKey(value) : isKey(key) && IdempotencyRecord(value) != nil
+    switch key.first {
+    case expiryKind: key.count == 17 && (isKey(value) || StagedKey.isPart(value))
+    case StagedKey.kind: StagedKey.isEntry(key, value)
+    default: isKey(key) && IdempotencyRecord(value) != nil
+    }
   }
 
   private static func isKey(_ key: UnsafeRawBufferPointer) -> Bool {
@@ -114,7 +124,7 @@ struct OnceView {
   let sequence: UInt64
   let keepMilliseconds: UInt32
   let bytesMax: UInt64
-  /// A whole command: an operation or a batch.
+  /// A whole command: an operation, a batch, or the conclusion of a staged one.
   let write: UnsafeRawBufferPointer
   private let firstRow: UnsafeRawBufferPointer
 

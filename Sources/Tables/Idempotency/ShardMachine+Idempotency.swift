@@ -23,9 +23,7 @@ extension ShardMachine {
     let record = IdempotencyRecord(
       until: totals.idempotency.clock + UInt64(view.keepMilliseconds), version: version, sequence: view.sequence,
       fingerprint: fingerprint, reply: reply)
-    try remember(Entry(key: key, value: record.encoded), inPlaceOf: old?.entry, store)
-    // That of a slot stays where it is, and is moved when it comes: a write changes one entry, not three.
-    if old == nil { try rememberExpiry(of: record, key, store) }
+    try rememberUntilExpired(Entry(key: key, value: record.encoded), inPlaceOf: old?.entry, store)
     return reply
   }
 
@@ -54,8 +52,7 @@ extension ShardMachine {
       old.map({ ($0.record.sequence, $0.record.version) < (new.sequence, new.version) }) ?? true
     else { return }
     new.until = totals.idempotency.clock + min(max(new.until, clock) - clock, UInt64(UInt32.max))
-    try remember(Entry(key: entry.key, value: new.encoded), inPlaceOf: old?.entry, store)
-    if old == nil { try rememberExpiry(of: new, entry.key, store) }
+    try rememberUntilExpired(Entry(key: entry.key, value: new.encoded), inPlaceOf: old?.entry, store)
   }
 
   /// Moves the records' clock on, and drops some of those whose time has passed.
@@ -65,11 +62,14 @@ extension ShardMachine {
     room.staging.idempotency.clock = clock
     let due = try entries(
       IdempotencyRecord.expiryKind, through: Timestamp(clock), max: TableLimits.expireStepsMax, store)
+    var bytes = 0
     for expiry in due.entries {
+      guard bytes < TableLimits.partBytesMax / 2 else { return .expired(isFinished: false) }
       try forget(expiry, store)
       // A tree that is put together of ranges of several moments may have none for it, or two expiries of one.
-      guard let (entry, record) = try record(expiry.value, store) else { continue }
-      if record.until <= clock { try forget(entry, store) } else { try rememberExpiry(of: record, entry.key, store) }
+      guard let entry = try entry(expiry.value, store) else { continue }
+      bytes += entry.byteCount
+      if entry.until <= clock { try forget(entry, store) } else { try rememberExpiry(of: entry, store) }
     }
     return .expired(isFinished: due.isAll)
   }
@@ -85,7 +85,7 @@ extension ShardMachine {
   }
 
   /// As this command sees it.
-  private func entry(_ key: [UInt8], _ store: Store) throws(PrepareFailure) -> Entry? {
+  func entry(_ key: [UInt8], _ store: Store) throws(PrepareFailure) -> Entry? {
     let value = try key.withBytes { (key) throws(PrepareFailure) -> [UInt8]? in
       if let step = room.staging.step(key) { return step.value.map { Array(room.staging.bytes[$0]) } }
       do throws(PageMissing) { return try store.getToWrite(shard, key).map { Array($0) } } catch {
@@ -95,18 +95,30 @@ extension ShardMachine {
     return value.map { Entry(key: key, value: $0) }
   }
 
-  private func rememberExpiry(of record: IdempotencyRecord, _ key: [UInt8], _ store: Store) throws(PrepareFailure) {
-    let expiry = Entry(key: record.expiryKey, value: key)
+  /// The expiry of what was there stays where it is, and is moved when it comes: a write to a slot changes one entry, not three.
+  func rememberUntilExpired(_ entry: Entry, inPlaceOf old: Entry?, _ store: Store) throws(PrepareFailure) {
+    try remember(entry, inPlaceOf: old, store)
+    if old == nil { try rememberExpiry(of: entry, store) }
+  }
+
+  /// An expiry that is not where the entry says finds nothing when it comes.
+  func forgetWithExpiry(_ kept: Entry, _ store: Store) throws(PrepareFailure) {
+    try forget(kept, store)
+    if let expiry = try entry(kept.expiryKey, store) { try forget(expiry, store) }
+  }
+
+  private func rememberExpiry(of kept: Entry, _ store: Store) throws(PrepareFailure) {
+    let expiry = Entry(key: kept.expiryKey, value: kept.key)
     try remember(expiry, inPlaceOf: try entry(expiry.key, store), store)
   }
 
-  private func remember(_ entry: Entry, inPlaceOf old: Entry?, _ store: Store) throws(PrepareFailure) {
+  func remember(_ entry: Entry, inPlaceOf old: Entry?, _ store: Store) throws(PrepareFailure) {
     try note(entry.key, old: old?.hash, store) { $0.append(contentsOf: entry.value) }
     room.staging.idempotency.bytes += UInt64(entry.byteCount)
     room.staging.idempotency.bytes -= UInt64(old?.byteCount ?? 0)
   }
 
-  private func forget(_ entry: Entry, _ store: Store) throws(PrepareFailure) {
+  func forget(_ entry: Entry, _ store: Store) throws(PrepareFailure) {
     try remove(entry, store)
     room.staging.idempotency.bytes -= UInt64(entry.byteCount)
   }

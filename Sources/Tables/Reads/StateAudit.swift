@@ -7,7 +7,7 @@ package struct StateAudit {
   package enum Entry: Equatable {
     /// A row of a table that exists.
     case row(TableID)
-    /// Kept by the history: an older version of a row, a note of one, or the outcome of a write. No row.
+    /// Kept by the history: an older version of a row, a note of one, the outcome of a write, or a part of a batch. No row.
     case history
     /// What no writer writes.
     case wrong(String)
@@ -20,7 +20,7 @@ package struct StateAudit {
   package private(set) var rows: UInt64 = 0
   /// Older versions of rows.
   package private(set) var keptVersions: UInt64 = 0
-  /// What is there for idempotency keys.
+  /// What is there for idempotency keys and staged batches.
   package private(set) var idempotency: (entries: UInt64, bytes: UInt64) = (0, 0)
 
   /// - Parameter catalog: of a table's shard; that of the system's shard is learned from its rows.

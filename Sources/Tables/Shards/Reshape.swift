@@ -80,7 +80,7 @@ extension MergePiece {
       var piece = MergePiece(
         span: try ShardSpan(from: &reader), horizon: Timestamp(try reader.read()), clock: try reader.read())
       piece.isLast = try reader.read(UInt8.self) == 1
-      while !reader.isAtEnd, piece.entries.count < TableLimits.batchOperationsMax {
+      while !reader.isAtEnd, piece.entries.count < TableLimits.partOperationsMax {
         let key = Array(try reader.readSized(limit: StateKey.bytesMax + IdempotencyKey.nameBytes))
         guard (piece.entries.last?.key ?? []).lexicographicallyPrecedes(key) else {
           throw .invalid("entries out of order")

@@ -61,7 +61,7 @@ extension FuzzTarget {
   private static func commandSeeds() -> [[UInt8]] {
     let shard = Shard()
     var writer = CommandWriter()
-    var commands: [[UInt8]] = []
+    var (commands, staged) = ([[UInt8]](), [[UInt8]]())
     do throws(Refusal) {
       writer.createTable(
         try TableDescription.parse(
@@ -74,6 +74,7 @@ extension FuzzTarget {
         commands.append(writer.bytes)
         writer.makeOnce(IdempotencyKey(user: "ada", key: [65]), keepMilliseconds: 5, bytesMax: 1000)
         commands.append(writer.bytes)
+        staged.append(framedCommands(of: try writer.takeBatch(partOperations: 1)))
       }
       writer.expire(elapsed: 5)
       commands.append(writer.bytes)
@@ -90,7 +91,20 @@ extension FuzzTarget {
       writer.removeTable(table.id)
       commands += [drop, framed(drop) + framed(writer.bytes)]
     }
-    return commands.map { framed($0) }
+    return commands.map { framed($0) } + staged
+  }
+
+  private static func framedCommands(of batch: StagedBatch) -> [UInt8] {
+    var (writer, all) = (CommandWriter(), [UInt8]())
+    func add(_ make: (inout CommandWriter) -> Void) {
+      make(&writer)
+      all += framed(writer.bytes)
+    }
+    for part in 0..<batch.partCount { add { $0.stage(part: part, of: batch, keepMilliseconds: 5) } }
+    for part in 0..<batch.partCount { add { $0.check(part: part, of: batch) } }
+    add { $0.conclude(batch) }
+    for part in 0..<batch.partCount { add { $0.write(part: part, of: batch) } }
+    return all
   }
 
   private static func framed(_ command: [UInt8]) -> [UInt8] {

@@ -1,0 +1,102 @@
+import Primitives
+import Store
+
+// The commands of a staged batch. Each does no more than a batch in one command does.
+
+extension ShardMachine {
+  func stagePart(_ reader: inout ByteReader, _ version: Timestamp, _ store: Store) throws(PrepareFailure) -> Reply {
+    guard let part = number(&reader, as: UInt8.self), let keep = number(&reader, as: UInt32.self),
+      reader.remaining >= 10, let rest = try? reader.readBytes(reader.remaining)
+    else { return .malformed }
+    guard !isClosed else { return .batchFailed(operation: 0, .tableNotFound) }
+    var new = Entry(key: StagedKey.part(part), value: [])
+    new.value.reserveCapacity(StagedKey.fingerprintOffset + rest.count)
+    new.value.appendLittleEndian(totals.idempotency.clock + UInt64(keep))
+    new.value.appendLittleEndian(version.rawValue)
+    new.value.append(contentsOf: rest)
+    try rememberUntilExpired(new, inPlaceOf: try entry(new.key, store), store)
+    return .partStaged
+  }
+
+  func checkPart(_ reader: inout ByteReader, _ version: Timestamp, _ store: Store) throws(PrepareFailure) -> Reply {
+    guard let part = number(&reader, as: UInt8.self), let parts = number(&reader, as: UInt8.self), part < parts,
+      let count = number(&reader, as: UInt16.self), let fingerprint = number(&reader, as: UInt64.self), reader.isAtEnd
+    else { return .malformed }
+    let (old, concluding) = (try verdict(store), version + UInt64(parts - part))
+    let none = Reply.batch(Array(repeating: .malformed, count: Int(count)))
+    var verdict = (part > 0 ? old?.verdict : nil) ?? BatchVerdict(version: concluding, reply: none, parts: parts)
+    if verdict.awaits(Int(part), version, parts: parts), let staged = try entry(StagedKey.part(part), store),
+      staged.value.withBytes({ $0.littleEndian(StagedKey.fingerprintOffset) }) == fingerprint
+    {
+      verdict.add(try run(staged, concluding, store))
+      room.staging.abandon(totals.history)
+      verdict.done += 1
+    } else {
+      verdict.reply = .notStaged
+    }
+    try remember(Entry(key: StagedKey.verdict, value: verdict.encoded), inPlaceOf: old?.entry, store)
+    return .partApplied
+  }
+
+  /// What follows its kind is for `OnceView` and `isOfAnotherShard`.
+  func concludeBatch(_ version: Timestamp, _ store: Store) throws(PrepareFailure) -> Reply {
+    guard let (old, verdict) = try verdict(store), verdict.awaits(Int(verdict.parts), version, parts: verdict.parts)
+    else { return .notStaged }
+    guard case .batch(let outcomes) = verdict.reply else { return verdict.reply }
+    guard outcomes.allSatisfy(\.isSuccess) else { return .notStaged }
+    let concluded = BatchVerdict(version: version, reply: .batch([]), parts: verdict.parts, done: verdict.done + 1)
+    try remember(Entry(key: old.key, value: concluded.encoded), inPlaceOf: old, store)
+    return verdict.reply
+  }
+
+  func writePart(_ reader: inout ByteReader, _ version: Timestamp, _ store: Store) throws(PrepareFailure) -> Reply {
+    guard let part = number(&reader, as: UInt8.self), let parts = number(&reader, as: UInt8.self), part < parts,
+      reader.isAtEnd
+    else { return .malformed }
+    let (old, staged) = (try verdict(store), try entry(StagedKey.part(part), store))
+    var verdict = old?.verdict
+    if let staged, let due = verdict, due.awaits(Int(parts) + 1 + Int(part), version, parts: parts) {
+      // They hold as they did, unless the tree is one that is being put together: its hash will tell.
+      if try run(staged, due.version, store).last?.outcome.isSuccess == false { room.staging.abandon(totals.history) }
+      verdict?.done += 1
+    }
+    if let staged { try forgetWithExpiry(staged, store) }
+    guard let old = old?.entry, let verdict else { return .partApplied }
+    if part + 1 == parts {
+      try forget(old, store)
+    } else {
+      try remember(Entry(key: old.key, value: verdict.encoded), inPlaceOf: old, store)
+    }
+    return .partApplied
+  }
+
+  /// Stages the operations of a part, through the first that fails.
+  private func run(_ part: Entry, _ version: Timestamp, _ store: Store) throws(PrepareFailure) -> [(
+    position: Int, outcome: RowOutcome
+  )] {
+    room.staging.isBatch = true
+    return try part.value.withBytes { (value) throws(PrepareFailure) in
+      var reader = ByteReader(value, offset: StagedKey.countOffset)
+      var outcomes: [(position: Int, outcome: RowOutcome)] = []
+      guard let count = number(&reader, as: UInt16.self) else { return [(0, .malformed)] }
+      for _ in 0..<count {
+        guard let position = number(&reader, as: UInt16.self), position < TableLimits.batchOperationsMax,
+          position > outcomes.last?.position ?? -1, let view = operationView(&reader)
+        else { return [(0, .malformed)] }
+        // Parts share their version: what they keep for the history is told apart by this.
+        room.staging.keptCount = position
+        outcomes.append((Int(position), try stageInBatch(view, version, store)))
+        guard outcomes[outcomes.count - 1].outcome.isSuccess else { break }
+      }
+      return outcomes
+    }
+  }
+
+  private func verdict(_ store: Store) throws(PrepareFailure) -> (entry: Entry, verdict: BatchVerdict)? {
+    guard let entry = try entry(StagedKey.verdict, store) else { return nil }
+    guard let verdict = entry.value.withBytes({ BatchVerdict($0) }) else {
+      preconditionFailure("a verdict is what its key says")
+    }
+    return (entry, verdict)
+  }
+}
