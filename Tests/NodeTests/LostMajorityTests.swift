@@ -131,7 +131,7 @@ import struct Tables.NodeRecord
     let (world, old) = try makeWorld(3)
     let new = [try join(world, by: old[0]), try join(world, 5, by: old[0])]
     let lost = areNewLost ? new : Array(old[1...])
-    world.tampers = { _, payload in
+    world.tampers = { [unowned world] _, payload in
       guard world.isolated.isEmpty, !old[0].node.system.raft.configuration.outgoing.isEmpty else { return payload }
       world.isolated = Set(lost.map(\.identity.node.rawValue))
       return try Harness.dropping(from: payload) { _ in true }

@@ -80,7 +80,7 @@ import struct Tables.IdempotencyKey
   }
 
   @Test func whatALeaderLeavesIsNotSeenAndGoes() throws {
-    world.tampers = { [unowned world] _, payload in
+    world.tampers = { [unowned world, leader, follower] _, payload in
       if follower.node.rows.totals.idempotency.bytes > 0 { world.isolated = [leader.identity.node.rawValue] }
       return payload
     }
