@@ -74,7 +74,7 @@ package final class Server {
   private static let busyTime = Nanoseconds.milliseconds(1)
   /// When something happened to so many shards, that leaves at once: the followers, and the disk, have it while this node goes on with
   /// the rest of what arrived. With fewer the log is written more often than for one table, with more the rate falls (`fsbench tables`).
-  private static let turnReplicasMax = 128
+  private static let turnReplicasMax = 144
   let startedAt: Instant
   private(set) var memoryBudget: MemoryBudget
   private var measuresMemoryAt = Instant.zero
