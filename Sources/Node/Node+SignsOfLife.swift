@@ -5,8 +5,15 @@ import Raft
 //
 // Whoever has sent a peer nothing for a heartbeat's time sends it a sign of life. A peer that was silent for an election timeout is
 // gone, as far as the groups are concerned; so is one whose link broke. A node that failed, or closes, gives no sign.
+//
+// A node that has answered and applied nothing for a second is *at rest*: signs, and heartbeats of the system's shard, come less often and
+// in one turn. They are most of what it costs then.
 
 struct SignsOfLife {
+  static let restAfter = Nanoseconds.seconds(1)
+
+  /// Answers and applied entries, as last seen; and since when.
+  var work: (count: UInt64, since: Instant) = (.max, .zero)
   /// When peers are looked at next.
   var dueAt = Instant.zero
 }
@@ -16,9 +23,15 @@ extension Node {
     guard now >= signs.dueAt else { return }
     // This process stood still: what others said meanwhile may wait to be read.
     let isLate = signs.dueAt > .zero && now - signs.dueAt >= settings.raft.heartbeatInterval
-    signs.dueAt = now + settings.raft.heartbeatInterval
+    let isResting = noteRest()
+    signs.dueAt = now + (isResting ? settings.raft.restingInterval : settings.raft.heartbeatInterval)
+    if isResting, system.isLeader, system.raft.nextDeadline > now {
+      signs.dueAt = min(signs.dueAt, system.raft.nextDeadline)
+    }
     for peer in peers where peer.isOpen {
-      if !peer.hasSpoken { send(.alive, to: peer.node) }
+      // At rest two looks are too long a silence: only heartbeats and their answers come often enough to stand in for a sign.
+      let isOwed = isResting && !system.isLeader && peer.node != system.leader
+      if isOwed || !peer.hasSpoken { send(.alive, to: peer.node) }
       if !isLate, !peer.isSilent, now - max(peer.heardAt, peer.openedAt) >= settings.raft.electionTimeoutMin {
         setSilent(peer.node, true)
         tellGroups(of: peer.node) { .silent($0) }
@@ -26,6 +39,13 @@ extension Node {
     }
     forgetWhatWasSaid()
     findWayToOracle()
+  }
+
+  private func noteRest() -> Bool {
+    let count = statistics.replies &+ statistics.entriesApplied
+    if count != signs.work.count || requests.count > 0 { signs.work = (count, now) }
+    system.raft.isResting = now - signs.work.since >= SignsOfLife.restAfter
+    return system.raft.isResting
   }
 
   /// It said something.

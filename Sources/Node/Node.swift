@@ -223,7 +223,7 @@ package final class Node {
   /// What is done at intervals waits for the turn of a heartbeat: waking up is most of what an idle node costs.
   private var choresDeadline: Instant {
     let due = min(reporting.dueAt, system.isLeader ? jobs.dueAt : .never)
-    return due > now && jobs.progress.isEmpty ? due + settings.raft.heartbeatInterval : due
+    return due > now && jobs.progress.isEmpty ? due + settings.raft.restingInterval : due
   }
 
   /// Whether `/readyz` says yes: there is a leader, and nothing failed.

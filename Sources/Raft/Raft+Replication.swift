@@ -47,7 +47,7 @@ extension RaftGroup {
     if clock >= quorumDeadline { return becomeFollower(in: term, leader: nil, into: &effects) }
     if let transfer = leadership?.transfer, clock >= transfer.deadline { abandonTransfer(into: &effects) }
     guard let due = leadership?.heartbeatAt, clock >= due else { return }
-    leadership?.heartbeatAt = clock + settings.heartbeatInterval
+    leadership?.heartbeatAt = clock + (isResting ? settings.restingInterval : settings.heartbeatInterval)
     forgetThoseWhoLeft()
     considerQuiescence()
     if leadership?.isQuiescent == true { return }

@@ -107,6 +107,8 @@ package final class RaftGroup {
   package internal(set) var heldByAll: LogIndex
   /// Its caller has read under the lease since the last heartbeat.
   package var isInUse = false
+  /// Set by the caller of a group that is never quiescent: nothing happens, and as a leader it sends heartbeats less often.
+  package var isResting = false
   /// The log has lost what stood behind this, and the journal does not say so yet: until other entries come, each start finds the same.
   var beginsAnew: LogPosition?
   /// What is left of the log that ended where it is promised, and what others had of it, until it is whole: ascending, with gaps.

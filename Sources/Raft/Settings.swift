@@ -16,7 +16,8 @@ package final class SharedRaftSettings: Sendable {
 }
 
 package struct RaftSettings: Equatable, Sendable {
-  /// A leader sends to every follower at least this often, but see `pauseAfterEntries`. Candidates repeat unanswered requests as often.
+  /// A leader sends to every follower at least this often, but see `pauseAfterEntries` and `restingInterval`.
+  /// Candidates repeat unanswered requests as often.
   package var heartbeatInterval = Nanoseconds.milliseconds(60)
   /// An election timeout is drawn uniformly from min ... max. The minimum is also how long a voter stands by a leader
   /// that it has heard from.
@@ -64,6 +65,9 @@ package struct RaftSettings: Equatable, Sendable {
     let isLong = quiesceAfter != nil && heartbeatInterval.rawValue * 5 <= electionTimeoutMin.rawValue
     return isLong ? heartbeatInterval + heartbeatInterval : heartbeatInterval
   }
+
+  /// Between the heartbeats of a node at rest: three fit into an election timeout.
+  package var restingInterval: Nanoseconds { max(heartbeatInterval, Nanoseconds(electionTimeoutMin.rawValue / 3)) }
 
   /// What the entries of one append message cost at most.
   var messageCostMax: Int { max(appendBytesMax, entryBytesMax + 48) }

@@ -1,0 +1,29 @@
+import Primitives
+import Testing
+
+@testable import Node
+
+/// Nodes to which nothing happens say less, and still miss nobody.
+@Suite struct RestTests {
+  @Test func atRestThereAreFewerPayloadsAndALostLeaderIsReplaced() throws {
+    let world = try Harness(3)
+    let leader = try world.elect()
+    world.request(leader, Harness.createTable)
+    world.pass(.seconds(8))
+    var payloads = 0
+    world.tampers = { _, payload in
+      payloads += 1
+      return payload
+    }
+    world.pass(.seconds(3))
+    // Each to each ten times a second, and reports; it would be 300 and those.
+    #expect(payloads <= 220)
+    #expect(world.machines.contains { $0.node.raft.canServeRead(at: world.now) })
+    let (lost, since) = (try world.leader(), world.now)
+    world.isolated = [lost.identity.node.rawValue]
+    let next = try world.elect()
+    #expect(world.now - since < .milliseconds(1500) && world.reply(world.request(next, Harness.put(1)))?.status == 201)
+    world.pass(.milliseconds(200))
+    #expect(!next.node.raft.isResting)
+  }
+}
