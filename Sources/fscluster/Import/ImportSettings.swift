@@ -3,7 +3,7 @@ import Tables
 
 /// What the command line says about an import.
 struct ImportSettings {
-  /// Below the 1 MiB beyond which the server stages a batch, which is slower; with room for its frame.
+  /// Below the 1 MiB beyond which the server stages a batch, with room for its frame.
   static let batchBytesMax = 900_000
 
   var table: String
