@@ -100,6 +100,7 @@ extension Node {
       replica.raft.evictHeldByAll()
       noteClaim(of: replica)
       noteMoving(replica)
+      noteCatchingUp(replica)
       attention.schedule(replica, at: nextDeadline(replica))
     }
     attention.settle()

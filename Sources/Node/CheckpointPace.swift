@@ -1,4 +1,5 @@
 import Primitives
+import Store
 
 /// How fast a checkpoint writes its pages.
 ///
@@ -22,6 +23,9 @@ struct CheckpointPace: Equatable {
   var logBytes: UInt64
   /// and at the latest after so long.
   var time: Nanoseconds
+  /// Since then a snapshot waits for its end, and so many pages were due then.
+  private(set) var awaitedSince = Instant.never
+  private(set) var pagesWhenAwaited = 0
 
   /// What the world has come to.
   struct Facts: Equatable {
@@ -36,7 +40,18 @@ struct CheckpointPace: Equatable {
     let byLog = share(facts.logBytes - logBytesAtBegin, of: logBytes)
     let byTime = share((facts.now - begunAt).rawValue, of: time.rawValue)
     let byMemory = pages + facts.dirtyPages - 2 * facts.dirtyPagesMax
-    return max(limits.checkpointPagesAtOnce, byLog, byTime, byMemory)
+    return max(limits.checkpointPagesAtOnce, byLog, byTime, byMemory, dueAsAwaited(facts.now, limits))
+  }
+
+  /// From now on it goes on at `checkpointAwaitedBytesPerSecond` at least.
+  mutating func noteAwaited(_ facts: Facts, _ limits: NodeLimits) {
+    if awaitedSince == .never { (pagesWhenAwaited, awaitedSince) = (due(facts, limits), facts.now) }
+  }
+
+  private func dueAsAwaited(_ now: Instant, _ limits: NodeLimits) -> Int {
+    guard now >= awaitedSince else { return 0 }
+    let bytes = Double((now - awaitedSince).rawValue) / 1e9 * Double(limits.checkpointAwaitedBytesPerSecond)
+    return pagesWhenAwaited + Int(bytes) / Store.pageBytes
   }
 
   private func share(_ part: UInt64, of whole: UInt64) -> Int {

@@ -19,12 +19,18 @@ extension Node {
   /// What a command counts for beside its bytes, in bytes: a row of 1 KiB takes about twice the time of one of 100 bytes.
   private static let commandCost = 1 << 10
 
-  /// This turn has applied its share; the next one goes on with a `.tick`.
-  package var hasMoreToApply: Bool {
-    attention.unapplied.contains { replica in
-      guard replica.hasCommitted, !replica.isGone else { return false }
-      return canApply(replica) && replica.nextCommitted.map { hasPlace($0, replica) } ?? false
+  /// This turn has applied its share; a later one goes on with a `.tick`.
+  package var hasMoreToApply: Bool { applyDeadline != .never }
+
+  /// When that is.
+  var applyDeadline: Instant {
+    var earliest = Instant.never
+    for replica in attention.unapplied where replica.hasCommitted && canApply(replica) {
+      guard let entry = replica.nextCommitted, hasPlace(entry, replica) else { continue }
+      guard isReplayPaced(replica) else { return now }
+      earliest = max(now, catchingUp.replayAt)
     }
+    return earliest
   }
 
   /// The store has too little memory or room for some shard's next command.
@@ -67,7 +73,7 @@ extension Node {
   func applyCommitted(_ replica: Replica) {
     guard canApply(replica), !isApplying else { return noteUnapplied(replica) }
     isApplying = true
-    let appliedAny = applyShare(of: replica)
+    let appliedAny = isReplayPaced(replica) ? replayShare(of: replica) : applyShare(of: replica)
     isApplying = false
     noteUnapplied(replica)
     touch(replica)
@@ -85,7 +91,7 @@ extension Node {
   }
 
   /// False when no entry was applied to its end.
-  private func applyShare(of replica: Replica) -> Bool {
+  func applyShare(of replica: Replica) -> Bool {
     var appliedAny = false
     while applyRoom > 0, fault == nil, !replica.hasLostState, let entry = replica.nextCommitted,
       hasPlace(entry, replica)

@@ -266,10 +266,14 @@ extension Node {
   /// writes wait for its end.
   func paceCheckpoint() {
     checkpoint.paceAt = .never
-    guard let pace = checkpoint.pace else { return }
+    guard var pace = checkpoint.pace else { return }
     let facts = CheckpointPace.Facts(
       now: now, logBytes: journal.statistics.bytesWritten, dirtyPages: store.statistics.dirtyPages,
       dirtyPagesMax: store.dirtyPagesMax)
+    if attention.moving.contains(where: \.snapshotAwaitsCheckpoint) {
+      pace.noteAwaited(facts, settings.limits)
+      checkpoint.pace = pace
+    }
     let isHurried =
       isLogLong || store.room.isTight || attention.unapplied.contains(where: \.awaitsCheckpoint)
       || attention.moving.contains(where: \.awaitsCheckpoint)

@@ -37,7 +37,9 @@ extension Node {
   /// Asks the next node in order, so that one that cannot take over does not keep the others from it.
   private func handOver(_ replica: Replica, after node: NodeID) {
     guard fault == nil, replica.isLeader else { return }
-    let others = replica.raft.configuration.voters.filter { $0 != settings.me && isLinkOpen($0.node) }
+    let linked = replica.raft.configuration.voters.filter { $0 != settings.me && isLinkOpen($0.node) }
+    let current = linked.filter { !replica.raft.isCatchingUp($0) && $0.node != node }
+    let others = current.isEmpty ? linked : current
     guard let target = others.first(where: { $0.node > node }) ?? others.first else { return }
     stepRaft(replica, .transferRequested(target))
   }

@@ -66,7 +66,9 @@ extension Node {
   }
 
   func readHere(_ replica: Replica, _ handle: RequestHandle) {
-    if !replica.isReadable, let request = requests[handle], case .follower(let read) = request.operation {
+    // Catching up takes seconds, and the leader answers at once.
+    let isBehind = replica !== system && replica.raft.isCatchingUp && staleness(of: replica) == nil
+    if !replica.isReadable || isBehind, let request = requests[handle], case .follower(let read) = request.operation {
       return gather(handle, request, nil) { _ in read }
     }
     if replica.hasLostState { return finish(handle, Reply(.restoring(leader: replica.leaderName))) }

@@ -63,7 +63,7 @@ struct ScrubPace: Equatable {
     let left = (begunAt + time) - orderedAt
     let part = Double(orderedBytes) / Double(max(total, doneBytes) - doneBytes + max(1, orderedBytes))
     let byTime = orderedAt + Nanoseconds(UInt64(Double(left.rawValue) * part))
-    let byRate = orderedAt + Nanoseconds(orderedBytes * 1_000_000_000 / rate)
+    let byRate = orderedAt + Nanoseconds(bytes: Int(orderedBytes), perSecond: rate)
     return max(byTime, byRate)
   }
 

@@ -223,7 +223,7 @@ extension Node {
       statistics.snapshotBytesSent += UInt64(sent)
       let isLate = isLate(receiver, outgoing)
       snapshotRowsAt =
-        isLate ? now : now + Nanoseconds(UInt64(sent) * 1_000_000_000 / settings.limits.snapshotBytesPerSecond)
+        isLate ? now : now + Nanoseconds(bytes: sent, perSecond: settings.limits.snapshotBytesPerSecond)
       rotateReceivers(replica, after: i)
       return
     }

@@ -105,6 +105,7 @@ package final class Node {
   var reclaim = ReclaimState.goesOn
   /// When the next rows of a snapshot may be sent: they are paced, those of all shards together.
   var snapshotRowsAt = Instant.zero
+  var catchingUp = CatchingUp()
   var scrub: ScrubState
   /// Commands of some entry are being applied.
   var isApplying = false
@@ -212,10 +213,10 @@ package final class Node {
     var earliest = min(journal.nextDeadline, wheel.nextDeadline, checkpoint.growAgainAt)
     if isOpen, !isClosing {
       earliest = min(earliest, checkpoint.paceAt, scrub.nextAt, attention.nextDeadline)
-      earliest = min(min(earliest, routing.dueAt), choresDeadline)
+      earliest = min(min(earliest, routing.dueAt), min(choresDeadline, catchingUp.turnDueAt))
       if !peers.isEmpty { earliest = min(earliest, signs.dueAt, admission.nextDeadline) }
     }
-    if hasMoreToApply || hasMoreToReclaim { earliest = min(earliest, now) }
+    earliest = min(earliest, hasMoreToReclaim ? now : applyDeadline)
     for round in statusRounds { earliest = min(earliest, round.deadline) }
     return earliest
   }
@@ -286,6 +287,7 @@ package final class Node {
       if $0.hasKeysToExpire { proposeExpiry($0) }
       if $0.membersAt != .never { followMove($0) }
     }
+    if now >= catchingUp.turnDueAt { allowCatchingUp() }
     askForTimestamps()
     sendReportsWhenDue()
     reclaimPages()

@@ -47,6 +47,7 @@ package struct NodeSettings: Sendable {
     self.version = version
     var raft = raft
     raft.quiesceAfter = raft.quiesceAfter ?? .seconds(1)
+    raft.pacedLagMin = raft.pacedLagMin ?? 64
     self.raft = raft
     ofTables = SharedRaftSettings(raft)
     ofSystem = ofTables
@@ -90,6 +91,8 @@ package struct NodeLimits: Sendable {
   package var checkpointTurnMax = Nanoseconds.seconds(20)
   /// So many of them it writes at once.
   package var checkpointPagesAtOnce = 64
+  /// While a snapshot waits for its end, it writes no slower than this.
+  package var checkpointAwaitedBytesPerSecond: UInt64 = 64 << 20
   /// Without a turn of the loop in between, the others follow in steps of this length.
   package var checkpointPaceStep = Nanoseconds.milliseconds(5)
   /// What log and pages may take of the disk together, for people: the limits of both follow from it. Nil: no limit.
@@ -109,6 +112,11 @@ package struct NodeLimits: Sendable {
   package var compareEvery: UInt64 = 256
   /// Snapshots are sent no faster than this, all receivers together; but for one that the log behind it would not wait for.
   package var snapshotBytesPerSecond: UInt64 = 64 << 20
+  /// Followers that came back gain on their leaders here at this rate, all together, while nobody waits for them. A message counts as
+  /// `RaftSettings.appendBytesMax`, also one of a single larger entry.
+  package var catchUpBytesPerSecond: UInt64 = 16 << 20
+  /// Such a follower applies what its own log held at the start no faster than this, counted as `applyBytesMax` is: a quarter of a core.
+  package var replayBytesPerSecond: UInt64 = 96 << 20
   /// Bytes of one payload to a peer, but for a single larger message.
   package var payloadBytes = 256 << 10
   /// Payload bytes collected for one peer in one turn; Raft's own windows keep it below.

@@ -16,6 +16,9 @@ final class Replica {
   var isChanged = false
   var isUnapplied = false
   var isNotedAsMoving = false
+  var awaitsCatchUpTurn = false
+  /// Its log ended here when the node started.
+  let recoveredIndex: LogIndex
   var scheduledAt = Instant.never
   var claim = RoomClaim()
   /// The next entry is applied in part, and is that of a staged batch, or may be, after a start: nothing is read until its end.
@@ -116,6 +119,7 @@ final class Replica {
     self.raft = raft
     self.machine = machine
     self.checkpointed = checkpointed.map(CheckpointedReplica.init)
+    recoveredIndex = raft.lastIndex
     appliedIndex = record.appliedIndex
     appliedTerm = record.appliedTerm
     (resumeOrdinal, isInBatch) = (record.appliedOrdinal, record.appliedOrdinal > 0)
@@ -172,9 +176,9 @@ final class Replica {
   }
 
   /// Something waits for the end of the checkpoint under way.
-  var awaitsCheckpoint: Bool {
-    applyStall != nil || receiving.isSettling || sending.wantsCheckpoint || isDamaged || checkpointsToKeep > 0
-  }
+  var awaitsCheckpoint: Bool { applyStall != nil || isDamaged || checkpointsToKeep > 0 }
+  /// A snapshot does, and no client.
+  var snapshotAwaitsCheckpoint: Bool { receiving.isSettling || sending.wantsCheckpoint }
 
   /// No checkpoint says yet that the state is wrong: a start would go by it.
   var isWrongUntold: Bool { hasLostState && lost?.isWrong == true && checkpointed?.isWrong != true }

@@ -32,6 +32,8 @@ package enum RaftEvent: Equatable, Sendable {
   case silent(Member)
   /// It gives some again, or the link to it is new.
   case reachable(Member)
+  /// Each of `followersHeldBack` may gain on the leader by one message.
+  case catchUpAllowed
   /// All members are to learn now what is committed, and not with the next heartbeat.
   case commitUrgent
   /// Nobody has led this group yet, and this replica is the one to begin.

@@ -48,6 +48,10 @@ struct Progress: Sendable {
   var loadedPrevious: (index: LogIndex, term: Term)?
   /// A member no more, by a configuration that was committed then, or will be: it is told for a while.
   var leftAt: Instant?
+  /// It came back so many entries behind, less what it has been allowed to gain since (Raft+CatchingUp.swift).
+  var lagAllowed: UInt64 = 0
+  /// Its next message may shorten that.
+  var hasAllowance = false
   /// Its node is silent, or the link to it broke, and it has not answered since.
   var isAway = false
   /// It sleeps by the offer that stands.
@@ -67,6 +71,8 @@ struct Progress: Sendable {
   var inflightCount: Int { inflight.count }
   var isProbing: Bool { if case .replicate = state { false } else { true } }
   var awaitsSnapshot: Bool { if case .snapshot = state { true } else { false } }
+  var isAbsent: Bool { isAway || isProbing }
+  var wantsAllowance: Bool { lagAllowed > 0 && !hasAllowance && !isAway }
   /// Who has left gets none.
   var isToGetSnapshot: Bool { awaitsSnapshot && leftAt == nil }
 
@@ -161,6 +167,7 @@ struct Progress: Sendable {
   private mutating func probe(from index: LogIndex) {
     state = .probe(waiting: false)
     next = index
+    (lagAllowed, hasAllowance) = (0, false)
     inflight.removeAll()
     inflightBytes = 0
   }

@@ -16,6 +16,8 @@ struct Following: Sendable {
   var newestRound: UInt64 = 0
   /// It does not expect to hear from the leader, and has no election timer.
   var isQuiescent = false
+  /// The newest append called committed what lies `pacedLagMin` entries beyond this log, or more.
+  var isFarBehind = false
 }
 
 extension RaftGroup {
@@ -55,6 +57,7 @@ extension RaftGroup {
       stickyUntil = max(stickyUntil, clock + settings.electionTimeoutMin)
       electionDeadline = clock + electionTimeout
       following.isQuiescent = false
+      following.isFarBehind = isFarBehind(by: append)
     }
     following.newestRound = max(following.newestRound, append.readRound)
     return following

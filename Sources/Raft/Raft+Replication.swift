@@ -22,6 +22,8 @@ struct Leadership: Sendable {
   /// Heartbeats offer quiescence since then.
   var offeredAt: Instant?
   var isQuiescent = false
+  /// Where the log ended at the last two heartbeats.
+  var endAtHeartbeats = (older: LogIndex.zero, newer: LogIndex.zero)
 
   init(awakeSince: Instant, firstIndex: LogIndex, heartbeatAt: Instant, followers: [Progress]) {
     self.awakeSince = awakeSince
@@ -32,6 +34,8 @@ struct Leadership: Sendable {
   }
 
   func position(of member: Member) -> Int? { followers.firstIndex { $0.member == member } }
+
+  mutating func noteHeartbeat(logEnd: LogIndex) { endAtHeartbeats = (endAtHeartbeats.newer, logEnd) }
 }
 
 // MARK: Time
@@ -48,6 +52,7 @@ extension RaftGroup {
     if let transfer = leadership?.transfer, clock >= transfer.deadline { abandonTransfer(into: &effects) }
     guard let due = leadership?.heartbeatAt, clock >= due else { return }
     leadership?.heartbeatAt = clock + (isResting ? settings.restingInterval : settings.heartbeatInterval)
+    leadership?.noteHeartbeat(logEnd: log.lastIndex)
     forgetThoseWhoLeft()
     considerQuiescence()
     if leadership?.isQuiescent == true { return }
@@ -94,7 +99,7 @@ extension RaftGroup {
     return entry.index
   }
 
-  private var followerCount: Int { leadership?.followers.count ?? 0 }
+  var followerCount: Int { leadership?.followers.count ?? 0 }
 
   func feedAll(into effects: inout RaftEffects) {
     let before = effects.messages.count
@@ -117,7 +122,8 @@ extension RaftGroup {
   private func nextToSend(_ i: Int) -> LogIndex? {
     guard let next = leadership?.followers[i].next, next <= log.lastIndex || leadership?.followers[i].isProbing == true
     else { return nil }
-    return leadership?.followers[i].load == nil && leadership?.followers[i].maySend(settings) == true ? next : nil
+    guard leadership?.followers[i].load == nil, leadership?.followers[i].maySend(settings) == true else { return nil }
+    return isHeldBack(i, next: next) ? nil : next
   }
 
   /// The term of the entry before the next one for follower `i`, if it is known.
@@ -131,6 +137,7 @@ extension RaftGroup {
   private func sendAppend(_ i: Int, _ previousTerm: Term, _ entries: [Entry], into effects: inout RaftEffects) {
     guard let next = leadership?.followers[i].next else { return }
     leadership?.followers[i].sent(entries)
+    if leadership?.followers[i].lagAllowed != 0 { noteGain(i, entries: entries.count) }
     send(i, after: next.previous, previousTerm, entries, into: &effects)
   }
 
@@ -214,6 +221,7 @@ extension RaftGroup {
     guard message.term == term, let i = leadership?.position(of: message.from) else { return }
     guard reply.sentAt <= clock else { return }
     let provenAt = provenTime(reply)
+    let wasAbsent = leadership?.followers[i].isAbsent == true
     // Answers to the same message may overtake each other: of those, the one that keeps a learner from voting counts.
     let isDoubted = isMembershipMoving && leadership?.followers[i].isRestoring(asOf: provenAt) == true
     leadership?.followers[i].heard(
@@ -224,6 +232,7 @@ extension RaftGroup {
     case .accepted(let match, let received):
       guard match <= received, received <= log.lastIndex else { return }
       leadership?.followers[i].accepted(match: match, received: received)
+      if wasAbsent { followerCameBack(i) }
       if isMembershipMoving {
         leadership?.followers[i].measure(
           lastIndex: log.lastIndex, at: clock, roundMax: settings.electionTimeoutMin)

@@ -28,6 +28,7 @@ extension RaftGroup {
     case .unreachable(let member): handleUnreachable(member, into: &effects)
     case .silent(let member): handleSilent(member, into: &effects)
     case .reachable(let member): handleReachable(member, into: &effects)
+    case .catchUpAllowed: handleCatchUpAllowed(into: &effects)
     case .commitUrgent: if leadership != nil { wakeAll(into: &effects) }
     case .majorityLost(let generation, let survivors): handleMajorityLost(generation, survivors, into: &effects)
     case .generationBegan(let generation): handleGenerationBegan(generation, into: &effects)

@@ -43,6 +43,8 @@ package struct RaftSettings: Equatable, Sendable {
   /// What may be on the way to one follower.
   package var inflightBytesMax = 4 << 20
   package var inflightMessagesMax = 64
+  /// A follower that comes back so many entries behind, or more, catches up as `.catchUpAllowed` lets it. Nil: all at full speed.
+  package var pacedLagMin: UInt64?
   /// Entries kept in memory though they are applied and durable, for followers that are a little behind.
   package var cacheBytesMax = 32 << 20
   /// A leader accepts no more proposals while entries of so many bytes are not applied.

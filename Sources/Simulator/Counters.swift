@@ -22,7 +22,7 @@ package struct SimulationCounters: Sendable {
 /// States that are rare and have code of their own.
 enum InterestingState: Int, CaseIterable {
   case crashInCheckpoint, tornWrite, checkpointInEntry, applyWaits, applyGoesOn, entryInParts, startOnPartOfTheLog
-  case leaderDeposed, logCutOff, logReadBack, segmentReused
+  case leaderDeposed, logCutOff, logReadBack, segmentReused, followerHeldBack
   case nodeFailed, cleanStop, duplicate, heldBack, batchStaged
   case followerRead, answerReplayed, doubtResolved, redirected
   case snapshotRead, snapshotTooOld, keptRead, keptGivenUp
@@ -61,6 +61,7 @@ enum InterestingState: Int, CaseIterable {
     case .checkpointInEntry: "checkpoint in the middle of an entry"
     case .applyWaits: "committed entry waits for a page"
     case .applyGoesOn: "committed entry waits for the next turn"
+    case .followerHeldBack: "follower that waits for its turn to catch up"
     case .entryInParts: "entry applied in part"
     case .startOnPartOfTheLog: "start with entries left on disk"
     case .leaderDeposed: "leader deposed with uncommitted entries"

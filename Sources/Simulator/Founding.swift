@@ -156,6 +156,10 @@ extension Simulation {
       clusterName: "simulated", clusterID: "00", node: machine.id,
       addresses: machines.map { (node: $0.id, address: "\($0.id)") }, version: "0", limits: limits, seed: random.next())
     if traits.isLogShort { settings.raft.cacheBytesMax = 1 << 10 }
+    if traits.catchesUpSlowly {
+      (settings.raft.pacedLagMin, settings.raft.appendBytesMax) = (1, 1 << 10)
+      (settings.limits.catchUpBytesPerSecond, settings.limits.replayBytesPerSecond) = (50_000, 2 << 20)
+    }
     // Quiescent in every longer pause, or only in a lull.
     if options.seed % 2 == 0 { settings.raft.quiesceAfter = .milliseconds(70) }
     settings.raft.leases = traits.hasLeases

@@ -191,6 +191,7 @@ extension Simulation {
       story.feed(UInt64(machine.index), seen.applied.rawValue)
     }
     if view.appliedIndex < raft.commitIndex { counters.count(sight.node.hasMoreToApply ? .applyGoesOn : .applyWaits) }
+    if raft.followersHeldBack > 0 { counters.count(.followerHeldBack) }
     if view.appliedOrdinal > 0 { counters.count(.entryInParts) }
     compareState(sight)
   }

@@ -35,6 +35,8 @@ struct Traits {
   var appliesSlowly: Bool
   /// A table has one entry under way at a time, or few: commands wait in front of the log.
   var hasNarrowWindow: Bool
+  /// Who comes back is fed a few entries at a time, and replays its own log slowly, however little it lacks.
+  var catchesUpSlowly: Bool
   /// Each row of a batch is staged as a part of its own.
   var stagesBatches: Bool
   /// Turns are long, and entries hold several commands.
@@ -76,6 +78,7 @@ struct Traits {
     hasLulls = seed % 4 == 2
     appliesSlowly = seed % 7 == 3
     hasNarrowWindow = seed % 37 % 4 == 1
+    catchesUpSlowly = seed % 43 % 3 == 1
     isBusy = seed % 3 == 1
     isLogShort = seed % 3 == 1
     startsOnPartOfTheLog = seed % 3 == 0

@@ -1,4 +1,5 @@
 import Primitives
+import Store
 import Testing
 
 @testable import Node
@@ -27,6 +28,17 @@ import Testing
     #expect(due(log: 750) == 250)
     #expect(due(log: 1_499) == 999)
     #expect(due(log: 1_500) == 1_000 && due(log: 99_999) == 1_000)
+  }
+
+  @Test func whileASnapshotWaitsItGoesOnAtARateFromWhereItWas() {
+    var (limits, awaited) = (limits, pace)
+    limits.checkpointAwaitedBytesPerSecond = UInt64(100 * Store.pageBytes)
+    awaited.time = .seconds(1_000)
+    func facts(_ seconds: UInt64) -> CheckpointPace.Facts {
+      .init(now: pace.begunAt + .seconds(seconds), logBytes: 500, dirtyPages: 0, dirtyPagesMax: 800)
+    }
+    for second: UInt64 in [250, 251] { awaited.noteAwaited(facts(second), limits) }
+    #expect(awaited.due(facts(250), limits) == 250 && awaited.due(facts(252), limits) == 450)
   }
 
   @Test func itFollowsTimeIfTheLogIsSlower() {

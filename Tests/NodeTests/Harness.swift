@@ -121,6 +121,7 @@ final class Harness {
     var scrubEvery = Nanoseconds.zero
     /// Entries that Raft keeps in memory though they are applied.
     var cacheBytesMax = RaftSettings().cacheBytesMax
+    var appendBytesMax = RaftSettings().appendBytesMax
     var waitingBytesMax = JournalSettings().waitingBytesMax
     /// By node.
     var pagesMax: (UInt32) -> UInt32 = { _ in 2048 }
@@ -158,7 +159,7 @@ final class Harness {
     var settings = settings(identity.node.rawValue, of: count, limits)
     settings.historyRetention = retention
     settings.scrubEvery = room.scrubEvery
-    settings.raft.cacheBytesMax = room.cacheBytesMax
+    (settings.raft.cacheBytesMax, settings.raft.appendBytesMax) = (room.cacheBytesMax, room.appendBytesMax)
     var boots = files.boots
     let node = try Node.open(
       settings, identity: identity, start: boots.begin(nonce: nonce, peers: PeerMemory(file: files.peers)),
