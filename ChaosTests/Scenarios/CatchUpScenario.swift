@@ -55,10 +55,7 @@ struct CatchUpScenario {
 
   /// Windows in which times are kept: 1 before, 2 while it catches up, 3 after.
   private func takeAway(_ crew: DriverCrew, _ view: ClusterView) throws(ChaosError) -> Figures {
-    Clock.sleep(.seconds(3))
-    crew.keepTimes(in: 1)
-    Clock.sleep(Self.control)
-    crew.keepTimes(in: 0)
+    runControl(crew, view, window: 1)
     let leader = try view.leader()
     guard let away = LocalCluster.nodes.first(where: { $0 != leader }) else { throw ChaosError(message: "one node") }
     _ = try cluster.kill([away])
@@ -83,11 +80,16 @@ struct CatchUpScenario {
     guard caughtUp != nil else { throw ChaosError(message: "\(away) does not catch up") }
     let time = Clock.now() - begun
     crew.keepTimes(in: 0)
-    Clock.sleep(.seconds(3))
-    crew.keepTimes(in: 3)
-    Clock.sleep(Self.control)
-    crew.keepTimes(in: 0)
+    runControl(crew, view, window: 3)
     return Figures(caughtUpAfter: time, logShare: shares.max() ?? 0)
+  }
+
+  /// The cluster is looked at as often as while it catches up.
+  private func runControl(_ crew: DriverCrew, _ view: ClusterView, window: Int) {
+    Clock.sleep(.seconds(3))
+    crew.keepTimes(in: window)
+    _ = view.wait(Self.control) { _ in false }
+    crew.keepTimes(in: 0)
   }
 
   private func add(_ figures: Figures, _ result: Overwriter.Result) {
@@ -95,7 +97,8 @@ struct CatchUpScenario {
       let times = (result.times[window] ?? []).sorted()
       return times.isEmpty ? 0 : Double(times[times.count * 99 / 100]) / 1e9
     }
-    let control = (late[0] + late[2]) / 2
+    // A stall in one of the two is not to make the bar lenient.
+    let control = min(late[0], late[2])
     report.add("\(Self.name)/refused", Double(result.refused), "writes", .atMost(0))
     report.add("\(Self.name)/time", figures.caughtUpAfter.seconds, "s")
     let fewest = (1...3).map { result.times[$0]?.count ?? 0 }.min() ?? 0

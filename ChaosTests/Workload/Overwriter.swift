@@ -6,6 +6,8 @@ import Synchronization
 final class Overwriter: Sendable {
   static let keys: UInt64 = 50_000
   static let inFlightMax = 64
+  /// At a given rate none is to wait for an earlier one: that would time this limit, and not the cluster.
+  static let inFlightAtRateMax = 1024
 
   struct Result: Sendable {
     var acknowledged = 0
@@ -50,14 +52,18 @@ final class Overwriter: Sendable {
     let tally = Tally()
     let begun = Clock.now()
     var sent = 0
+    /// Those of one millisecond are due together.
+    var nextDue: Instant { rate.map { begun + .milliseconds(UInt64(Double(sent) / $0 * 1e3)) } ?? Clock.now() }
+    var hasRoom: Bool { sent < count && tally.inFlight < (rate == nil ? Self.inFlightMax : Self.inFlightAtRateMax) }
     while !stopping.load(ordering: .relaxed), sent < count || tally.inFlight > 0 {
-      let due = rate.map { Int((Clock.now() - begun).seconds * $0) } ?? .max
-      while sent < min(count, due), tally.inFlight < Self.inFlightMax {
-        let due = rate.map { begun + Nanoseconds(UInt64(Double(sent) / $0 * 1e9)) } ?? Clock.now()
+      while hasRoom, case let due = nextDue, due <= Clock.now() {
         sent += 1
         submit("soak-\(key(sent - 1))", UInt64(sent), due, client, tally)
       }
-      do throws(ClientError) { try client.turn() } catch { throw ChaosError(message: "the client: \(error)") }
+      // Sleeping beyond the next one's time would count as the cluster's.
+      do throws(ClientError) { try client.turn(by: hasRoom ? nextDue : .never) } catch {
+        throw ChaosError(message: "the client: \(error)")
+      }
     }
     return tally.result
   }

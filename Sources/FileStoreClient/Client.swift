@@ -129,6 +129,9 @@ package final class Client {
   /// Does what there is to do, waiting until something happens, at most one tick of 20 ms.
   package func turn() throws(ClientError) { turn(maySleep: false) }
 
+  /// The same, and it waits no longer than until `deadline`.
+  package func turn(by deadline: Instant) throws(ClientError) { turn(maySleep: false, by: deadline) }
+
   /// A turn that another thread can end, and that has no tick while there is nothing to do.
   func turn(until wakeUp: borrowing WakeUp) {
     if !isListeningForWakeUp { ring.pollReadable(wakeUp.descriptor, token: Client.wakeUpToken) }
@@ -137,11 +140,11 @@ package final class Client {
     if !isListeningForWakeUp { wakeUp.reset() }
   }
 
-  private func turn(maySleep: Bool) {
+  private func turn(maySleep: Bool, by deadline: Instant = .never) {
     dispatch(ring.now())
     for connection in connections.values { connection.send(ring) }
     let isIdle = maySleep && openRequests == 0 && connections.values.allSatisfy { $0.state == .open }
-    let completions = Array(ring.wait(until: isIdle ? nil : nextWake(ring.now())))
+    let completions = Array(ring.wait(until: isIdle ? nil : min(deadline, nextWake(ring.now()))))
     let now = ring.now()
     for completion in completions { take(completion, now) }
     for connection in connections.values { drainEvents(connection, now) }
