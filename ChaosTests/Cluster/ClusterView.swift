@@ -54,6 +54,16 @@ struct NodesAnswer: Decodable {
     nodes.first { $0.id == node && $0.state == "up" }.flatMap { replica($0, of: shard)?.appliedIndex }
   }
 
+  /// That node is up, and of each shard that another has, it has applied all but so many of the committed entries.
+  func isCurrent(_ node: String, within entries: UInt64) -> Bool {
+    guard let own = nodes.first(where: { $0.id == node && $0.state == "up" }), nodes.allSatisfy({ $0.state == "up" })
+    else { return false }
+    return nodes.flatMap(\.replicas).allSatisfy { other in
+      replica(own, of: other.shard).map { $0.appliedIndex > 0 && $0.appliedIndex + entries >= other.commitIndex }
+        ?? false
+    }
+  }
+
   /// All are up, and each shard has three replicas at least, with the same applied index and state hash.
   var areEqual: Bool {
     let up = nodes.filter { $0.state == "up" }

@@ -2,6 +2,8 @@ import Primitives
 
 /// A follower is away for minutes, under a quarter of the peak load, and comes back: how long do writes take while it catches up,
 /// beside the time when all are there? And how much of the log do the others keep for it?
+///
+/// The load adds rows, so that there is much to catch up with. The time counts from before the node's process is started.
 struct CatchUpScenario {
   static let name = "catch-up"
   static let slowdownMax = 2.0
@@ -22,7 +24,7 @@ struct CatchUpScenario {
     let peak = try measurePeak()
     let rate = peak / 4
     report.tell("peak: \(Int(peak)) writes/s; the load is \(Int(rate)) writes/s")
-    let crew = DriverCrew([Overwriter(cluster: cluster, number: 0)], rate: rate)
+    let crew = DriverCrew([Overwriter(cluster: cluster, number: 0, addsRows: true)], rate: rate)
     let figures: Figures
     do throws(ChaosError) { figures = try takeAway(crew, view) } catch {
       _ = crew.finish()
@@ -30,6 +32,7 @@ struct CatchUpScenario {
     }
     let result = crew.finish()
     if let problem = result.problem { report.tell("the load: \(problem)") }
+    tellCourse(result, rate: rate)
     add(figures, result)
   }
 
@@ -74,8 +77,7 @@ struct CatchUpScenario {
     try cluster.start([away])
     let caughtUp = view.wait(Self.caughtUpWithin) { answer in
       if let share = logShare(answer) { shares.append(share) }
-      guard let applied = answer.applied(away), let leader = answer.leader else { return false }
-      return applied + 100 >= leader.replica.commitIndex
+      return answer.isCurrent(away, within: 100)
     }
     guard caughtUp != nil else { throw ChaosError(message: "\(away) does not catch up") }
     let time = Clock.now() - begun
@@ -92,11 +94,24 @@ struct CatchUpScenario {
     crew.keepTimes(in: 0)
   }
 
-  private func add(_ figures: Figures, _ result: Overwriter.Result) {
-    let late = (1...3).map { window in
-      let times = (result.times[window] ?? []).sorted()
-      return times.isEmpty ? 0 : Double(times[times.count * 99 / 100]) / 1e9
+  /// For whoever looks for the cause of a miss.
+  private func tellCourse(_ result: Overwriter.Result, rate: Double) {
+    for (window, name) in zip(1..., ["before", "meanwhile", "after"]) {
+      let times = result.times[window] ?? []
+      let course = stride(from: 0, to: times.count, by: Int(rate) + 1).map { first in
+        Int(Self.p99(times[first...].prefix(Int(rate) + 1)) * 1e3)
+      }
+      report.tell("P99 in ms \(name), second by second: \(course.map(String.init).joined(separator: " "))")
     }
+  }
+
+  /// In seconds; zero of none.
+  private static func p99(_ nanoseconds: some Collection<UInt64>) -> Double {
+    nanoseconds.isEmpty ? 0 : Double(nanoseconds.sorted()[nanoseconds.count * 99 / 100]) / 1e9
+  }
+
+  private func add(_ figures: Figures, _ result: Overwriter.Result) {
+    let late = (1...3).map { Self.p99(result.times[$0] ?? []) }
     // A stall in one of the two is not to make the bar lenient.
     let control = min(late[0], late[2])
     report.add("\(Self.name)/refused", Double(result.refused), "writes", .atMost(0))

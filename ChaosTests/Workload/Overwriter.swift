@@ -2,9 +2,10 @@ import FileStoreClient
 import Primitives
 import Synchronization
 
-/// Overwrites a fixed set of keys, many requests at once, as fast as it can or at a given rate.
+/// Overwrites a fixed set of keys or adds new ones, many requests at once, as fast as it can or at a given rate.
 final class Overwriter: Sendable {
   static let keys: UInt64 = 50_000
+  private static let firstNewKey: UInt64 = 1_000_000_000
   static let inFlightMax = 64
   /// At a given rate none is to wait for an earlier one: that would time this limit, and not the cluster.
   static let inFlightAtRateMax = 1024
@@ -19,10 +20,13 @@ final class Overwriter: Sendable {
 
   private let cluster: LocalCluster
   private let number: Int
+  private let addsRows: Bool
   private let stopping = Atomic<Bool>(false)
   private let window = Atomic<Int>(0)
 
-  init(cluster: LocalCluster, number: Int) {
+  /// With `addsRows` each write after the filling is of a new key, higher than those before.
+  init(cluster: LocalCluster, number: Int, addsRows: Bool = false) {
+    self.addsRows = addsRows
     self.cluster = cluster
     self.number = number
   }
@@ -35,10 +39,10 @@ final class Overwriter: Sendable {
   /// Writes every key once.
   func fill() throws(ChaosError) -> Result { try run(rate: nil, count: Int(Self.keys)) { UInt64($0) } }
 
-  /// Writes random keys until it is stopped, at most `rate` a second.
+  /// Writes random keys, or new ones, until it is stopped, at most `rate` a second.
   func overwrite(rate: Double?, seed: UInt64) throws(ChaosError) -> Result {
     var random = SeededRandom(seed: seed &+ UInt64(number))
-    return try run(rate: rate, count: .max) { _ in random.below(Self.keys) }
+    return try run(rate: rate, count: .max) { addsRows ? Self.firstNewKey + UInt64($0) : random.below(Self.keys) }
   }
 
   /// The client belongs to this thread, and with it all that its completions touch.
