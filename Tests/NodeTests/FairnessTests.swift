@@ -66,6 +66,20 @@ import Testing
     #expect(world.reply(quiet)?.status == 201)
   }
 
+  @Test func twoFloodedTablesTogetherHoldNoMoreThanTheQueue() throws {
+    let (world, leader) = try makeWorld(1, queueBytes: 30_000)
+    let writes = (0..<80).map { row in
+      defer { world.tell(leader, .turnEnded) }
+      return world.begin(leader, put(row % 2 == 0 ? "t" : "quiet", row, bytes: 1000))
+    }
+    world.settle()
+    let statuses = writes.map { world.reply($0)?.status }
+    let taken = statuses.count { $0 == 201 }
+    // The queue, and a window of three for each table.
+    #expect((28...36).contains(taken))
+    #expect(statuses.count { $0 == 429 } == writes.count - taken)
+  }
+
   @Test func whatWaitsGoesToTheNextLeader() throws {
     let (world, leader) = try makeWorld(3)
     let flood = flood(world, leader, count: 10, bytes: 1000)
