@@ -70,7 +70,9 @@ extension Simulation {
     let found = machine.found[sight.shard]
     var log = found.map { $0.entries.map { fact($0) } } ?? []
     var applied = found.map { LogIndex($0.lastIndex.rawValue - UInt64($0.entries.count)) } ?? .zero
-    let lacksLog = raft.hardState.promised != nil
+    // A start may find a promise again that was kept, in a checkpoint.
+    let end = LogPosition(index: raft.lastIndex, term: raft.lastTerm)
+    let lacksLog = raft.hardState.promised.map { !end.isAsNew(as: $0) } ?? false
     if lacksLog {
       // It has promised to hold all that it had, and others count on that.
       (log, applied) = (trackers[sight.shard]?.durableFacts(of: machine.tracked) ?? [], .zero)
