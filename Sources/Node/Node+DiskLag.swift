@@ -1,5 +1,6 @@
 import Primitives
 import Raft
+import Store
 
 /// How long this leader's disk takes for what a majority of the others has durably already.
 ///
@@ -18,6 +19,8 @@ struct DiskLag {
 
   private var wait: Wait?
   private var durable = LogIndex.zero
+  private var awaitedPage: PageID?
+  private var awaitedSince = Instant.zero
   /// Of the waits so far; the newest counts an eighth.
   private(set) var mean = Nanoseconds.zero
 
@@ -35,6 +38,12 @@ struct DiskLag {
     return mean >= Self.meanMax
   }
 
+  /// True when applying has waited too long for one page. No entry need follow that would show the disk to be slow.
+  mutating func look(awaiting page: PageID?, now: Instant) -> Bool {
+    if page != awaitedPage { (awaitedPage, awaitedSince) = (page, now) }
+    return page != nil && now - awaitedSince >= Self.waitMax
+  }
+
   private mutating func count(_ time: Nanoseconds) {
     mean = Nanoseconds((mean.rawValue * 7 + time.rawValue) / 8)
   }
@@ -45,7 +54,8 @@ extension Node {
   func watchDisk(_ replica: Replica) {
     guard replica.isLeader else { return replica.diskLag = DiskLag() }
     let raft = replica.raft
-    guard replica.diskLag.look(committed: raft.commitIndex, durable: raft.durableIndex, now: now) else { return }
+    let isLogSlow = replica.diskLag.look(committed: raft.commitIndex, durable: raft.durableIndex, now: now)
+    guard replica.diskLag.look(awaiting: replica.awaitedPage, now: now) || isLogSlow else { return }
     offerLeadership(replica, because: .slowDisk)
   }
 }

@@ -1,4 +1,5 @@
 import Primitives
+import Store
 import Testing
 
 @testable import Node
@@ -21,6 +22,17 @@ import Testing
       if lag.look(committed: committed, durable: durable, now: now) { return now - begun }
     }
     return nil
+  }
+
+  @Test func aPageThatDoesNotComeIsASlowDiskAndManyThatComeAreNot() {
+    var lag = DiskLag()
+    let looks: [(page: UInt32?, milliseconds: UInt64)] = [
+      (1, 0), (2, 400), (2, 800), (2, 900), (nil, 1000), (nil, 2000),
+    ]
+    let found = looks.map {
+      lag.look(awaiting: $0.page.map { PageID($0) }, now: .zero + .milliseconds($0.milliseconds))
+    }
+    #expect(found == [false, false, false, true, false, false])
   }
 
   @Test func aDiskIsTooSlowWithinTwoSecondsOrNotAtAll() throws {
