@@ -115,7 +115,7 @@ package struct NodeLimits: Sendable {
   /// Followers that came back gain on their leaders here at this rate, all together, while nobody waits for them. A message counts as
   /// `RaftSettings.appendBytesMax`, also one of a single larger entry.
   package var catchUpBytesPerSecond: UInt64 = 16 << 20
-  /// Such a follower applies what its own log held at the start no faster than this, counted as `applyBytesMax` is: a quarter of a core.
+  /// Such a follower applies what its own log held at the start no faster than this, counted as `applyBytesMax` is.
   package var replayBytesPerSecond: UInt64 = 96 << 20
   /// Bytes of one payload to a peer, but for a single larger message.
   package var payloadBytes = 256 << 10

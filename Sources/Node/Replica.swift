@@ -177,7 +177,7 @@ final class Replica {
 
   /// Something waits for the end of the checkpoint under way.
   var awaitsCheckpoint: Bool { applyStall != nil || isDamaged || checkpointsToKeep > 0 }
-  /// A snapshot does, and no client.
+  /// A snapshot does.
   var snapshotAwaitsCheckpoint: Bool { receiving.isSettling || sending.wantsCheckpoint }
 
   /// No checkpoint says yet that the state is wrong: a start would go by it.
