@@ -221,9 +221,9 @@ extension Node {
       replica.sending.outgoing?.receivers[i] = receiver
       guard sent > 0 else { continue }
       statistics.snapshotBytesSent += UInt64(sent)
-      let isLate = isLate(receiver, outgoing)
+      let isHurried = isLate(receiver, outgoing) || replica.raft.needsSnapshotToCommit
       snapshotRowsAt =
-        isLate ? now : now + Nanoseconds(bytes: sent, perSecond: settings.limits.snapshotBytesPerSecond)
+        isHurried ? now : now + Nanoseconds(bytes: sent, perSecond: settings.limits.snapshotBytesPerSecond)
       rotateReceivers(replica, after: i)
       return
     }

@@ -176,7 +176,9 @@ final class Replica {
   }
 
   /// Something waits for the end of the checkpoint under way.
-  var awaitsCheckpoint: Bool { applyStall != nil || isDamaged || checkpointsToKeep > 0 }
+  var awaitsCheckpoint: Bool {
+    applyStall != nil || isDamaged || checkpointsToKeep > 0 || sending.wantsCheckpoint && raft.needsSnapshotToCommit
+  }
   /// A snapshot does.
   var snapshotAwaitsCheckpoint: Bool { receiving.isSettling || sending.wantsCheckpoint }
 

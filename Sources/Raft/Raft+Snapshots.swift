@@ -20,6 +20,16 @@ extension RaftGroup {
     leadership?.followers.contains(where: \.isToGetSnapshot) ?? false
   }
 
+  /// Those who answer are no quorum without somebody who awaits a snapshot: nothing is committed before it has that.
+  package var needsSnapshotToCommit: Bool {
+    guard isAnyoneAwaitingSnapshot, let followers = leadership?.followers else { return false }
+    func isQuorum(_ counts: (Progress) -> Bool) -> Bool {
+      let others = followers.filter { $0.answeredSentAt + settings.quorumTimeout >= clock && counts($0) }.map(\.member)
+      return configuration.outcome(granted: [me] + others, refused: []) == .won
+    }
+    return !isQuorum { !$0.awaitsSnapshot } && isQuorum { _ in true }
+  }
+
   /// The smallest index through which a follower has the log that answered lately and needs no snapshot; nil without one.
   package var matchOfLive: LogIndex? {
     let since = settings.quorumTimeout

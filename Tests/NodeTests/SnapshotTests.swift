@@ -209,6 +209,19 @@ import Testing
     try expectEqual(world)
   }
 
+  @Test func aWriteThatNeedsItsReceiverDoesNotWaitForTheRate() throws {
+    let world = try makeWorld { $0.snapshotBytesPerSecond = 4_000 }
+    let away = try leaveBehind(world)
+    world.isolated = []
+    world.pass(.seconds(2))
+    let leader = try world.leader()
+    try #require(installed(away) == 0 && !leader.node.rows.raft.needsSnapshotToCommit)
+    world.isolated = [try #require(world.machines.first { $0 !== leader && $0 !== away }).identity.node.rawValue]
+    let write = world.request(leader, .put(path(0), body: Array(#"{"v":1}"#.utf8), .none))
+    world.pass(.seconds(3))
+    #expect(world.reply(write)?.status == 200 && installed(away) >= 1)
+  }
+
   /// A start at any moment of it: before, in the middle, after the record in the log, before and after the next checkpoints.
   @Test(
     arguments: scaled([20, 200, 600, 1500], long: [0, 20, 60, 100, 150, 200, 250, 300, 400, 600, 900, 1500, 2500]))
