@@ -29,6 +29,11 @@ extension Journal {
   /// At most so much is read for one load, so that small entries in many large blocks do not read the whole log.
   private static let readBytesMax = 4 << 20
 
+  /// Of those that were ordered and have not ended.
+  package var oldestRead: ReadID? { loads.isEmpty ? nil : loads[0].read }
+  /// Whose entries they are to bring.
+  package var shardsBeingRead: [ShardID] { loads.map(\.order.shard) }
+
   /// Orders the reads for entries of the log on disk. Answered by `.loaded` or `.loadFailed`. Returns through where the answer
   /// will reach if it is the former.
   @discardableResult

@@ -1,3 +1,4 @@
+import Journal
 import Primitives
 import Raft
 import Store
@@ -19,8 +20,8 @@ struct DiskLag {
 
   private var wait: Wait?
   private var durable = LogIndex.zero
-  private var awaitedPage: PageID?
-  private var awaitedSince = Instant.zero
+  /// Of the page that applying waits for. No entry need follow that would show the disk to be slow.
+  var applying = Stall<PageID>()
   /// Of the waits so far; the newest counts an eighth.
   private(set) var mean = Nanoseconds.zero
 
@@ -38,15 +39,29 @@ struct DiskLag {
     return mean >= Self.meanMax
   }
 
-  /// True when applying has waited too long for one page. No entry need follow that would show the disk to be slow.
-  mutating func look(awaiting page: PageID?, now: Instant) -> Bool {
-    if page != awaitedPage { (awaitedPage, awaitedSince) = (page, now) }
-    return page != nil && now - awaitedSince >= Self.waitMax
-  }
-
   private mutating func count(_ time: Nanoseconds) {
     mean = Nanoseconds((mean.rawValue * 7 + time.rawValue) / 8)
   }
+}
+
+/// Notices that the same thing is waited for all the time.
+struct Stall<Awaited: Equatable> {
+  private var awaited: Awaited?
+  private var since = Instant.zero
+
+  /// True once for each `DiskLag.waitMax` that it lasts.
+  mutating func look(awaiting new: Awaited?, now: Instant) -> Bool {
+    if new != awaited { (awaited, since) = (new, now) }
+    guard new != nil, now - since >= DiskLag.waitMax else { return false }
+    since = now
+    return true
+  }
+}
+
+/// Whether reads still end. A long queue that moves is no stall: another leader would only get the same load.
+struct ReadStalls {
+  fileprivate var pages = Stall<UInt64>()
+  fileprivate var log = Stall<ReadID>()
 }
 
 extension Node {
@@ -55,7 +70,19 @@ extension Node {
     guard replica.isLeader else { return replica.diskLag = DiskLag() }
     let raft = replica.raft
     let isLogSlow = replica.diskLag.look(committed: raft.commitIndex, durable: raft.durableIndex, now: now)
-    guard replica.diskLag.look(awaiting: replica.awaitedPage, now: now) || isLogSlow else { return }
+    guard replica.diskLag.applying.look(awaiting: replica.awaitedPage, now: now) || isLogSlow else { return }
     offerLeadership(replica, because: .slowDisk)
+  }
+
+  /// Where nobody writes, only reads show that the disk hangs. The shards that wait for one get another leader.
+  func watchReads() {
+    if readStalls.pages.look(awaiting: pages.count > 0 ? pages.ended : nil, now: now) { handOver(pages.shards) }
+    if readStalls.log.look(awaiting: journal.oldestRead, now: now) { handOver(journal.shardsBeingRead) }
+  }
+
+  private func handOver(_ shards: [ShardID]) {
+    for shard in Set(shards).sorted() {
+      if let replica = replica(shard), replica.isLeader { offerLeadership(replica, because: .slowDisk) }
+    }
   }
 }

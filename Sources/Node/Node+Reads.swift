@@ -105,8 +105,12 @@ enum PageUser: Equatable {
 /// Pages on their way, and the requests that wait for each.
 struct PageWaits {
   private var waiting: [PageID: (user: PageUser, handles: [RequestHandle])] = [:]
+  /// How many have come, or failed.
+  private(set) var ended: UInt64 = 0
 
   var count: Int { waiting.count }
+  /// Whose they are, in any order.
+  var shards: [ShardID] { waiting.values.compactMap { if case .shard(let shard) = $0.user { shard } else { nil } } }
   func isLoading(_ page: PageID) -> Bool { waiting[page] != nil }
   mutating func start(_ page: PageID, for user: PageUser) { waiting[page] = (user, []) }
   mutating func add(_ handle: RequestHandle, to page: PageID) { waiting[page]?.handles.append(handle) }
@@ -115,7 +119,8 @@ struct PageWaits {
     for (page, wait) in waiting where wait.user == .shard(shard) { waiting[page]?.user = .discarded }
   }
   mutating func take(_ page: PageID) -> (user: PageUser, handles: [RequestHandle]) {
-    waiting.removeValue(forKey: page) ?? (.store, [])
+    ended += 1
+    return waiting.removeValue(forKey: page) ?? (.store, [])
   }
 }
 

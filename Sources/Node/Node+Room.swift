@@ -63,6 +63,7 @@ extension Node {
     if !isClosing { resizeStore() }
     if journal.isDiskFull || room.fullDisk != nil { noteFullDisk() }
     noteRoom()
+    watchReads()
     forEachTouched { replica in
       watchDisk(replica)
       if now >= replica.votersRoom.lookAt || shortage != nil || !replica.votersRoom.short.isEmpty {

@@ -85,6 +85,7 @@ package final class Node {
   var admission: Admission
   var recovery = Recovery()
   var pages = PageWaits()
+  var readStalls = ReadStalls()
   var checkpoint: CheckpointState
   var statusRounds: [StatusRound] = []
   var statusSequence: UInt64 = 0

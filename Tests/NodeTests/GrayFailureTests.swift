@@ -25,14 +25,14 @@ import Testing
   }
 
   @Test func aPageThatDoesNotComeIsASlowDiskAndManyThatComeAreNot() {
-    var lag = DiskLag()
+    var stall = Stall<PageID>()
     let looks: [(page: UInt32?, milliseconds: UInt64)] = [
-      (1, 0), (2, 400), (2, 800), (2, 900), (nil, 1000), (nil, 2000),
+      (1, 0), (2, 400), (2, 800), (2, 900), (2, 950), (nil, 1000), (nil, 2000),
     ]
     let found = looks.map {
-      lag.look(awaiting: $0.page.map { PageID($0) }, now: .zero + .milliseconds($0.milliseconds))
+      stall.look(awaiting: $0.page.map { PageID($0) }, now: .zero + .milliseconds($0.milliseconds))
     }
-    #expect(found == [false, false, false, true, false, false])
+    #expect(found == [false, false, false, true, false, false, false])
   }
 
   @Test func aDiskIsTooSlowWithinTwoSecondsOrNotAtAll() throws {
@@ -65,6 +65,39 @@ import Testing
     #expect(new !== old)
     #expect(old.notices.contains(.handsOver(Harness.rows, to: new.identity.node, .slowDisk)))
     #expect(world.reply(world.request(old, Harness.put(2)))?.status == 200, "it passes on what it is asked")
+  }
+
+  @Test(arguments: [true, false]) func aLeaderThatIsOnlyReadHandsOverIfPagesDoNotCome(hangs: Bool) throws {
+    var limits = NodeLimits()
+    limits.checkpointLogBytes = 1
+    let world = try Harness(3, limits: limits)
+    let first = try world.elect()
+    world.request(first, Harness.createTable)
+    let paths = (0..<200).map { RowPath(table: "t", key: Array("\($0)\(String(repeating: "k", count: 200))".utf8)) }
+    for path in paths { world.request(first, .put(path, body: Array(#"{"v":1}"#.utf8), .none)) }
+    world.pass(second)
+    for index in world.machines.indices { try world.restart(index) }
+    let old = try world.elect()
+    world.pass(.seconds(5))
+    old.losesPageReads = hangs
+    let read = world.request(old, .get(paths[100], columns: nil))
+    #expect((world.reply(read) == nil) == hangs)
+    world.pass(second)
+    #expect((try world.leader() !== old) == hangs)
+    #expect(world.reply(world.request(old, .get(paths[100], columns: nil)))?.status == 200)
+  }
+
+  @Test func aLeaderThatCannotReadItsLogLeavesALaggardToAnother() throws {
+    let world = try Harness(3, room: .init(cacheBytesMax: 0))
+    let old = try world.elect()
+    world.request(old, Harness.createTable)
+    let away = try #require(world.machines.first { $0 !== old })
+    world.isolated = [away.identity.node.rawValue]
+    for value in 0..<10 { world.request(old, Harness.put(value)) }
+    world.pass(second)
+    (old.holdsReads, world.isolated) = (true, [])
+    world.pass(.seconds(2))
+    #expect(try world.leader() !== old && away.node.rows.totals == old.node.rows.totals)
   }
 
   /// Alone with its disk it would wait for ever: there is nobody who does better.

@@ -82,6 +82,8 @@ final class Harness {
     /// Reads of the log wait for `completeReads`.
     var holdsReads = false
     var reads: [JournalRead] = []
+    /// Pages are ordered, and never come.
+    var losesPageReads = false
     /// The most pages that were ordered in one turn.
     var pagesOrderedMax = 0
     /// Reads of the log that were performed.
@@ -262,7 +264,7 @@ final class Harness {
     for order in effects.checkpoint { performCheckpoint(order, machine) }
     machine.pagesOrderedMax = max(machine.pagesOrderedMax, effects.pageReads.count)
     for read in effects.scrubReads { performScrub(read, machine) }
-    for read in effects.pageReads {
+    for read in effects.pageReads where !machine.losesPageReads {
       let start = Int(read.fileOffset)
       let bytes = Array(machine.files.pages[start..<start + read.count])
       bytes.withUnsafeBytes { machine.node.pageLoaded(read, bytes: $0, at: now, into: &machine.effects) }
