@@ -21,22 +21,33 @@ extension Simulation {
         guard !isCheckpointing, !machine.rots.contains(where: \.isSuperblock) else { continue }
         rot(machine, PageID(UInt32(random.below(2))))
         counters.count(.superblockRotted)
-      // The first one has the keys on which clients crowd.
-      case .leaf: rotLeaves(with: ["key-10", "key-20", "key-29"][machine.index], of: shard, machine)
+      // The first one has the keys on which clients crowd. The others also lose what only names theirs, as the outcomes of writes do, and
+      // may both lose the same: but nothing is lost everywhere.
+      case .leaf:
+        rotLeaves(with: ["key-10", "key-20", "key-29"][machine.index], asRow: machine.index == 0, of: shard, machine)
       }
     }
   }
 
   private static let padding = [UInt8](repeating: Workload.padByte, count: 64)
 
-  private func rotLeaves(with key: String, of shard: ShardID, _ machine: Machine) {
+  private func rotLeaves(with key: String, asRow: Bool, of shard: ShardID, _ machine: Machine) {
     for number in 2..<machine.disk.size(Machine.pagesName) / Store.pageBytes {
       let page = PageID(UInt32(number))
       let bytes = machine.disk.read(Machine.pagesName, offset: page.fileOffset, count: Store.pageBytes)[...]
-      if [Array(key.utf8), Self.padding].allSatisfy({ Workload.firstRange(of: $0, in: bytes) != nil }) {
+      guard Workload.firstRange(of: Self.padding, in: bytes) != nil else { continue }
+      let places = asRow ? Self.rowKeys(ofLeaf: bytes) : [bytes]
+      if places.contains(where: { Workload.firstRange(of: Array(key.utf8), in: $0) != nil }) {
         rot(machine, page, of: shard)
       }
     }
+  }
+
+  /// By its slots (Page.swift): the free space of a leaf still has rows that have left it. The page may be torn, or no leaf.
+  private static func rowKeys(ofLeaf page: ArraySlice<UInt8>) -> [ArraySlice<UInt8>] {
+    func number(at offset: Int) -> Int { page.dropFirst(offset).prefix(2).reversed().reduce(0) { $0 << 8 | Int($1) } }
+    let records = (0..<number(at: 16)).map { number(at: 64 + 8 * $0) }
+    return records.map { page.dropFirst($0 + 4).prefix(number(at: $0)) }.filter { $0.first == 0x20 }
   }
 
   /// What a machine finds in its memory of a payload that has arrived.
