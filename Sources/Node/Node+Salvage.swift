@@ -12,10 +12,10 @@ import Tables
 //
 // Replicas stop where they meet their damage, so a range may come from later in the log. Its rows are left alone until the replay has got
 // there: a command with a condition, run again on a row that is ahead of it, may end in another row. Nothing rests on that: a tree is used only
-// when its hash is one that applying the log has made. Otherwise it is thrown away, and another replica is asked first, later.
+// when its hash is one that applying the log has made. If it is not, all that the furthest replica can read is taken from that, so that only
+// its own gaps depend on the replay. If it is not then either, the tree is thrown away, and another replica is asked first, later.
 //
-// What it does not do: replay for the system's shard, over a split, over older versions of rows, or over a staged batch
-// whose parts are among the ranges that others gave. There a range has to be the same at both.
+// What it does not do: replay for the system's shard, over a split, or over older versions of rows. There a range has to be the same at both.
 
 /// A state between two commands.
 package struct StatePoint: Equatable, Sendable {
@@ -55,14 +55,60 @@ final class SalvageReplay {
   var entries: Deque<Entry> = []
   var load: LoadOrder?
   var hasMetGoal = false
-  /// At the goal with another hash, the outcomes of writes are taken from whoever is there: from this key on, after those that have come.
-  var outcomesFrom: [UInt8]? = ShardMachine.firstRecordKey
-  var outcomes: ArraySlice<UInt8> = []
+  /// At the goal with another hash, all that can be read is taken from whoever is there: from this key on, after what has come. First
+  /// the outcomes of writes, which mostly are all that differs.
+  var adoptFrom: [UInt8]? = ShardMachine.firstRecordKey
+  var adoptsRows = false
+  var adoption: RangeAdoption?
 
   init(_ machine: ShardMachine, _ record: ReplicaRecord) { (self.machine, self.record) = (machine, record) }
 
   var point: StatePoint {
     StatePoint(index: record.appliedIndex, ordinal: record.appliedOrdinal, hash: machine.totals.stateHash)
+  }
+}
+
+/// Makes a range of a tree what it is at another replica.
+final class RangeAdoption {
+  private let end: [UInt8]?
+  private let theirKeys: Set<[UInt8]>
+  /// From this key on the tree may still have entries that the other has not.
+  private var unseen: [UInt8]?
+  private var changes: Deque<(key: [UInt8], value: [UInt8]?)>
+
+  init(from start: [UInt8], rows: [UInt8], before end: [UInt8]?) {
+    let theirs = Self.entries(rows)
+    (unseen, self.end) = (start, end)
+    (theirKeys, changes) = (Set(theirs.map(\.key)), Deque(theirs.map { ($0.key, $0.value) }))
+  }
+
+  /// Goes on where it has thrown.
+  func carryOut(on machine: ShardMachine, _ store: Store) throws(PrepareFailure) {
+    while true {
+      while let change = changes.first {
+        try machine.adopt(key: change.key, value: change.value, store: store)
+        changes.removeFirst()
+      }
+      guard let start = unseen else { return }
+      do throws(PageMissing) {
+        let own = try store.salvage(machine.shard, from: start, before: end, damaged: [])
+        for (key, _) in Self.entries(own.rows ?? []) where !theirKeys.contains(key) { changes.append((key, nil)) }
+        unseen = own.end == end ? nil : own.end
+      } catch { throw .missing(error) }
+    }
+  }
+
+  /// As far as they can be read.
+  private static func entries(_ rows: [UInt8]) -> [(key: [UInt8], value: [UInt8])] {
+    rows.withBytes { rows in
+      var (reader, entries) = (ByteReader(rows), [(key: [UInt8], value: [UInt8])]())
+      while let key = try? reader.readOwned(limit: StoreLimits.keyCountMax),
+        let value = try? reader.readOwned(limit: StoreLimits.valueCountMax)
+      {
+        entries.append((key, value))
+      }
+      return entries
+    }
   }
 }
 
@@ -161,12 +207,13 @@ extension Node {
 
   func rangeCame(_ replica: Replica, _ id: UInt64, from start: [UInt8], _ range: SalvagedRange?, of point: StatePoint) {
     guard let incoming = replica.receiving.incoming, incoming.id == id, let salvage = incoming.salvage, salvage.isAsked,
-      salvage.next ?? salvage.replay?.outcomesFrom == start
+      salvage.next ?? salvage.replay?.adoptFrom == start
     else { return }
     salvage.isAsked = false
     guard let range else { return goOn(replica, after: .milliseconds(1)) }
     if let replay = salvage.replay, point == salvage.goal {
-      (replay.outcomes, replay.outcomesFrom, salvage.giveUpAt) = (range.rows?[...] ?? [], range.end, .never)
+      replay.adoption = range.rows.map { RangeAdoption(from: start, rows: $0, before: range.end) }
+      (replay.adoptFrom, salvage.giveUpAt) = (range.end, .never)
       return goOn(replica, after: .zero)
     }
     guard range.rows != nil, salvage.replay == nil else {
@@ -193,7 +240,7 @@ extension Node {
     let machine = ShardMachine(
       replica.machine.catalog.allTables.first, shard: replica.shard.incoming, totals: record.totals, span: record.span,
       beside: system.machine)
-    machine.isReplaying = true
+    machine.replay = Replay()
     salvage.replay = SalvageReplay(machine, record)
   }
 
@@ -207,7 +254,7 @@ extension Node {
   private func goOnReplaying(_ replica: Replica, _ replay: SalvageReplay, of salvage: Salvage) {
     let goal = salvage.goal
     if replay.hasMetGoal, replay.record.appliedOrdinal == 0 { return replayed(replica, replay) }
-    guard replay.hasMetGoal || replay.point.isBefore(goal) else { return adoptOutcomes(replica, replay, of: salvage) }
+    guard replay.hasMetGoal || replay.point.isBefore(goal) else { return adoptGoal(replica, replay, of: salvage) }
     guard let entry = replay.entries.first else { return loadToReplay(replica, replay) }
     do throws(DecodeError) {
       if entry.kind == .command, try !apply(entry, replica, replay, of: salvage) { return }
@@ -217,23 +264,15 @@ extension Node {
     if replay.point == goal { replay.hasMetGoal = true }
   }
 
-  private func adoptOutcomes(_ replica: Replica, _ replay: SalvageReplay, of salvage: Salvage) {
-    while !replay.outcomes.isEmpty {
-      do throws(PrepareFailure) {
-        let used = try replay.outcomes.withUnsafeBufferPointer { (rows) throws(PrepareFailure) in
-          var reader = ByteReader(UnsafeRawBufferPointer(rows))
-          guard let key = try? reader.readSized(limit: StoreLimits.keyCountMax),
-            let value = try? reader.readSized(limit: StoreLimits.valueCountMax)
-          else { return rows.count }
-          try replay.machine.adoptRecord(key: key, value: value, store: store)
-          return reader.offset
-        }
-        replay.outcomes.removeFirst(used)
-      } catch { return stall(replica, by: error) }
+  private func adoptGoal(_ replica: Replica, _ replay: SalvageReplay, of salvage: Salvage) {
+    do throws(PrepareFailure) { try replay.adoption?.carryOut(on: replay.machine, store) } catch {
+      return stall(replica, by: error)
     }
+    replay.adoption = nil
     replay.hasMetGoal = replay.point == salvage.goal
     guard !replay.hasMetGoal, let id = replica.receiving.incoming?.id else { return }
-    guard let start = replay.outcomesFrom else { return giveUpSalvage(replica) }
+    if replay.adoptFrom == nil, !replay.adoptsRows { (replay.adoptFrom, replay.adoptsRows) = ([0], true) }
+    guard let start = replay.adoptFrom else { return giveUpSalvage(replica) }
     askDonor(replica, salvage, .rangeWanted(id: id, start, before: nil))
   }
 
@@ -245,7 +284,9 @@ extension Node {
     var cursor = try EntryCursor(entry.payload, skipping: replay.record.appliedOrdinal)
     while !cursor.isAtEnd {
       let (range, version) = (try cursor.current(), cursor.version)
-      replay.machine.keysAhead = salvage.borrowed.filter { replay.point.isBefore($0.point) }.map { ($0.start, $0.end) }
+      replay.machine.replay?.keysAhead = salvage.borrowed.filter { replay.point.isBefore($0.point) }.map {
+        ($0.start, $0.end)
+      }
       do throws(PrepareFailure) {
         let outcome = try entry.payload.withBytes { raw throws(PrepareFailure) in
           try replay.machine.apply(UnsafeRawBufferPointer(rebasing: raw[range]), version: version, store: store)

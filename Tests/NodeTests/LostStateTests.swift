@@ -167,6 +167,21 @@ import struct Foundation.Data
     }
   }
 
+  @Test func aRangeThatIsAdoptedLosesWhatTheOtherLacks() throws {
+    let node = try makeWorld(1).machines[0].node
+    let before = node.rows.totals
+    func leaf(from start: [UInt8]) throws -> SalvagedRange {
+      try node.store.salvage(Harness.rows, from: start, before: nil, damaged: [])
+    }
+    let first = try leaf(from: [0])
+    let second = try leaf(from: try #require(first.end))
+    try RangeAdoption(from: [0], rows: [], before: second.end).carryOut(on: node.rows.machine, node.store)
+    #expect((1..<before.rows).contains(node.rows.totals.rows))
+    let rows = try #require(first.rows) + #require(second.rows)
+    try RangeAdoption(from: [0], rows: rows, before: second.end).carryOut(on: node.rows.machine, node.store)
+    #expect(node.rows.totals == before)
+  }
+
   @Test func whatAllReplicasLostIsNotMadeUpAndIsReadAgainLater() throws {
     let world = try makeMarkedWorld(valueBytes: 1000)
     for machine in world.machines { rot(machine, pagesWith: "mark-120-") }

@@ -154,8 +154,7 @@ struct Shard {
     }
   }
 
-  /// The invariants of `ShardMachine`: totals and catalog are what the tree says.
-  func checkInvariants() {
+  func checkTotals() {
     var totals = ShardTotals()
     totals.history = machine.totals.history
     (totals.history.records, totals.history.bytes) = (0, 0)
@@ -169,6 +168,11 @@ struct Shard {
       totals.stateHash &+= key.withBytes { key in value.withBytes { entryHash(key: key, value: $0) } }
     }
     #expect(totals == machine.totals)
+  }
+
+  /// The invariants of `ShardMachine`: totals and catalog are what the tree says.
+  func checkInvariants() {
+    checkTotals()
     let restored = restoredCatalog()
     #expect(restored.allTables.map(\.description) == machine.catalog.allTables.map(\.description))
     #expect(restored.homes == machine.catalog.homes)

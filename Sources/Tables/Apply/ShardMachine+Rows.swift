@@ -55,7 +55,7 @@ extension ShardMachine {
     guard !table.id.isSystem else { return .reserved }
     guard table.schema == view.schema else { return .schemaChanged }
     guard table.isValidKey(view.key) else { return .malformed }
-    if isReplaying, isAhead(view.stateKey) { return .checked(nil) }
+    if isReplaying, let outcome = try outcomeIfAhead(view, version, store) { return outcome }
     if room.staging.isBatch, try !isWithinBatch(view, store) { return .batchTooLarge }
     let found = try find(view.stateKey, store)
     switch view.condition {
@@ -73,12 +73,6 @@ extension ShardMachine {
     case .check:
       if found == nil, view.condition == .none { return .rowNotFound }
       return .checked(found?.version)
-    }
-  }
-
-  private func isAhead(_ key: UnsafeRawBufferPointer) -> Bool {
-    keysAhead.contains {
-      !key.lexicographicallyPrecedes($0.start) && ($0.end.isEmpty || key.lexicographicallyPrecedes($0.end))
     }
   }
 

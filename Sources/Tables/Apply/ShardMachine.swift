@@ -18,10 +18,9 @@ package final class ShardMachine {
   @exclusivity(unchecked) package private(set) var span = ShardSpan()
   /// Rises with every command that has changed the tree.
   @exclusivity(unchecked) package private(set) var changes: UInt64 = 0
-  /// Parts of the tree may be ahead of the commands (Docs/Decisions/0024).
-  @exclusivity(unchecked) package var isReplaying = false
-  /// While it replays: these state keys are as the next command has left them, or a later one. An empty end is open.
-  package var keysAhead: [(start: [UInt8], end: [UInt8])] = []
+  /// Set where parts of the tree may be ahead of the commands.
+  @exclusivity(unchecked) package var replay: Replay?
+  var isReplaying: Bool { replay != nil }
   let room: StagingRoom
   @exclusivity(unchecked) var usual: UsualTable?
 

@@ -8,7 +8,7 @@ extension ShardMachine {
     let (key, fingerprint) = (view.recordKey, stableHash(view.write))
     let old = try record(key, store)
     if isReplaying, let known = old?.record, known.version == version || known.version > version && view.sequence > 0 {
-      return try decide(view.write, version, store)
+      return try onceAgain(view, version, recordedAs: known, store)
     }
     if let known = old?.record, view.sequence <= known.sequence {
       guard view.sequence == known.sequence else { return .superseded }
@@ -29,18 +29,6 @@ extension ShardMachine {
 
   /// What is kept for idempotency keys stands from here on in the tree.
   package static let firstRecordKey = [IdempotencyRecord.ofRowKind]
-
-  /// Takes such an entry from another replica. A write that is replayed on a row that has it already leaves the row alone, and has
-  /// another outcome. Anything else is passed over.
-  package func adoptRecord(key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer, store: Store)
-    throws(PrepareFailure)
-  {
-    guard IdempotencyRecord.isEntry(key, value) else { return }
-    try staged(store) { () throws(PrepareFailure) in
-      let (new, old) = (Entry(key: Array(key), value: Array(value)), try entry(Array(key), store))
-      if old?.value != new.value { try remember(new, inPlaceOf: old, store) }
-    }
-  }
 
   /// Takes a record of a shard that is merged into this one, whose clock shows `clock`, for the rest of its time. Of two the later counts.
   func absorbRecord(_ entry: Entry, clock: UInt64, _ store: Store) throws(PrepareFailure) {
