@@ -284,9 +284,9 @@ extension Node {
     var cursor = try EntryCursor(entry.payload, skipping: replay.record.appliedOrdinal)
     while !cursor.isAtEnd {
       let (range, version) = (try cursor.current(), cursor.version)
-      replay.machine.replay?.keysAhead = salvage.borrowed.filter { replay.point.isBefore($0.point) }.map {
-        ($0.start, $0.end)
-      }
+      let ahead = salvage.borrowed.filter { replay.point.isBefore($0.point) }
+      replay.machine.replay?.keysAhead = ahead.map { ($0.start, $0.end) }
+      replay.machine.replay?.isAheadWithinEntry = ahead.contains { $0.point.index < entry.index }
       do throws(PrepareFailure) {
         let outcome = try entry.payload.withBytes { raw throws(PrepareFailure) in
           try replay.machine.apply(UnsafeRawBufferPointer(rebasing: raw[range]), version: version, store: store)

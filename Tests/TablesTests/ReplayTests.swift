@@ -50,7 +50,16 @@ import Testing
     #expect(whole.machine.totals.rows == 2 && behind.machine.totals == whole.machine.totals)
   }
 
-  @Test func orIfItsRecordSaysSo() throws {
+  @Test func butNotWhereItsEntryIsYetToWriteTheRow() throws {
+    var shard = Shard(of: table)
+    _ = shard.apply(try batch("m"))
+    shard.machine.replay = Replay()
+    shard.machine.replay?.keysAhead = [([0], [])]
+    shard.machine.replay?.isAheadWithinEntry = true
+    #expect(shard.apply(try batch("m")) == .batch([.checked(nil)]))
+  }
+
+  @Test func aBatchHasFailedIfItsRecordSaysSo() throws {
     let (whole, behind) = replay([try batch("m"), try batch("a", "m!", number: 1), try batch("m")])
     #expect(whole.machine.totals.rows == 1 && behind.machine.totals == whole.machine.totals)
   }

@@ -8,6 +8,8 @@ import Store
 package final class Replay {
   /// These state keys are as the next command has left them, or a later one. An empty end is open.
   package var keysAhead: [(start: [UInt8], end: [UInt8])] = []
+  /// Some of them may lack the rest of the command's entry: a staged batch is checked there before it is written.
+  package var isAheadWithinEntry = false
   /// Of slots whose records are ahead: the write with the greatest number so far.
   fileprivate var slots: [[UInt8]: (sequence: UInt64, version: Timestamp)] = [:]
 
@@ -25,8 +27,10 @@ extension ShardMachine {
   @inline(never) func outcomeIfAhead(
     _ view: OperationView, _ version: Timestamp, _ store: Store
   ) throws(PrepareFailure) -> RowOutcome? {
-    guard replay?.isAhead(view.stateKey) == true else { return nil }
-    guard let found = try find(view.stateKey, store), found.version < version else { return .checked(nil) }
+    guard let replay, replay.isAhead(view.stateKey) else { return nil }
+    guard !replay.isAheadWithinEntry, let found = try find(view.stateKey, store), found.version < version else {
+      return .checked(nil)
+    }
     return view.kind == .check ? nil : .conditionFailed(current: found.version)
   }
 
