@@ -68,7 +68,7 @@ extension Node {
     }
     var earliest = Instant.never
     for receiver in outgoing.receivers where !(receiver.page.map(pages.isLoading) ?? false) {
-      earliest = min(earliest, receiver.wanted > 0 ? snapshotRowsAt : receiver.offerAt)
+      earliest = min(earliest, receiver.wanted > 0 ? rowsDueAt(replica) : receiver.offerAt)
     }
     return earliest
   }
@@ -209,9 +209,12 @@ extension Node {
 
   // MARK: Rows
 
+  /// Commits that wait for a snapshot wait for no rate; the other snapshots then wait for that one.
+  private func rowsDueAt(_ replica: Replica) -> Instant { replica.raft.needsSnapshotToCommit ? now : snapshotRowsAt }
+
   /// One payload a turn, to the receivers in turn, no faster than is allowed.
   private func sendRows(_ replica: Replica) {
-    guard now >= snapshotRowsAt, let outgoing = replica.sending.outgoing else { return }
+    guard now >= rowsDueAt(replica), let outgoing = replica.sending.outgoing else { return }
     for i in outgoing.receivers.indices {
       var receiver = outgoing.receivers[i]
       guard receiver.wanted > 0, !(receiver.page.map(pages.isLoading) ?? false) else { continue }
@@ -221,9 +224,9 @@ extension Node {
       replica.sending.outgoing?.receivers[i] = receiver
       guard sent > 0 else { continue }
       statistics.snapshotBytesSent += UInt64(sent)
-      let isHurried = isLate(receiver, outgoing) || replica.raft.needsSnapshotToCommit
+      let isLate = isLate(receiver, outgoing)
       snapshotRowsAt =
-        isHurried ? now : now + Nanoseconds(bytes: sent, perSecond: settings.limits.snapshotBytesPerSecond)
+        isLate ? now : now + Nanoseconds(bytes: sent, perSecond: settings.limits.snapshotBytesPerSecond)
       rotateReceivers(replica, after: i)
       return
     }
