@@ -58,7 +58,8 @@ struct Stall<Awaited: Equatable> {
   }
 }
 
-/// Whether reads still end. A long queue that moves is no stall: another leader would only get the same load.
+/// Whether reads still end. A long queue that moves is no stall: another leader would only get the same load. Nor is one page
+/// that hangs while others come, unless applying waits for it: the reads of its rows run into their deadlines.
 struct ReadStalls {
   fileprivate var pages = Stall<UInt64>()
   fileprivate var log = Stall<ReadID>()
@@ -82,7 +83,10 @@ extension Node {
 
   private func handOver(_ shards: [ShardID]) {
     for shard in Set(shards).sorted() {
-      if let replica = replica(shard), replica.isLeader { offerLeadership(replica, because: .slowDisk) }
+      guard let replica = replica(shard), replica.isLeader else { continue }
+      // Who lacks entries might need the very reads that hang.
+      let current = replica.raft.followers.filter { $0.match >= replica.raft.commitIndex }
+      offerLeadership(replica, because: .slowDisk, among: current.map(\.member))
     }
   }
 }
