@@ -84,6 +84,7 @@ struct Chaos: ParsableCommand {
     help: ArgumentHelp(
       "Instead: a node is away for so many minutes, under a quarter of the peak load.", valueName: "minutes"))
   var catchUp: Int?
+  @Flag(help: "With --catch-up: the load overwrites 50 000 rows, and adds none.") var overwrite = false
   @Option(help: ArgumentHelp("Keep the report there, with drawings of the runs (SVG).", valueName: "dir"))
   var report: String?
   @Option(help: "Chooses victims and moments (default: drawn, and printed).") var seed: UInt64?
@@ -109,6 +110,7 @@ struct Chaos: ParsableCommand {
     if let storm, !(1...1000).contains(storm) { throw ValidationError("--storm takes a number, 1 to 1000.") }
     if let nemesis, !(1...100).contains(nemesis) { throw ValidationError("--nemesis takes a number, 1 to 100.") }
     if let catchUp, !(1...1440).contains(catchUp) { throw ValidationError("--catch-up takes minutes, 1 to 1440.") }
+    if overwrite, catchUp == nil { throw ValidationError("--overwrite goes with --catch-up.") }
     let chosen = [
       mixed != nil, soak != nil, failover != nil, rolling != nil, storm != nil, nemesis != nil, catchUp != nil,
       slowDisk, clocks, members, jobs, balance != nil,
@@ -186,7 +188,7 @@ struct Chaos: ParsableCommand {
       } else if let nemesis {
         try NemesisScenario(cluster: cluster, report: report, rounds: nemesis, seed: seed, isQuick: quick).run()
       } else if let catchUp {
-        try CatchUpScenario(cluster: cluster, report: report, minutes: catchUp).run()
+        try CatchUpScenario(cluster: cluster, report: report, minutes: catchUp, overwrites: overwrite).run()
       } else if slowDisk {
         try SlowDiskScenario(cluster: cluster, report: report, seed: seed).run()
       } else if members {

@@ -3,7 +3,8 @@ import Primitives
 /// A follower is away for minutes, under a quarter of the peak load, and comes back: how long do writes take while it catches up,
 /// beside the time when all are there? And how much of the log do the others keep for it?
 ///
-/// The load adds rows, so that there is much to catch up with. The time counts from before the node's process is started.
+/// The load adds rows, so that there is much to catch up with; or it overwrites few, and the start of the node's process is most of the time.
+/// That counts from before the start.
 struct CatchUpScenario {
   static let name = "catch-up"
   static let slowdownMax = 2.0
@@ -15,6 +16,7 @@ struct CatchUpScenario {
   let cluster: LocalCluster
   let report: Report
   let minutes: Int
+  let overwrites: Bool
 
   func run() throws(ChaosError) {
     let view = try ClusterView(cluster)
@@ -24,19 +26,24 @@ struct CatchUpScenario {
     let peak = try measurePeak()
     let rate = peak / 4
     report.tell("peak: \(Int(peak)) writes/s; the load is \(Int(rate)) writes/s")
-    let crew = DriverCrew([Overwriter(cluster: cluster, number: 0, addsRows: true)], rate: rate)
+    let crew = DriverCrew([Overwriter(cluster: cluster, number: 0, addsRows: !overwrites)], rate: rate)
     let figures: Figures
     do throws(ChaosError) { figures = try takeAway(crew, view) } catch {
       _ = crew.finish()
       throw error
     }
-    let result = crew.finish()
+    var result = crew.finish()
+    report.add("\(Self.name)/start", figures.startedAfter.seconds, "s")
+    report.add("\(Self.name)/p99-start", Self.p99(result.times[4] ?? []), "s")
+    report.add("\(Self.name)/p99-behind-start", Self.p99(result.times[2] ?? []), "s")
+    result.times[2] = result.times[4, default: []] + result.times[2, default: []]
     if let problem = result.problem { report.tell("the load: \(problem)") }
     tellCourse(result, rate: rate)
     add(figures, result)
   }
 
   private struct Figures {
+    var startedAfter: Nanoseconds
     var caughtUpAfter: Nanoseconds
     /// The longest log of the others, as a share of what it may be.
     var logShare: Double
@@ -56,7 +63,7 @@ struct CatchUpScenario {
     return Double(result.acknowledged) / (Clock.now() - begun).seconds
   }
 
-  /// Windows in which times are kept: 1 before, 2 while it catches up, 3 after.
+  /// Windows in which times are kept: 1 before, 2 while it catches up, 3 after; 4 before 2, until it is ready.
   private func takeAway(_ crew: DriverCrew, _ view: ClusterView) throws(ChaosError) -> Figures {
     runControl(crew, view, window: 1)
     let leader = try view.leader()
@@ -72,9 +79,11 @@ struct CatchUpScenario {
     guard shares.count >= minutes * 20 else {
       throw ChaosError(message: "the others do not say how long their logs are")
     }
-    crew.keepTimes(in: 2)
+    crew.keepTimes(in: 4)
     let begun = Clock.now()
     try cluster.start([away])
+    let started = Clock.now() - begun
+    crew.keepTimes(in: 2)
     let caughtUp = view.wait(Self.caughtUpWithin) { answer in
       if let share = logShare(answer) { shares.append(share) }
       return answer.isCurrent(away, within: 100)
@@ -83,7 +92,7 @@ struct CatchUpScenario {
     let time = Clock.now() - begun
     crew.keepTimes(in: 0)
     runControl(crew, view, window: 3)
-    return Figures(caughtUpAfter: time, logShare: shares.max() ?? 0)
+    return Figures(startedAfter: started, caughtUpAfter: time, logShare: shares.max() ?? 0)
   }
 
   /// The cluster is looked at as often as while it catches up.
