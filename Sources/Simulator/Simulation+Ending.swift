@@ -7,8 +7,9 @@ import Tables
 // The end of a run: everything heals, and then everything must be well.
 
 extension Simulation {
-  /// After the last fault has healed, so much may pass until every promise is visible again.
-  private var settleTime: Nanoseconds { .seconds(20) }
+  /// After the last fault has healed, so much may pass until every promise is visible again: or twice what the snapshots take, where a
+  /// run has drawn so low a rate for them.
+  private var settleTime: Nanoseconds { max(.seconds(20), Nanoseconds(2 * snapshotTimes.values.reduce(0, +))) }
 
   func healAndSettle() {
     isHealing = true

@@ -85,7 +85,9 @@ extension Simulation {
     case .salvage(_, .fits): counters.count(.stateSalvaged)
     case .salvage(_, .fitsAfterReplay): counters.count(.stateReplayed)
     case .scrubFinished: checkRot(machine)
-    case .snapshotMade: counters.count(.snapshotMade)
+    case .snapshotMade(let shard, _, let bytes):
+      counters.count(.snapshotMade)
+      snapshotTimes[shard] = machine.node.map { bytes * 1_000_000_000 / $0.settings.limits.snapshotBytesPerSecond }
     case .snapshotOffered: if random.chance(1, outOf: 3) { endsSoon(machine, within: 400) }
     case .snapshotInstalled: if random.chance(1, outOf: 3) { endsSoon(machine, within: 20) }
     case .removed: counters.count(.removedTold)

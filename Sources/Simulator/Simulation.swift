@@ -104,6 +104,8 @@ final class Simulation {
   var probes: [UInt16?] = []
   var probeNumbers: [(number: UInt64, node: Int)] = []
   /// Shards whose replicas were equal since, with these members.
+  /// Nanoseconds that the last snapshot of each shard takes at the rate of this run.
+  var snapshotTimes: [ShardID: UInt64] = [:]
   var settled: [ShardID: Configuration] = [:]
   /// The same for the tables beside the main one.
   var tableProbes: [UInt64: String] = [:]
