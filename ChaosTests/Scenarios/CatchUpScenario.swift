@@ -33,6 +33,7 @@ struct CatchUpScenario {
       throw error
     }
     var result = crew.finish()
+    report.add("\(Self.name)/p99-away", Self.p99(result.times[5] ?? []), "s")
     report.add("\(Self.name)/start", figures.startedAfter.seconds, "s")
     report.add("\(Self.name)/p99-start", Self.p99(result.times[4] ?? []), "s")
     report.add("\(Self.name)/p99-behind-start", Self.p99(result.times[2] ?? []), "s")
@@ -63,7 +64,7 @@ struct CatchUpScenario {
     return Double(result.acknowledged) / (Clock.now() - begun).seconds
   }
 
-  /// Windows in which times are kept: 1 before, 2 while it catches up, 3 after; 4 before 2, until it is ready.
+  /// Windows in which times are kept: 1 before, 2 while it catches up, 3 after; 4 before 2, until it is ready; 5 the end of its absence.
   private func takeAway(_ crew: DriverCrew, _ view: ClusterView) throws(ChaosError) -> Figures {
     runControl(crew, view, window: 1)
     let leader = try view.leader()
@@ -73,6 +74,7 @@ struct CatchUpScenario {
     var shares: [Double] = []
     let back = Clock.now() + .seconds(UInt64(minutes) * 60)
     while Clock.now() < back {
+      if Clock.now() + Self.control > back { crew.keepTimes(in: 5) }
       Clock.sleep(.seconds(1))
       if let share = view.look().flatMap(logShare) { shares.append(share) }
     }
