@@ -7,9 +7,10 @@ import Tables
 // The end of a run: everything heals, and then everything must be well.
 
 extension Simulation {
-  /// After the last fault has healed, so much may pass until every promise is visible again: or twice what the snapshots take, where a
-  /// run has drawn so low a rate for them.
-  private var settleTime: Nanoseconds { max(.seconds(20), Nanoseconds(2 * snapshotTimes.values.reduce(0, +))) }
+  /// After the last fault has healed, so much may pass until every promise is visible again.
+  private var settleTime: Nanoseconds { .seconds(20) }
+  /// But replicas may take twice as long as their snapshots to be equal, where a run has drawn a low rate for them.
+  private var catchUpTime: Nanoseconds { max(settleTime, Nanoseconds(2 * snapshotTimes.values.reduce(0, +))) }
 
   func healAndSettle() {
     isHealing = true
@@ -36,7 +37,8 @@ extension Simulation {
   private func probe(until end: Instant) {
     var asked = Array(repeating: UInt64(0), count: machines.count)
     probes = Array(repeating: nil, count: machines.count)
-    while violation == nil, now < end, !isSettled {
+    let equalBy = now + catchUpTime
+    while violation == nil, now < (takesWrites ? equalBy : end), !isSettled {
       if hasChurn, now + .seconds(10) > end { giveUpChange() }
       for index in members.map(\.index) where probes[index] != 201 && probes[index] != 200 {
         requestNumber += 1
@@ -70,6 +72,10 @@ extension Simulation {
     if violation == nil, !isSettled { fail("liveness", "replicas did not reach the same index:\n\(positions)") }
   }
 
+  private var takesWrites: Bool {
+    members.allSatisfy { probes[$0.index] == 200 || probes[$0.index] == 201 } && allTablesAnswered
+  }
+
   private var positions: String {
     let places = machines.map { machine in
       let views = machine.node.map { node in
@@ -93,8 +99,7 @@ extension Simulation {
   /// another always moves on by itself.
   private var isSettled: Bool {
     guard machines.allSatisfy({ $0.isUp && $0.original == nil }) else { return false }
-    guard members.allSatisfy({ probes[$0.index] == 200 || probes[$0.index] == 201 }) else { return false }
-    guard allTablesAnswered else { return false }
+    guard takesWrites else { return false }
     let nodes = members.compactMap(\.node)
     guard let first = nodes.first, nodes.allSatisfy({ $0.shards.count == first.shards.count }) else { return false }
     guard first.catalog.jobs.allSatisfy({ $0.isOver || $0.kind == .drain }) else { return false }
