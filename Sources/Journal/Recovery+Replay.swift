@@ -244,6 +244,7 @@ struct Replay {
         shards.logs[slot].hardStateUse = header.use
       case .installed:
         guard pending == nil else { throw malformed(header, file) }
+        if voidsTaken(record.index, slot: slot) { throw damage(.lostEntries, header, file) }
         mayBeOrphan = false
         groups.noteInstalled(record.shard)
         lostLogs[slot] = nil
@@ -273,6 +274,13 @@ struct Replay {
     kept[slot] = KeptEntries(applied: LogIndex(applied[slot]), term: position.term)
   }
 
+  /// A log of which part was lost begins anew at the checkpoint of that time. What stood behind the loss may have been taken by now,
+  /// if the replay began there: no snapshot takes the place of that, and the new log may end before it.
+  private func voidsTaken(_ position: LogIndex, slot: Int) -> Bool {
+    guard take != nil, installed[slot] == nil, position.rawValue <= applied[slot] else { return false }
+    return kept[slot].taken.rawValue > applied[slot] || !isTaking[slot]
+  }
+
   private mutating func takeCommitted(_ slot: Int) {
     guard let take else { return }
     while isTaking[slot], let entry = kept[slot].nextCommitted {
@@ -285,9 +293,11 @@ struct Replay {
   }
 
   private func malformed(_ header: BlockHeader, _ file: JournalFile) -> JournalRefusal {
-    .damage(
-      JournalDamage(
-        kind: .malformed, file: file.file, offset: header.offset, sequence: header.sequence, held: nil))
+    damage(.malformed, header, file)
+  }
+
+  private func damage(_ kind: JournalDamage.Kind, _ header: BlockHeader, _ file: JournalFile) -> JournalRefusal {
+    .damage(JournalDamage(kind: kind, file: file.file, offset: header.offset, sequence: header.sequence, held: nil))
   }
 
   /// Takes one fragment; with its last one the entry is in. False when it does not fit what came before.

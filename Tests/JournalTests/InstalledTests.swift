@@ -88,6 +88,28 @@ import Testing
     #expect(taken.allSatisfy { $0 < 20 })
   }
 
+  /// After a loss the log begins anew at the checkpoint, and is shorter than it was. Whoever took its entries, even part of one, is
+  /// ahead of it.
+  @Test(arguments: [true, false]) func whatWasTakenBeforeALogBeganAnewAtTheCheckpointIsVoid(takesAll: Bool) throws {
+    let harness = try Harness()
+    harness.settle()
+    harness.append(1, hardState: hardState(1), (1...8).map { entry($0, 1) })
+    harness.journal.noteCommitted(shard, LogIndex(8), Term(1))
+    harness.append(1, [entry(9, 1)])
+    harness.settle()
+    install(harness, 3, 1)
+    harness.append(1, (4...6).map { entry($0, 1) })
+    harness.settle()
+    let checkpoint = ShardCheckpoint(shard: shard, appliedIndex: LogIndex(5), hardState: nil)
+    let refusal = #expect(throws: JournalRefusal.self) {
+      try recoverJournal(
+        harness.disk, identity: Harness.identity(harness.boot + 1), checkpoints: [checkpoint],
+        take: { _, _ in takesAll })
+    }
+    guard case .damage = refusal else { return #expect(Bool(false), "only damage makes a start begin again") }
+    #expect(try recover(harness, applied: 5).entries.map(\.index.rawValue) == [6])
+  }
+
   /// The record keeps its segment like the entry in whose place it stands: until every checkpoint has it.
   @Test func itsSegmentStaysUntilCheckpointsHoldIt() throws {
     let harness = try Harness()
