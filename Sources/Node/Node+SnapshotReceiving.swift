@@ -117,6 +117,8 @@ extension ShardID {
 extension Node {
   private static let askBytes = 1 << 20
   private static let askAgainInterval = Nanoseconds.seconds(1)
+  /// When rows have come from beyond those that are awaited: unless they answer an earlier request, a part is lost.
+  private static let gapPatience = Nanoseconds.milliseconds(50)
   private static let roomInterval = Nanoseconds.milliseconds(20)
   private static let batchBytesMax = 64 << 10
 
@@ -209,6 +211,9 @@ extension Node {
     guard was.payload.isEmpty, rows.after == was.last else {
       // The ones before them are not stored yet: they are asked for again as soon as that is done.
       if !was.payload.isEmpty { replica.receiving.incoming?.askedBytes = 0 }
+      if let after = rows.after, was.last?.lexicographicallyPrecedes(after) ?? true {
+        replica.receiving.incoming?.askAgainAt = min(was.askAgainAt, now + Self.gapPatience)
+      }
       return
     }
     replica.receiving.incoming?.payload = rows.payload

@@ -192,7 +192,9 @@ import Testing
       return before <= 3 && parts.count > 3 ? Array(payload[..<PayloadEnvelope.byteCount]) : payload
     }
     world.isolated = []
-    world.pass(.seconds(5))
+    for _ in 0..<400 where parts.count < 4 { world.pass(.milliseconds(5)) }
+    // The parts behind it tell of the loss.
+    world.pass(.milliseconds(500))
     try #require(installed(away) == 1 && parts.count > 4)
     #expect(parts[...3].map { part in parts.count { $0 == part } } == [1, 1, 1, 2])
     try expectEqual(world)
