@@ -224,9 +224,9 @@ extension Node {
       replica.sending.outgoing?.receivers[i] = receiver
       guard sent > 0 else { continue }
       statistics.snapshotBytesSent += UInt64(sent)
-      let isLate = isLate(receiver, outgoing)
-      snapshotRowsAt =
-        isLate ? now : now + Nanoseconds(bytes: sent, perSecond: settings.limits.snapshotBytesPerSecond)
+      // From when it was due: the wait for its pages is part of its time.
+      let next = min(snapshotRowsAt, now) + Nanoseconds(bytes: sent, perSecond: settings.limits.snapshotBytesPerSecond)
+      snapshotRowsAt = isLate(receiver, outgoing) ? now : max(next, now)
       rotateReceivers(replica, after: i)
       return
     }
@@ -247,7 +247,9 @@ extension Node {
 
   /// Collects entries until a payload is full or a page is missing. Returns the bytes that were sent.
   private func fillRows(_ replica: Replica, _ receiver: inout SnapshotReceiver, _ outgoing: OutgoingSnapshot) -> Int {
-    let bytesMax = min(receiver.wanted, settings.limits.payloadBytes)
+    let isHurried = replica.raft.needsSnapshotToCommit || isLate(receiver, outgoing)
+    let bytesMax = min(
+      receiver.wanted, settings.limits.payloadBytes, isHurried ? .max : settings.limits.snapshotPartBytes)
     var writer = ByteWriter(continuing: receiver.begun)
     receiver.begun = []
     /// Where the last key stands among what is written.

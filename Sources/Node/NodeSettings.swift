@@ -111,7 +111,9 @@ package struct NodeLimits: Sendable {
   /// Replicas compare their states behind every entry whose index is a multiple of this.
   package var compareEvery: UInt64 = 256
   /// Snapshots are sent no faster than this, all receivers together; but for one that the log behind it would not wait for.
-  package var snapshotBytesPerSecond: UInt64 = 64 << 20
+  package var snapshotBytesPerSecond: UInt64 = 32 << 20
+  /// So much of a snapshot that keeps this rate is sent in one turn, and stored in one, but for a single larger row.
+  package var snapshotPartBytes = 64 << 10
   /// Followers that came back gain on their leaders here at this rate, all together, while nobody waits for them. A message counts as
   /// `RaftSettings.appendBytesMax`, also one of a single larger entry.
   package var catchUpBytesPerSecond: UInt64 = 16 << 20
@@ -138,4 +140,15 @@ package struct NodeLimits: Sendable {
   package var deadlineMax = Nanoseconds.seconds(120)
 
   package init() {}
+
+  /// Sets `snapshotBytesPerSecond`, and the other rates of catching up in the proportion that they have by default.
+  package mutating func setCatchUpRate(_ bytesPerSecond: UInt64) {
+    let usual = NodeLimits()
+    let factor = Double(bytesPerSecond) / Double(usual.snapshotBytesPerSecond)
+    snapshotBytesPerSecond = bytesPerSecond
+    snapshotPartBytes = Int(Double(usual.snapshotPartBytes) * factor)
+    for rate in [\NodeLimits.catchUpBytesPerSecond, \.replayBytesPerSecond, \.checkpointAwaitedBytesPerSecond] {
+      self[keyPath: rate] = UInt64(Double(usual[keyPath: rate]) * factor)
+    }
+  }
 }

@@ -149,6 +149,7 @@ extension Simulation {
     limits.logKeptBytesMax = traits.logBytesMax / 2
     if traits.isLogShort {
       (limits.logKeptBytesMax, limits.snapshotBytesPerSecond) = (0, 200_000 << (options.seed % 6))
+      if options.seed % 5 < 2 { limits.snapshotPartBytes = 2 << 10 }
     }
     // In most, a checkpoint's pages are written one by one, as log and time go on.
     if options.seed % 4 != 1 { limits.checkpointPagesAtOnce = 1 }

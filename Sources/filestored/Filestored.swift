@@ -35,6 +35,7 @@ struct Filestored: ParsableCommand {
   @Option(help: "How long replaced and deleted versions of rows are kept: 1m, or off.") var historyRetention: String?
   @Option(help: "Within this time everything on the disk is read again and compared: 168h, or off.")
   var scrubEvery: String?
+  @Option(help: "How fast replicas are copied while no write waits for them: 32MiB/s.") var catchUpRate: String?
   @Option(help: "Most bytes on disk.") var diskLimit: String?
   @Option(help: "Key for encryption at rest.") var encryptionKeyFile: String?
   @Option(help: "Replicas are spread over datacenters first.") var datacenter: String?
@@ -57,6 +58,7 @@ struct Filestored: ParsableCommand {
       (.leases, leases), (.busyPoll, busyPoll), (.historyRetention, historyRetention), (.scrubEvery, scrubEvery),
       (.diskLimit, diskLimit), (.encryptionKeyFile, encryptionKeyFile), (.faults, faults), (.insecure, insecure),
       (.datacenter, datacenter), (.zone, zone), (.preferLeading, preferLeading), (.balance, balance), (.log, log),
+      (.catchUpRate, catchUpRate),
     ]
     return given.compactMap { setting, text in text.map { (setting, $0) } }
   }

@@ -200,6 +200,40 @@ import Testing
     try expectEqual(world)
   }
 
+  @Test func itLeavesInSmallPartsAtItsRate() throws {
+    let world = try makeWorld { ($0.snapshotBytesPerSecond, $0.snapshotPartBytes) = (5_000, 1_000) }
+    let away = try leaveBehind(world)
+    var longest = 0
+    world.tampers = { _, payload in
+      for case .snapshot(Harness.rows, .rows(_, let rows)) in try PeerMessage.decodeAll(
+        payload, from: PayloadEnvelope.byteCount)
+      {
+        longest = max(longest, rows.payload.count)
+      }
+      return payload
+    }
+    world.isolated = []
+    for _ in 0..<400 where longest == 0 { world.pass(.milliseconds(5)) }
+    let before = away.node.statistics.snapshotBytesReceived
+    world.pass(.seconds(4))
+    #expect((18_000...22_000).contains(away.node.statistics.snapshotBytesReceived - before))
+    #expect((700...1_020).contains(longest))
+    // Once a write waits for it, in whole payloads.
+    let leader = try world.leader()
+    world.isolated = [try #require(world.machines.first { $0 !== leader && $0 !== away }).identity.node.rawValue]
+    world.request(leader, .put(path(0), body: Array(#"{"v":1}"#.utf8), .none))
+    world.pass(.seconds(1))
+    #expect(longest > 3_000)
+  }
+
+  @Test func theOtherRatesOfCatchingUpFollowThatOfSnapshots() {
+    var limits = NodeLimits()
+    limits.setCatchUpRate(2 << 20)
+    #expect(limits.snapshotBytesPerSecond == 2 << 20 && limits.catchUpBytesPerSecond == 1 << 20)
+    #expect(limits.snapshotPartBytes == 4 << 10)
+    #expect(limits.replayBytesPerSecond == 6 << 20 && limits.checkpointAwaitedBytesPerSecond == 4 << 20)
+  }
+
   @Test func writesGoOnWhileItIsSent() throws {
     let world = try makeWorld { $0.snapshotBytesPerSecond = 20_000 }
     let away = try leaveBehind(world)

@@ -175,6 +175,21 @@ private func lines(_ yaml: String, environment: [(String, String)] = []) -> [Str
     #expect(configuration.text.contains("scrub-every: \(text) "))
   }
 
+  @Test(arguments: [("1MiB/s", 1 << 20), ("200MiB/s", 200 << 20), ("16GiB/s", 16 << 30)])
+  func theRateOfCatchingUpIsRead(text: String, bytes: Int) throws {
+    var raw = RawSettings()
+    try raw.readYAML(good + "\ncatch-up-rate: \(text)", path: "c.yaml")
+    let configuration = try Configuration(raw)
+    #expect(configuration.catchUpRate == bytes)
+    #expect(configuration.text.contains("catch-up-rate: \(text) "))
+  }
+
+  @Test(arguments: ["0/s", "1023KiB/s", "17GiB/s", "32MiB", "32MB/s", "/s", "off"])
+  func aWrongRateOfCatchingUpIsRefused(text: String) {
+    let found = lines(good + "\ncatch-up-rate: \(text)")
+    #expect(found.count == 1 && found[0].contains("from 1MiB/s to 16GiB/s"), "\(found)")
+  }
+
   @Test(arguments: ["0s", "8761h", "5", "on", "7d"])
   func aWrongTimeOfScrubbingIsRefused(text: String) {
     let found = lines(good + "\nscrub-every: \(text)")

@@ -182,6 +182,7 @@ package enum Boot {
     (settings.labels.prefersLeading, settings.placement.balances) = (configuration.preferLeading, configuration.balance)
     settings.historyRetention = configuration.historyRetention
     settings.scrubEvery = configuration.scrubEvery
+    settings.limits.setCatchUpRate(configuration.catchUpRate)
     let memoryBudget = MemoryBudget(configuration)
     memoryBudget.apply(to: &settings)
     let budget = DiskBudget(limit: configuration.diskLimit)

@@ -1,3 +1,4 @@
+import Node
 import Primitives
 import Ring
 
@@ -35,6 +36,8 @@ package struct Configuration: Sendable {
   package var historyRetention = Nanoseconds.zero
   /// Within this time everything on the disk is read again; zero: never.
   package var scrubEvery = Nanoseconds.seconds(168 * 3600)
+  /// Bytes a second of snapshots; the other rates of catching up follow it.
+  package var catchUpRate = NodeLimits().snapshotBytesPerSecond
   package var diskLimit: UInt64?
   package var encryptionKeyFile: String?
   package var faults = false
@@ -61,6 +64,7 @@ package struct Configuration: Sendable {
   private static let required: [Setting] = [.cluster, .node, .address, .data, .ca, .certificate, .key, .peers]
   static let memoryMin: UInt64 = 64 << 20
   static let busyPollRange: ClosedRange<UInt64> = 1...1000
+  static let catchUpRateRange: ClosedRange<UInt64> = 1 << 20...16 << 30
   static let historyRetentionRange: ClosedRange<Nanoseconds> = .seconds(1) ... .seconds(168 * 3600)
   static let scrubEveryRange: ClosedRange<Nanoseconds> = .seconds(1) ... .seconds(8760 * 3600)
 
@@ -120,6 +124,7 @@ package struct Configuration: Sendable {
     case .busyPoll: busyPoll = try parseBusyPoll(text)
     case .historyRetention: historyRetention = try parseRetention(text)
     case .scrubEvery: scrubEvery = try parseScrubTime(text)
+    case .catchUpRate: catchUpRate = try parseRate(text)
     case .diskLimit: diskLimit = text == "none" ? nil : try parseSize(text)
     case .encryptionKeyFile: encryptionKeyFile = text == "none" ? nil : text
     case .faults: faults = try parseSwitch(text)
@@ -180,6 +185,15 @@ extension Configuration {
     if text == "off" { return .zero }
     if let time = parseTime(text), Self.scrubEveryRange.contains(time) { return time }
     throw ValueRefusal("write `off`, or a time from 1s to 8760h, such as 24h or 168h")
+  }
+
+  /// A size in each second: `32MiB/s`.
+  private func parseRate(_ text: String) throws(ValueRefusal) -> UInt64 {
+    if text.hasSuffix("/s"), let bytes = try? parseSize(String(text.dropLast(2))), Self.catchUpRateRange.contains(bytes)
+    {
+      return bytes
+    }
+    throw ValueRefusal("write a rate from 1MiB/s to 16GiB/s, such as 200MiB/s")
   }
 
   /// `n1=127.0.0.1:7101,n2=127.0.0.1:7102`, for the environment and flags.
@@ -303,6 +317,7 @@ extension Configuration {
       case .busyPoll: busyPoll == .zero ? "off" : "\(busyPoll.rawValue / 1000)us"
       case .historyRetention: historyRetention == .zero ? "off" : formatTime(historyRetention)
       case .scrubEvery: scrubEvery == .zero ? "off" : formatTime(scrubEvery)
+      case .catchUpRate: formatSize(catchUpRate) + "/s"
       case .diskLimit: diskLimit.map(formatSize) ?? "none"
       case .encryptionKeyFile: encryptionKeyFile.map(formatText) ?? "none"
       case .faults: faults ? "on" : "off"

@@ -4,6 +4,7 @@ package enum Setting: String, CaseIterable, Sendable {
   case busyPoll = "busy-poll"
   case historyRetention = "history-retention"
   case scrubEvery = "scrub-every"
+  case catchUpRate = "catch-up-rate"
   case diskLimit = "disk-limit"
   case encryptionKeyFile = "encryption-key-file"
   case datacenter, zone

@@ -51,7 +51,8 @@ struct Remove: ParsableCommand {
     )
     Console.out("Each is copied to a member that does not have it; where there is none, it has one replica less.")
     Console.out(
-      "One node would send that in \(Humane.seconds(seconds)); the removal itself tells how long it has left.")
+      "One node would send that in \(Humane.seconds(seconds)) at the default catch-up-rate; the removal itself tells how long it has left."
+    )
   }
 }
 
