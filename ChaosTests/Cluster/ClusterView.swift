@@ -20,13 +20,14 @@ struct NodesAnswer: Decodable {
     var commitIndex: UInt64
     var appliedIndex: UInt64
     var stateHash: String?
+    var rows: UInt64?
     var logBytes: UInt64
     var logBytesMax: UInt64
     /// Of rows; only the leader says.
     var bytes: UInt64?
 
     enum CodingKeys: String, CodingKey {
-      case shard, table, role, term, bytes
+      case shard, table, role, term, rows, bytes
       case commitIndex = "commit_index"
       case appliedIndex = "applied_index"
       case stateHash = "state_hash"

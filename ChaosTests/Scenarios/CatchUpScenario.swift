@@ -26,9 +26,14 @@ struct CatchUpScenario {
     let peak = try measurePeak()
     let rate = peak / 4
     report.tell("peak: \(Int(peak)) writes/s; the load is \(Int(rate)) writes/s")
-    let crew = DriverCrew([Overwriter(cluster: cluster, number: 0, addsRows: !overwrites)], rate: rate)
+    // Straight to the leader: a client of the node that goes away would take another way afterwards, and its two controls differ by a hop.
+    let leader = try view.leader()
+    guard let first = LocalCluster.nodes.firstIndex(of: leader),
+      let away = LocalCluster.nodes.first(where: { $0 != leader })
+    else { throw ChaosError(message: "\(leader) leads, and has no follower") }
+    let crew = DriverCrew([Overwriter(cluster: cluster, number: first, addsRows: !overwrites)], rate: rate)
     let figures: Figures
-    do throws(ChaosError) { figures = try takeAway(crew, view) } catch {
+    do throws(ChaosError) { figures = try take(away, crew, view) } catch {
       _ = crew.finish()
       throw error
     }
@@ -41,6 +46,20 @@ struct CatchUpScenario {
     if let problem = result.problem { report.tell("the load: \(problem)") }
     tellCourse(result, rate: rate)
     add(figures, result)
+    examine(away, view, rows: Overwriter.keys + UInt64(overwrites ? 0 : result.acknowledged))
+  }
+
+  /// Millions of rows are not read back: the node that was away has as many as were acknowledged, and the hash of the others.
+  private func examine(_ node: String, _ view: ClusterView, rows: UInt64) {
+    var found: UInt64 = 0
+    let equalAfter = view.wait(Examination.equalWithin) { answer in
+      let replicas = answer.nodes.filter { $0.id == node }.flatMap(\.replicas)
+      found = replicas.filter { $0.table == ChaosTable.name }.compactMap(\.rows).reduce(0, +)
+      return answer.areEqual
+    }
+    report.add("\(Self.name)/replicas-equal-after", equalAfter?.seconds ?? -1, "s", .atLeast(0))
+    report.add("\(Self.name)/rows-off", abs(Double(found) - Double(rows)), "rows", .atMost(0))
+    report.add(view.violations)
   }
 
   private struct Figures {
@@ -65,10 +84,9 @@ struct CatchUpScenario {
   }
 
   /// Windows in which times are kept: 1 before, 2 while it catches up, 3 after; 4 before 2, until it is ready; 5 the end of its absence.
-  private func takeAway(_ crew: DriverCrew, _ view: ClusterView) throws(ChaosError) -> Figures {
+  private func take(_ away: String, _ crew: DriverCrew, _ view: ClusterView) throws(ChaosError) -> Figures {
     runControl(crew, view, window: 1)
-    let leader = try view.leader()
-    guard let away = LocalCluster.nodes.first(where: { $0 != leader }) else { throw ChaosError(message: "one node") }
+    guard try view.leader() != away else { throw ChaosError(message: "the leader changed without a fault") }
     _ = try cluster.kill([away])
     say("\(away) is away for \(minutes) minutes")
     var shares: [Double] = []
