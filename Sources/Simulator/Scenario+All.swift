@@ -195,7 +195,7 @@ extension Scenario {
       $0.every(10, .flood(.leader, requests: 300), .flood(.follower, requests: 300))
     },
     Scenario(
-      38, "thousands-of-idle-groups", shows: [.groupQuiescent],
+      38, "thousands-of-idle-groups", shows: [.groupQuiescent], seeds: 1,
       traits: {
         ($0.pagesMax, $0.readsThePast, $0.historyRetention, $0.missChance) = (16_384, false, .zero, 0)
         ($0.isLogShort, $0.checkpointLogBytes) = (false, 4 << 20)

@@ -6,19 +6,20 @@ package struct Scenario: Sendable {
   /// Its row among the failure modes of Docs/Testing.md.
   package let mode: Int
   package let name: String
-  /// What has to occur in a few seeds: otherwise the scenario does not test what it is named for.
+  /// What has to occur within `seeds`: otherwise the scenario does not test what it is named for.
   let shows: [InterestingState]
+  package let seeds: UInt64
   /// So long at most no write is acknowledged; nil where a majority is gone at times.
   let outageMax: Nanoseconds?
   let traits: @Sendable (inout Traits) -> Void
   let script: @Sendable (inout Script) -> Void
 
   init(
-    _ mode: Int, _ name: String, shows: [InterestingState], outageMax: Nanoseconds? = nil,
+    _ mode: Int, _ name: String, shows: [InterestingState], seeds: UInt64 = 8, outageMax: Nanoseconds? = nil,
     traits: @escaping @Sendable (inout Traits) -> Void = { _ in }, script: @escaping @Sendable (inout Script) -> Void
   ) {
     (self.mode, self.name, self.shows, self.outageMax) = (mode, name, shows, outageMax)
-    (self.traits, self.script) = (traits, script)
+    (self.seeds, self.traits, self.script) = (seeds, traits, script)
   }
 
   /// The faults of a scenario, as they are written down.

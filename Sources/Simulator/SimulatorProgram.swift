@@ -4,8 +4,6 @@ import Primitives
 package enum SimulatorProgram {
   /// Runs of so many seeds must have seen every kind of fault and every interesting state.
   package static let seedsForCoverage: UInt64 = 100
-  /// And those of a scenario all that it is to show.
-  package static let seedsForScenario: UInt64 = 8
 
   /// The bugs that this build can plant: none, but in a build of its own.
   package static var bugs: [String] {
@@ -57,7 +55,7 @@ package enum SimulatorProgram {
     let (missing, label) = (
       total.missing(in: options.scenario, hasPlacement: options.placement != false), name.map { "\($0): " } ?? ""
     )
-    if needsCoverage, count >= (name == nil ? seedsForCoverage : seedsForScenario), !missing.isEmpty {
+    if needsCoverage, count >= options.scenario?.seeds ?? seedsForCoverage, !missing.isEmpty {
       print("\(label)never happened in \(count) seeds: \(missing.joined(separator: ", "))")
       return false
     }

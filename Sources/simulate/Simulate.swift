@@ -22,7 +22,8 @@ struct Simulate: ParsableCommand {
   @Flag(
     inversion: .prefixedNo, help: "Shards are split, merged and moved in every seed, or in none (default: in half).")
   var placement: Bool?
-  @Flag(help: "List the scenarios, one a line, behind the number of its failure mode.") var listScenarios = false
+  @Flag(help: "List the scenarios, one a line: failure mode, name, seeds that show all of it.") var listScenarios =
+    false
   @Flag(help: "Tell the story of each run.") var trace = false
   @Option(help: "Of the faults that the seed draws, only these, by number, as 3,17.") var faults: String?
   @Flag(help: "With --seed, of one that fails: find the faults that it needs to fail.") var shrink = false
@@ -35,7 +36,7 @@ struct Simulate: ParsableCommand {
       return
     }
     if listScenarios {
-      for scenario in Scenario.all { print(scenario.mode, scenario.name) }
+      for scenario in Scenario.all { print(scenario.mode, scenario.name, scenario.seeds) }
       return
     }
     if let bug, let refusal = SimulatorProgram.plant(bug) { throw refuse(refusal) }
