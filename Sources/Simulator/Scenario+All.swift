@@ -174,6 +174,16 @@ extension Scenario {
       $0.at(32, .fullDisks([2], .seconds(20)))
       $0.every(15, .isolate(.node(2), .seconds(5)))
     },
+    Scenario(
+      21, "full-disk-beside-snapshot", shows: [.snapshotInstalled, .segmentRefused, .growthRefused],
+      traits: { $0.isLogShort = true }
+    ) {
+      // The receiver's, the others', all: each from just before the node comes back.
+      for (second, full): (UInt64, [Int]) in [(3, [2]), (21, [0, 1]), (39, [0, 1, 2])] {
+        $0.at(second, .isolate(.node(2), .seconds(6)))
+        $0.at(second + 5, .fullDisks(full, .seconds(8)))
+      }
+    },
     Scenario(22, "slow-disk", shows: [.slowLeaderHandedOver], outageMax: failover) {
       for (second, delay): (UInt64, UInt64) in [(5, 10), (19, 100), (33, 10_000), (47, 3_600_000)] {
         $0.at(second, .delayDisk(.leader, by: .milliseconds(delay), .seconds(12)))
