@@ -55,11 +55,14 @@ final class Overwriter: Sendable {
     let client = try cluster.client(first: number)
     let tally = Tally()
     let begun = Clock.now()
-    var sent = 0
+    var (sent, count) = (0, count)
     /// Those of one millisecond are due together.
     var nextDue: Instant { rate.map { begun + .milliseconds(UInt64(Double(sent) / $0 * 1e3)) } ?? Clock.now() }
     var hasRoom: Bool { sent < count && tally.inFlight < (rate == nil ? Self.inFlightMax : Self.inFlightAtRateMax) }
-    while !stopping.load(ordering: .relaxed), sent < count || tally.inFlight > 0 {
+    while true {
+      // What was sent is waited for: it may be executed.
+      if stopping.load(ordering: .relaxed) { count = sent }
+      guard sent < count || tally.inFlight > 0 else { break }
       while hasRoom, case let due = nextDue, due <= Clock.now() {
         sent += 1
         submit("soak-\(key(sent - 1))", UInt64(sent), due, client, tally)
