@@ -58,7 +58,8 @@ struct CatchUpScenario {
       return answer.areEqual
     }
     report.add("\(Self.name)/replicas-equal-after", equalAfter?.seconds ?? -1, "s", .atLeast(0))
-    report.add("\(Self.name)/rows-off", abs(Double(found) - Double(rows)), "rows", .atMost(0))
+    report.add("\(Self.name)/lost", max(0, Double(rows) - Double(found)), "rows", .atMost(0))
+    report.add("\(Self.name)/unacknowledged", max(0, Double(found) - Double(rows)), "rows", .atMost(0))
     report.add(view.violations)
   }
 
@@ -85,7 +86,7 @@ struct CatchUpScenario {
 
   /// Windows in which times are kept: 1 before, 2 while it catches up, 3 after; 4 before 2, until it is ready; 5 the end of its absence.
   private func take(_ away: String, _ crew: DriverCrew, _ view: ClusterView) throws(ChaosError) -> Figures {
-    runControl(crew, view, window: 1)
+    runControl(crew, view, window: 1, "before")
     guard try view.leader() != away else { throw ChaosError(message: "the leader changed without a fault") }
     _ = try cluster.kill([away])
     say("\(away) is away for \(minutes) minutes")
@@ -100,7 +101,7 @@ struct CatchUpScenario {
       throw ChaosError(message: "the others do not say how long their logs are")
     }
     crew.keepTimes(in: 4)
-    let begun = Clock.now()
+    let (begun, machine) = (Clock.now(), MachineSample())
     try cluster.start([away])
     let started = Clock.now() - begun
     crew.keepTimes(in: 2)
@@ -111,16 +112,24 @@ struct CatchUpScenario {
     guard caughtUp != nil else { throw ChaosError(message: "\(away) does not catch up") }
     let time = Clock.now() - begun
     crew.keepTimes(in: 0)
-    runControl(crew, view, window: 3)
+    addStolen("meanwhile", since: machine)
+    runControl(crew, view, window: 3, "after")
     return Figures(startedAfter: started, caughtUpAfter: time, logShare: shares.max() ?? 0)
   }
 
   /// The cluster is looked at as often as while it catches up.
-  private func runControl(_ crew: DriverCrew, _ view: ClusterView, window: Int) {
+  private func runControl(_ crew: DriverCrew, _ view: ClusterView, window: Int, _ name: String) {
     Clock.sleep(.seconds(3))
+    let machine = MachineSample()
     crew.keepTimes(in: window)
     _ = view.wait(Self.control) { _ in false }
     crew.keepTimes(in: 0)
+    addStolen(name, since: machine)
+  }
+
+  /// The windows are a tenth of the run: what the host took in them hardly shows in the figure for all of it.
+  private func addStolen(_ window: String, since earlier: MachineSample) {
+    report.add("\(Self.name)/stolen-\(window)", MachineSample().stolenShare(since: earlier), "of the CPU")
   }
 
   /// For whoever looks for the cause of a miss.
