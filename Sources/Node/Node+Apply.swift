@@ -78,6 +78,7 @@ extension Node {
     noteUnapplied(replica)
     touch(replica)
     guard appliedAny else { return }
+    if replica.raft.isCatchingUp { noteStepOfCatchingUp() }
     stepRaft(replica, .applied(replica.appliedIndex))
     runWaitingReads(replica)
     noteFreshness(replica)

@@ -11,6 +11,8 @@ struct CatchingUp {
   fileprivate var nextTurnAt = Instant.zero
   /// Before this time no follower here goes on with its replay.
   fileprivate(set) var replayAt = Instant.zero
+  /// Until then this node counts as catching up itself.
+  fileprivate var lastsUntil = Instant.zero
 
   var turnDueAt: Instant { waiting.isEmpty ? .never : nextTurnAt }
 }
@@ -42,6 +44,11 @@ extension Node {
   }
 
   // MARK: The follower
+
+  /// Within a second before its last step it took rows of a snapshot, or applied entries far behind its leader.
+  package var isCatchingUp: Bool { now < catchingUp.lastsUntil }
+
+  func noteStepOfCatchingUp() { catchingUp.lastsUntil = now + .seconds(1) }
 
   /// It replays what the start found in the log, the leader has yet to send much more, and no room depends on it.
   func isReplayPaced(_ replica: Replica) -> Bool {

@@ -222,6 +222,7 @@ extension Node {
     replica.receiving.incoming?.askedBytes = rows.endsRequest ? 0 : max(0, was.askedBytes - rows.payload.count)
     replica.receiving.incoming?.askAgainAt = now + Self.askAgainInterval
     statistics.snapshotBytesReceived += UInt64(rows.payload.count)
+    noteStepOfCatchingUp()
     storeRows(replica)
   }
 

@@ -11,6 +11,9 @@ import Primitives
 /// When much is going to be wanted at once that is too late: a virtual machine that has to get the memory from its host first takes
 /// 3 ms for a huge page. Whoever knows of it says so (`expect`), and calls `prepare` at `preparesAt`: that clears it at leisure.
 ///
+/// A kernel that does not preempt itself runs nothing else on that processor meanwhile. Work in the background that takes hundreds
+/// of pages in a row is not to do that to others: see `isInBackground`.
+///
 /// On a machine of several nodes of memory it is taken from the one that is asked for, as long as that has any: without a word from
 /// the one near the processor that makes it. The thread is not kept there: who wants that keeps the process there.
 package final class ResidentMemory: @unchecked Sendable {
@@ -20,14 +23,21 @@ package final class ResidentMemory: @unchecked Sendable {
   /// Between two huge pages that are cleared at leisure: 50 MiB/s.
   private static let leisure = Nanoseconds.milliseconds(40)
 
-  /// MADV_HUGEPAGE and MADV_POPULATE_WRITE.
+  /// In the background, behind a huge page that was slow: so much is of small pages before another is tried.
+  package static let smallBytes = 64 << 20
+
+  /// MADV_HUGEPAGE, MADV_NOHUGEPAGE and MADV_POPULATE_WRITE.
   private static let hugePages: Int32 = 14
+  private static let smallPages: Int32 = 15
   private static let populate: Int32 = 23
 
   private let mapping: UnsafeMutableRawPointer
   private let mappedBytes: Int
   private let start: UnsafeMutableRawPointer
   private let byteCount: Int
+  /// The last page is a huge one too, though less of it is used.
+  private let wholeBytes: Int
+  private let slowClearing: Nanoseconds
   /// Nothing behind it is cleared before it is wanted.
   private let clearedMax: Int
   private var handedOut = 0
@@ -38,14 +48,30 @@ package final class ResidentMemory: @unchecked Sendable {
   package private(set) var preparesAt = Instant.never
   /// Of its own, so that its completions disturb nobody. Nil where the kernel has none.
   private let ring: Ring?
+  /// Until there the kernel was told to use small pages; zero when it was not.
+  private var smallEnd = 0
+
+  /// Whoever takes memory now is in no hurry. Nothing is cleared ahead then: `take` clears a huge page when it comes to it, and if
+  /// that is slow, what follows is of small pages, each cleared at its first touch. Afterwards the kernel may join those (khugepaged).
+  package var isInBackground = false {
+    didSet {
+      if isInBackground { preparesAt = .never }
+      guard !isInBackground, smallEnd > 0 else { return }
+      _ = madvise(start, wholeBytes, Self.hugePages)
+      smallEnd = 0
+    }
+  }
 
   /// `byteCount` bytes at most are going to be used, the last `spareBytes` of them hardly ever. For one thread, that which makes it.
-  package init(byteCount: Int, spareBytes: Int = 0, node: Int = MemoryNodes.current) {
+  /// A huge page that takes `slowClearing` is slow: memory that the machine has at hand takes a tenth of the default.
+  package init(
+    byteCount: Int, spareBytes: Int = 0, node: Int = MemoryNodes.current, slowClearing: Nanoseconds = .milliseconds(1)
+  ) {
     precondition(byteCount > spareBytes && spareBytes >= 0, "memory has bytes")
     self.byteCount = byteCount
     clearedMax = byteCount - spareBytes
-    // The last page is a huge one too, though less of it is used.
-    let wholeBytes = (byteCount + Self.hugePageBytes - 1) / Self.hugePageBytes * Self.hugePageBytes
+    self.slowClearing = slowClearing
+    wholeBytes = Self.wholePages(byteCount)
     mappedBytes = wholeBytes + Self.hugePageBytes
     let flags = MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE
     guard let mapping = mmap(nil, mappedBytes, PROT_READ | PROT_WRITE, flags, -1, 0), mapping != MAP_FAILED else {
@@ -65,7 +91,7 @@ package final class ResidentMemory: @unchecked Sendable {
   package func take(_ count: Int) -> UnsafeMutableRawPointer {
     precondition(count > 0 && count <= byteCount - handedOut, "no more memory is used than was reserved")
     defer { handedOut += count }
-    orderAhead(of: count)
+    if isInBackground { clearInBackground(to: handedOut + count) } else { orderAhead(of: count) }
     return start + handedOut
   }
 
@@ -83,10 +109,24 @@ package final class ResidentMemory: @unchecked Sendable {
     order(to: handedOut + count + Self.bytesAhead)
   }
 
+  private static func wholePages(_ bytes: Int) -> Int { (bytes + hugePageBytes - 1) / hugePageBytes * hugePageBytes }
+
+  private func clearInBackground(to end: Int) {
+    while case let page = Self.wholePages(ordered), page < end {
+      ordered = page + Self.hugePageBytes
+      guard page >= smallEnd else { continue }
+      let begun = bootTime()
+      _ = madvise(start + page, Self.hugePageBytes, Self.populate)
+      guard bootTime() - begun >= slowClearing else { continue }
+      smallEnd = min(wholeBytes, ordered + Self.smallBytes)
+      _ = madvise(start + ordered, smallEnd - ordered, Self.smallPages)
+    }
+  }
+
   /// So many bytes more than now may be wanted within a short time.
   package func expect(_ bytes: Int) {
     expected = min(clearedMax, handedOut + bytes)
-    if ring != nil, ordered < expected { preparesAt = min(preparesAt, .zero) }
+    if ring != nil, !isInBackground, ordered < expected { preparesAt = min(preparesAt, .zero) }
   }
 
   /// Clears a huge page of what is expected.

@@ -42,8 +42,10 @@ import Testing
     let before = lag(away, behind: leader)
     world.pass(.seconds(2))
     #expect((35...41).contains(before - lag(away, behind: leader)))
+    #expect(world.machines.filter(\.node.isCatchingUp).map(\.identity.node) == [away.identity.node])
     world.pass(.seconds(10))
     #expect(away.node.rows.totals == leader.node.rows.totals && leader.node.catchingUp.turnDueAt == .never)
+    #expect(!away.node.isCatchingUp)
   }
 
   @Test func writesThatComeFasterThanTheRateDoNotLeaveItFurtherBehind() throws {

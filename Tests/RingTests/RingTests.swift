@@ -253,6 +253,43 @@ private func useManyRings() throws {
     #expect(memory.preparesAt != .never, "not more than there is")
   }
 
+  /// Bytes of `range` that the kernel was told to give small pages.
+  private func smallBytes(in range: Range<UnsafeMutableRawPointer>) throws -> Int {
+    let file = try #require(fopen("/proc/self/smaps", "r"))
+    defer { fclose(file) }
+    var (line, bytes, sum) = ([CChar](repeating: 0, count: 4096), 0, 0)
+    while let text = fgets(&line, 4096, file).map({ String(cString: $0) }) {
+      let ends = text.prefix { $0 != " " }.split(separator: "-").compactMap { Int($0, radix: 16) }
+      if ends.count == 2 {
+        bytes = min(ends[1], Int(bitPattern: range.upperBound)) - max(ends[0], Int(bitPattern: range.lowerBound))
+      }
+      if text.hasPrefix("VmFlags"), text.split(separator: " ").contains("nh") { sum += max(0, bytes) }
+    }
+    return sum
+  }
+
+  @Test(.enabled(if: access("/sys/kernel/mm/transparent_hugepage", F_OK) == 0), arguments: [true, false])
+  func inTheBackgroundSlowHugePagesGiveWayToSmallOnes(isSlow: Bool) throws {
+    let (ahead, small) = (ResidentMemory.bytesAhead, ResidentMemory.smallBytes)
+    let memory = ResidentMemory(byteCount: 4 * small, slowClearing: isSlow ? .zero : .seconds(100))
+    memory.isInBackground = true
+    memory.expect(small)
+    #expect(memory.preparesAt == .never)
+    let start = memory.take(ahead)
+    let all = start..<start + 4 * small
+    #expect(try smallBytes(in: all) == 0, "that was ordered before")
+    memory.take(4096).storeBytes(of: 7, as: UInt8.self)
+    #expect(try smallBytes(in: all) == (isSlow ? small : 0))
+    if isSlow {
+      _ = memory.take(small + 2 << 20)
+      #expect(try smallBytes(in: all) == 2 * small, "another huge page was tried")
+    }
+    memory.isInBackground = false
+    #expect(try smallBytes(in: all) == 0 && (start + ahead).load(as: UInt8.self) == 7)
+    memory.expect(small)
+    #expect(memory.preparesAt != .never)
+  }
+
   /// The kernel gives the memory of a closed ring to the next one, also to that of another thread: the thread sanitizer has to
   /// know that the first is done with it.
   @Test func ringsOfManyThreadsComeAndGo() async throws {
