@@ -5,7 +5,9 @@ import Primitives
 struct SlowDiskScenario {
   static let name = "slow-disk"
   static let shareMin = 0.8
-  private static let measured = Nanoseconds.seconds(5)
+  /// A shared machine's speed changes by more than the bar within seconds: slow and healthy times take turns, and all of them count.
+  private static let rounds = 5
+  private static let measured = Nanoseconds.seconds(3)
   private static let settled = Nanoseconds.seconds(2)
 
   let cluster: LocalCluster
@@ -20,36 +22,42 @@ struct SlowDiskScenario {
   private func measureAll(_ crew: Crew, _ view: ClusterView) throws(ChaosError) -> [Mark] {
     var marks: [Mark] = []
     for isLeader in [true, false] {
-      for delay in [10, 100, 10_000] { marks.append(try measure(crew, view, delay, isLeader)) }
+      for delay in [10, 100, 10_000] { marks += try measure(crew, view, delay, isLeader) }
     }
     return marks
   }
 
-  /// Beside what was written just before and just after, on healthy disks.
+  /// Each round is set beside what was written just before and just after it, on healthy disks.
   private func measure(
     _ crew: Crew, _ view: ClusterView, _ delay: Int, _ isLeader: Bool
-  ) throws(ChaosError) -> Mark {
-    let before = crew.rate(over: Self.measured)
-    let leader = try view.leader()
-    let others = LocalCluster.nodes.filter { $0 != leader }
-    let victim = isLeader ? leader : others[0]
-    var mark = Mark(at: Clock.now(), until: .never, text: "\(victim)'s disk is \(delay) ms slower")
-    try Faults.set("disk_delay", "\(delay)ms", of: victim, cluster)
-    Clock.sleep(Self.settled)
-    let slow = crew.rate(over: Self.measured)
-    let after = try view.leader()
-    try Faults.set("disk_delay", "0ms", of: victim, cluster)
-    mark.until = Clock.now()
-    // What hung for ten seconds ends first.
-    Clock.sleep(.milliseconds(UInt64(delay) + 1000))
-    try view.awaitCatchUp(of: [victim])
-    let healthy = (before + crew.rate(over: Self.measured)) / 2
+  ) throws(ChaosError) -> [Mark] {
     let role = isLeader ? "leader" : "follower"
-    report.tell(
-      "\(victim), the \(role), writes \(delay) ms slower: \(Int(slow)) writes/s, \(Int(healthy)) with healthy disks; "
-        + "\(after) leads then")
-    let share = healthy > 0 ? slow / healthy : 0
+    var marks: [Mark] = []
+    var (slowSum, healthySum) = (0.0, 0.0)
+    var before = crew.rate(over: Self.measured)
+    for _ in 0..<Self.rounds {
+      let leader = try view.leader()
+      let victim = isLeader ? leader : LocalCluster.nodes(but: leader)[0]
+      let begun = Clock.now()
+      try Faults.set("disk_delay", "\(delay)ms", of: victim, cluster)
+      Clock.sleep(Self.settled)
+      let slow = crew.rate(over: Self.measured)
+      let leaderThen = try view.leader()
+      try Faults.set("disk_delay", "0ms", of: victim, cluster)
+      marks.append(Mark(at: begun, until: Clock.now(), text: "\(victim)'s disk is \(delay) ms slower"))
+      // What hung for ten seconds ends first.
+      Clock.sleep(.milliseconds(UInt64(delay) + 1000))
+      try view.awaitCatchUp(of: [victim])
+      let after = crew.rate(over: Self.measured)
+      report.tell(
+        "\(victim), the \(role), writes \(delay) ms slower: \(Int(slow)) writes/s, with healthy disks \(Int(before)) before and "
+          + "\(Int(after)) after; \(leaderThen) leads then")
+      slowSum += slow
+      healthySum += (before + after) / 2
+      before = after
+    }
+    let share = healthySum > 0 ? slowSum / healthySum : 0
     report.add("\(Self.name)/\(role)-\(delay)ms", share, "of the rate", .atLeast(Self.shareMin))
-    return mark
+    return marks
   }
 }
