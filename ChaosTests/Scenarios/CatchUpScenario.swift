@@ -1,3 +1,4 @@
+import Glibc
 import Primitives
 
 /// A follower is away for minutes, under a quarter of the peak load, and comes back: how long do writes take while it catches up,
@@ -5,13 +6,32 @@ import Primitives
 ///
 /// The load adds rows, so that there is much to catch up with; or it overwrites few, and the start of the node's process is most of the time.
 /// That counts from before the start.
+///
+/// A shared machine's P99 changes severalfold within the minutes between the two controls in which all are there. So a third is interleaved:
+/// every third second the node is stopped, and nothing is caught up. It counts if the machine is slower then than in the better of the two.
 struct CatchUpScenario {
   static let name = "catch-up"
   static let slowdownMax = 2.0
   /// Half of the log's cap is kept for a node that is away, and some more for one that answers again.
   static let logShareMax = 0.75
   private static let control = Nanoseconds.seconds(20)
-  private static let caughtUpWithin = Nanoseconds.seconds(600)
+  private static let caughtUpWithin = Nanoseconds.seconds(900)
+  private static let running = Nanoseconds.seconds(2)
+  private static let stopped = Nanoseconds.seconds(1)
+  /// What was under way when the node was stopped has ended by then.
+  private static let settled = Nanoseconds.milliseconds(50)
+
+  /// Times of writes are kept by when they were due.
+  private enum Window: Int {
+    case before = 1
+    /// The end of the node's absence.
+    case away
+    /// Until its process is ready.
+    case start
+    case meanwhile
+    case interleaved
+    case after
+  }
 
   let cluster: LocalCluster
   let report: Report
@@ -38,11 +58,11 @@ struct CatchUpScenario {
       throw error
     }
     var result = crew.finish()
-    report.add("\(Self.name)/p99-away", Self.p99(result.times[5] ?? []), "s")
+    report.add("\(Self.name)/p99-away", Self.p99(.away, result), "s")
     report.add("\(Self.name)/start", figures.startedAfter.seconds, "s")
-    report.add("\(Self.name)/p99-start", Self.p99(result.times[4] ?? []), "s")
-    report.add("\(Self.name)/p99-behind-start", Self.p99(result.times[2] ?? []), "s")
-    result.times[2] = result.times[4, default: []] + result.times[2, default: []]
+    report.add("\(Self.name)/p99-start", Self.p99(.start, result), "s")
+    report.add("\(Self.name)/p99-behind-start", Self.p99(.meanwhile, result), "s")
+    result.times[Window.meanwhile.rawValue] = Self.times(.start, result) + Self.times(.meanwhile, result)
     if let problem = result.problem { report.tell("the load: \(problem)") }
     tellCourse(result, rate: rate)
     add(figures, result)
@@ -84,62 +104,78 @@ struct CatchUpScenario {
     return Double(result.acknowledged) / (Clock.now() - begun).seconds
   }
 
-  /// Windows in which times are kept: 1 before, 2 while it catches up, 3 after; 4 before 2, until it is ready; 5 the end of its absence.
   private func take(_ away: String, _ crew: DriverCrew, _ view: ClusterView) throws(ChaosError) -> Figures {
-    runControl(crew, view, window: 1, "before")
+    runControl(crew, view, .before)
     guard try view.leader() != away else { throw ChaosError(message: "the leader changed without a fault") }
     _ = try cluster.kill([away])
     say("\(away) is away for \(minutes) minutes")
     var shares: [Double] = []
     let back = Clock.now() + .seconds(UInt64(minutes) * 60)
     while Clock.now() < back {
-      if Clock.now() + Self.control > back { crew.keepTimes(in: 5) }
+      if Clock.now() + Self.control > back { crew.keepTimes(in: Window.away.rawValue) }
       Clock.sleep(.seconds(1))
       if let share = view.look().flatMap(logShare) { shares.append(share) }
     }
     guard shares.count >= minutes * 20 else {
       throw ChaosError(message: "the others do not say how long their logs are")
     }
-    crew.keepTimes(in: 4)
+    crew.keepTimes(in: Window.start.rawValue)
     let (begun, machine) = (Clock.now(), MachineSample())
     try cluster.start([away])
     let started = Clock.now() - begun
-    crew.keepTimes(in: 2)
-    let caughtUp = view.wait(Self.caughtUpWithin) { answer in
+    try interleave(away, crew, view) { answer in
       if let share = logShare(answer) { shares.append(share) }
       return answer.isCurrent(away, within: 100)
     }
-    guard caughtUp != nil else { throw ChaosError(message: "\(away) does not catch up") }
     let time = Clock.now() - begun
     crew.keepTimes(in: 0)
-    addStolen("meanwhile", since: machine)
-    runControl(crew, view, window: 3, "after")
+    addStolen(.meanwhile, since: machine)
+    runControl(crew, view, .after)
     return Figures(startedAfter: started, caughtUpAfter: time, logShare: shares.max() ?? 0)
   }
 
+  /// What a stop leaves to be done, and its first moments, count as catching up.
+  private func interleave(
+    _ node: String, _ crew: DriverCrew, _ view: ClusterView, until isCaughtUp: (NodesAnswer) -> Bool
+  ) throws(ChaosError) {
+    let end = Clock.now() + Self.caughtUpWithin
+    crew.keepTimes(in: Window.meanwhile.rawValue)
+    while view.wait(Self.running, until: isCaughtUp) == nil {
+      guard Clock.now() < end else { throw ChaosError(message: "\(node) does not catch up") }
+      _ = try cluster.signal(SIGSTOP, node)
+      Clock.sleep(Self.settled)
+      crew.keepTimes(in: Window.interleaved.rawValue)
+      Clock.sleep(Self.stopped)
+      crew.keepTimes(in: Window.meanwhile.rawValue)
+      // The last writes of the control are answered first.
+      Clock.sleep(Self.settled)
+      _ = try cluster.signal(SIGCONT, node)
+    }
+  }
+
   /// The cluster is looked at as often as while it catches up.
-  private func runControl(_ crew: DriverCrew, _ view: ClusterView, window: Int, _ name: String) {
+  private func runControl(_ crew: DriverCrew, _ view: ClusterView, _ window: Window) {
     Clock.sleep(.seconds(3))
     let machine = MachineSample()
-    crew.keepTimes(in: window)
+    crew.keepTimes(in: window.rawValue)
     _ = view.wait(Self.control) { _ in false }
     crew.keepTimes(in: 0)
-    addStolen(name, since: machine)
+    addStolen(window, since: machine)
   }
 
   /// The windows are a tenth of the run: what the host took in them hardly shows in the figure for all of it.
-  private func addStolen(_ window: String, since earlier: MachineSample) {
+  private func addStolen(_ window: Window, since earlier: MachineSample) {
     report.add("\(Self.name)/stolen-\(window)", MachineSample().stolenShare(since: earlier), "of the CPU")
   }
 
   /// For whoever looks for the cause of a miss.
   private func tellCourse(_ result: Overwriter.Result, rate: Double) {
-    for (window, name) in zip(1..., ["before", "meanwhile", "after"]) {
-      let times = result.times[window] ?? []
+    for window in [Window.before, .meanwhile, .interleaved, .after] {
+      let times = Self.times(window, result)
       let course = stride(from: 0, to: times.count, by: Int(rate) + 1).map { first in
         Int(Self.p99(times[first...].prefix(Int(rate) + 1)) * 1e3)
       }
-      report.tell("P99 in ms \(name), second by second: \(course.map(String.init).joined(separator: " "))")
+      report.tell("P99 in ms \(window), second by second: \(course.map(String.init).joined(separator: " "))")
     }
   }
 
@@ -148,18 +184,27 @@ struct CatchUpScenario {
     nanoseconds.isEmpty ? 0 : Double(nanoseconds.sorted()[nanoseconds.count * 99 / 100]) / 1e9
   }
 
+  private static func times(_ window: Window, _ result: Overwriter.Result) -> [UInt64] {
+    result.times[window.rawValue] ?? []
+  }
+
+  private static func p99(_ window: Window, _ result: Overwriter.Result) -> Double { p99(times(window, result)) }
+
   private func add(_ figures: Figures, _ result: Overwriter.Result) {
-    let late = (1...3).map { Self.p99(result.times[$0] ?? []) }
-    // A stall in one of the two is not to make the bar lenient.
-    let control = min(late[0], late[2])
     report.add("\(Self.name)/refused", Double(result.refused), "writes", .atMost(0))
     report.add("\(Self.name)/time", figures.caughtUpAfter.seconds, "s")
-    let fewest = (1...3).map { result.times[$0]?.count ?? 0 }.min() ?? 0
+    let fewest = [Window.before, .meanwhile, .after].map { Self.times($0, result).count }.min() ?? 0
     report.add("\(Self.name)/timed", Double(fewest), "writes", .atLeast(100))
-    report.add("\(Self.name)/p99-before", late[0], "s")
-    report.add("\(Self.name)/p99-after", late[2], "s")
-    report.add("\(Self.name)/p99", late[1], "s")
-    report.add("\(Self.name)/slowdown", control > 0 ? late[1] / control : 0, "ratio", .atMost(Self.slowdownMax))
+    for window in [Window.before, .interleaved, .after] {
+      report.add("\(Self.name)/p99-\(window)", Self.p99(window, result), "s")
+    }
+    let late = Self.p99(.meanwhile, result)
+    report.add("\(Self.name)/p99", late, "s")
+    // A stall in one of the two is not to make the bar lenient.
+    let healthy = min(Self.p99(.before, result), Self.p99(.after, result))
+    let control = max(healthy, Self.p99(.interleaved, result))
+    report.add("\(Self.name)/beside-healthy", healthy > 0 ? late / healthy : 0, "ratio")
+    report.add("\(Self.name)/slowdown", control > 0 ? late / control : 0, "ratio", .atMost(Self.slowdownMax))
     report.add("\(Self.name)/log", figures.logShare, "of its cap", .atMost(Self.logShareMax))
   }
 }
