@@ -78,7 +78,7 @@ extension Node {
     noteUnapplied(replica)
     touch(replica)
     guard appliedAny else { return }
-    if replica.raft.isCatchingUp { noteStepOfCatchingUp() }
+    noteApplied(by: replica)
     stepRaft(replica, .applied(replica.appliedIndex))
     runWaitingReads(replica)
     noteFreshness(replica)

@@ -13,6 +13,8 @@ struct CatchingUp {
   fileprivate(set) var replayAt = Instant.zero
   /// Until then this node counts as catching up itself.
   fileprivate var lastsUntil = Instant.zero
+  /// And until then as one that answers writes.
+  fileprivate var leadsUntil = Instant.zero
 
   var turnDueAt: Instant { waiting.isEmpty ? .never : nextTurnAt }
 }
@@ -45,10 +47,16 @@ extension Node {
 
   // MARK: The follower
 
-  /// Within a second before its last step it took rows of a snapshot, or applied entries far behind its leader.
-  package var isCatchingUp: Bool { now < catchingUp.lastsUntil }
+  /// Within a second before its last step it took rows of a snapshot, or applied entries far behind its leader, and none as the
+  /// leader of a table's shard.
+  package var onlyCatchesUp: Bool { now < catchingUp.lastsUntil && now >= catchingUp.leadsUntil }
 
   func noteStepOfCatchingUp() { catchingUp.lastsUntil = now + .seconds(1) }
+
+  func noteApplied(by replica: Replica) {
+    if replica.raft.isCatchingUp { noteStepOfCatchingUp() }
+    if replica.isLeader, replica !== system { catchingUp.leadsUntil = now + .seconds(1) }
+  }
 
   /// It replays what the start found in the log, the leader has yet to send much more, and no room depends on it.
   func isReplayPaced(_ replica: Replica) -> Bool {

@@ -158,7 +158,7 @@ package final class Server {
   private func turn() {
     if phase != .opening { links.tick(now) }
     clients.sweep()
-    if node.isCatchingUp != memory.isInBackground { memory.isInBackground.toggle() }
+    if node.onlyCatchesUp != memory.isInBackground { memory.isInBackground.toggle() }
     if now >= measuresMemoryAt { measureMemory() }
     if now >= memory.preparesAt { memory.prepare(at: now) }
     if now >= node.nextDeadline { step(.tick) }

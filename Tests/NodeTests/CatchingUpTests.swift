@@ -42,10 +42,19 @@ import Testing
     let before = lag(away, behind: leader)
     world.pass(.seconds(2))
     #expect((35...41).contains(before - lag(away, behind: leader)))
-    #expect(world.machines.filter(\.node.isCatchingUp).map(\.identity.node) == [away.identity.node])
+    #expect(world.machines.filter(\.node.onlyCatchesUp).map(\.identity.node) == [away.identity.node])
     world.pass(.seconds(10))
     #expect(away.node.rows.totals == leader.node.rows.totals && leader.node.catchingUp.turnDueAt == .never)
-    #expect(!away.node.isCatchingUp)
+    #expect(!away.node.onlyCatchesUp)
+  }
+
+  @Test func aNodeThatAnswersWritesDoesMoreThanCatchUp() throws {
+    let (world, leader, _) = try leaveBehind()
+    world.pass(.seconds(1))
+    leader.node.noteStepOfCatchingUp()
+    #expect(leader.node.onlyCatchesUp)
+    world.request(leader, put(0))
+    #expect(!leader.node.onlyCatchesUp)
   }
 
   @Test func writesThatComeFasterThanTheRateDoNotLeaveItFurtherBehind() throws {

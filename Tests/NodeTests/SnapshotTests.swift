@@ -217,7 +217,7 @@ import Testing
     let before = away.node.statistics.snapshotBytesReceived
     world.pass(.seconds(4))
     #expect((18_000...22_000).contains(away.node.statistics.snapshotBytesReceived - before))
-    #expect((700...1_020).contains(longest) && away.node.isCatchingUp)
+    #expect((700...1_020).contains(longest) && away.node.onlyCatchesUp)
     // Once a write waits for it, in whole payloads.
     let leader = try world.leader()
     world.isolated = [try #require(world.machines.first { $0 !== leader && $0 !== away }).identity.node.rawValue]
