@@ -5,6 +5,8 @@ import Primitives
 struct SlowDiskScenario {
   static let name = "slow-disk"
   static let shareMin = 0.8
+  /// The sum is not to hide a round in which the cluster stood still.
+  static let roundShareMin = 0.4
   /// A shared machine's speed changes by more than the bar within seconds: slow and healthy times take turns, and all of them count.
   private static let rounds = 5
   private static let measured = Nanoseconds.seconds(3)
@@ -34,6 +36,7 @@ struct SlowDiskScenario {
     let role = isLeader ? "leader" : "follower"
     var marks: [Mark] = []
     var (slowSum, healthySum) = (0.0, 0.0)
+    var worst = Double.infinity
     var before = crew.rate(over: Self.measured)
     for _ in 0..<Self.rounds {
       let leader = try view.leader()
@@ -52,12 +55,14 @@ struct SlowDiskScenario {
       report.tell(
         "\(victim), the \(role), writes \(delay) ms slower: \(Int(slow)) writes/s, with healthy disks \(Int(before)) before and "
           + "\(Int(after)) after; \(leaderThen) leads then")
+      worst = min(worst, slow / max(1, (before + after) / 2))
       slowSum += slow
       healthySum += (before + after) / 2
       before = after
     }
     let share = healthySum > 0 ? slowSum / healthySum : 0
     report.add("\(Self.name)/\(role)-\(delay)ms", share, "of the rate", .atLeast(Self.shareMin))
+    report.add("\(Self.name)/\(role)-\(delay)ms/worst-round", worst, "of the rate", .atLeast(Self.roundShareMin))
     return marks
   }
 }
