@@ -8,7 +8,7 @@ import Primitives
 /// That counts from before the start.
 ///
 /// A shared machine's P99 changes severalfold within the minutes between the two controls in which all are there. So a third is interleaved:
-/// every third second the node is stopped, and nothing is caught up. It counts if the machine is slower then than in the better of the two.
+/// every third second the node is stopped, and nothing is caught up. That one is told, for whoever looks for the cause of a miss; it moves no bar.
 struct CatchUpScenario {
   static let name = "catch-up"
   static let slowdownMax = 2.0
@@ -18,10 +18,6 @@ struct CatchUpScenario {
   private static let caughtUpWithin = Nanoseconds.seconds(900)
   private static let running = Nanoseconds.seconds(2)
   private static let stopped = Nanoseconds.seconds(1)
-  /// With fewer, one stall would be the interleaved control.
-  private static let stopsMin = 5
-  /// It counts up to so many times the healthy one: beyond that, a stopped follower may be what the cluster suffers from.
-  private static let driftMax = 3.0
   /// What was under way when the node was stopped has ended by then.
   private static let settled = Nanoseconds.milliseconds(50)
 
@@ -90,7 +86,6 @@ struct CatchUpScenario {
   private struct Figures {
     var startedAfter: Nanoseconds
     var caughtUpAfter: Nanoseconds
-    var stops: Int
     /// The longest log of the others, as a share of what it may be.
     var logShare: Double
   }
@@ -128,7 +123,7 @@ struct CatchUpScenario {
     let (begun, machine) = (Clock.now(), MachineSample())
     try cluster.start([away])
     let started = Clock.now() - begun
-    let stops = try interleave(away, crew, view) { answer in
+    try interleave(away, crew, view) { answer in
       if let share = logShare(answer) { shares.append(share) }
       return answer.isCurrent(away, within: 100)
     }
@@ -136,14 +131,13 @@ struct CatchUpScenario {
     crew.keepTimes(in: 0)
     addStolen(.meanwhile, since: machine)
     runControl(crew, view, .after)
-    return Figures(startedAfter: started, caughtUpAfter: time, stops: stops, logShare: shares.max() ?? 0)
+    return Figures(startedAfter: started, caughtUpAfter: time, logShare: shares.max() ?? 0)
   }
 
-  /// What a stop leaves to be done, and its first moments, count as catching up. Returns how often it was stopped.
+  /// What a stop leaves to be done, and its first moments, count as catching up.
   private func interleave(
     _ node: String, _ crew: DriverCrew, _ view: ClusterView, until isCaughtUp: (NodesAnswer) -> Bool
-  ) throws(ChaosError) -> Int {
-    var stops = 0
+  ) throws(ChaosError) {
     let end = Clock.now() + Self.caughtUpWithin
     crew.keepTimes(in: Window.meanwhile.rawValue)
     while view.wait(Self.running, until: isCaughtUp) == nil {
@@ -156,9 +150,7 @@ struct CatchUpScenario {
       // The last writes of the control are answered first.
       Clock.sleep(Self.settled)
       _ = try cluster.signal(SIGCONT, node)
-      stops += 1
     }
-    return stops
   }
 
   /// The cluster is looked at as often as while it catches up.
@@ -209,10 +201,7 @@ struct CatchUpScenario {
     let late = Self.p99(.meanwhile, result)
     report.add("\(Self.name)/p99", late, "s")
     // A stall in one of the two is not to make the bar lenient.
-    let healthy = min(Self.p99(.before, result), Self.p99(.after, result))
-    let interleaved = figures.stops >= Self.stopsMin ? Self.p99(.interleaved, result) : 0
-    let control = min(max(healthy, interleaved), healthy * Self.driftMax)
-    report.add("\(Self.name)/beside-healthy", healthy > 0 ? late / healthy : 0, "ratio")
+    let control = min(Self.p99(.before, result), Self.p99(.after, result))
     report.add("\(Self.name)/slowdown", control > 0 ? late / control : 0, "ratio", .atMost(Self.slowdownMax))
     report.add("\(Self.name)/log", figures.logShare, "of its cap", .atMost(Self.logShareMax))
   }
