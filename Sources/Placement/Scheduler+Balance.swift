@@ -82,9 +82,20 @@ extension Scheduler {
     return true
   }
 
+  /// Shards that were made together are mostly used together, and may be a load together that none of them is alone. So leaders leave in an
+  /// order that scatters neighbours evenly (Fibonacci hashing; Knuth, volume 3, section 6.4).
+  private static func rank(_ shard: ShardID) -> UInt64 { shard.rawValue &* 0x9e37_79b9_7f4a_7c15 }
+
   private mutating func moveLeader(from: Share, to: Share) -> Bool {
-    guard let i = shards.indices.last(where: { shards[$0].load < settings.busyLoad && mayLead($0, from: from, to: to) })
-    else { return false }
+    var first: (place: Int, rank: UInt64)?
+    for i in shards.indices {
+      let rank = Self.rank(shards[i].id)
+      guard rank <= first?.rank ?? .max, shards[i].load < settings.busyLoad, mayLead(i, from: from, to: to) else {
+        continue
+      }
+      first = (i, rank)
+    }
+    guard let i = first?.place else { return false }
     decide(i, .lead(to.member), "\(from.member) leads \(from.leaders) shards, \(to.member) leads \(to.leaders)")
     return true
   }

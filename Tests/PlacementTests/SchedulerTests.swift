@@ -58,6 +58,17 @@ private struct World {
     #expect(world.deviation { $0.leader == $1.node ? 1 : 0 } < 0.1)
   }
 
+  @Test func shardsThatWereMadeTogetherAreLedByAllNodes() {
+    var world = World(nodes: 3, shards: 600)
+    world.comeToRest()
+    for first in stride(from: 0, to: 600, by: 100) {
+      for node in world.nodes {
+        let led = world.shards[first..<first + 100].count { $0.leader == node.member.node }
+        #expect((20...50).contains(led), "\(node.member) leads \(led) of the hundred from \(first) on")
+      }
+    }
+  }
+
   @Test(arguments: 0..<40 as Range<UInt64>) func anyClusterComesToRestInAsManyZonesAsCanBe(seed: UInt64) {
     var random = SeededRandom(seed: seed)
     var world = World(nodes: 3 + UInt32(random.below(5)), shards: 1 + random.below(40))
