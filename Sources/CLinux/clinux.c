@@ -192,6 +192,8 @@ void fs_malloc_settings(int mapped_from, int trimmed_from) {
   mallopt(M_ARENA_MAX, 1);
 }
 
+void fs_malloc_trim(void) { malloc_trim(0); }
+
 void fs_malloc_usage(size_t *bytes, size_t *free_bytes) {
   struct mallinfo2 info = mallinfo2();
   *bytes = info.arena + info.hblkhd;

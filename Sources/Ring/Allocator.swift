@@ -13,6 +13,9 @@ package enum Allocator {
   /// Once, before much was allocated.
   package static func configure() { fs_malloc_settings(mappedFrom, trimmedFrom) }
 
+  /// Gives back what is free in the middle of the heap, too. Takes its time, and so does using those pages again.
+  package static func trim() { fs_malloc_trim() }
+
   /// Bytes that it has from the system, and of those the ones that nobody uses.
   package static var usage: (bytes: UInt64, freeBytes: UInt64) {
     var (bytes, free) = (0, 0)

@@ -78,6 +78,7 @@ package final class Server {
   let startedAt: Instant
   private(set) var memoryBudget: MemoryBudget
   private var measuresMemoryAt = Instant.zero
+  private var rest = RestWatch()
   var turns: UInt64 = 0
   private(set) var checkpoints = CheckpointTimes()
 
@@ -190,6 +191,11 @@ package final class Server {
     let budget = memoryBudget.bytes(pages: node.pageTableEntries)
     step(.memoryMeasured(MemoryStatus(resident: ProcessUsage.residentBytes(), budget: budget)))
     memory.expect(node.bytesToCopy)
+    let counts = node.statistics
+    let work =
+      counts.requests &+ counts.entriesApplied &+ counts.snapshotBytesReceived &+ counts.snapshotBytesSent
+      &+ counts.checkpoints
+    if rest.hasRested(work: work, at: now) { Allocator.trim() }
   }
 
   /// Nodes joined, moved or were removed, or this is the first turn. Before anybody is listened to, and in the turn in which

@@ -72,5 +72,8 @@ int fs_processor(void);
 /// Fixes from which size on blocks are mappings of their own, and how much may stay free at the heap's end; one arena.
 void fs_malloc_settings(int mapped_from, int trimmed_from);
 
+/// Gives the system back all whole pages that nobody uses, also from the middle of the heap.
+void fs_malloc_trim(void);
+
 /// Bytes that the allocator has from the system, and of those the ones that nobody uses.
 void fs_malloc_usage(size_t *bytes, size_t *free_bytes);
