@@ -49,6 +49,17 @@ import Testing
     #expect(try run(["api", "--token", "x", "--endpoint", "nonsense"] + size).exitCode == 2)
   }
 
+  @Test func manyTablesAreMadeAndEachIsWritten() throws {
+    defer { cluster.destroy() }
+    let options = try keys("--tables", "5", "--active", "3", "--rest", "0", "--seconds", "0.2", "--rounds", "1")
+    let found = try figures(["tables", "--shape", "1x2", "--filestore-pids", "\(getpid())"] + options.dropFirst())
+    #expect(found.map(\.name) == ["created", "write/1x2", "write/log-blocks"].map { "tables/" + $0 })
+    #expect(found.allSatisfy { $0.value > 0 })
+    let client = try cluster.client()
+    let rows = try (0..<5).map { try client.ask(.get, "/v1/tables/fsbench_many_\($0)/rows/\($0)").status }
+    #expect(rows == [200, 200, 200, 404, 404])
+  }
+
   @Test func theKeysOfARunAreFilledInAndCounted() throws {
     defer { cluster.destroy() }
     let fill = try run(keys("--keys", "1200", "--fill-only"))

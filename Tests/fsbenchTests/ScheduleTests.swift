@@ -1,3 +1,4 @@
+import FileStoreClient
 import Primitives
 import Testing
 
@@ -56,6 +57,21 @@ import Testing
   @Test func aSequenceGoesOn() {
     var items = Items.sequence(7)
     #expect((0..<3).map { _ in items.next() } == [7, 8, 9])
+  }
+
+  @Test func routedItemsGoToTheirNodeAndConnectionsWhereTheItemsAre() throws {
+    let nodes = (1...3).map { Endpoint(isSecure: false, host: "127.0.0.1", port: $0) }
+    let places = (0..<81).map { nodes[$0 == 80 ? 2 : $0 % 4 == 0 ? 1 : 0] }
+    let routes = try ItemRoutes(places, connections: 9)
+    #expect(nodes.map { node in routes.endpoints.count { $0 == node } } == [6, 2, 1])
+    var (items, asked) = (Items.routed(routes), Set<UInt64>())
+    for number in 0..<90 {
+      let item = items.next(on: number % 9)
+      #expect(places[Int(item)] == routes.endpoints[number % 9])
+      asked.insert(item)
+    }
+    #expect(asked.count == places.count)
+    #expect(throws: BenchError.self) { try ItemRoutes(places, connections: 2) }
   }
 
   @Test func randomItemsAreSpreadEvenlyAndFollowTheSeed() {

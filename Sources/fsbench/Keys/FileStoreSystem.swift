@@ -8,6 +8,7 @@ final class FileStoreSystem: LoadedSystem {
   private let client: Client
   private let place: FileStorePlace
   private let shard: UInt64
+  private let followers: [Endpoint]
 
   init(
     _ first: Endpoint, authority: String?, token: String, table: String, processes: [Int32], name: String = "FileStore"
@@ -19,7 +20,7 @@ final class FileStoreSystem: LoadedSystem {
       let any = try Client(configuration)
       try FileStoreSystem.makeTable(table, any)
       let leader = try any.findLeader(of: table)
-      (endpoint, shard) = (leader.endpoint, leader.shard)
+      (endpoint, shard, followers) = (leader.endpoint, leader.shard, leader.followers.map(\.endpoint))
       configuration.endpoints = [endpoint]
       client = try Client(configuration)
     } catch { throw .usage("\(first): \(error)") }
@@ -41,6 +42,24 @@ final class FileStoreSystem: LoadedSystem {
 
   func metrics() throws(BenchError) -> MetricsPage {
     MetricsPage(String(decoding: try send(ClientRequest(.get, "/metrics")).body, as: UTF8.self))
+  }
+
+  func metricsOfVoters() throws(BenchError) -> [MetricsPage] {
+    do throws(ClientError) {
+      return try ([endpoint] + followers).map { (node) throws(ClientError) in
+        var configuration = client.configuration
+        configuration.endpoints = [node]
+        let answer = try Client(configuration).send(ClientRequest(.get, "/metrics"))
+        return MetricsPage(String(decoding: answer.body, as: UTF8.self))
+      }
+    } catch { throw .failed("metrics: \(error)") }
+  }
+
+  /// Where each of the tables is led.
+  func leaders(of tables: [String]) throws(BenchError) -> [Endpoint] {
+    do throws(ClientError) { return try client.findLeaders(of: tables) } catch {
+      throw .failed("\(endpoint): \(error)")
+    }
   }
 
   // MARK: the load

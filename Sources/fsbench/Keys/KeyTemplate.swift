@@ -68,9 +68,12 @@ enum Items {
   case random(SeededRandom, count: UInt64)
   /// From here on, one after the other.
   case sequence(UInt64)
+  /// Each connection has its own.
+  case routed(ItemRoutes)
 
-  mutating func next() -> UInt64 {
+  mutating func next(on connection: Int = 0) -> UInt64 {
     switch self {
+    case .routed(let routes): return routes.next(on: connection)
     case .random(var generator, let count):
       let item = generator.below(count)
       self = .random(generator, count: count)

@@ -19,7 +19,7 @@ import Transport
 final class Load {
   private static let openingMax = Nanoseconds.seconds(5)
 
-  private let endpoint: Endpoint
+  private let endpoints: [Endpoint]
   private let plan: LoadPlan
   private let ring: Ring
   private let connections: [LoadConnection]
@@ -36,26 +36,33 @@ final class Load {
   var observe: ((_ arrived: Instant, _ answered: Instant) -> Void)?
 
   /// - Parameter tls: needed for a secure endpoint.
-  init(_ endpoint: Endpoint, tls: TLSContext?, plan: LoadPlan) throws(BenchError) {
-    self.endpoint = endpoint
+  convenience init(_ endpoint: Endpoint, tls: TLSContext?, plan: LoadPlan) throws(BenchError) {
+    try self.init(Array(repeating: endpoint, count: plan.shape.connections), tls: tls, plan: plan)
+  }
+
+  /// - Parameter endpoints: one for each connection.
+  init(_ endpoints: [Endpoint], tls: TLSContext?, plan: LoadPlan) throws(BenchError) {
+    precondition(endpoints.count == plan.shape.connections, "an endpoint for each connection")
+    self.endpoints = endpoints
     self.plan = plan
     ring = try BenchError.ring(entries: max(64, 4 * plan.shape.connections))
-    let address: SocketAddress
-    do throws(SocketAddress.Refusal) { address = try SocketAddress(endpoint.authority) } catch {
-      throw .usage("\(error)")
+    let addresses = try endpoints.map { (endpoint) throws(BenchError) in
+      do throws(SocketAddress.Refusal) { return try SocketAddress(endpoint.authority) } catch {
+        throw .usage("\(error)")
+      }
     }
     let scratch = TransportScratch()
     var limits = HTTP2ClientLimits()
     limits.requestsMax = plan.shape.streams
     var made: [LoadConnection] = []
-    for number in 0..<plan.shape.connections {
+    for (number, endpoint) in endpoints.enumerated() {
       let http = ClientConnection(
         endpoint.isSecure ? tls : nil, expecting: .host(endpoint.host), scratch: scratch, limits: limits)
-      let socket = try BenchError.system { () throws(SystemError) in try Sockets.make(for: address) }
+      let socket = try BenchError.system { () throws(SystemError) in try Sockets.make(for: addresses[number]) }
       made.append(LoadConnection(number, socket: socket, http: http, streams: plan.shape.streams))
     }
     connections = made
-    for connection in connections { connection.connect(ring, to: address) }
+    for (connection, address) in zip(connections, addresses) { connection.connect(ring, to: address) }
   }
 
   /// The kernel has to give all buffers back before they are freed.
@@ -90,7 +97,9 @@ final class Load {
 
   private var silenceMax: Nanoseconds { Nanoseconds(seconds: plan.silenceSecondsMax) }
 
-  private func failed(_ reason: String) -> BenchError { .failed("\(endpoint): \(reason)") }
+  private func failed(_ reason: String) -> BenchError {
+    .failed("\(Set(endpoints.map { "\($0)" }).sorted().joined(separator: ", ")): \(reason)")
+  }
 
   private func open(_ call: any Call) throws(BenchError) {
     let latest = ring.now() + Load.openingMax
@@ -104,7 +113,7 @@ final class Load {
   private func send(_ call: any Call, _ items: inout Items, _ schedule: inout Schedule, _ now: Instant) {
     while inFlight < plan.shape.inFlight, let arrived = schedule.begin(at: now) {
       while !connections[nextConnection].hasRoom { goToNextConnection() }
-      let item = items.next()
+      let item = items.next(on: nextConnection)
       let body = call.make(item, into: head)
       guard connections[nextConnection].submit(head, body: body, .init(item: item, arrived: arrived)) else {
         failure = "a connection takes no more requests"

@@ -5,6 +5,7 @@ import Glibc
 private struct Shards: Decodable {
   struct Shard: Decodable {
     var id: UInt64
+    var table: String
     var leader: String?
     var replicas: [Replica]
   }
@@ -44,6 +45,21 @@ extension Client {
       usleep(50_000)
     }
     throw .configuration("nobody leads the table \(table)")
+  }
+
+  /// Where each of the tables is led, of one with several shards its first. Waits likewise.
+  func findLeaders(of tables: [String]) throws(ClientError) -> [Endpoint] {
+    for _ in 0..<100 {
+      let answer = try send(ClientRequest(.get, "/v1/shards"))
+      guard answer.status == 200, let list = try? JSONDecoder().decode(Shards.self, from: Data(answer.body)) else {
+        throw .configuration("/v1/shards: status \(answer.status)")
+      }
+      let shards = Dictionary(list.shards.map { ($0.table, $0) }) { first, _ in first }
+      let found = tables.compactMap { shards[$0]?.leader.flatMap { endpoint(of: $0, list) } }
+      if found.count == tables.count { return found }
+      usleep(50_000)
+    }
+    throw .configuration("some of the tables have no leader")
   }
 
   private func endpoint(of node: String, _ list: Shards) -> Endpoint? {
