@@ -100,6 +100,19 @@ struct ShardLog: Sendable {
     return places[Int(index - first)]
   }
 
+  @inline(__always) mutating func prefetch(_ depth: PrefetchDepth) {
+    switch depth {
+    case .first: withUnsafeBytes(of: &self) { Primitives.prefetch($0.baseAddress, bytes: $0.count + 63) }
+    case .second:
+      Primitives.prefetch(list: &spans)
+      Primitives.prefetch(list: &places, bytes: 64)
+    case .third:
+      _ = places.withContiguousMutableStorageIfAvailable {
+        Primitives.prefetch($0.baseAddress?.advanced(by: max(0, $0.count - 1)), bytes: 128)
+      }
+    }
+  }
+
   /// True when an entry at `index` leaves no gap.
   func continues(at index: UInt64) -> Bool { isEmpty || index <= last + 1 }
 

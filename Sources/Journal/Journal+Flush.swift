@@ -55,6 +55,7 @@ extension Journal {
       segments.hasChanged = true
     }
     var block = beginBlock(room: room.bytes)
+    block.reserve(groups: min(waiting.count + untold.count, FormingBlock.groupsMax))
     while let slot = restated.first, restate(slot, in: &block) { restated.removeFirst() }
     if restated.isEmpty {
       advanceNamedOldest()
@@ -351,6 +352,12 @@ struct FormingBlock {
   var ends: [OrderEnd] = []
 
   var page: UInt32 { UInt32(offset / UInt64(JournalFormat.pageBytes)) }
+
+  mutating func reserve(groups count: Int) {
+    groups.reserveCapacity(count)
+    slots.reserveCapacity(count)
+    ends.reserveCapacity(count)
+  }
 
   mutating func noteEnd(_ shard: ShardID, _ id: PersistID) {
     if let last = ends.last, last.shard == shard {

@@ -229,6 +229,11 @@ extension Journal {
     untold.append(slot)
   }
 
+  /// Asks the processor for what the shard's next entry will touch here. Changes nothing.
+  package func prefetch(_ shard: ShardID, _ depth: PrefetchDepth) {
+    if let slot = shards.slot(of: shard) { shards.logs[slot].prefetch(depth) }
+  }
+
   /// The oldest entry of the shard that can be loaded; the one that comes next when there is none.
   package func firstIndex(of shard: ShardID) -> LogIndex {
     guard let slot = shards.slot(of: shard) else { return LogIndex(1) }

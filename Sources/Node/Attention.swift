@@ -123,7 +123,7 @@ extension Node {
       replica.raft.nextDeadline, snapshotSendingDeadline(replica), snapshotReceivingDeadline(replica),
       replica.membersAt, replica.vacancyAt)
     if replica.hasLostState { earliest = min(earliest, replica.lost?.askAt ?? .never) }
-    if replica.isLeader, isHistoryAging(replica) { earliest = min(earliest, replica.advanceAt) }
+    if replica.advanceAt < earliest, replica.isLeader, isHistoryAging(replica) { earliest = replica.advanceAt }
     if replica.hasKeysToExpire { earliest = min(earliest, replica.expiry.deadline) }
     if isLetThrough(replica) { earliest = min(earliest, now) }
     return earliest

@@ -47,21 +47,33 @@ struct Outbox {
   var isEmpty: Bool { bytes == 0 }
 
   mutating func append(_ message: PeerMessage, payloadBytes: Int) {
-    if writer.count == 0 { begin(message) }
+    append(message.byteCountGuess, payloadBytes: payloadBytes) { message.encode(into: &$0) }
+  }
+
+  /// The same as `.raft(message)`, without the copy.
+  mutating func append(_ message: RaftMessage, payloadBytes: Int) {
+    append(message.byteCountGuess, payloadBytes: payloadBytes) { $0.write(message) }
+  }
+
+  @inline(__always) private mutating func append(
+    _ byteCountGuess: @autoclosure () -> Int, payloadBytes: Int, _ encode: (inout ByteWriter) -> Void
+  ) {
+    if writer.count == 0 { begin(byteCountGuess()) }
     let before = writer.count
-    message.encode(into: &writer)
+    encode(&writer)
     bytes += writer.count - before
     if writer.count - PayloadEnvelope.byteCount >= payloadBytes { seal() }
   }
 
-  private mutating func begin(_ message: PeerMessage) {
-    writer = ByteWriter(capacity: max(PayloadEnvelope.byteCount + message.byteCountGuess, lastBytes))
+  private mutating func begin(_ byteCountGuess: Int) {
+    writer = ByteWriter(capacity: max(PayloadEnvelope.byteCount + byteCountGuess, lastBytes))
     PayloadEnvelope.reserve(in: &writer)
   }
 
   private mutating func seal() {
     guard writer.count > 0 else { return }
-    lastBytes = min(writer.count, 32 << 10)
+    // Fields ask for room for their longest form.
+    lastBytes = min(writer.count + 96, 32 << 10)
     payloads.append(writer)
     writer = ByteWriter()
   }
@@ -102,9 +114,17 @@ extension Node {
 
   /// Puts a message into the peer's outbox; without an open link it is dropped, as the network may do at any time.
   func send(_ message: PeerMessage, to node: NodeID) {
-    guard let index = peerIndex(node), peers[index].isOpen else { return }
-    guard peers[index].outbox.bytes < settings.limits.outboxBytesMax else { return }
+    if let index = peerToSend(node) { peers[index].outbox.append(message, payloadBytes: settings.limits.payloadBytes) }
+  }
+
+  func send(_ message: RaftMessage) {
+    guard let index = peerToSend(message.to.node) else { return }
     peers[index].outbox.append(message, payloadBytes: settings.limits.payloadBytes)
+  }
+
+  private func peerToSend(_ node: NodeID) -> Int? {
+    guard let index = peerIndex(node), peers[index].isOpen else { return nil }
+    return peers[index].outbox.bytes < settings.limits.outboxBytesMax ? index : nil
   }
 
   func sendOutboxes() {
@@ -162,12 +182,13 @@ extension Node {
     guard isOpen, let index = peerIndex(node) else { return }
     do throws(DecodeError) {
       let envelope = try PayloadEnvelope(payload)
-      let messages = try PeerMessage.decodeAll(payload, from: PayloadEnvelope.byteCount)
+      var messages = try PeerMessage.decodeAll(payload, from: PayloadEnvelope.byteCount)
       guard admits(envelope, messages, from: node) else { return }
       guard envelope.generation == generation else { return heardAcrossGenerations(envelope, messages, from: node) }
       let isNew = peers[index].received.accept(envelope)
       if messages.contains(where: \.isSignOfLife) { heard(node) }
-      for message in messages {
+      prefetchReplicas(of: messages)
+      messages.drain { message in
         // Raft's messages may come twice; a client's request must not.
         if isNew || message.mayRepeat { handle(message, from: node) }
         #if PLANTED_BUGS

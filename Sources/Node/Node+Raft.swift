@@ -13,24 +13,29 @@ extension Node {
     carryOutRaft(replica)
   }
 
-  /// What the last step of this group wants. It is taken out before it is carried out: doing so may step the same group or another, whose
-  /// effects are then carried out at once. The lists that were taken are the next ones to be filled, so that they keep their memory.
+  /// What the last step of this group wants. All of it is taken out before anything is done that may step the same group or another, whose
+  /// effects are then carried out at once. The lists that each write fills keep their memory.
   func carryOutRaft(_ replica: Replica) {
     touch(replica)
-    if var taken = raftEffects.take(leaving: &spareRaftEffects) {
-      for order in taken.persist { journal.append(shard: replica.shard, order: order) }
-      for message in taken.messages { send(.raft(message), to: message.to.node) }
-      for order in taken.loads { journal.load(order, into: &journalEffects) }
-      if !taken.committed.isEmpty { replica.committed.append(contentsOf: taken.committed) }
-      for change in taken.changes { roleChanged(replica, change) }
-      for read in taken.readsReady { readReady(replica, RequestHandle(read.id), at: read.index) }
-      for id in taken.readsRefused { readRefused(replica, RequestHandle(id)) }
-      if !taken.committed.isEmpty { applyCommitted(replica) }
-      taken.removeAll()
-      swap(&taken, &spareRaftEffects)
+    raftEffects.persist.drain { journal.append(shard: replica.shard, order: $0) }
+    raftEffects.messages.drain { send($0) }
+    raftEffects.loads.drain { journal.load($0, into: &journalEffects) }
+    let hasCommitted = !raftEffects.committed.isEmpty
+    raftEffects.committed.drain { replica.committed.append($0) }
+    if !raftEffects.changes.isEmpty || !raftEffects.readsReady.isEmpty || !raftEffects.readsRefused.isEmpty {
+      tellChangesAndReads(replica)
     }
+    if hasCommitted { applyCommitted(replica) }
     if replica.raft.cacheFloor > replica.appliedIndex { readBacklog(replica) }
     takeJournalResults()
+  }
+
+  private func tellChangesAndReads(_ replica: Replica) {
+    let (changes, ready, refused) = (raftEffects.changes, raftEffects.readsReady, raftEffects.readsRefused)
+    (raftEffects.changes, raftEffects.readsReady, raftEffects.readsRefused) = ([], [], [])
+    for change in changes { roleChanged(replica, change) }
+    for read in ready { readReady(replica, RequestHandle(read.id), at: read.index) }
+    for id in refused { readRefused(replica, RequestHandle(id)) }
   }
 
   func journalStep(_ event: JournalEvent) {

@@ -91,7 +91,9 @@ extension Node {
     store.createShard(shard)
     store.endWrite()
     let log = tables.logs.removeValue(forKey: shard)
-    let record = ReplicaRecord.founding(home, on: settings.me)
+    var record = ReplicaRecord.founding(home, on: settings.me)
+    // Mostly the members of the one before: one list for all.
+    if let last = replicas.last?.raft.configuration, last == record.configuration { record.configuration = last }
     let state = RestoredState(record: record, machine: ShardMachine(table, shard: shard, beside: system.machine))
     let replica = Node.makeReplica(settings, shard, state, log, checkpointed: nil, now)
     add(replica)

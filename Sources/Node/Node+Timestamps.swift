@@ -147,6 +147,7 @@ extension Node {
       return
     }
     stamping.replicas = []
+    prefetchProposing(replicas)
     for replica in replicas {
       replica.awaitsTimestamps = false
       if replica.isGone { continue }

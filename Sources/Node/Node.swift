@@ -61,7 +61,8 @@ package final class Node {
   let journal: Journal
   /// In the order in which they were made.
   private(set) var replicas: [Replica]
-  private var byShard = ShardMap<Replica>()
+  /// The same, which `replicas` keeps alive: here one is found without touching its memory.
+  private(set) var byShard = ShardMap<Unmanaged<Replica>>()
   /// The first of them, which has the catalog.
   let system: Replica
   var attention = Attention()
@@ -125,7 +126,7 @@ package final class Node {
   let lookahead = Lookahead()
   /// Reused from step to step: empty in between.
   var raftEffects = RaftEffects()
-  var spareRaftEffects = RaftEffects()
+  var coming: [(shard: ShardID, replica: Unmanaged<Replica>)] = []
   var commands = CommandWriter()
   var reads = ReadWriter()
   var journalEffects = JournalEffects()
@@ -141,7 +142,7 @@ package final class Node {
     self.journal = journal
     replicas = opened.replicas
     system = opened.replicas[0]
-    for replica in opened.replicas { byShard[replica.shard] = replica }
+    for replica in opened.replicas { byShard[replica.shard] = .passUnretained(replica) }
     beganWithSnapshot = opened.hadSnapshot
     losses = opened.losses
     tables = TableWork(opened)
@@ -162,13 +163,13 @@ package final class Node {
     attention.checkpointed = replicas.filter { $0.checkpointed != nil }
   }
 
-  func replica(_ shard: ShardID) -> Replica? { byShard[shard] }
+  func replica(_ shard: ShardID) -> Replica? { byShard[shard]?.takeUnretainedValue() }
 
   func add(_ replica: Replica) {
     if replica.isDamaged { attention.lostStates += 1 }
     if !canGetLog(of: replica) { fail("the log of shard \(replica.shard.rawValue) is damaged, and nobody else has it") }
     replicas.append(replica)
-    byShard[replica.shard] = replica
+    byShard[replica.shard] = .passUnretained(replica)
     touch(replica)
   }
 
@@ -282,6 +283,7 @@ package final class Node {
     leadSystem()
     if now >= routing.dueAt { routeAgain() }
     if !staged.isEmpty { goOnStaging() }
+    if system.isLeader { prefetchProposing(attention.touched) }
     forEachTouched {
       proposeWithinWindow($0)
       proposeAdvance($0)

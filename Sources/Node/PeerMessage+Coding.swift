@@ -24,11 +24,9 @@ private enum Kind: UInt8 {
 
 extension PeerMessage {
   /// Appends this message to a payload.
-  package func encode(into writer: inout ByteWriter) {
-    let lengthAt = writer.count + 1
-    withUnsafeBytes(of: UInt64(kind.rawValue).littleEndian) {
-      writer.writeBytes(UnsafeRawBufferPointer(rebasing: $0[..<5]))
-    }
+  package func encode(into writer: inout ByteWriter) { writer.write(kind) { encodeBody(into: &$0) } }
+
+  private func encodeBody(into writer: inout ByteWriter) {
     switch self {
     case .raft(let message): message.encode(into: &writer)
     case .forward(let shard, let id, let remaining, let operation):
@@ -56,7 +54,6 @@ extension PeerMessage {
     case .recovery(let survivors): writer.writeSized(survivors.encoded())
     case .admission(let message): message.encode(into: &writer)
     }
-    writer.patch(UInt32(writer.count - lengthAt - 4), at: lengthAt)
   }
 
   private var kind: Kind {
@@ -98,6 +95,8 @@ extension PeerMessage {
     return try payload.withBytes { raw throws(DecodeError) in
       var reader = ByteReader(raw, offset: start)
       var messages: [PeerMessage] = []
+      // Answers of Raft take about 50 bytes, and come by the dozen.
+      messages.reserveCapacity(min(reader.remaining / 40, 64))
       while !reader.isAtEnd {
         let kind = Kind(rawValue: try reader.read())
         let length: UInt32 = try reader.read()
@@ -141,11 +140,30 @@ extension PeerMessage {
   }
 }
 
-extension ByteWriter {
-  mutating func write(_ member: Member) {
+extension FieldWriter {
+  @inline(__always) mutating func write(_ member: Member) {
     writeVarint(UInt64(member.node.rawValue))
     write(member.incarnation.rawValue)
   }
+  @inline(__always) mutating func write(_ flag: Bool) { write(UInt8(flag ? 1 : 0)) }
+}
+
+extension ByteWriter {
+  /// Kind and length, and what `body` writes.
+  @inline(__always) fileprivate mutating func write(_ kind: Kind, _ body: (inout ByteWriter) -> Void) {
+    let lengthAt = count + 1
+    writeFields(bytesMax: 5) {
+      $0.write(kind.rawValue)
+      $0.write(UInt32(0))
+    }
+    body(&self)
+    patch(UInt32(count - lengthAt - 4), at: lengthAt)
+  }
+
+  /// As `PeerMessage.raft` is encoded.
+  mutating func write(_ message: borrowing RaftMessage) { write(.raft) { message.encode(into: &$0) } }
+
+  mutating func write(_ member: Member) { writeFields(bytesMax: FieldWriter.varintBytesMax + 8) { $0.write(member) } }
   mutating func write(_ flag: Bool) { bytes.append(flag ? 1 : 0) }
   mutating func writeOptional(_ text: String?) {
     write(text != nil)

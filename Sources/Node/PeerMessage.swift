@@ -4,6 +4,7 @@ import Raft
 // What nodes say to each other. One payload (one frame of the link, one packet of the simulated network) holds the
 // messages of one turn; each starts with its kind and its length, so that a later version can skip what it knows not.
 
+/// The large ones that are rare are indirect: each message is as large as the largest.
 package enum PeerMessage: Equatable, Sendable {
   case raft(RaftMessage)
   /// A client's request to a shard that the sender does not lead. `remaining` is what is left of the deadline: clocks of
@@ -11,9 +12,9 @@ package enum PeerMessage: Equatable, Sendable {
   case forward(ShardID, id: UInt64, remaining: Nanoseconds, Operation)
   case forwardReply(id: UInt64, ForwardOutcome)
   case statusRequest(id: UInt64)
-  case statusReply(id: UInt64, NodeStatus)
+  indirect case statusReply(id: UInt64, NodeStatus)
   /// About a snapshot of this shard.
-  case snapshot(ShardID, SnapshotMessage)
+  indirect case snapshot(ShardID, SnapshotMessage)
   /// From a follower: the state that it has behind an entry. From the leader: the one that a majority has there.
   case stateHash(ShardID, StateHash)
   /// The sender writes a checkpoint, for so long at most; zero: no more.
@@ -23,14 +24,21 @@ package enum PeerMessage: Equatable, Sendable {
   case admission(AdmissionMessage)
   /// To a node of an earlier generation: who belongs to the sender's.
   case recovery(survivors: Configuration)
-  case report(NodeReport)
+  indirect case report(NodeReport)
 }
 
 extension PeerMessage {
   /// For the size of a buffer: enough for what is sent for each write.
   var byteCountGuess: Int {
     if case .snapshot(_, .rows(_, let rows)) = self { return rows.payload.count + 1024 }
-    guard case .raft(let message) = self, case .append(let append) = message.body else { return 256 }
+    if case .raft(let message) = self { return message.byteCountGuess }
+    return 256
+  }
+}
+
+extension RaftMessage {
+  var byteCountGuess: Int {
+    guard case .append(let append) = body else { return 256 }
     return append.entries.reduce(128) { $0 + $1.payload.count + 16 }
   }
 }

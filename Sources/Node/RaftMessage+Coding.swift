@@ -10,10 +10,12 @@ private enum BodyKind: UInt8 {
 
 extension RaftMessage {
   func encode(into writer: inout ByteWriter) {
-    writer.writeVarint(shard.rawValue)
-    writer.write(from)
-    writer.write(to)
-    writer.writeVarint(term.rawValue)
+    writer.writeFields(bytesMax: 4 * FieldWriter.varintBytesMax + 16) {
+      $0.writeVarint(shard.rawValue)
+      $0.write(from)
+      $0.write(to)
+      $0.writeVarint(term.rawValue)
+    }
     switch body {
     case .append(let append):
       writer.write(BodyKind.append.rawValue)
@@ -109,14 +111,16 @@ extension VoteRequest {
 
 extension Append {
   func encode(into writer: inout ByteWriter) {
-    writer.writeVarint(previousIndex.rawValue)
-    writer.writeVarint(previousTerm.rawValue)
-    writer.writeVarint(commit.rawValue)
-    writer.writeVarint(heldByAll.rawValue)
-    writer.write(sentAt.nanoseconds)
-    writer.writeVarint(readRound)
-    writer.write(quiesces)
-    writer.writeVarint(UInt64(entries.count))
+    writer.writeFields(bytesMax: 6 * FieldWriter.varintBytesMax + 9) {
+      $0.writeVarint(previousIndex.rawValue)
+      $0.writeVarint(previousTerm.rawValue)
+      $0.writeVarint(commit.rawValue)
+      $0.writeVarint(heldByAll.rawValue)
+      $0.write(sentAt.nanoseconds)
+      $0.writeVarint(readRound)
+      $0.write(quiesces)
+      $0.writeVarint(UInt64(entries.count))
+    }
     for entry in entries { entry.encode(into: &writer) }
   }
 
@@ -152,9 +156,12 @@ extension Entry {
 
   /// The index is not written: entries of a message follow each other.
   func encode(into writer: inout ByteWriter) {
-    writer.writeVarint(term.rawValue)
-    writer.write(kind.rawValue)
-    writer.writeSized(payload)
+    writer.writeFields(bytesMax: 2 * FieldWriter.varintBytesMax + 1) {
+      $0.writeVarint(term.rawValue)
+      $0.write(kind.rawValue)
+      $0.writeVarint(UInt64(payload.count))
+    }
+    writer.writeBytes(payload)
   }
 
   init(at index: LogIndex, from reader: inout ByteReader) throws(DecodeError) {
@@ -166,6 +173,10 @@ extension Entry {
 
 extension AppendReply {
   func encode(into writer: inout ByteWriter) {
+    writer.writeFields(bytesMax: 4 * FieldWriter.varintBytesMax + 11) { encode(into: &$0) }
+  }
+
+  @inline(__always) private func encode(into writer: inout FieldWriter) {
     switch outcome {
     case .accepted(let match, let received):
       writer.write(UInt8(1))

@@ -19,7 +19,8 @@
 
   @inlinable package init(capacity: Int = 0) {
     bytes = []
-    bytes.reserveCapacity(capacity)
+    // Reserving nothing would allocate, too.
+    if capacity > 0 { bytes.reserveCapacity(capacity) }
   }
 
   /// Goes on behind bytes that were written before.
@@ -27,8 +28,8 @@
 
   @inlinable package var count: Int { bytes.count }
 
-  @inlinable package mutating func write<T: FixedWidthInteger>(_ value: T) {
-    withUnsafeBytes(of: value.littleEndian) { bytes.append(contentsOf: $0) }
+  @inlinable package mutating func write<T: FixedWidthInteger & BitwiseCopyable>(_ value: T) {
+    writeFields(bytesMax: MemoryLayout<T>.size) { $0.write(value) }
   }
 
   /// LEB128, 1 to 10 bytes.
@@ -39,6 +40,18 @@
       rest >>= 7
     }
     bytes.append(UInt8(rest))
+  }
+
+  /// Several numbers at the price of one: room is made once. Traps when `body` writes more than `bytesMax`.
+  @inlinable @inline(__always)
+  package mutating func writeFields(bytesMax: Int, _ body: (inout FieldWriter) -> Void) {
+    bytes.append(addingCapacity: bytesMax) { span in
+      span.withUnsafeMutableBufferPointer { room, count in
+        var fields = FieldWriter(UnsafeMutableRawBufferPointer(room))
+        body(&fields)
+        count = fields.count
+      }
+    }
   }
 
   @inlinable package mutating func writeBytes(_ source: UnsafeRawBufferPointer) { bytes.append(contentsOf: source) }
@@ -60,11 +73,35 @@
   }
 
   /// Overwrites the integer at `offset`, which must have been written before.
-  @inlinable package mutating func patch<T: FixedWidthInteger>(_ value: T, at offset: Int) {
+  @inlinable package mutating func patch<T: FixedWidthInteger & BitwiseCopyable>(_ value: T, at offset: Int) {
     precondition(offset >= 0 && offset + MemoryLayout<T>.size <= bytes.count, "patch inside what was written")
-    withUnsafeBytes(of: value.littleEndian) { source in
-      for i in 0..<source.count { bytes[offset + i] = source[i] }
+    bytes.withUnsafeMutableBytes { $0.storeBytes(of: value.littleEndian, toByteOffset: offset, as: T.self) }
+  }
+}
+
+/// Writes numbers as `ByteWriter` does, into the room that its `writeFields` has made.
+@usableFromInline package struct FieldWriter {
+  /// The most that a varint takes.
+  @inlinable package static var varintBytesMax: Int { 10 }
+
+  @usableFromInline let room: UnsafeMutableRawBufferPointer
+  @usableFromInline var count = 0
+
+  @inlinable init(_ room: UnsafeMutableRawBufferPointer) { self.room = room }
+
+  @inlinable @inline(__always) package mutating func write<T: FixedWidthInteger & BitwiseCopyable>(_ value: T) {
+    precondition(count &+ MemoryLayout<T>.size <= room.count, "fields fit into their room")
+    room.storeBytes(of: value.littleEndian, toByteOffset: count, as: T.self)
+    count &+= MemoryLayout<T>.size
+  }
+
+  @inlinable @inline(__always) package mutating func writeVarint(_ value: UInt64) {
+    var rest = value
+    while rest >= 0x80 {
+      write(UInt8(truncatingIfNeeded: rest) | 0x80)
+      rest >>= 7
     }
+    write(UInt8(truncatingIfNeeded: rest))
   }
 }
 
@@ -90,7 +127,13 @@
     return T(littleEndian: value)
   }
 
-  @inlinable package mutating func readVarint() throws(DecodeError) -> UInt64 {
+  @inlinable @inline(__always) package mutating func readVarint() throws(DecodeError) -> UInt64 {
+    guard offset < base.count, base[offset] < 0x80 else { return try readLongVarint() }
+    offset &+= 1
+    return UInt64(base[offset &- 1])
+  }
+
+  @inlinable mutating func readLongVarint() throws(DecodeError) -> UInt64 {
     var value: UInt64 = 0
     var shift: UInt64 = 0
     while true {

@@ -83,16 +83,6 @@ package struct RaftEffects: Equatable, Sendable {
       && readsRefused.isEmpty && changes.isEmpty
   }
 
-  /// Exchanges them for `empty`, if there are any. Mutating also where it changes nothing: what a class holds is copied for each call
-  /// that does not say so, list by list.
-  package mutating func take(leaving empty: inout RaftEffects) -> RaftEffects? {
-    if isEmpty { return nil }
-    var taken = RaftEffects()
-    swap(&taken, &empty)
-    swap(&taken, &self)
-    return taken
-  }
-
   /// Mostly there is little to remove, and asking is cheaper.
   package mutating func removeAll() {
     if !persist.isEmpty { persist.removeAll(keepingCapacity: true) }

@@ -76,12 +76,14 @@ struct Progress: Sendable {
   /// Who has left gets none.
   var isToGetSnapshot: Bool { awaitsSnapshot && leftAt == nil }
 
-  func maySend(_ settings: RaftSettings) -> Bool {
+  @inline(__always) mutating func prefetchInflight() { prefetch(list: &inflight) }
+
+  @inline(__always) func maySend(messagesMax: Int, bytesMax: Int) -> Bool {
     if !room.takesEntries { return false }
     return switch state {
     case .probe(let waiting): !waiting
     case .snapshot: false
-    case .replicate: inflight.count < settings.inflightMessagesMax && inflightBytes < settings.inflightBytesMax
+    case .replicate: inflight.count < messagesMax && inflightBytes < bytesMax
     }
   }
 
@@ -174,6 +176,8 @@ struct Progress: Sendable {
 }
 
 extension [Progress] {
+  func position(of member: Member) -> Int? { indices.first { self[$0].member == member } }
+
   /// Something that is known of a member; zero of any other.
   @inline(__always) func value(of member: Member, _ read: (borrowing Progress) -> UInt64) -> UInt64 {
     for i in indices where self[i].member == member { return read(self[i]) }

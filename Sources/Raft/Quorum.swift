@@ -43,6 +43,10 @@ extension Configuration {
   private static func majorityValue(
     of list: [Member], above known: UInt64, _ value: (Member) -> UInt64
   ) -> UInt64 {
+    if list.count == 3 {
+      let (a, b, c) = (value(list[0]), value(list[1]), value(list[2]))
+      return max(known, min(a, b), min(max(a, b), c))
+    }
     let majority = list.count / 2 + 1
     var best = known
     for member in list {

@@ -12,9 +12,7 @@ extension RaftGroup {
   /// So many followers wait for `.catchUpAllowed`; each then gets one message of `RaftSettings.appendBytesMax`.
   package var followersHeldBack: Int {
     var count = 0
-    for i in 0..<followerCount where leadership?.followers[i].wantsAllowance == true {
-      if leadership?.followers[i].maySend(settings) == true { count += 1 }
-    }
+    for i in progresses.indices where progresses[i].wantsAllowance && maySend(i) { count += 1 }
     return count
   }
 
@@ -30,31 +28,32 @@ extension RaftGroup {
   }
 
   func handleCatchUpAllowed(into effects: inout RaftEffects) {
-    for i in 0..<followerCount where leadership?.followers[i].wantsAllowance == true {
-      leadership?.followers[i].hasAllowance = true
+    for i in progresses.indices where progresses[i].wantsAllowance {
+      progresses[i].hasAllowance = true
       feed(i, into: &effects)
     }
   }
 
   /// Follower `i` takes entries again after a probe or a silence.
   func followerCameBack(_ i: Int) {
-    guard let least = settings.pacedLagMin, let progress = leadership?.followers[i], !progress.isProbing else { return }
+    guard let least = settings.pacedLagMin, !progresses[i].isProbing else { return }
+    let progress = progresses[i]
     let lag = lag(before: progress.next)
-    leadership?.followers[i].lagAllowed = lag >= least && progress.next <= log.commitIndex ? lag : 0
+    progresses[i].lagAllowed = lag >= least && progress.next <= log.commitIndex ? lag : 0
   }
 
   /// Whether what comes next for follower `i` has to wait for an allowance.
   func isHeldBack(_ i: Int, next: LogIndex) -> Bool {
-    guard let allowed = leadership?.followers[i].lagAllowed, allowed > 0 else { return false }
-    return lag(before: next) <= allowed && leadership?.followers[i].hasAllowance == false && !needsLaggards
+    let allowed = progresses[i].lagAllowed
+    return allowed > 0 && lag(before: next) <= allowed && !progresses[i].hasAllowance && !needsLaggards
   }
 
   /// A message with entries has left for follower `i`, which lags.
   func noteGain(_ i: Int, entries: Int) {
-    guard let progress = leadership?.followers[i] else { return }
+    let progress = progresses[i]
     let gain = progress.hasAllowance || needsLaggards ? min(UInt64(entries), progress.lagAllowed) : 0
-    leadership?.followers[i].lagAllowed = progress.next > log.commitIndex ? 0 : progress.lagAllowed - gain
-    leadership?.followers[i].hasAllowance = false
+    progresses[i].lagAllowed = progress.next > log.commitIndex ? 0 : progress.lagAllowed - gain
+    progresses[i].hasAllowance = false
   }
 
   private func lag(before next: LogIndex) -> UInt64 { log.lastIndex.next.rawValue - next.rawValue }

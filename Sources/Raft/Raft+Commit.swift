@@ -5,12 +5,15 @@ import Primitives
 extension RaftGroup {
   /// Commits what a quorum holds durably, this replica's own disk being one of them.
   func maybeCommit(into effects: inout RaftEffects) {
-    guard leadership != nil, heldByAll < log.lastIndex else { return }
-    let reached = LogIndex(configuration.quorumValue(above: log.commitIndex.rawValue) { match(of: $0) })
-    if reached > log.commitIndex, mayCommit(log.term(at: reached)) {
-      commit(through: reached, into: &effects)
-      maybeAnswerReads(into: &effects)
+    guard isLeader, heldByAll < log.lastIndex else { return }
+    if log.commitIndex < log.lastIndex {
+      let reached = LogIndex(configuration.quorumValue(above: log.commitIndex.rawValue) { match(of: $0) })
+      if reached > log.commitIndex, mayCommit(log.term(at: reached)) {
+        commit(through: reached, into: &effects)
+        maybeAnswerReads(into: &effects)
+      }
     }
+    guard heldByAll < log.commitIndex else { return }
     // Learners too: while one gets a snapshot, what follows it is kept.
     let held = LogIndex(configuration.allMembersValue { match(of: $0) })
     heldByAll = max(heldByAll, min(held, log.commitIndex))
@@ -27,7 +30,7 @@ extension RaftGroup {
     #if PLANTED_BUGS
       if PlantedBug.leaderCountsUnflushed.isPlanted, member == me { return log.lastIndex.rawValue }
     #endif
-    return member == me ? log.durableIndex.rawValue : leadership?.followers.value(of: member) { $0.match.rawValue } ?? 0
+    return member == me ? log.durableIndex.rawValue : progresses.value(of: member) { $0.match.rawValue }
   }
 
   /// Hands out everything up to `index` that is in memory for applying.

@@ -29,7 +29,7 @@ extension RaftGroup {
   }
 
   func handleTick(into effects: inout RaftEffects) {
-    if leadership != nil { return tickLeader(into: &effects) }
+    if isLeader { return tickLeader(into: &effects) }
     if clock >= electionDeadline { return startPreVote(into: &effects) }
     switch state {
     case .preCandidate(var candidacy) where clock >= candidacy.resendAt:
@@ -61,7 +61,7 @@ extension RaftGroup {
     if isRecovering { return survivorsGeneration == Generation(of: term) && survivors.contains(me) }
     return removedAt == nil && configurations.contains { $0.configuration.isVoter(me) }
   }
-  private var isSticky: Bool { leadership != nil || clock < stickyUntil || isQuiescent }
+  private var isSticky: Bool { isLeader || clock < stickyUntil || isQuiescent }
 }
 
 // MARK: Becoming a candidate
@@ -229,9 +229,8 @@ extension RaftGroup {
     precondition(vote == me && isHardStateDurable, "a leader's vote is its own and durable")
     elections = 0
     let (next, electorate) = (log.lastIndex.next, electorate)
-    leadership = Leadership(
-      awakeSince: clock, firstIndex: next, heartbeatAt: clock + settings.heartbeatInterval,
-      followers: electorate.peers(of: me).map { Progress(member: $0, next: next) })
+    leadership = Leadership(awakeSince: clock, firstIndex: next, heartbeatAt: clock + settings.heartbeatInterval)
+    (isLeader, progresses) = (true, electorate.peers(of: me).map { Progress(member: $0, next: next) })
     // One that is to leave was elected by those who stay: their answers to it are no lease.
     leadership?.leaseEnded = !electorate.isVoter(me)
     state = .leader
@@ -248,7 +247,7 @@ extension RaftGroup {
 
   private func endLeadership(into effects: inout RaftEffects) {
     guard let ended = leadership else { return }
-    leadership = nil
+    (leadership, isLeader, progresses) = (nil, false, [])
     effects.changes.append(.steppedDown(term))
     effects.readsRefused.append(contentsOf: ended.reads.all)
   }

@@ -47,7 +47,7 @@ extension RaftGroup {
     _ message: RaftMessage, _ append: Append, into effects: inout RaftEffects
   ) -> Following? {
     // Two leaders of one term: of those who were once members, some began anew with what they had long ago. Theirs is not heard.
-    guard leadership == nil || message.term > term else { return nil }
+    guard !isLeader || message.term > term else { return nil }
     if message.term > term || leader == nil { becomeFollower(in: message.term, leader: message.from, into: &effects) }
     guard case .follower(var following) = state else { return nil }
     guard following.leader == message.from else { return nil }

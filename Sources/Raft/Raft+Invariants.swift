@@ -26,6 +26,7 @@ extension RaftGroup {
   }
 
   private func checkRole() {
+    precondition(isLeader == (leadership != nil) && (isLeader || progresses.isEmpty), "only a leader tracks others")
     switch state {
     case .follower(let following):
       precondition(leadership == nil, "only a leader leads")
@@ -48,7 +49,7 @@ extension RaftGroup {
   private func checkLeadership(_ leadership: Leadership) {
     precondition(log.term(at: leadership.firstIndex) == term, "a term begins with an entry of its own")
     precondition(log.lastTerm == term, "a leader's log ends in its term")
-    for follower in leadership.followers {
+    for follower in progresses {
       precondition(follower.match < follower.next && follower.next <= log.lastIndex.next, "match < next <= last + 1")
       precondition(follower.inflightCount <= settings.inflightMessagesMax, "messages in flight within the limit")
       precondition(
@@ -56,9 +57,9 @@ extension RaftGroup {
       )
       precondition(!follower.isProbing || follower.inflightCount == 0, "a probe has no pipeline")
     }
-    checkProgress(leadership, of: configuration.voters)
-    checkProgress(leadership, of: configuration.outgoing)
-    checkProgress(leadership, of: configuration.learners)
+    checkProgress(of: configuration.voters)
+    checkProgress(of: configuration.outgoing)
+    checkProgress(of: configuration.learners)
     precondition(leadership.reads.count <= settings.readsWaitingMax, "waiting reads within the limit")
     precondition(
       !leadership.isQuiescent || log.isSettled && leadership.reads.count == 0 && leadership.transfer == nil,
@@ -66,9 +67,9 @@ extension RaftGroup {
     if let transfer = leadership.transfer, transfer.isSent { precondition(leadership.leaseEnded, "no lease after it") }
   }
 
-  private func checkProgress(_ leadership: Leadership, of members: [Member]) {
+  private func checkProgress(of members: [Member]) {
     for member in members where member != me {
-      precondition(leadership.position(of: member) != nil, "a leader has a progress for each other member")
+      precondition(progresses.position(of: member) != nil, "a leader has a progress for each other member")
     }
   }
 

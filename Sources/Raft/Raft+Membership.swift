@@ -24,7 +24,7 @@ extension RaftGroup {
     _ change: MemberChange, at now: Instant, into effects: inout RaftEffects
   ) throws(MemberRefusal) -> Proposal {
     clock = max(clock, now)
-    if isQuiescent, leadership != nil {
+    if isQuiescent, isLeader {
       wakeAll(into: &effects)
       throw .notReady
     }
@@ -64,7 +64,7 @@ extension RaftGroup {
   func configurationChanged() {
     isMembershipMoving = !configuration.isSettled || !configuration.voters.contains(me)
     if configuration.contains(me) { (removedAt, wasMember) = (nil, true) }
-    guard leadership != nil else { return }
+    guard isLeader else { return }
     // Who is voter alone from here on may lead at once when it starts, without waiting for a lease to pass (Decisions/0013).
     if !configuration.isVoter(me) { leadership?.leaseEnded = true }
     refreshFollowers()
@@ -76,7 +76,7 @@ extension RaftGroup {
 
 extension RaftGroup {
   private func configuration(after change: MemberChange) throws(MemberRefusal) -> Configuration {
-    guard leadership != nil else { throw .notLeader(leader) }
+    guard isLeader else { throw .notLeader(leader) }
     guard !isTransferring, hasCommittedInTerm, let leadership, leadership.quorumSentAt >= leadership.awakeSince else {
       throw .notReady
     }
@@ -145,14 +145,12 @@ extension RaftGroup {
   /// A progress for everybody who gets the log.
   private func refreshFollowers() {
     let peers = configuration.peers(of: me)
-    for peer in peers where leadership?.position(of: peer) == nil {
-      leadership?.followers.append(Progress(member: peer, next: log.lastIndex.next))
+    for peer in peers where progresses.position(of: peer) == nil {
+      progresses.append(Progress(member: peer, next: log.lastIndex.next))
     }
-    leadership?.followers.sort { $0.member < $1.member }
-    for i in 0..<(leadership?.followers.count ?? 0) {
-      guard let member = leadership?.followers[i].member else { return }
-      let leftAt = leadership?.followers[i].leftAt
-      leadership?.followers[i].leftAt = peers.contains(member) ? nil : leftAt ?? clock
+    progresses.sort { $0.member < $1.member }
+    for i in progresses.indices {
+      progresses[i].leftAt = peers.contains(progresses[i].member) ? nil : progresses[i].leftAt ?? clock
     }
   }
 
@@ -163,12 +161,12 @@ extension RaftGroup {
   func forgetThoseWhoLeft() {
     guard configurationIndex <= log.commitIndex else { return }
     let told = Nanoseconds(settings.quorumTimeout.rawValue * 2)
-    leadership?.followers.removeAll { $0.leftAt.map { clock >= $0 + told } ?? false }
+    progresses.removeAll { $0.leftAt.map { clock >= $0 + told } ?? false }
   }
 
   /// This leader is no voter any more, which is committed: somebody who has everything is to lead.
   private func leave(into effects: inout RaftEffects) {
-    let voters = leadership?.followers.filter { configuration.voters.contains($0.member) } ?? []
+    let voters = progresses.filter { configuration.voters.contains($0.member) }
     let heard = voters.filter { isHeard($0.member) }
     guard let best = (heard.isEmpty ? voters : heard).max(by: { $0.match < $1.match }) else { return }
     leadership?.transfer = Transfer(target: best.member, deadline: clock + settings.transferTimeout)
@@ -207,7 +205,7 @@ extension RaftGroup {
   }
 
   func handleRemoved(at index: LogIndex, by others: Configuration, into effects: inout RaftEffects) {
-    guard index >= configurationIndex, leadership == nil, removedAt == nil else { return }
+    guard index >= configurationIndex, !isLeader, removedAt == nil else { return }
     becomeFollower(in: term, leader: nil, into: &effects)
     (removedAt, successors) = (index, others.voters)
     effects.changes.append(.removed(index))

@@ -32,8 +32,7 @@ extension RaftGroup {
     guard let quiesceAfter = settings.quiesceAfter, let idle = leadership?.idle else { return }
     guard idle.index == log.lastIndex, !isInUse, mayQuiesce else {
       isInUse = false
-      leadership?.wake(at: clock, settings, lastIndex: log.lastIndex)
-      return
+      return beginIdleAnew()
     }
     guard clock >= idle.since + quiesceAfter else { return }
     if leadership?.offeredAt == nil { leadership?.offeredAt = clock }
@@ -44,7 +43,7 @@ extension RaftGroup {
     guard let leadership, hasCommittedInTerm, log.commitIndex == log.lastIndex, log.durableIndex == log.lastIndex,
       !isMembershipMoving, leadership.transfer == nil, leadership.reads.count == 0
     else { return false }
-    return leadership.followers.allSatisfy {
+    return progresses.allSatisfy {
       $0.leftAt == nil && ($0.isAway || $0.match == log.lastIndex && !$0.isProbing && $0.room.takesEntries)
     }
   }
@@ -52,14 +51,13 @@ extension RaftGroup {
   /// An answer says whether its sender sleeps.
   func heardOfQuiescence(_ i: Int, _ reply: AppendReply, into effects: inout RaftEffects) {
     guard let offeredAt = leadership?.offeredAt, reply.sentAt >= offeredAt else { return }
-    leadership?.followers[i].isQuiescent = reply.quiesces
+    progresses[i].isQuiescent = reply.quiesces
     if reply.quiesces { return maybeQuiesce() }
     if leadership?.isQuiescent == true { wakeAll(into: &effects) }
   }
 
   private func maybeQuiesce() {
-    guard leadership?.isQuiescent == false, !isInUse, let followers = leadership?.followers,
-      followers.allSatisfy({ $0.isQuiescent || $0.isAway }),
+    guard leadership?.isQuiescent == false, !isInUse, progresses.allSatisfy({ $0.isQuiescent || $0.isAway }),
       configuration.quorumValue({ $0 == me || progress(of: $0)?.isQuiescent == true ? 1 : 0 }) == 1
     else { return }
     leadership?.isQuiescent = true
@@ -75,7 +73,12 @@ extension RaftGroup {
 
   /// Something is wanted of the group: heartbeats go on.
   func wakeLeader() {
-    guard leadership?.offeredAt != nil else { return }
+    if leadership?.offeredAt != nil { beginIdleAnew() }
+  }
+
+  /// An offer of quiescence is taken back.
+  private func beginIdleAnew() {
+    if leadership?.offeredAt != nil { for i in progresses.indices { progresses[i].isQuiescent = false } }
     leadership?.wake(at: clock, settings, lastIndex: log.lastIndex)
   }
 
@@ -116,14 +119,14 @@ extension RaftGroup {
   /// time to, nobody votes against it.
   func wakeForCandidate(into effects: inout RaftEffects) {
     guard isQuiescent else { return }
-    if leadership != nil { return wakeAll(into: &effects) }
+    if isLeader { return wakeAll(into: &effects) }
     wakeFollower(into: &effects)
     stickyUntil = max(stickyUntil, clock + settings.electionTimeoutMin)
   }
 
   func handleSilent(_ member: Member, into effects: inout RaftEffects) {
-    if let i = leadership?.position(of: member) {
-      leadership?.followers[i].isAway = true
+    if let i = progresses.position(of: member) {
+      progresses[i].isAway = true
       wakeLeader()
     } else if leader == member {
       wakeFollower(into: &effects)
@@ -131,7 +134,7 @@ extension RaftGroup {
   }
 
   func handleReachable(_ member: Member, into effects: inout RaftEffects) {
-    if leadership?.position(of: member) != nil {
+    if progresses.position(of: member) != nil {
       if isQuiescent { wakeAll(into: &effects) }
     } else if leader == member {
       wakeFollower(into: &effects)
@@ -144,7 +147,6 @@ extension Leadership {
     idle = (lastIndex, now)
     guard offeredAt != nil else { return }
     offeredAt = nil
-    for i in followers.indices { followers[i].isQuiescent = false }
     guard isQuiescent else { return }
     isQuiescent = false
     // Nobody was asked for anything meanwhile.

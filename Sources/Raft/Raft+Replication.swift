@@ -9,8 +9,6 @@ struct Leadership: Sendable {
   /// The entry that began the term.
   let firstIndex: LogIndex
   var heartbeatAt: Instant
-  /// All other members, ascending.
-  var followers: [Progress]
   /// A quorum follows since this time at least; zero before a quorum answered in this term.
   var quorumSentAt = Instant.zero
   /// Told somebody to campaign: no lease for the rest of the term.
@@ -25,15 +23,12 @@ struct Leadership: Sendable {
   /// Where the log ended at the last two heartbeats.
   var endAtHeartbeats = (older: LogIndex.zero, newer: LogIndex.zero)
 
-  init(awakeSince: Instant, firstIndex: LogIndex, heartbeatAt: Instant, followers: [Progress]) {
+  init(awakeSince: Instant, firstIndex: LogIndex, heartbeatAt: Instant) {
     self.awakeSince = awakeSince
     idle = (firstIndex, awakeSince)
     self.firstIndex = firstIndex
     self.heartbeatAt = heartbeatAt
-    self.followers = followers
   }
-
-  func position(of member: Member) -> Int? { followers.firstIndex { $0.member == member } }
 
   mutating func noteHeartbeat(logEnd: LogIndex) { endAtHeartbeats = (endAtHeartbeats.newer, logEnd) }
 }
@@ -62,8 +57,7 @@ extension RaftGroup {
   /// Entries stand in for a heartbeat as long as everybody answers them as soon as one. Who left is to be forgotten with the next.
   private var areAnswersFresh: Bool {
     let since = settings.pauseAfterEntries
-    return leadership?.followers.allSatisfy { $0.leftAt == nil && !$0.isProbing && $0.answeredSentAt + since >= clock }
-      ?? false
+    return progresses.allSatisfy { $0.leftAt == nil && !$0.isProbing && $0.answeredSentAt + since >= clock }
   }
 
   /// When the leader steps down unless a quorum answers. Counted from the time of sending, so that answers which lay
@@ -76,15 +70,14 @@ extension RaftGroup {
   /// A quorum has answered something sent at this time or later; the leader itself always has. Kept, since every leased
   /// read asks for it.
   func refreshQuorumSentAt() {
-    guard let followers = leadership?.followers else { return }
     let sentAt = configuration.quorumValue { member in
-      member == me ? Instant.never.nanoseconds : followers.value(of: member) { $0.answeredSentAt.nanoseconds }
+      member == me ? Instant.never.nanoseconds : progresses.value(of: member) { $0.answeredSentAt.nanoseconds }
     }
     leadership?.quorumSentAt = Instant(nanoseconds: sentAt)
   }
 
   func progress(of member: Member) -> Progress? {
-    leadership?.followers.first { $0.member == member }
+    progresses.first { $0.member == member }
   }
 }
 
@@ -99,12 +92,10 @@ extension RaftGroup {
     return entry.index
   }
 
-  var followerCount: Int { leadership?.followers.count ?? 0 }
-
   func feedAll(into effects: inout RaftEffects) {
     let before = effects.messages.count
-    for i in 0..<followerCount { feed(i, into: &effects) }
-    guard effects.messages.count - before >= followerCount, areAnswersFresh else { return }
+    for i in progresses.indices { feed(i, into: &effects) }
+    guard effects.messages.count - before >= progresses.count, areAnswersFresh else { return }
     leadership?.heartbeatAt = clock + settings.pauseAfterEntries
   }
 
@@ -120,39 +111,46 @@ extension RaftGroup {
 
   /// The next index for follower `i`, if something may and need be sent.
   private func nextToSend(_ i: Int) -> LogIndex? {
-    guard let next = leadership?.followers[i].next, next <= log.lastIndex || leadership?.followers[i].isProbing == true
-    else { return nil }
-    guard leadership?.followers[i].load == nil, leadership?.followers[i].maySend(settings) == true else { return nil }
+    let next = progresses[i].next
+    guard next <= log.lastIndex || progresses[i].isProbing, progresses[i].load == nil, maySend(i) else {
+      return nil
+    }
     return isHeldBack(i, next: next) ? nil : next
+  }
+
+  func maySend(_ i: Int) -> Bool {
+    // Read first: the progress would be copied to outlast a look at the settings.
+    let (messagesMax, bytesMax) = (settings.inflightMessagesMax, settings.inflightBytesMax)
+    return progresses[i].maySend(messagesMax: messagesMax, bytesMax: bytesMax)
   }
 
   /// The term of the entry before the next one for follower `i`, if it is known.
   private func previousTerm(_ i: Int) -> Term? {
-    guard let previous = leadership?.followers[i].next.previous else { return nil }
+    let previous = progresses[i].next.previous
     if let term = log.term(at: previous) { return term }
-    guard let loaded = leadership?.followers[i].loadedPrevious, loaded.index == previous else { return nil }
+    guard let loaded = progresses[i].loadedPrevious, loaded.index == previous else { return nil }
     return loaded.term
   }
 
   private func sendAppend(_ i: Int, _ previousTerm: Term, _ entries: [Entry], into effects: inout RaftEffects) {
-    guard let next = leadership?.followers[i].next else { return }
-    leadership?.followers[i].sent(entries)
-    if leadership?.followers[i].lagAllowed != 0 { noteGain(i, entries: entries.count) }
+    let next = progresses[i].next
+    progresses[i].sent(entries)
+    if progresses[i].lagAllowed != 0 { noteGain(i, entries: entries.count) }
     send(i, after: next.previous, previousTerm, entries, into: &effects)
   }
 
   func heartbeatAll(into effects: inout RaftEffects) {
-    for i in 0..<followerCount { heartbeat(i, into: &effects) }
+    for i in progresses.indices { heartbeat(i, into: &effects) }
   }
 
   /// An append without entries, whatever is in flight: it carries commit, lease and read round, is answered at once, and
   /// a rejection of it shows that something was lost. Then what else may be sent. A new probe takes its place.
   private func heartbeat(_ i: Int, into effects: inout RaftEffects) {
     let sent = effects.messages.count
-    if leadership?.followers[i].isProbing == true { feed(i, into: &effects) }
+    if progresses[i].isProbing { feed(i, into: &effects) }
     if effects.messages.count > sent { return }
-    if let next = leadership?.followers[i].next, let previousTerm = previousTerm(i) {
-      send(i, after: next.previous, previousTerm, [], into: &effects)
+    if let previousTerm = previousTerm(i) {
+      send(i, after: progresses[i].next.previous, previousTerm, [], into: &effects)
     } else {
       send(i, after: .zero, .zero, [], into: &effects)
     }
@@ -162,12 +160,12 @@ extension RaftGroup {
   private func send(
     _ i: Int, after previous: LogIndex, _ previousTerm: Term, _ entries: [Entry], into effects: inout RaftEffects
   ) {
-    guard let member = leadership?.followers[i].member, let round = leadership?.reads.round else { return }
+    guard let round = leadership?.reads.round else { return }
     let append = Append(
       previousIndex: previous, previousTerm: previousTerm, entries: entries, commit: log.commitIndex,
       heldByAll: heldByAll, sentAt: clock, readRound: round,
       quiesces: leadership?.offeredAt != nil && previous == log.lastIndex)
-    send(.append(append), to: member, into: &effects)
+    send(.append(append), to: progresses[i].member, into: &effects)
   }
 }
 
@@ -177,20 +175,21 @@ extension RaftGroup {
   /// Orders the next entries, with the one before them when its term is not known.
   private func feedFromDisk(_ i: Int, into effects: inout RaftEffects) {
     // Until it is durable that the log began anew, the journal still has what is void.
-    guard !log.awaitsRestart, let next = leadership?.followers[i].next else { return }
+    guard !log.awaitsRestart else { return }
+    let next = progresses[i].next
     let from = previousTerm(i) == nil ? next.previous : next
     precondition(from <= log.floor, "terms are known from the floor on")
     lastLoad += 1
     let order = LoadOrder(
       shard: shard, id: lastLoad, from: from, through: log.floor, bytesMax: settings.appendBytesMax)
-    leadership?.followers[i].load = order
+    progresses[i].load = order
     effects.loads.append(order)
   }
 
   func handleLoaded(_ order: LoadOrder, _ entries: [Entry], into effects: inout RaftEffects) {
     if !answering.isEmpty, answersWanted(order, entries, into: &effects) { return }
-    guard let i = leadership?.followers.firstIndex(where: { $0.load == order }) else { return }
-    leadership?.followers[i].load = nil
+    guard let i = progresses.firstIndex(where: { $0.load == order }) else { return }
+    progresses[i].load = nil
     // An empty answer is asked for again with the next heartbeat, not at once: the disk has trouble.
     guard let first = entries.first, first.index == order.from else { return }
     sendLoaded(i, entries[...], into: &effects)
@@ -199,17 +198,17 @@ extension RaftGroup {
 
   /// Sends loaded entries if they are still what comes next; what is stale is dropped.
   private func sendLoaded(_ i: Int, _ loaded: ArraySlice<Entry>, into effects: inout RaftEffects) {
-    guard let next = leadership?.followers[i].next else { return }
+    let next = progresses[i].next
     var rest = loaded
     if let first = rest.first, first.index.next == next, previousTerm(i) == nil {
-      leadership?.followers[i].loadedPrevious = (first.index, first.term)
+      progresses[i].loadedPrevious = (first.index, first.term)
       rest = rest.dropFirst()
     }
     guard let first = rest.first, let last = rest.last, first.index == next, let previousTerm = previousTerm(i),
-      leadership?.followers[i].maySend(settings) == true
+      maySend(i)
     else { return }
     sendAppend(i, previousTerm, Array(rest), into: &effects)
-    leadership?.followers[i].loadedPrevious = (last.index, last.term)
+    progresses[i].loadedPrevious = (last.index, last.term)
   }
 }
 
@@ -218,30 +217,30 @@ extension RaftGroup {
 extension RaftGroup {
   func handleAppendReply(_ message: RaftMessage, _ reply: AppendReply, into effects: inout RaftEffects) {
     if message.term > term { return becomeFollower(in: message.term, leader: nil, into: &effects) }
-    guard message.term == term, let i = leadership?.position(of: message.from) else { return }
+    guard message.term == term, let i = progresses.position(of: message.from) else { return }
     guard reply.sentAt <= clock else { return }
     let provenAt = provenTime(reply)
-    let wasAbsent = leadership?.followers[i].isAbsent == true
+    let wasAbsent = progresses[i].isAbsent
     // Answers to the same message may overtake each other: of those, the one that keeps a learner from voting counts.
-    let isDoubted = isMembershipMoving && leadership?.followers[i].isRestoring(asOf: provenAt) == true
-    leadership?.followers[i].heard(
+    let isDoubted = isMembershipMoving && progresses[i].isRestoring(asOf: provenAt)
+    progresses[i].heard(
       sentAt: provenAt, readRound: reply.readRound, room: isDoubted ? .restoring : reply.room)
     if provenAt > leadership?.quorumSentAt ?? .zero { refreshQuorumSentAt() }
     heardOfQuiescence(i, reply, into: &effects)
     switch reply.outcome {
     case .accepted(let match, let received):
       guard match <= received, received <= log.lastIndex else { return }
-      leadership?.followers[i].accepted(match: match, received: received)
+      progresses[i].accepted(match: match, received: received)
       if wasAbsent { followerCameBack(i) }
       if isMembershipMoving {
-        leadership?.followers[i].measure(
+        progresses[i].measure(
           lastIndex: log.lastIndex, at: clock, roundMax: settings.electionTimeoutMin)
       }
       maybeCommit(into: &effects)
       maybeHandOver(into: &effects)
     case .rejected(let previousIndex, let hintIndex, let hintTerm):
       let agreed = log.terms.lastIndex(atOrBefore: hintIndex, termAtMost: hintTerm)
-      leadership?.followers[i].rejected(previousIndex: previousIndex, agreed: agreed)
+      progresses[i].rejected(previousIndex: previousIndex, agreed: agreed)
     }
     maybeAnswerReads(into: &effects)
     feed(i, into: &effects)
@@ -256,7 +255,7 @@ extension RaftGroup {
   }
 
   func handleUnreachable(_ member: Member, into effects: inout RaftEffects) {
-    if let i = leadership?.position(of: member) { leadership?.followers[i].unreachable() }
+    if let i = progresses.position(of: member) { progresses[i].unreachable() }
     handleSilent(member, into: &effects)
   }
 }

@@ -13,18 +13,18 @@ import Primitives
 extension RaftGroup {
   /// The members that get no further without a snapshot, and through where they have the log; empty at anybody but the leader.
   package var membersAwaitingSnapshot: [(member: Member, match: LogIndex)] {
-    (leadership?.followers ?? []).filter(\.isToGetSnapshot).map { ($0.member, $0.match) }
+    progresses.filter(\.isToGetSnapshot).map { ($0.member, $0.match) }
   }
 
   package var isAnyoneAwaitingSnapshot: Bool {
-    leadership?.followers.contains(where: \.isToGetSnapshot) ?? false
+    progresses.contains(where: \.isToGetSnapshot)
   }
 
   /// Those who answer are no quorum without somebody who awaits a snapshot: nothing is committed before it has that.
   package var needsSnapshotToCommit: Bool {
-    guard isAnyoneAwaitingSnapshot, let followers = leadership?.followers else { return false }
+    guard isAnyoneAwaitingSnapshot else { return false }
     func isQuorum(_ counts: (Progress) -> Bool) -> Bool {
-      let others = followers.filter { $0.answeredSentAt + settings.quorumTimeout >= clock && counts($0) }.map(\.member)
+      let others = progresses.filter { $0.answeredSentAt + settings.quorumTimeout >= clock && counts($0) }.map(\.member)
       return configuration.outcome(granted: [me] + others, refused: []) == .won
     }
     return !isQuorum { !$0.awaitsSnapshot } && isQuorum { _ in true }
@@ -33,7 +33,8 @@ extension RaftGroup {
   /// The smallest index through which a follower has the log that answered lately and needs no snapshot; nil without one.
   package var matchOfLive: LogIndex? {
     let since = settings.quorumTimeout
-    return (leadership?.followers ?? [])
+    return
+      progresses
       .filter { !$0.awaitsSnapshot && $0.leftAt == nil }
       .filter { $0.answeredSentAt > .zero && $0.answeredSentAt + since >= clock }
       .map(\.match).min()
@@ -41,17 +42,18 @@ extension RaftGroup {
 
   /// Whether this replica gets further by a snapshot that ends with this entry.
   package func wantsSnapshot(endingAt position: LogPosition) -> Bool {
-    leadership == nil && position.index > log.commitIndex && position.term <= term
+    !isLeader && position.index > log.commitIndex && position.term <= term
       && (position.index > log.lastIndex || log.term(at: position.index) != position.term)
   }
 
   func handleGone(_ order: LoadOrder) {
     answering.removeAll { $0.order == order }
-    guard let i = leadership?.followers.firstIndex(where: { $0.load == order }) else { return }
-    leadership?.followers[i].load = nil
+    guard let i = progresses.firstIndex(where: { $0.load == order }) else { return }
+    progresses[i].load = nil
     // An acknowledgement may have come meanwhile: then something else comes next.
-    guard let next = leadership?.followers[i].next, order.from == next || order.from == next.previous else { return }
-    leadership?.followers[i].needsSnapshot()
+    let next = progresses[i].next
+    guard order.from == next || order.from == next.previous else { return }
+    progresses[i].needsSnapshot()
   }
 
   /// A log that has a committed entry, by its term, has all before it too, as every leader's log does: the leader did not know how much

@@ -29,11 +29,11 @@ extension RaftGroup {
     case .silent(let member): handleSilent(member, into: &effects)
     case .reachable(let member): handleReachable(member, into: &effects)
     case .catchUpAllowed: handleCatchUpAllowed(into: &effects)
-    case .commitUrgent: if leadership != nil { wakeAll(into: &effects) }
+    case .commitUrgent: if isLeader { wakeAll(into: &effects) }
     case .majorityLost(let generation, let survivors): handleMajorityLost(generation, survivors, into: &effects)
     case .generationBegan(let generation): handleGenerationBegan(generation, into: &effects)
     case .leaderWanted:
-      guard leadership == nil, leader == nil else { break }
+      guard !isLeader, leader == nil else { break }
       electionDeadline = clock
       handleTick(into: &effects)
     }
@@ -54,7 +54,7 @@ extension RaftGroup {
   }
 
   private func refusal(_ payload: [UInt8]) -> ProposeRefusal? {
-    if leadership == nil { return .notLeader(leader) }
+    if !isLeader { return .notLeader(leader) }
     if isTransferring { return .transferring }
     if payload.count > settings.entryBytesMax { return .tooLarge }
     if log.unappliedBytes > 0, log.unappliedBytes + payload.count > settings.unappliedBytesMax { return .overloaded }
@@ -84,7 +84,7 @@ extension RaftGroup {
 
   /// An answer counts only from a member, or from one that has just left and is still told.
   private func handleAnswer(_ message: RaftMessage, into effects: inout RaftEffects) {
-    guard leadership?.position(of: message.from) != nil || electorate.contains(message.from) else { return }
+    guard progresses.position(of: message.from) != nil || electorate.contains(message.from) else { return }
     switch message.body {
     case .preVoteReply(let granted): handlePreVoteReply(message, granted: granted, into: &effects)
     case .voteReply(let granted): handleVoteReply(message, granted: granted, into: &effects)
@@ -181,7 +181,7 @@ extension RaftGroup {
   private func releaseHeld(into effects: inout RaftEffects) {
     guard isHardStateDurable, !held.isEmpty else { return }
     effects.messages.append(contentsOf: held)
-    held.removeAll(keepingCapacity: true)
+    held = []
   }
 
   private var writtenHardState: HardState {

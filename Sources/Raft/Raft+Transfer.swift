@@ -20,7 +20,7 @@ extension RaftGroup {
     }
     wakeLeader()
     self.leadership?.transfer = Transfer(target: target, deadline: clock + settings.transferTimeout)
-    if isCatchingUp(target), let i = leadership.position(of: target) { feed(i, into: &effects) }
+    if isCatchingUp(target), let i = progresses.position(of: target) { feed(i, into: &effects) }
     maybeHandOver(into: &effects)
   }
 

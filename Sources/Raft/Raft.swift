@@ -102,6 +102,10 @@ package final class RaftGroup {
   package internal(set) var successors: [Member] = []
   var state: State
   var leadership: Leadership?
+  /// Whether there is one, which is asked all the time.
+  package internal(set) var isLeader = false
+  /// At a leader, of all other members, ascending; else empty. Beside `leadership`, since each entry changes them several times.
+  var progresses: [Progress] = []
   /// Through here all members had the log durably once a leader of its time had heard so. Those who joined since, or whose leaving was
   /// given up, may lack some of it: it says what is worth keeping, nothing is committed by it.
   package internal(set) var heldByAll: LogIndex
@@ -208,7 +212,6 @@ extension RaftGroup {
     }
   }
 
-  package var isLeader: Bool { if case .leader = state { true } else { false } }
   package var term: Term { hardState.term }
   package var vote: Member? { hardState.vote }
 
@@ -274,7 +277,7 @@ extension RaftGroup {
 
   /// Ascending by member; empty at anybody but the leader.
   package var followers: [FollowerStatus] {
-    (leadership?.followers ?? []).map {
+    progresses.map {
       FollowerStatus(
         member: $0.member, match: $0.match, next: $0.next, isProbing: $0.isProbing,
         awaitsSnapshot: $0.awaitsSnapshot, inflightBytes: $0.inflightBytes, answeredSentAt: $0.answeredSentAt,
@@ -284,11 +287,25 @@ extension RaftGroup {
 
   /// At the leader, of the other voters heard from within `quorumTimeout`: what each said of its room.
   package func forEachVoterHeard(_ body: (Member, RoomLevel) -> Void) {
-    for follower in leadership?.followers ?? [] {
+    for follower in progresses {
       guard configuration.isVoter(follower.member), follower.answeredSentAt > .zero,
         follower.answeredSentAt + settings.quorumTimeout >= clock
       else { continue }
       body(follower.member, follower.room)
     }
+  }
+}
+
+extension RaftGroup {
+  /// Asks the processor for what a step reads beside the group itself. Changes nothing.
+  package func prefetchLists() {
+    log.prefetchLists()
+    prefetch(list: &configurations)
+    if isLeader { prefetch(list: &progresses, bytes: 448) }
+  }
+
+  /// And, when those have come, for what they lead to.
+  package func prefetchInflight() {
+    for i in progresses.indices { progresses[i].prefetchInflight() }
   }
 }

@@ -72,8 +72,8 @@ struct RaftLog: Sendable {
     return Array(entries[offset(of: from)...offset(of: through)])
   }
 
-  /// The same, appended to a list.
-  @inline(__always) func appendEntries(from: LogIndex, through: LogIndex, to list: inout [Entry]) {
+  /// The same, appended to a list. Mutating, so that the log is not copied for the call.
+  @inline(__always) mutating func appendEntries(from: LogIndex, through: LogIndex, to list: inout [Entry]) {
     guard from <= through else { return }
     precondition(from > floor && through <= lastIndex, "entries in memory")
     for position in offset(of: from)...offset(of: through) { list.append(entries[position]) }
@@ -95,6 +95,12 @@ struct RaftLog: Sendable {
 
   /// A log that ends with `(index, term)` is at least as up to date as this one (Raft, section 5.4.1).
   func isUpToDate(_ index: LogIndex, _ term: Term) -> Bool { (term, index) >= (lastTerm, lastIndex) }
+
+  @inline(__always) mutating func prefetchLists() {
+    prefetch(list: &entries)
+    prefetch(list: &unpersisted)
+    terms.prefetchRuns()
+  }
 
   private func offset(of index: LogIndex) -> Int { Int(index.rawValue - floor.rawValue - 1) }
 }
@@ -185,6 +191,7 @@ extension RaftLog {
     evict(cacheBytesMax: 0)
     if entries.isEmpty { entries = [] }
     if unpersisted.isEmpty { unpersisted = [] }
+    terms.rest()
   }
 
   /// Forgets terms that no follower will be asked for: everybody has the log through `heldByAll`.

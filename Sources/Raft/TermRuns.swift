@@ -54,6 +54,9 @@ struct TermRuns: Equatable, Sendable {
     }
   }
 
+  /// Gives back the room of runs that are gone, or have not come.
+  mutating func rest() { if runs.capacity > runs.count + 1 { runs = runs.map { $0 } } }
+
   /// The term at `index`; nil when it is not known. Before the log stands term zero.
   subscript(index: LogIndex) -> Term? {
     if index == .zero { return .zero }
@@ -73,6 +76,8 @@ struct TermRuns: Equatable, Sendable {
     }
     return end
   }
+
+  @inline(__always) mutating func prefetchRuns() { prefetch(list: &runs) }
 
   private func position(of index: LogIndex) -> Int {
     var (low, high) = (0, runs.count - 1)

@@ -60,6 +60,20 @@ extension Store {
     }
   }
 
+  /// Asks for the way to a shard's root, and for its first slots and records, as far as it is in memory.
+  package func prefetchRoot(_ shard: ShardID, _ depth: PrefetchDepth) {
+    guard let state = shardStates[shard] else { return }
+    switch depth {
+    case .first: prefetch(state)
+    case .second: prefetch(state.pointee.tree)
+    case .third:
+      let page = Int(state.pointee.tree.pointee.root.page.rawValue)
+      guard state.pointee.tree.pointee.height > 0, page < tableCount, let frame = table[page].frame else { return }
+      Page(frame).prefetchFirstSlots()
+      prefetch(frame + Page.byteCount - 64)
+    }
+  }
+
   private func descend(_ keys: UnsafeMutableBufferPointer<KeyAhead>, from level: UInt8) {
     for index in keys.indices { keys[index].page = resident(keys[index].pointer, .tree, level: level)?.base }
     for index in keys.indices {

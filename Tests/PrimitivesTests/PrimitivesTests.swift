@@ -39,6 +39,27 @@ import Testing
     #expect(text == "grün")
   }
 
+  @Test func fieldsAreWrittenAsTheWriterWritesThemOneByOne() {
+    var (single, together) = (ByteWriter(continuing: [9]), ByteWriter(continuing: [9]))
+    for value in (0..<64).flatMap({ [UInt64(1) << $0, UInt64(1) << $0 - 1] }) + [.max] {
+      single.writeVarint(value)
+      single.writeBytes([UInt8(truncatingIfNeeded: value), UInt8(truncatingIfNeeded: value >> 8)])
+      together.writeFields(bytesMax: FieldWriter.varintBytesMax + 2) {
+        $0.writeVarint(value)
+        $0.write(UInt16(truncatingIfNeeded: value))
+      }
+    }
+    #expect(together.bytes == single.bytes)
+  }
+
+  @Test(arguments: 0..<6) func aDrainedListHandsOutAllInOrderAndKeepsItsMemory(count: Int) {
+    var list = (0..<count).map { [$0] }
+    let (copy, capacity) = (list.map { $0 + [] }, list.capacity)
+    var taken: [[Int]] = []
+    list.drain { taken.append($0) }
+    #expect(taken == copy && list.isEmpty && list.capacity == capacity)
+  }
+
   @Test func everyTruncationIsRefused() {
     var writer = ByteWriter()
     writer.write(UInt64(1))

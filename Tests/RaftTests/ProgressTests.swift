@@ -19,9 +19,9 @@ import Testing
 
   @Test func aProbeIsOneMessage() {
     var progress = Progress(member: member(2), next: LogIndex(5))
-    #expect(progress.maySend(RaftSettings()))
+    #expect(progress.maySend(messagesMax: 8, bytesMax: 1 << 20))
     progress.sent(entries(5...6))
-    #expect(!progress.maySend(RaftSettings()))
+    #expect(!progress.maySend(messagesMax: 8, bytesMax: 1 << 20))
     #expect(progress.next == LogIndex(5))
     progress.accepted(match: LogIndex(3), received: LogIndex(6))
     #expect(progress.next == LogIndex(7) && progress.match == LogIndex(3) && !progress.isProbing)

@@ -22,6 +22,7 @@ import Testing
       let configuration = Configuration(voters: voters, outgoing: outgoing)
       let lists = outgoing.isEmpty ? [voters] : [voters, outgoing]
       #expect(configuration.quorumValue { values[$0]! } == model(lists, values))
+      #expect(configuration.quorumValue(above: 2) { values[$0]! } == max(2, model(lists, values)))
       #expect(configuration.allMembersValue { values[$0]! } == lists.joined().map { values[$0]! }.min())
     }
   }

@@ -47,6 +47,13 @@ package final class ShardMachine {
   /// Gives back memory that the next command would use again.
   package func rest() { if !room.staging.isNew { room.staging = Staging() } }
 
+  /// Asks the processor for the table of the last command. Changes nothing.
+  package func prefetchTable() {
+    catalog.prefetchParts()
+    // It may be gone: only its address is used.
+    if let usual { prefetch(usual.table.toOpaque(), bytes: 192) }
+  }
+
   /// A table's shard that takes no commands any more.
   package var isClosed: Bool { catalog.hasNoTables }
 

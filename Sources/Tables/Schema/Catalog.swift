@@ -8,7 +8,7 @@ package struct Catalog: Sendable {
   private final class Parts: @unchecked Sendable {
     var byID: [Table]
     var byName: [Table]
-    /// The same as `byName`, sorted by the hash of their names.
+    /// The same as `byName`, sorted by the hash of their names. Empty in the catalog of a table's shard, of which there are thousands.
     var byHash: [HashedTable]
     var homes: [TableHome] = []
     var leaving: [TableID] = []
@@ -23,8 +23,10 @@ package struct Catalog: Sendable {
     init(_ tables: [Table]) {
       byID = tables
       // One table's list is the other one too.
-      byName = tables.count < 2 ? tables : tables.sorted { $0.nameBytes.lexicographicallyPrecedes($1.nameBytes) }
-      byHash = tables.map { HashedTable(hash: Catalog.hash($0), table: $0) }.sorted { $0.hash < $1.hash }
+      byName = tables.count < 2 ? tables : tables.sorted { $0.name.utf8.lexicographicallyPrecedes($1.name.utf8) }
+      byHash =
+        tables.count < 2
+        ? [] : tables.map { HashedTable(hash: Catalog.hash($0), table: $0) }.sorted { $0.hash < $1.hash }
     }
 
     init(_ other: Parts) {
@@ -115,11 +117,12 @@ package struct Catalog: Sendable {
   }
 
   package func table(named name: UnsafeRawBufferPointer) -> Table? {
+    guard !parts.byHash.isEmpty else { return parts.byName.first { $0.isNamed(name) } }
     let hash = stableHash(name, seed: 0)
     var index = position(hash)
     while index < parts.byHash.count, parts.byHash[index].hash == hash {
       let table = parts.byHash[index].table
-      if table.nameBytes.withBytes({ $0.equals(name) }) { return table }
+      if table.isNamed(name) { return table }
       index += 1
     }
     return nil
@@ -127,7 +130,14 @@ package struct Catalog: Sendable {
 
   /// Of the first table with this hash, or a higher one.
   private func position(_ hash: UInt64) -> Int {
-    var (low, high) = (0, parts.byHash.count)
+    // Hashes lie evenly, so it is near its share of the list; of thousands of tables a search from the middle would miss the caches often.
+    let count = parts.byHash.count
+    let guess = Int(hash.multipliedFullWidth(by: UInt64(count)).high)
+    var (low, high, step) = (guess, guess, 8)
+    while low > 0, parts.byHash[low - 1].hash >= hash { (high, low, step) = (low - 1, max(0, low - step), 2 * step) }
+    while high < count, parts.byHash[high].hash < hash {
+      (low, high, step) = (high + 1, min(count, high + step), 2 * step)
+    }
     while low < high {
       let middle = (low + high) / 2
       if parts.byHash[middle].hash >= hash { high = middle } else { low = middle + 1 }
@@ -150,6 +160,8 @@ package struct Catalog: Sendable {
   /// All tables, by id.
   package var allTables: [Table] { byID }
   package var hasNoTables: Bool { byID.isEmpty }
+
+  @inline(__always) mutating func prefetchParts() { prefetch(object: parts, bytes: 192) }
 
   /// Where a user's table is, also while it is being dropped.
   package func home(_ id: TableID) -> TableHome? {
@@ -190,8 +202,9 @@ package struct Catalog: Sendable {
   // MARK: Changes
 
   mutating func add(_ table: Table, _ home: TableHome) {
+    precondition(isOfSystem, "only the system's catalog gets further tables")
     byID.insert(table, at: position(table.id))
-    byName.insert(table, at: table.nameBytes.withBytes { position($0) })
+    byName.insert(table, at: withText(table.name) { position($0) })
     let hash = Self.hash(table)
     parts.byHash.insert(HashedTable(hash: hash, table: table), at: position(hash))
     var home = home
@@ -203,7 +216,7 @@ package struct Catalog: Sendable {
     generation += 1
   }
 
-  private static func hash(_ table: Table) -> UInt64 { table.nameBytes.withBytes { stableHash($0, seed: 0) } }
+  private static func hash(_ table: Table) -> UInt64 { withText(table.name) { stableHash($0, seed: 0) } }
 
   private mutating func forgetName(of id: TableID) {
     own()
@@ -276,7 +289,7 @@ package struct Catalog: Sendable {
   private func position(_ id: TableID) -> Int { byID.partition { $0.id >= id } }
 
   private func position(_ name: UnsafeRawBufferPointer) -> Int {
-    byName.partition { $0.nameBytes.withBytes { $0.order(name) } >= 0 }
+    byName.partition { withText($0.name) { $0.order(name) } >= 0 }
   }
 }
 

@@ -12,7 +12,6 @@ package final class Table: Sendable {
   private let byName: [Int]
   /// `"name":` of all columns, one behind the other.
   let labels: [UInt8]
-  package let nameBytes: [UInt8]
 
   /// The row of nothing but defaults, as far as it is of fixed length: flags, schema, null bits, fixed columns.
   let template: [UInt8]
@@ -31,6 +30,9 @@ package final class Table: Sendable {
   package var id: TableID { description.id }
   package var name: String { description.name }
   package var schema: UInt32 { description.schema }
+  var nameBytes: [UInt8] { Array(name.utf8) }
+
+  func isNamed(_ other: UnsafeRawBufferPointer) -> Bool { withText(name) { $0.equals(other) } }
 
   /// With the same columns as `other`, of which there may be thousands, both stand on one layout in memory.
   package convenience init(_ description: TableDescription, like other: Table?) {
@@ -51,7 +53,7 @@ package final class Table: Sendable {
     keyOffset = description.isHashed ? Self.hashBytes : 0
     self.description = description
     (plans, keyColumns, variableColumns) = (other.plans, other.keyColumns, other.variableColumns)
-    (byName, labels, nameBytes) = (other.byName, other.labels, Array(description.name.utf8))
+    (byName, labels) = (other.byName, other.labels)
     (template, variableDefaults, defaults) = (other.template, other.variableDefaults, other.defaults)
     (nullOffset, nullableCount, requiredCount) = (other.nullOffset, other.nullableCount, other.requiredCount)
   }
@@ -65,7 +67,6 @@ package final class Table: Sendable {
     variableColumns = layout.variableColumns
     byName = layout.byName
     labels = layout.labels
-    nameBytes = Array(description.name.utf8)
     template = layout.template
     variableDefaults = layout.variableDefaults
     defaults = layout.defaults

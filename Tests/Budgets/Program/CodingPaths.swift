@@ -17,7 +17,9 @@ final class BatchPath: HotPath {
     certainly("an empty catalog") { () throws(PageMissing) in try machine.restore(store) }
     var writer = CommandWriter()
     writer.createTable(
-      certainly("the table is well described") { () throws(Refusal) in try TableDescription.parse(Items.createTable) },
+      certainly("the table is well described") { () throws(Refusal) in
+        try TableDescription.parse(Items.createTable(Items.table(0)))
+      },
       founders: [TableHome.Founder(node: NodeID(1), incarnation: Incarnation(1))])
     certainly("the table is made") { () throws(PrepareFailure) in
       _ = try writer.bytes.withBytes { raw throws(PrepareFailure) in

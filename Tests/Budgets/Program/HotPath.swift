@@ -41,8 +41,12 @@ struct PathEntry {
       PathEntry(name: "get-tls", unit: "request", warmUp: 200, operations: 1000) { GetPath(atOnce: 1, isSecure: true) },
       PathEntry(name: "put-1", unit: "command", warmUp: 200, operations: 1000) { PutPath(atOnce: 1) },
       PathEntry(name: "put-64", unit: "command", warmUp: 20, operations: 40) { PutPath(atOnce: 64) },
+      PathEntry(name: "put-tables", unit: "command", warmUp: 20, operations: 40) { PutPath(atOnce: 64, tables: 64) },
       PathEntry(name: "follower-1", unit: "command", warmUp: 200, operations: 1000) { FollowerPath(atOnce: 1) },
       PathEntry(name: "follower-64", unit: "command", warmUp: 20, operations: 40) { FollowerPath(atOnce: 64) },
+      PathEntry(name: "follower-tables", unit: "command", warmUp: 20, operations: 40) {
+        FollowerPath(atOnce: 64, tables: 64)
+      },
       PathEntry(name: "scan-row", unit: "row", warmUp: 20, operations: 100) { ScanPath() },
       PathEntry(name: "batch-row", unit: "row", warmUp: 20, operations: 100) { BatchPath() },
       PathEntry(name: "journal-record", unit: "record", warmUp: 50, operations: 200) { JournalPath() },

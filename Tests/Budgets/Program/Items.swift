@@ -5,12 +5,16 @@ import Primitives
 enum Items {
   static let count = 2000
 
-  static let createTable = Array(
-    """
-    {"name":"items","columns":[{"name":"id","type":"text"},{"name":"name","type":"text"},\
-    {"name":"amount","type":"int64"},{"name":"changed","type":"timestamp"},{"name":"note","type":"text","nullable":true}],\
-    "primary_key":["id"]}
-    """.utf8)
+  static func table(_ number: Int) -> String { number == 0 ? "items" : "items\(number)" }
+
+  static func createTable(_ name: String) -> [UInt8] {
+    Array(
+      """
+      {"name":"\(name)","columns":[{"name":"id","type":"text"},{"name":"name","type":"text"},\
+      {"name":"amount","type":"int64"},{"name":"changed","type":"timestamp"},{"name":"note","type":"text","nullable":true}],\
+      "primary_key":["id"]}
+      """.utf8)
+  }
 
   static func key(_ number: Int) -> [UInt8] { Array("item-\(100_000 + number % count)".utf8) }
 

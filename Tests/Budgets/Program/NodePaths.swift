@@ -5,10 +5,10 @@ import Primitives
 /// each follower's acknowledgement. The rows are there and are replaced.
 final class PutPath: HotPath {
   let units: Int
-  private let trio = Trio()
+  private let trio: Trio
   private var number = 0
 
-  init(atOnce: Int) { units = atOnce }
+  init(atOnce: Int, tables: Int = 1) { (units, trio) = (atOnce, Trio(tables: tables)) }
 
   func operate(_ count: Meter) {
     let leader = trio.leader
@@ -38,10 +38,10 @@ final class PutPath: HotPath {
 /// payload says that the entry before is committed, so that one is applied.
 final class FollowerPath: HotPath {
   let units: Int
-  private let trio = Trio()
+  private let trio: Trio
   private var number = 0
 
-  init(atOnce: Int) { units = atOnce }
+  init(atOnce: Int, tables: Int = 1) { (units, trio) = (atOnce, Trio(tables: tables)) }
 
   func operate(_ count: Meter) {
     let (leader, follower) = (trio.leader, trio.followers[0])
@@ -92,12 +92,13 @@ final class ScanPath: HotPath {
 }
 
 extension Trio {
-  /// Requests to put so many items.
+  /// Requests to put so many items, each into the next table.
   func puts(_ count: Int, from first: Int) -> [NodeEvent] {
     (first..<first + count).map { number in
       // Spread over the table.
       let place = number * 37
-      return request(.put(Items.path(place), body: Items.body(place), .none))
+      let path = RowPath(table: Items.table(number % tables), key: Items.key(place % rowsEach))
+      return request(.put(path, body: Items.body(place), .none))
     }
   }
 

@@ -14,8 +14,11 @@ final class Trio {
   var now = Instant(nanoseconds: 1_000_000_000)
   private(set) var machines: [Machine] = []
   private var requests: UInt64 = 0
+  let tables: Int
 
-  init() {
+  /// - Parameter tables: all but the first have one row.
+  init(tables: Int = 1) {
+    self.tables = tables
     let identities = (1...UInt32(3)).map { Trio.identity($0) }
     let founders = Configuration(voters: identities.map { Member(node: $0.node, incarnation: $0.incarnation) })
     for identity in identities { machines.append(Machine(identity, founders, now)) }
@@ -43,6 +46,9 @@ final class Trio {
     guard let leader = machines.first(where: { $0.node.isLeader }) else { fatalError("nobody leads") }
     return leader
   }
+
+  /// That every table has.
+  var rowsEach: Int { tables == 1 ? Items.count : 1 }
 
   var followers: [Machine] { machines.filter { !$0.node.isLeader } }
 
@@ -79,7 +85,11 @@ final class Trio {
   }
 
   private func fill() {
-    write(.createTable(body: Items.createTable), 201)
+    write(.createTable(body: Items.createTable(Items.table(0))), 201)
+    for number in 1..<tables {
+      write(.createTable(body: Items.createTable(Items.table(number))), 201)
+      write(.put(RowPath(table: Items.table(number), key: Items.key(0)), body: Items.body(0), .none), 201)
+    }
     // Past the small segment in which the log begins: a change of segments is no part of a path.
     repeat {
       for from in stride(from: 0, to: Items.count, by: 500) {
