@@ -50,6 +50,7 @@ final class FileStoreSystem: LoadedSystem {
         var configuration = client.configuration
         configuration.endpoints = [node]
         let answer = try Client(configuration).send(ClientRequest(.get, "/metrics"))
+        guard answer.status == 200 else { throw .configuration("\(node): status \(answer.status)") }
         return MetricsPage(String(decoding: answer.body, as: UTF8.self))
       }
     } catch { throw .failed("metrics: \(error)") }
