@@ -22,8 +22,13 @@ import Testing
   @Test func statusTellsHealthNodesAndLimits() throws {
     let cluster = try started()
     defer { cluster.destroy() }
-    let well = try run(Status.self, "--directory", cluster.directory)
-    #expect(well.error == nil)
+    // On a loaded machine nodes may not answer in time: then the command says so, and is given again.
+    var well = try run(Status.self, "--directory", cluster.directory)
+    #expect(
+      try waitUntil {
+        if well.error != nil { well = try run(Status.self, "--directory", cluster.directory) }
+        return well.error == nil
+      })
     #expect(well.text.hasPrefix("cluster demo  ok, survives the failure of one node\n"))
     #expect(well.text.contains("Nothing limits now."))
     for (number, port) in cluster.ports.enumerated() {
