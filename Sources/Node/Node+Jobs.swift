@@ -270,7 +270,7 @@ extension Node {
         } else if drained.contains(member.founder) { .drained } else {
           peer?.isStrained ?? isStrained ? .strained : .up
         }
-      return NodeView(member, state, labels: peer?.labels ?? settings.labels)
+      return NodeView(member, state, labels: peer?.labels ?? settings.labels, disk: isMe ? diskUse : peer?.disk)
     }
   }
 
@@ -308,7 +308,7 @@ extension Node {
     }
     var view = ShardView(record.id, voters: report.configuration.voters, leader: liveLeader(of: record.id))
     (view.replicasWanted, view.bytes, view.load) = (Int(table.description.replicas), report.bytes, report.load)
-    (view.isUnsettled, view.hasJob) = (!report.configuration.isSettled, job != nil)
+    (view.keptBytes, view.isUnsettled, view.hasJob) = (report.keptBytes, !report.configuration.isSettled, job != nil)
     (view.sinceJob, view.sinceBusy) = (now - replica.place.jobAt, now - max(replica.place.busyAt, jobs.leadingSince))
     if !report.splitKey.isEmpty, record.span.canSplit(at: report.splitKey) { view.splitKey = report.splitKey }
     view.mayMerge = table.description.autoSplits && !record.isFirst && !report.hasHistory
@@ -318,10 +318,7 @@ extension Node {
       if bounds.contains(record.span.start) { view.mayMerge = false }
     }
     if let job, job.kind == .leader { view.leader = job.members[0].node }
-    if let job, job.kind == .move {
-      view.voters = job.members.map(Member.init)
-      view.arriving = view.voters.filter { !report.configuration.voters.contains($0) }
-    }
+    if let job, job.kind == .move { view.move(to: job.members.map(Member.init)) }
     return view
   }
 

@@ -21,6 +21,7 @@ struct Peer {
   /// What it has reported of itself.
   var labels = NodeLabels()
   var isStrained = true
+  var disk: DiskUse?
   /// It was sent something since.
   var hasSpoken: Bool { sent != sentBefore }
 

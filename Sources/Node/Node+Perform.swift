@@ -108,6 +108,7 @@ extension Node {
     switch outcome {
     case .row(let version): reply.etag = version
     case .rows(let cursor):
+      countLoad(replica, bytes: reply.body.count)
       reply.cursor = cursor
       if case .snapshot(let version, _) = operation {
         reply.snapshot = version

@@ -24,6 +24,8 @@ struct Reporting {
   var position = 0
   /// This node has handed over for its slow disk, and wants nothing back until then.
   var strainedUntil = Instant.zero
+  /// As the driver said last.
+  var fileSystemFreeBytes = UInt64.max
 }
 
 /// What is known here of where a shard is and how it does.
@@ -37,8 +39,11 @@ struct ShardPlace {
   // At its leader.
   var isChanged = false
   var isBusy = false
-  /// Since the last measurement, and a second.
+  /// Since the last measurement.
   var requests: UInt32 = 0
+  /// Of large requests and answers: each takes about the processor time of a small request.
+  var kibibytes: UInt32 = 0
+  /// Both together, a second.
   var load: UInt32 = 0
   @Boxed var sample: LoadSample?
 
@@ -58,6 +63,13 @@ extension Node {
   @inline(__always) func countLoad(_ replica: Replica, _ operation: Operation) {
     replica.place.requests &+= 1
     if replica.place.requests % 16 == 1 { sampleLoad(replica, operation) }
+  }
+
+  /// A command or an answer of so many bytes was made.
+  @inline(__always) func countLoad(_ replica: Replica, bytes: Int) {
+    guard bytes >= 1024, replica.isLeader else { return }
+    replica.place.kibibytes &+= UInt32(truncatingIfNeeded: bytes >> 10)
+    noteBusy(replica)
   }
 
   /// Its load is measured until there is none.
@@ -94,20 +106,30 @@ extension Node {
     reporting.changed = []
     for replica in changed { replica.place.isChanged = false }
     let shards = changed.filter { $0.isLeader && !$0.isGone }.map(report)
-    let own = NodeReport(labels: settings.labels, isStrained: isStrained, shards: shards)
+    let own = NodeReport(labels: settings.labels, isStrained: isStrained, disk: diskUse, shards: shards)
     for peer in peers { send(.report(own), to: peer.node) }
     reported(own, by: settings.me.node)
   }
 
   var isStrained: Bool { isDraining || shortage != nil || now < reporting.strainedUntil }
 
+  /// Of the pages that writes may take, by `disk-limit` and by the file system.
+  var diskUse: DiskUse {
+    let (pages, size) = (store.statistics, UInt64(Store.pageBytes))
+    let allowed = UInt64(max(0, Int(store.limits.pagesMax) - pages.livePages))
+    let possible = UInt64(max(0, pages.filePages - pages.livePages)) + reporting.fileSystemFreeBytes / size
+    let (free, reserve) = (min(allowed, possible), UInt64(store.room.high))
+    return DiskUse(used: UInt64(pages.livePages) * size, free: (free - min(free, reserve)) * size)
+  }
+
   /// The last second counts half.
   private func measureLoad() {
     let milliseconds = UInt64((now - reporting.measuredAt).wholeMilliseconds)
     reporting.measuredAt = now
     for replica in reporting.busy {
-      let rate = UInt32(clamping: UInt64(replica.place.requests) * 1000 / milliseconds)
-      (replica.place.load, replica.place.requests) = (replica.place.load / 2 + rate / 2, 0)
+      let work = UInt64(replica.place.requests) + UInt64(replica.place.kibibytes)
+      replica.place.load = replica.place.load / 2 + UInt32(clamping: work * 1000 / milliseconds) / 2
+      (replica.place.requests, replica.place.kibibytes) = (0, 0)
       noteChanged(replica)
       if replica.place.load == 0 { (replica.place.isBusy, replica.place.sample) = (false, nil) }
     }
@@ -122,12 +144,12 @@ extension Node {
   }
 
   private func report(of replica: Replica) -> ShardReport {
-    let raft = replica.raft
+    let (raft, size) = (replica.raft, bytes(of: replica))
     var report = ShardReport(
       shard: replica.shard, term: raft.term, configuration: raft.configuration,
       configurationIndex: raft.configurationIndex,
-      isCommitted: raft.configurationIndex <= raft.commitIndex, bytes: bytes(of: replica).rows,
-      load: UInt64(replica.place.load),
+      isCommitted: raft.configurationIndex <= raft.commitIndex, bytes: size.rows,
+      load: UInt64(replica.place.load), keptBytes: size.rest,
       epoch: replica.machine.span.epoch, hasHistory: replica.machine.totals.history.records > 0)
     guard !replica.hasLostState, let table = replica.machine.catalog.allTables.first, table.description.autoSplits
     else { return report }
@@ -156,7 +178,9 @@ extension Node {
 
   func reported(_ report: NodeReport, by node: NodeID) {
     if let index = peers.firstIndex(where: { $0.node == node }) {
-      (peers[index].labels, peers[index].isStrained) = (report.labels, report.isStrained)
+      (peers[index].labels, peers[index].isStrained, peers[index].disk) = (
+        report.labels, report.isStrained, report.disk
+      )
     }
     var led: [Replica] = []
     for shard in report.shards where shard.shard != system.shard {

@@ -119,6 +119,7 @@ extension Node {
     if !replica.machine.span.isPristine, commands.bytes.withBytes({ replica.machine.isOfAnotherShard($0) }) {
       return finish(handle, .staleRoute)
     }
+    countLoad(replica, bytes: commands.bytes.count)
     let patchedPages = commands.hasPatches ? patchedPages(replica) : 0
     if commands.needsStaging(partOperations: settings.limits.partOperations) {
       return queueToStage(replica, handle, patchedPages)

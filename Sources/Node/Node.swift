@@ -202,6 +202,7 @@ package final class Node {
     case .drainRequested: drain()
     case .closeRequested: close()
     case .memoryMeasured(let status): memory = status
+    case .fileSystemMeasured(let bytes): reporting.fileSystemFreeBytes = bytes
     case .turnEnded: endTurn()
     }
   }

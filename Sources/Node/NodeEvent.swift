@@ -26,6 +26,8 @@ package enum NodeEvent {
   case peerMemoryWritten(isDurable: Bool)
   /// What the process uses of memory, now and then, for whoever asks how the node is.
   case memoryMeasured(MemoryStatus)
+  /// What the file system of the data has left, now and then, for the scheduler.
+  case fileSystemMeasured(freeBytes: UInt64)
   /// Stop gracefully: hand over leadership, take no new requests.
   case drainRequested
   /// After draining: make everything durable and seal the log; `isClosed` tells when.

@@ -3,17 +3,18 @@
 //     Scheduler(nodes:shards:settings:).decisions()
 //
 // In this order, one decision for a shard at most: repair (count of replicas, nodes that left or died, datacenters and zones), leaders off drained nodes,
-// split, merge, leaders to preferred nodes, then balance of replicas, bytes, load and leaders.
+// split, merge, leaders to preferred nodes, replicas off nearly full disks, then balance of replicas, bytes, load and leaders.
 //
 // # Why it comes to rest
 //
 // Jobs under way count as done, and each decision is carried out on the scheduler's own picture before the next one is taken. Each kind of
 // balance makes the difference between two nodes smaller and leaves alone what the kinds before it look at: bytes are evened by swaps, load by
 // busy shards, the count of leaders by quiet ones. Shards merge far below where they split, and not soon after anything happened to them.
+// A disk gets no more replicas well before it gives some up.
 //
 // # What it does not do
 //
-// All nodes count as equally large and fast. Load and preference move leaders, not replicas.
+// All nodes count as equally fast, and as equally large until a disk is nearly full. Load and preference move leaders, not replicas.
 
 import Primitives
 import Raft
@@ -35,6 +36,9 @@ package struct PlacementSettings: Sendable {
   package var mergeAfter = Nanoseconds.seconds(300)
   /// Moves to one node at a time, of small shards; each 4 MiB count as one more.
   package var movesPerNode = 48
+  /// Percent of a disk up to which it is given replicas, and from which it gives some up.
+  package var diskTakesUpTo = 80
+  package var diskShedsFrom = 90
   /// Differences up to these are left alone, however large a share they are.
   package var leadersSlack = 16
   package var bytesSlack: UInt64 = 4 << 20
@@ -82,6 +86,22 @@ struct Spread: Comparable, CustomStringConvertible {
   static func < (a: Spread, b: Spread) -> Bool { a.score < b.score }
 }
 
+/// How full the room for a node's data is. It is coarse, so that it seldom changes.
+package struct DiskUse: Equatable, Sendable {
+  /// 0 to 100.
+  package var percent: UInt8
+  /// One percent is at least 2 to this power in bytes, and less than twice that.
+  package var scale: UInt8
+
+  package init(percent: UInt8, scale: UInt8) { (self.percent, self.scale) = (percent, scale) }
+
+  /// In bytes.
+  package init(used: UInt64, free: UInt64) {
+    let onePercent = max(1, (used + free) / 100)
+    self.init(percent: UInt8(min(100, used / onePercent)), scale: UInt8(63 - onePercent.leadingZeroBitCount))
+  }
+}
+
 /// A member of the cluster.
 package struct NodeView: Equatable, Sendable {
   package enum State: Comparable, Sendable {
@@ -95,9 +115,11 @@ package struct NodeView: Equatable, Sendable {
   package var member: Member
   package var state: State
   package var labels: NodeLabels
+  /// Nil: it has not said.
+  package var disk: DiskUse?
 
-  package init(_ member: Member, _ state: State = .up, labels: NodeLabels = NodeLabels()) {
-    (self.member, self.state, self.labels) = (member, state, labels)
+  package init(_ member: Member, _ state: State = .up, labels: NodeLabels = NodeLabels(), disk: DiskUse? = nil) {
+    (self.member, self.state, self.labels, self.disk) = (member, state, labels, disk)
   }
 }
 
@@ -108,12 +130,15 @@ package struct ShardView: Equatable, Sendable {
   /// Nil: nobody who answers.
   package var leader: NodeID?
   package var replicasWanted = 3
-  /// Of rows; requests a second.
+  /// Of rows; requests a second, of which a large one counts once more for each KiB.
   package var bytes: UInt64 = 0
   package var load: UInt64 = 0
+  /// Of older versions, and of outcomes of writes.
+  package var keptBytes: UInt64 = 0
   package var hasJob = false
-  /// Those of `voters` that its job is bringing it to.
+  /// Those of `voters` that its job is bringing it to, and those that it takes it from.
   package var arriving: [Member] = []
+  package var leaving: [Member] = []
   /// Its members are changing.
   package var isUnsettled = false
   package var sinceJob = Nanoseconds(.max)
@@ -127,6 +152,13 @@ package struct ShardView: Equatable, Sendable {
 
   package init(_ id: ShardID, voters: [Member], leader: NodeID?) {
     (self.id, self.voters, self.leader) = (id, voters, leader)
+  }
+
+  var storedBytes: UInt64 { bytes + keptBytes }
+
+  /// A job is bringing it to these.
+  package mutating func move(to goal: [Member]) {
+    (arriving, leaving, voters) = (goal.filter { !voters.contains($0) }, voters.filter { !goal.contains($0) }, goal)
   }
 }
 

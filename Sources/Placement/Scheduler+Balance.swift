@@ -4,12 +4,25 @@ import Raft
 extension Scheduler {
   mutating func balance() {
     let before = room
+    for member in shares.map(\.member) { shed(member) }
     even(\.replicas, slack: 1, percent: 4) { $0.moveReplica(from: $1, to: $2) }
     // Swaps and leaders go by where the replicas are in the end.
     let isSettled = room == before && shares.allSatisfy { $0.arriving == 0 }
     if isSettled { even(\.bytes, slack: Int(settings.bytesSlack), percent: 6) { $0.swapReplicas(from: $1, to: $2) } }
     even(\.load, slack: 2 * Int(settings.busyLoad), percent: 25) { $0.moveLoad(from: $1, to: $2) }
     if isSettled { even(\.leaders, slack: settings.leadersSlack, percent: 4) { $0.moveLeader(from: $1, to: $2) } }
+  }
+
+  /// A nearly full disk gives up its largest replicas, to the emptiest ones that have room for them.
+  private mutating func shed(_ member: Member) {
+    while room > 0, let from = share(member), from.diskPercent >= settings.diskShedsFrom {
+      let targets = shares.filter { $0.node.state == .up }.sorted { $0.diskPercent < $1.diskPercent }
+      let moves = targets.compactMap { to in movable(from: from, to: to, near: .max).map { (shard: $0, to: to) } }
+      guard let (i, to) = moves.first(where: { shards[$0.shard].storedBytes > 0 }) else { return }
+      decide(
+        i, .move(voters: voters(i, from, to)),
+        "the disk of \(member) is \(from.diskPercent) % full, that of \(to.member) \(to.diskPercent) %")
+    }
   }
 
   /// Tries `move` between two nodes that are more than `slack` apart, one of them more than `percent` from the mean: the furthest first,
@@ -42,6 +55,7 @@ extension Scheduler {
     }
     return shards.indices.filter { i in
       shards[i].voters.contains(from.member) && !shards[i].voters.contains(to.member) && isRested(i)
+        && hasRoom(to, for: shards[i].storedBytes)
         && (from.node.labels.isBeside(to.node.labels) || spread(voters(i, from, to)) >= spread(shards[i].voters))
     }.min { rank($0) < rank($1) }
   }

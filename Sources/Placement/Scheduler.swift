@@ -12,8 +12,21 @@ package struct Scheduler {
     var load = 0
     /// Weight of the moves to it.
     var arriving = 0
+    /// Bytes that moves will bring, and take away.
+    var bytesArriving = 0
+    var bytesLeaving = 0
 
     var member: Member { node.member }
+
+    /// Of its disk when what is leaving has left. What is arriving is partly in it already.
+    var diskPercent: Int { diskPercent(after: -bytesLeaving) }
+
+    /// At most, when all moves are done and one of `more` bytes. Pages may be half empty.
+    func diskPercent(with more: UInt64) -> Int { diskPercent(after: 2 * (bytesArriving + Int(more)) - bytesLeaving) }
+
+    private func diskPercent(after change: Int) -> Int {
+      node.disk.map { Int($0.percent) + change / (1 << Int($0.scale)) } ?? 0
+    }
   }
 
   let settings: PlacementSettings
@@ -54,7 +67,15 @@ package struct Scheduler {
   /// The replicas of a new table: the `turn`th one begins with the next node, so that many at once are spread too.
   package static func founders(_ count: Int, among nodes: [NodeView], turn: Int) -> [Member] {
     let rotated = nodes.indices.map { nodes[($0 + turn) % nodes.count] }
-    return Scheduler(nodes: rotated, shards: [], settings: PlacementSettings()).filled([], to: count, isEager: true)
+    return Scheduler(nodes: rotated, shards: [], settings: PlacementSettings()).filled(
+      [], to: count, bytes: 0, isEager: true)
+  }
+
+  /// Whether those of `voters` that are not among `nodes` can be done without now: others have room and take their place, or there are so few
+  /// nodes that the shard is to have fewer replicas.
+  package static func hasPlace(for voters: [Member], wanted: Int, among nodes: [NodeView]) -> Bool {
+    let able = nodes.count { voters.contains($0.member) || $0.state == .up || $0.state == .drained }
+    return able >= min(wanted, nodes.count, voters.count)
   }
 
   // MARK: The picture
@@ -72,11 +93,22 @@ package struct Scheduler {
 
   func takesMore(_ member: Member) -> Bool { share(member).map { $0.arriving < settings.movesPerNode } ?? false }
 
+  func hasRoom(_ share: Share, for bytes: UInt64) -> Bool { share.diskPercent(with: bytes) < settings.diskTakesUpTo }
+
+  private func wouldShed(_ share: Share, with bytes: UInt64) -> Bool {
+    share.diskPercent(with: bytes) >= settings.diskShedsFrom
+  }
+
   private mutating func count(_ shard: ShardView, _ sign: Int) {
-    for n in shares.indices where shard.voters.contains(shares[n].member) {
+    for n in shares.indices {
+      if shard.leaving.contains(shares[n].member) { shares[n].bytesLeaving += sign * Int(shard.storedBytes) }
+      guard shard.voters.contains(shares[n].member) else { continue }
       shares[n].replicas += sign
       shares[n].bytes += sign * Int(shard.bytes)
-      if shard.arriving.contains(shares[n].member) { shares[n].arriving += sign * (1 + Int(shard.bytes >> 22)) }
+      if shard.arriving.contains(shares[n].member) {
+        shares[n].arriving += sign * (1 + Int(shard.bytes >> 22))
+        shares[n].bytesArriving += sign * Int(shard.storedBytes)
+      }
       guard shard.leader == shares[n].member.node else { continue }
       shares[n].leaders += sign
       shares[n].load += sign * Int(shard.load)
@@ -87,7 +119,7 @@ package struct Scheduler {
     count(shards[i], -1)
     switch action {
     case .move(let voters):
-      (shards[i].arriving, shards[i].voters) = (voters.filter { !shards[i].voters.contains($0) }, voters)
+      shards[i].move(to: voters)
     case .lead(let member): shards[i].leader = member.node
     case .merge: shards[i + 1].hasJob = true
     case .split: break
@@ -104,7 +136,7 @@ package struct Scheduler {
     let shard = shards[i]
     let (lost, wanted) = (shard.voters.filter { state($0) == .dead }, min(shard.replicasWanted, shares.count))
     guard !lost.isEmpty || shard.voters.count != wanted || shard.isUnsettled else { return diversify(i) }
-    var goal = filled(shard.voters.filter { !lost.contains($0) }, to: wanted, isEager: false)
+    var goal = filled(shard.voters.filter { !lost.contains($0) }, to: wanted, bytes: shard.storedBytes, isEager: false)
     // A dead member that nobody can replace may yet return.
     goal += lost.filter { share($0) != nil }.prefix(max(0, wanted - goal.count))
     while goal.count > wanted, let spare = mostDispensable(of: goal) { goal.removeAll { $0 == spare } }
@@ -122,11 +154,14 @@ package struct Scheduler {
       reasons.isEmpty ? "a change of its members was left unfinished" : reasons.joined(separator: "; "))
   }
 
-  /// With the best nodes that answer; an eager caller takes others too.
-  private func filled(_ voters: [Member], to count: Int, isEager: Bool) -> [Member] {
+  /// With the best nodes that answer, for a shard of so many bytes; an eager caller takes others too.
+  private func filled(_ voters: [Member], to count: Int, bytes: UInt64, isEager: Bool) -> [Member] {
     var goal = voters
-    func rank(_ share: Share) -> (NodeView.State, Int, Int) {
-      (share.node.state, -spread(goal + [share.member]).score, share.replicas)
+    func rank(_ share: Share) -> (NodeView.State, Int, Int, Int, Int) {
+      (
+        share.node.state, wouldShed(share, with: bytes) ? 1 : 0, -spread(goal + [share.member]).score,
+        hasRoom(share, for: bytes) ? 0 : 1, share.replicas
+      )
     }
     while goal.count < count {
       let others = shares.filter { !goal.contains($0.member) && (isEager || $0.node.state < .down) }
@@ -148,8 +183,11 @@ package struct Scheduler {
     guard shares.count > voters.count, widest.zones > 1, isRested(i), spread(voters) < widest.limited(to: voters.count),
       let spare = mostDispensable(of: voters)
     else { return }
-    let goal = filled(voters.filter { $0 != spare }, to: voters.count, isEager: false)
-    guard spread(goal) > spread(voters), goal.allSatisfy(takesMore) else { return }
+    let goal = filled(voters.filter { $0 != spare }, to: voters.count, bytes: shards[i].storedBytes, isEager: false)
+    let new = goal.filter { !voters.contains($0) }.compactMap(share)
+    guard spread(goal) > spread(voters), goal.allSatisfy(takesMore),
+      new.allSatisfy({ !wouldShed($0, with: shards[i].storedBytes) })
+    else { return }
     decide(i, .move(voters: goal), "its replicas are in \(spread(voters)) and can be in \(spread(goal))")
   }
 

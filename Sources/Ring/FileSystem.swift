@@ -17,6 +17,13 @@ package enum FileSystem {
     return magic == temporaryFileSystem
   }
 
+  /// What a user other than root may still write there.
+  package static func freeBytes(_ path: String) throws(SystemError) -> UInt64 {
+    var disk = statvfs()
+    guard statvfs(path, &disk) == 0 else { throw SystemError("statvfs", path) }
+    return UInt64(disk.f_bavail) * UInt64(disk.f_frsize)
+  }
+
   /// TMPFS_MAGIC of linux/magic.h.
   private static let temporaryFileSystem: Int64 = 0x0102_1994
 

@@ -77,7 +77,7 @@ package final class Server {
   private static let turnReplicasMax = 144
   let startedAt: Instant
   private(set) var memoryBudget: MemoryBudget
-  private var measuresMemoryAt = Instant.zero
+  private var measuresAt = Instant.zero
   private var rest = RestWatch()
   var turns: UInt64 = 0
   private(set) var checkpoints = CheckpointTimes()
@@ -160,7 +160,7 @@ package final class Server {
     if phase != .opening { links.tick(now) }
     clients.sweep()
     if node.onlyCatchesUp != memory.isInBackground { memory.isInBackground.toggle() }
-    if now >= measuresMemoryAt { measureMemory() }
+    if now >= measuresAt { measureResources() }
     if now >= memory.preparesAt { memory.prepare(at: now) }
     if now >= node.nextDeadline { step(.tick) }
     takeEvents()
@@ -186,10 +186,11 @@ package final class Server {
   }
 
   /// Once a second, if there is a turn.
-  private func measureMemory() {
-    measuresMemoryAt = now + .seconds(1)
+  private func measureResources() {
+    measuresAt = now + .seconds(1)
     let budget = memoryBudget.bytes(pages: node.pageTableEntries)
     step(.memoryMeasured(MemoryStatus(resident: ProcessUsage.residentBytes(), budget: budget)))
+    if let free = try? FileSystem.freeBytes(directory.path) { step(.fileSystemMeasured(freeBytes: free)) }
     memory.expect(node.bytesToCopy)
     let counts = node.statistics
     let work =

@@ -12,6 +12,8 @@ private struct World {
   var nodes: [NodeView]
   var shards: [ShardView]
   var settings = PlacementSettings()
+  /// Bytes of each node's disk, if they say; rows take half as much again there.
+  var disks: [UInt64] = []
 
   init(nodes: UInt32, shards: UInt64) {
     self.nodes = (1...nodes).map { NodeView(members($0)[0]) }
@@ -20,11 +22,21 @@ private struct World {
 
   var decisions: [Decision] { Scheduler(nodes: nodes, shards: shards, settings: settings).decisions(countMax: 200) }
 
+  mutating func measureDisks() {
+    for (n, size) in disks.enumerated() {
+      let used = shards.filter { $0.voters.contains(nodes[n].member) }.reduce(0) {
+        $0 + ($1.bytes + $1.keptBytes) * 3 / 2
+      }
+      nodes[n].disk = DiskUse(used: used, free: size - min(size, used))
+    }
+  }
+
   /// Returns how many replicas have moved.
   @discardableResult
   mutating func comeToRest() -> Int {
     var moves = 0
     for _ in 0..<100 {
+      measureDisks()
       let taken = decisions
       if taken.isEmpty { return moves }
       for decision in taken {
@@ -135,6 +147,45 @@ private struct World {
     #expect(world.decisions.count == 3)
     world.nodes[3].state = .strained
     #expect(world.comeToRest() == 0)
+  }
+
+  @Test(arguments: 0..<40 as Range<UInt64>) func smallDisksAreRelievedAndGetNoMoreThanFits(seed: UInt64) {
+    var random = SeededRandom(seed: seed)
+    var world = World(nodes: 6, shards: 20 + random.below(60))
+    for i in world.shards.indices { world.shards[i].bytes = random.below(1 << (16 + random.below(11))) }
+    for i in stride(from: 0, to: world.shards.count, by: 5) { world.shards[i].keptBytes = random.below(1 << 26) }
+    let all = world.shards.reduce(0) { $0 + ($1.bytes + $1.keptBytes) * 3 / 2 }
+    world.disks = [all, 4 * all, 4 * all, all / (3 + random.below(20)), 4 * all, 4 * all]
+    world.measureDisks()
+    #expect(world.decisions.first?.reason.hasPrefix("the disk of n1 is 100 % full") == true)
+    world.comeToRest()
+    #expect(world.nodes.allSatisfy { $0.disk?.percent ?? 100 < 90 } && world.nodes[3].disk?.percent ?? 100 <= 80)
+  }
+
+  @Test func aNearlyFullDiskGetsAReplicaOnlyForWantOfAnother() {
+    var world = World(nodes: 5, shards: 1)
+    (world.nodes[2].state, world.nodes[3].disk) = (.dead, DiskUse(percent: 85, scale: 30))
+    #expect(world.decisions.map(\.action) == [.move(voters: members(1, 2, 5))])
+    #expect(Scheduler.founders(3, among: world.nodes, turn: 3) == members(1, 2, 5))
+    world.nodes.removeLast()
+    #expect(world.decisions.map(\.action) == [.move(voters: members(1, 2, 4))])
+  }
+
+  @Test func aZoneKeepsItsReplicasUntilItsDiskWouldGiveThemUp() {
+    var world = World(nodes: 4, shards: 0)
+    for (n, zone) in ["a", "a", "b", "c"].enumerated() { world.nodes[n].labels.zone = zone }
+    for (percent, founders) in [(UInt8(85), members(1, 3, 4)), (90, members(1, 2, 3))] {
+      world.nodes[3].disk = DiskUse(percent: percent, scale: 30)
+      #expect(Scheduler.founders(3, among: world.nodes, turn: 0) == founders)
+    }
+  }
+
+  @Test func whatIsStillArrivingIsNoReasonToGiveReplicasUp() {
+    var world = World(nodes: 4, shards: 2)
+    (world.shards[0].bytes, world.shards[1].bytes, world.shards[1].hasJob) = (1 << 20, 9 << 20, true)
+    world.shards[1].arriving = members(1)
+    world.nodes[0].disk = DiskUse(percent: 73, scale: 20)
+    #expect(!world.decisions.contains { $0.reason.contains("disk") })
   }
 
   @Test func busyShardsAreLedApartAndOneAloneStays() {

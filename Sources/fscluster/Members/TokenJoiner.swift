@@ -66,14 +66,12 @@ struct TokenJoiner {
         next: "Name another one; a join that has begun there goes on with its own token.")
     }
     let place = FileSystem.exists(path) ? path : FileSystem.parent(of: path)
-    var disk = statvfs()
-    guard statvfs(place, &disk) == 0, access(place, W_OK) == 0 else {
+    guard let free = try? FileSystem.freeBytes(place), access(place, W_OK) == 0 else {
       throw .usage("\(place) cannot be written to: \(String(cString: strerror(errno)))")
     }
     guard (try? FileSystem.isInMemory(place)) != true else {
       throw .usage("\(place) is in memory, where nothing is durable", next: "Name a directory on a disk.")
     }
-    let free = UInt64(disk.f_bavail) * UInt64(disk.f_frsize)
     guard free >= Self.diskBytesMin else {
       throw .usage(
         "\(place) has \(Humane.bytes(free)) free",
