@@ -14,10 +14,14 @@ import Testing
     _ = try world.elect()
   }
 
-  private func create(_ name: String, at machine: Int = 0) {
+  private func creation(_ name: String) -> Operation {
     let text =
       #"{"name":"\#(name)","columns":[{"name":"k","type":"text"},{"name":"v","type":"int64"}],"primary_key":["k"]}"#
-    let id = world.request(world.machines[machine], .createTable(body: Array(text.utf8)))
+    return .createTable(body: Array(text.utf8))
+  }
+
+  private func create(_ name: String, at machine: Int = 0) {
+    let id = world.request(world.machines[machine], creation(name))
     world.pass(.milliseconds(50))
     #expect(world.reply(id)?.status == 201)
   }
@@ -54,6 +58,18 @@ import Testing
     let asked = world.machines.map { world.request($0, Harness.put(1)) }
     world.pass(.milliseconds(500))
     #expect(asked.allSatisfy { world.reply($0)?.problem?.code == .tableNotFound })
+  }
+
+  @Test func aHundredTablesAreCreatedAtOnceAndDroppedAtOnce() {
+    func all(_ operation: (String) -> Operation) -> [UInt16?] {
+      let asked = (0..<100).map { world.begin(world.machines[$0 % 3], operation("t\($0)")) }
+      world.pass(.seconds(1))
+      return asked.map { world.reply($0)?.status }
+    }
+    #expect(all(creation).allSatisfy { $0 == 201 })
+    #expect(world.machines.allSatisfy { $0.node.shards.count == 101 })
+    #expect(all(Operation.dropTable).allSatisfy { $0 == 204 })
+    #expect(world.machines.allSatisfy { $0.node.shards == [Node.systemShard] })
   }
 
   @Test func aTableCanBeUsedEverywhereOnceItIsCreated() {
