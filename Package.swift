@@ -85,7 +85,10 @@ let package = Package(
     // assemble
     target(
       "Server",
-      ["Primitives", "Node", "Journal", "Store", "Tables", "Ring", "Transport", "Sealing", deque, yams, logging], hot
+      [
+        "Primitives", "Node", "Placement", "Journal", "Store", "Tables", "Ring", "Transport", "Sealing", deque, yams,
+        logging,
+      ], hot
     ),
     target("FileStoreClient", ["Primitives", "Tables", "Ring", "Transport"]),
     target("Simulator", ["Primitives", "Node", "Raft", "Journal", "Store", "Tables", "Checkers"], hot),

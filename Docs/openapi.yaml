@@ -88,8 +88,8 @@ components:
         code:
           type: string
           enum: [invalid-json, invalid-key, invalid-row, invalid-argument, unknown-column, type-mismatch, unauthenticated, forbidden,
-                 not-found, table-not-found, row-not-found, node-not-found, method-not-allowed, table-exists, cross-shard, conflict,
-                 node-in-use, snapshot-too-old, condition-failed, too-large, unsupported-type, wrong-node, idempotency-mismatch, overloaded,
+                 not-found, table-not-found, row-not-found, node-not-found, job-not-found, method-not-allowed, table-exists, cross-shard,
+                 conflict, node-in-use, snapshot-too-old, condition-failed, too-large, unsupported-type, wrong-node, idempotency-mismatch, overloaded,
                  internal, not-supported, no-quorum, not-ready, disk-full, draining, outcome-unknown, deadline-exceeded]
         retry:
           type: string
@@ -537,7 +537,8 @@ paths:
                   nodes: {type: array, items: {$ref: "#/components/schemas/Node"}}
                   change:
                     type: [object, "null"]
-                    properties: {state: {enum: [learning, joint, tables]}, voters: {type: array, items: *text}, tables_left: *count}
+                    properties:
+                      {state: {enum: [learning, joint, tables]}, voters: {type: array, items: *text}, tables_left: *count, obstacle: *text}
 
   /v1/nodes/{node}:
     parameters: [{name: node, in: path, required: true, schema: *node, example: n4}, *timeout, *route]

@@ -78,7 +78,7 @@ extension Node {
 
   private func knownJob(_ id: UInt64) throws(Problem) -> Job {
     guard let job = system.machine.catalog.job(id) else {
-      throw Problem(.notFound, "There is no job \(id), or no more: GET /v1/jobs lists them.")
+      throw Problem(.jobNotFound, "There is no job \(id), or no more: GET /v1/jobs lists them.")
     }
     return job
   }
@@ -139,7 +139,7 @@ extension Job {
 }
 
 extension NodeView.State {
-  fileprivate var text: String {
+  var text: String {
     switch self {
     case .up: "up"
     case .strained: "short of room, slow or stopping"

@@ -36,6 +36,8 @@ extension Node {
       } catch { finish(handle, Reply(error)) }
     case .join(let token, let step):
       do throws(Problem) { try planJoin(token, step, handle) } catch { finish(handle, Reply(error)) }
+    case .setNode(let record) where !record.isRemoved && system.machine.catalog.node(record.node)?.isRemoved == true:
+      finish(handle, Reply(Problem(.nodeInUse, "\(record.node) was removed, and no name comes again: take another.")))
     case .removeNode(let node):
       guard let problem = refusesRemoval(replica, of: node) else { return false }
       finish(handle, Reply(problem))
@@ -47,7 +49,11 @@ extension Node {
   func changeMembers(_ replica: Replica, _ handle: RequestHandle, _ change: NodesChange) {
     do throws(Problem) {
       let (before, wanted) = (replica.raft.configuration.voters, try memberChange(replica, change))
-      if case .voters(let goal) = wanted { try checkCanDoWithout(before.filter { !goal.contains($0) }) }
+      if case .voters(let goal) = wanted {
+        let leaving = before.filter { !goal.contains($0) }
+        try checkCanDoWithout(leaving)
+        try checkPlaces(for: leaving, among: goal)
+      }
       try append(replica, wanted, for: handle)
       recordLeaving(replica, before, wanted)
     } catch { finish(handle, Reply(error)) }
@@ -84,6 +90,34 @@ extension Node {
       .conflict,
       "\(stuck.count) shards cannot be moved off \(leaving) now, among them \(stuck.prefix(10).map(\.id.rawValue)): they have no leader, "
         + "or are being split. Repeat it in a moment; `fscluster status` and `fscluster jobs` say more.")
+  }
+
+  /// A silent node may go in any case: its replicas serve nobody, and of two such nodes neither could be the first.
+  private func checkPlaces(for leaving: [Member], among goal: [Member]) throws(Problem) {
+    let views = nodeViews
+    let answering = views.filter { leaving.contains($0.member) && $0.state < .down }.map(\.member)
+    // Who joins is a voter only when it answers.
+    let staying = goal.map { member in views.first { $0.member == member } ?? NodeView(member) }
+    // Without a majority it is refused for that.
+    guard staying.count(where: { $0.state < .down }) > goal.count / 2,
+      let lack = lackOfPlaces(among: staying, for: answering.contains)
+    else { return }
+    throw Problem(.conflict, "\(lack). Mend that, remove a silent node first, or add one. Nothing was changed.")
+  }
+
+  /// In words, the shards with a replica that `isLeaving` and that none of `nodes` can take now; nil when there are none.
+  func lackOfPlaces(among nodes: [NodeView], for isLeaving: (Member) -> Bool) -> String? {
+    let catalog = system.machine.catalog
+    let stuck = catalog.servingShards.filter { record in
+      guard let voters = replica(record.id)?.members.voters, voters.contains(where: isLeaving),
+        let table = catalog.table(record.table)
+      else { return false }
+      return !Scheduler.hasPlace(for: voters, wanted: Int(table.description.replicas), among: nodes)
+    }
+    guard !stuck.isEmpty else { return nil }
+    let unfit = nodes.filter { $0.state != .up && $0.state != .drained }.map { "\($0.member.node) is \($0.state.text)" }
+    return "No node can take the replicas of \(stuck.count) shards, among them \(stuck.prefix(10).map(\.id.rawValue)): "
+      + unfit.joined(separator: "; ")
   }
 
   /// The first replicas of a table: nodes that are members whether a change under way ends or is given up. One that leaves may never
@@ -303,13 +337,16 @@ extension Configuration {
 
   /// The change under way: how far it is, and the voters that are to be. Nil without one.
   ///
-  /// - Parameter following: so many shards have replicas on nodes that have left, or too few.
-  func changeJSON(following: Int = 0) -> [UInt8]? {
+  /// - Parameters:
+  ///   - following: so many shards have replicas on nodes that have left, or too few.
+  ///   - obstacle: why some of them stay there.
+  func changeJSON(following: Int = 0, obstacle: String? = nil) -> [UInt8]? {
     guard !isSettled || following > 0 else { return nil }
     var json = JSONObjectWriter()
     json.add("state", isSettled ? "tables" : outgoing.isEmpty ? "learning" : "joint")
     json.add("voters", (outgoing.isEmpty && !isSettled ? goal : voters).map { $0.node.description })
     if isSettled { json.add("tables_left", UInt64(following)) }
+    if isSettled, let obstacle { json.add("obstacle", obstacle) }
     return json.finish()
   }
 }

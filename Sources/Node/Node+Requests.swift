@@ -135,7 +135,7 @@ extension Node {
     case .steer(replica.shard, .place(let voters)) where replica !== system:
       place(replica, on: voters)
       return finish(handle, Reply(status: 202))
-    case .changeMembers, .removeNode, .job, .join: return planMembers(replica, handle, request)
+    case .changeMembers, .setNode, .removeNode, .job, .join: return planMembers(replica, handle, request)
     // What this leader does not know yet is not held.
     case .pinSnapshot where !request.isPrepared: return read(replica, handle)
     default: break

@@ -208,10 +208,23 @@ struct ClusterView {
   private var limits: [String] {
     var limits = heard.flatMap(\.limits)
     for (node, address) in directory.addresses where !heard.contains(where: { $0.node == node }) {
-      limits.append("\(node) at \(address) does not answer")
+      limits.append("\(node) at \(address) does not answer\(repair(of: node))")
     }
     if leader == nil { limits.append("no leader is followed by a majority of the nodes") }
     return limits + tablesWithoutLeader
+  }
+
+  /// What becomes of a silent node's replicas; nothing, where no other member could take one, or there is no majority to copy from.
+  private func repair(of silent: NodeID) -> String {
+    let up = heard.filter { $0.state == "up" && voters.contains($0.node) }.map(\.node)
+    let count = node.replicas.count { replica in
+      let holders = replica.members.voters.map(\.node)
+      return holders.contains(silent) && !up.allSatisfy(holders.contains)
+        && holders.count(where: up.contains) > holders.count / 2
+    }
+    guard count > 0, voters.contains(silent) else { return "" }
+    let seconds = settings.placement.deadAfter.wholeMilliseconds / 1000
+    return "; \(count) of its replicas are made anew on others when it has been silent for \(seconds) s (dead-after)"
   }
 
   /// Some of them by name.
@@ -241,7 +254,8 @@ struct ClusterView {
   func nodesJSON() -> [UInt8] {
     var json = JSONObjectWriter()
     json.add("nodes", directory.addresses.map { nodeJSON($0.node, $0.address) })
-    if let change = configuration.changeJSON(following: following) {
+    let obstacle = following == 0 ? nil : node.lackOfPlaces(among: node.nodeViews) { !configuration.contains($0) }
+    if let change = configuration.changeJSON(following: following, obstacle: obstacle) {
       json.add("change", json: change)
     } else {
       json.add("change", nil)

@@ -20,6 +20,7 @@ package enum ErrorCode: UInt8, CaseIterable, Sendable {
   case crossShard
   case idempotencyMismatch
   case nodeInUse
+  case jobNotFound
 
   package var name: String {
     switch self {
@@ -55,6 +56,7 @@ package enum ErrorCode: UInt8, CaseIterable, Sendable {
     case .crossShard: "cross-shard"
     case .idempotencyMismatch: "idempotency-mismatch"
     case .nodeInUse: "node-in-use"
+    case .jobNotFound: "job-not-found"
     }
   }
 
@@ -64,7 +66,7 @@ package enum ErrorCode: UInt8, CaseIterable, Sendable {
     case .invalidJSON, .invalidKey, .invalidRow, .invalidArgument, .unknownColumn, .typeMismatch: 400
     case .unauthenticated: 401
     case .forbidden: 403
-    case .notFound, .tableNotFound, .rowNotFound, .nodeNotFound: 404
+    case .notFound, .tableNotFound, .rowNotFound, .nodeNotFound, .jobNotFound: 404
     case .methodNotAllowed: 405
     case .tableExists, .conflict, .crossShard, .nodeInUse: 409
     case .snapshotTooOld: 410
@@ -95,6 +97,7 @@ package enum ErrorCode: UInt8, CaseIterable, Sendable {
     case .tableNotFound: "There is no such table"
     case .rowNotFound: "There is no such row"
     case .nodeNotFound: "There is no such node"
+    case .jobNotFound: "There is no such job"
     case .methodNotAllowed: "The method does not apply to this path"
     case .tooLarge: "A limit was exceeded"
     case .unsupportedType: "The content type is not supported"

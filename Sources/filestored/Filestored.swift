@@ -42,6 +42,7 @@ struct Filestored: ParsableCommand {
   @Option(help: "Lead shards rather than nodes without this: on or off.") var preferLeading: String?
   @Option(help: "Nodes of one zone may fail together: replicas are spread over zones.") var zone: String?
   @Option(help: "Split, merge and spread shards unasked: on or off.") var balance: String?
+  @Option(help: "The replicas of a node that is silent for so long are made anew: 5m.") var deadAfter: String?
   @Option(help: "Fault injection, for tests: on or off.") var faults: String?
   @Option(help: "Plain text, on loopback only: on or off.") var insecure: String?
   @Option(help: "Level of the log (debug, info, warning, error), or LEVEL:FILE.") var log: String?
@@ -58,7 +59,7 @@ struct Filestored: ParsableCommand {
       (.leases, leases), (.busyPoll, busyPoll), (.historyRetention, historyRetention), (.scrubEvery, scrubEvery),
       (.diskLimit, diskLimit), (.encryptionKeyFile, encryptionKeyFile), (.faults, faults), (.insecure, insecure),
       (.datacenter, datacenter), (.zone, zone), (.preferLeading, preferLeading), (.balance, balance), (.log, log),
-      (.catchUpRate, catchUpRate),
+      (.catchUpRate, catchUpRate), (.deadAfter, deadAfter),
     ]
     return given.compactMap { setting, text in text.map { (setting, $0) } }
   }

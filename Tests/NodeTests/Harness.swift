@@ -2,6 +2,7 @@
 // and time stands still unless a test moves it.
 
 import Journal
+import Placement
 import Primitives
 import Raft
 import Store
@@ -125,6 +126,7 @@ final class Harness {
     var cacheBytesMax = RaftSettings().cacheBytesMax
     var appendBytesMax = RaftSettings().appendBytesMax
     var waitingBytesMax = JournalSettings().waitingBytesMax
+    var placement = PlacementSettings()
     /// By node.
     var pagesMax: (UInt32) -> UInt32 = { _ in 2048 }
   }
@@ -160,7 +162,7 @@ final class Harness {
     store.growPages = 64
     var settings = settings(identity.node.rawValue, of: count, limits)
     settings.historyRetention = retention
-    settings.scrubEvery = room.scrubEvery
+    (settings.scrubEvery, settings.placement) = (room.scrubEvery, room.placement)
     (settings.raft.cacheBytesMax, settings.raft.appendBytesMax) = (room.cacheBytesMax, room.appendBytesMax)
     var boots = files.boots
     let node = try Node.open(

@@ -93,7 +93,10 @@ import Testing
     try set(record(number, "\(other.identity.node)", isRemoved: true), world, by: leader)
     world.pass(.seconds(1))
     let applied = other.node.rows.appliedIndex
-    try set(record(number, "elsewhere:1"), world, by: leader)
+    // No request brings it back; an older catalog can, after a lost majority.
+    try leader.node.commands.setNode(record(number, "elsewhere:1"))
+    leader.node.batchOwn(leader.node.system)
+    world.pass(.milliseconds(200))
     #expect(!leader.node.isLinkOpen(other.identity.node), "until the driver says so")
     for (machine, peer) in [(leader, other), (other, leader)] {
       world.tell(machine, .linkClosed(peer.identity.node))
@@ -133,8 +136,8 @@ import Testing
     #expect(world.machines[0].node.peers.map(\.node) == [NodeID(2)])
   }
 
-  /// The directory of data counts, not the number: a new one under it is no removed node, though it applies the old one's end.
-  @Test func aNumberThatIsUsedAgainIsNotRemoved() throws {
+  /// A node is removed with its directory of data, and its number for good.
+  @Test func aRemovedNumberDoesNotReturn() throws {
     let world = try Harness(1)
     let leader = try world.elect()
     let former = NodeRecord(node: NodeID(1), incarnation: Incarnation(1), address: "n1", isRemoved: true)
@@ -142,7 +145,10 @@ import Testing
     #expect(!leader.node.nodeDirectory.isThisRemoved)
     try set(record(1, "n1", isRemoved: true), world, by: leader)
     #expect(leader.node.nodeDirectory.isThisRemoved && addresses(leader).isEmpty)
-    try set(record(1, "n1"), world, by: leader)
-    #expect(!leader.node.nodeDirectory.isThisRemoved && addresses(leader) == ["n1=n1"])
+    for incarnation: UInt64 in [17, 18] {
+      let again = NodeRecord(node: NodeID(1), incarnation: Incarnation(incarnation), address: "n1")
+      #expect(world.reply(world.request(leader, .setNode(again)))?.problem?.code == .nodeInUse)
+    }
+    #expect(leader.node.nodeDirectory.isThisRemoved && addresses(leader).isEmpty)
   }
 }

@@ -8,11 +8,16 @@ import Testing
 
 /// Splits, merges and moves of a table whose keys are numbers.
 @Suite struct ShardTests {
-  private final class World {
+  final class World {
     let harness: Harness
 
-    init(nodes: Int = 3, replicas: Int = 3, retention: Nanoseconds = .zero, more: String = "") throws {
-      harness = try Harness(nodes, room: Harness.Room(frames: 4096, pagesMax: { _ in 8192 }), retention: retention)
+    init(
+      nodes: Int = 3, replicas: Int = 3, retention: Nanoseconds = .zero, more: String = "",
+      adjust: (inout Harness.Room) -> Void = { _ in }
+    ) throws {
+      var room = Harness.Room(frames: 4096, pagesMax: { _ in 8192 })
+      adjust(&room)
+      harness = try Harness(nodes, room: room, retention: retention)
       _ = try harness.elect()
       harness.pass(.seconds(1))
       let columns = #"[{"name":"k","type":"int64"},{"name":"v","type":"text"}]"#
@@ -234,7 +239,7 @@ import Testing
     let (shard, members) = (ShardID(101), Harness.founders(3))
     let report = ShardReport(
       shard: shard, term: Term(2), configuration: members, configurationIndex: LogIndex(3), isCommitted: true, bytes: 4,
-      load: 5, epoch: 6, hasHotKey: true, splitKey: [7])
+      load: 5, keptBytes: 8, epoch: 6, hasHotKey: true, splitKey: [7])
     let steps: [Reshape.Step] = [.fence, .freeze, .split(at: [1], into: shard), .absorb([2])]
     let orders: [ShardOrder] = [
       .hold(milliseconds: 1, epoch: 2), .close, .place(members.voters), .piece(from: [3]), .confirmSaved,
@@ -247,7 +252,8 @@ import Testing
     ]
     let forwards = operations.map { PeerMessage.forward(shard, id: 1, remaining: .zero, $0) }
     let reports = [NodeLabels(zone: "a"), NodeLabels(datacenter: "b", zone: "a", prefersLeading: true)].map {
-      PeerMessage.report(NodeReport(labels: $0, isStrained: true, shards: [report, report]))
+      PeerMessage.report(
+        NodeReport(labels: $0, isStrained: true, disk: DiskUse(used: 1, free: 0), shards: [report, report]))
     }
     for message in forwards + reports {
       var writer = ByteWriter()
@@ -266,7 +272,7 @@ import Testing
       (.split(Harness.rows, at: "ten"), .invalidKey), (.split(Node.systemShard, at: "1"), .notFound),
       (.merge(ShardID(101)), .invalidArgument),
       (.move(Harness.rows, from: NodeID(1), to: NodeID(2)), .invalidArgument), (.drain(NodeID(9)), .nodeNotFound),
-      (.cancel(job: 1), .invalidArgument), (.cancel(job: 2), .notFound),
+      (.cancel(job: 1), .invalidArgument), (.cancel(job: 2), .jobNotFound),
     ]
     for (order, code) in orders {
       for node in 0..<2 { #expect(try world.ask(.job(order), at: node).problem?.code == code, "\(order)") }

@@ -98,7 +98,7 @@ import Transport
     #expect(try world.client.ask(.get, "/v1/nodes").text.contains(":\(world.cluster.ports[2])\""))
   }
 
-  @Test func aRemovedNodeIsNeitherLinkedToNorHeardAndMayComeBack() throws {
+  @Test func aRemovedNodeIsNeitherLinkedToNorHeard() throws {
     let world = try World()
     let address = "127.0.0.1:\(world.cluster.ports[2])"
     try world.set(address)
@@ -112,9 +112,6 @@ import Transport
       #expect(world.cluster.node(node).lines.contains("it was removed from the cluster"))
     }
     #expect(try !world.client.ask(.get, "/v1/nodes").text.contains(address))
-    try world.set(address)
-    try #require(world.client.waitUntilReady(3), "\(world.cluster.node(3).lines)")
-    for node in [1, 2] { #expect(try waitUntil { try world.isOpen(3, from: node) == true }) }
   }
 
   @Test func aNodeWithAnotherAddressIsDialledThere() throws {

@@ -190,6 +190,12 @@ private func lines(_ yaml: String, environment: [(String, String)] = []) -> [Str
     #expect(found.count == 1 && found[0].contains("from 1MiB/s to 16GiB/s"), "\(found)")
   }
 
+  @Test(arguments: ["4s", "169h", "5", "off"])
+  func aWrongTimeUntilANodeIsDeadIsRefused(text: String) {
+    let found = lines(good + "\ndead-after: \(text)")
+    #expect(found.count == 1 && found[0].contains("from 5s to 168h"), "\(found)")
+  }
+
   @Test(arguments: ["0s", "8761h", "5", "on", "7d"])
   func aWrongTimeOfScrubbingIsRefused(text: String) {
     let found = lines(good + "\nscrub-every: \(text)")

@@ -24,7 +24,6 @@ deadline-exceeded""".split()
 NOT_MET = {
     "internal": "always a bug",
     "stale-route": "nodes route again by themselves",
-    "job-not-found": "an unknown job is not-found",
     "transaction-not-found": "no transactions yet", "transaction-expired": "no transactions yet",
     "deadlock": "no transactions yet", "write-conflict": "no transactions yet",
 }

@@ -1,9 +1,10 @@
-"""A node joins by a token, from a directory that has nothing of the cluster."""
+"""A node joins by a token, from a directory that has nothing of the cluster; nodes leave."""
 
 import base64
 import json
 import os
 import pathlib
+import re
 import subprocess
 import time
 import unittest
@@ -131,3 +132,58 @@ class Joining(unittest.TestCase):
         body = self.enrolment(cluster, "127.0.0.9:2")
         self.assertEqual(cluster.ask("POST", "/v1/join", body, token=self.token(of=cluster)).code, "forbidden")
         self.assertEqual(cluster.ask("POST", "/v1/join", body, token=self.token("--host", "127.0.0.9", of=cluster)).status, 204)
+
+
+class Leaving(unittest.TestCase):
+    """Four nodes and a table on three of them."""
+
+    def setUp(self):
+        cluster = self.cluster = Cluster("leave")
+        self.addCleanup(cluster.destroy, keep=bool(os.environ.get("FS_KEEP")))
+        self.addCleanup(fscluster, "stop", "--force", "--directory", cluster.path)
+        settings = {"FILESTORED_BALANCE": "off", "FILESTORED_DEAD_AFTER": "5s", "FILESTORED_FAULTS": "on"}
+        cluster.settings = {node: settings for node in (1, 2, 3, 4)}
+        cluster.start()
+        cluster.wait_ready()
+        cluster.ask("POST", "/v1/tables", {"name": "t", "columns": [{"name": "k", "type": "text"}], "primary_key": ["k"]})
+        cluster.ask("PUT", "/v1/tables/t/rows/before", {})
+        cluster.start(cluster.prepare())
+        cluster.wait(lambda: cluster.ask("GET", "/v1/nodes").json["nodes"][-1]["state"] == "up", "n4 answers")
+        self.command(0, "join")
+
+    def command(self, code, *arguments):
+        done = fscluster(*arguments, "--directory", self.cluster.path)
+        self.assertEqual(done.returncode, code, done.stdout + done.stderr)
+        return done.stdout + done.stderr
+
+    def holders(self):
+        [shard] = self.cluster.ask("GET", "/v1/shards?table=t", node=2).json["shards"]
+        return [replica["node"] for replica in shard["replicas"] if replica["role"] == "voter"]
+
+    def test_a_dead_node_is_announced_and_repaired(self):
+        self.cluster.kill(3)
+        self.cluster.wait(lambda: "silent for 5 s (dead-after)" in self.command(3, "status"), "the repair is announced", 4)
+        self.cluster.wait(lambda: self.holders() == ["n1", "n2", "n4"], "n4 has the table")
+
+    def test_a_removal_that_finds_no_place_says_so_and_goes_on_when_that_is_mended(self):
+        self.cluster.kill(4)
+        self.assertIn("are away: [100]", self.command(0, "remove", "n1", "--plan"))
+        time.sleep(1)
+        self.assertIn("[100]: n4 is silent", self.cluster.ask("POST", "/v1/members", {"remove": "n1"}).json["detail"])
+        # It answers, and its copy does not get to its disk before it dies.
+        self.cluster.start(4)
+        self.cluster.wait_ready(4)
+        self.assertEqual(self.cluster.ask("PUT", "/v1/faults", {"disk_delay": "60000ms"}, node=4).status, 204)
+        self.cluster.wait(lambda: self.cluster.ask("POST", "/v1/members", {"remove": "n1"}).status == 202, "it is taken")
+        self.cluster.wait(lambda: self.cluster.member(1, ask=2) is None, "it is decided")
+        self.cluster.kill(4)
+        self.assertIn("[100]: n4 is silent", self.command(1, "remove", "n1", "--timeout", "2s"))
+        self.assertIn("[100]: n4 is silent", self.command(0, "members"))
+        waiting = subprocess.Popen([FSCLUSTER, "remove", "n1", "--directory", self.cluster.path], stdout=subprocess.DEVNULL,
+                                   stderr=subprocess.DEVNULL)
+        self.addCleanup(waiting.kill)
+        self.command(0, "remove", "n4", "--yes")
+        self.assertEqual(waiting.wait(60), 0)
+        self.assertEqual(self.holders(), ["n2", "n3"])
+        self.assertEqual(re.findall(r"\bn\d\b", pathlib.Path(self.cluster.path, "cluster.yaml").read_text()), ["n2", "n3"])
+        self.assertEqual(self.cluster.ask("GET", "/v1/tables/t/rows/before", node=3).status, 200)

@@ -1,9 +1,11 @@
 """Tables of several shards, and the jobs that make them."""
 
+import concurrent.futures
 import json
 import os
 import pathlib
 import subprocess
+import threading
 import time
 import unittest
 
@@ -132,6 +134,51 @@ class S1_Shards(unittest.TestCase):
         self.cluster.wait(
             lambda: self.expect(421, "GET", f"{PATH}/80", headers=direct, code="wrong-node").json["leader"] == "n2", "n1 names n2", 5)
         self.assertEqual(self.get(f"{PATH}/80", direct, node=2), ROWS[20])
+
+    def test_a_route_from_before_ten_splits_is_mended_in_one_step(self):
+        direct = {"fs-route": "direct"}
+        self.split(*CUTS)
+        leaders = ["n1", "n2", "n3"] * 4
+        self.cluster.wait(lambda: [one["leader"] for one in self.get("/v1/shards?table=t")["shards"]] == leaders[:11], "n1 knows all")
+        for row in ROWS:
+            leader, path = leaders[sum(cut <= row["k"] for cut in CUTS)], f"{PATH}/{row['k']}"
+            if leader != "n1":
+                self.assertEqual(self.expect(421, "PUT", path, {"v": "lost"}, direct, code="wrong-node").json["leader"], leader)
+            self.assertEqual(self.get(path, direct, node=int(leader[1])), row)
+
+    def test_a_snapshot_shows_one_moment_of_shards_that_are_being_written(self):
+        """The writer counts in one shard, then in another with another leader: the second is never ahead, nor two behind."""
+        self.split(20, 50)
+        is_over = threading.Event()
+
+        def write():
+            count = 0
+            while not is_over.is_set():
+                count += 1
+                for key in (40, 80):
+                    self.expect(200, "PUT", f"{PATH}/{key}", {"v": str(count)})
+
+        def look(number):
+            snapshot = self.expect(201, "POST", "/v1/snapshots", {"keep": "1m"}, node=NODES[number % 3]).json["snapshot"]
+            past = {"fs-read": f"snapshot={snapshot}"}
+            first = self.get(f"{PATH}/40", past)
+            time.sleep(0.1)
+            second = self.get(f"{PATH}/80", past)
+            self.assertEqual(self.expect(200, "POST", "/v1/lookup", {"table": "t", "keys": [40, 80]}, past).json["rows"], [first, second])
+            self.expect(204, "DELETE", f"/v1/snapshots/{snapshot}")
+            return int(first["v"]), int(second["v"])
+
+        for key in (40, 80):
+            self.expect(200, "PUT", f"{PATH}/{key}", {"v": "0"})
+        with concurrent.futures.ThreadPoolExecutor(1) as pool:
+            writer = pool.submit(write)
+            try:
+                seen = [look(number) for number in range(20)]
+            finally:
+                is_over.set()
+            writer.result()
+        self.assertLessEqual({first - second for first, second in seen}, {0, 1}, seen)
+        self.assertGreater(len(set(seen)), 10)
 
     def test_a_batch_over_two_shards_does_nothing(self):
         self.split(50)
@@ -266,6 +313,6 @@ class S1_Shards(unittest.TestCase):
             with self.subTest(path=path, body=body):
                 self.expect(status, "POST", f"/v1/{path}", body, code=code)
         for method in ("GET", "DELETE"):
-            self.expect(404, method, "/v1/jobs/99999", code="not-found")
+            self.expect(404, method, "/v1/jobs/99999", code="job-not-found")
         self.expect(405, "GET", f"/v1/shards/{left}/merge", code="method-not-allowed")
         self.assertEqual(self.ids(), [left, right])

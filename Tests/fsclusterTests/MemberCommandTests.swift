@@ -91,6 +91,28 @@ import Testing
     #expect(sound.error == nil && sound.text.contains("it is to join, and knows of no members yet"), "\(sound)")
   }
 
+  @Test func threeNodesBecomeOneAndThatGrowsAgain() throws {
+    let cluster = try started()
+    defer { end(cluster) }
+    let here = ["--directory", cluster.directory]
+    let file = try cluster.file("t.ndjson", (0..<50).map { "{\"id\":\($0)}\n" }.joined())
+    #expect(try run(Import.self, ["t", file, "--create", "--key", "id"] + here).error == nil)
+    let unasked = try run(Remove.self, ["n1"] + here).error
+    #expect(unasked?.outcome == .usage && unasked?.next?.contains("--yes") == true)
+    #expect(try voters(cluster, avoiding: "n1") == ["n1", "n2", "n3"])
+    for gone in ["n1", "n2"] { #expect(try run(Remove.self, [gone, "--yes"] + here).error == nil) }
+    for last in [try run(Remove.self, ["n3", "--yes"] + here), try run(Replace.self, ["n3"] + here)] {
+      #expect(last.error?.outcome == .usage && last.error?.message.hasPrefix("n3 is the only member") == true)
+    }
+    #expect(try run(Join.self, here + ["--name", "n1"]).error?.message == "n1 was removed, and no name comes again")
+    #expect(try run(Join.self, here).error == nil)
+    #expect(try run(Remove.self, ["n3", "--yes"] + here).error == nil)
+    #expect(try run(Join.self, here).error == nil)
+    #expect(try voters(cluster, avoiding: "n3") == ["n4", "n5"])
+    #expect(try run(Export.self, ["t", file + ".out"] + here).error == nil)
+    #expect(FileManager.default.contentsEqual(atPath: file, andPath: file + ".out"))
+  }
+
   @Test func aChangeIsShownWaitedForGivenUpAndBegunAgain() throws {
     let cluster = try started()
     defer { end(cluster) }
@@ -114,7 +136,7 @@ import Testing
     #expect(try run(Status.self, here).text.contains("A change of members is under way"))
     #expect(try run(MembersCommand.self, here + ["--json"]).text.contains("\"state\":\"learning\""))
     #expect(try run(Remove.self, ["n4"] + here).error?.message == "n4 is joining just now")
-    let busy = try run(Remove.self, ["n2"] + here)
+    let busy = try run(Remove.self, ["n2", "--yes"] + here)
     #expect(busy.error?.message.hasPrefix("another change of members is under way") == true, "\(busy)")
     let other = try run(Join.self, here + ["--name", "n5"])
     #expect(other.error?.message.hasPrefix("another change of members is under way") == true, "\(other)")
@@ -290,11 +312,13 @@ private final class RowWriter: Sendable {
     let nodes = [node("n1", "voter"), node("n2", "voter"), node("n6", "voter")]
     func plan(_ recorded: [UInt32], name: String? = nil) throws -> JoinPlan {
       let planner = JoinPlanner(
-        directory: try ClusterDirectory(path), sight: MemberSight(nodes: nodes), recorded: recorded.map { NodeID($0) })
+        directory: try ClusterDirectory(path), sight: MemberSight(nodes: nodes),
+        recorded: recorded.map { RecordedNode(node: $0, state: "removed") })
       return try planner.plan(name: name, address: nil)
     }
     #expect(try plan([]).name == "n7")
     #expect(try plan([12, 4]).name == "n13")
+    #expect(throws: CommandError.self) { try plan([12], name: "n12") }
     #expect(try plan([]).address.port > ports.max() ?? 0)
     try FileSystem.makeDirectory(path + "/n20")
     #expect(try plan([12]).name == "n21")
@@ -311,5 +335,8 @@ private final class RowWriter: Sendable {
     }
     try FileManager.default.removeItem(atPath: path + "/n20/data")
     #expect(try NodeMaker(directory: ClusterDirectory(path), plan: plan([])).make() != first, "other data")
+    let old = try ClusterDirectory(path)
+    _ = try old.describing("n5", at: "127.0.0.1:5")
+    #expect(try old.describing("n3", at: nil).file.nodeNames == ["n1", "n2", "n5"], "what another command wrote stays")
   }
 }

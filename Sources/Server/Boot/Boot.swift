@@ -180,6 +180,7 @@ package enum Boot {
     settings.raft.leases = configuration.leases
     (settings.labels.datacenter, settings.labels.zone) = (configuration.datacenter, configuration.zone)
     (settings.labels.prefersLeading, settings.placement.balances) = (configuration.preferLeading, configuration.balance)
+    settings.placement.deadAfter = configuration.deadAfter
     settings.historyRetention = configuration.historyRetention
     settings.scrubEvery = configuration.scrubEvery
     settings.limits.setCatchUpRate(configuration.catchUpRate)

@@ -1,4 +1,5 @@
 import Node
+import Placement
 import Primitives
 import Ring
 
@@ -30,6 +31,8 @@ package struct Configuration: Sendable {
   package var preferLeading = false
   /// Shards are split, merged and spread by the cluster itself.
   package var balance = true
+  /// The replicas of a node that was silent for so long are made anew on others.
+  package var deadAfter = PlacementSettings().deadAfter
   /// How long the loop polls before it sleeps while clients work; zero: never.
   package var busyPoll = Nanoseconds.microseconds(200)
   /// How long versions of rows that were replaced or deleted can still be read; zero: not at all.
@@ -65,6 +68,7 @@ package struct Configuration: Sendable {
   static let memoryMin: UInt64 = 64 << 20
   static let busyPollRange: ClosedRange<UInt64> = 1...1000
   static let catchUpRateRange: ClosedRange<UInt64> = 1 << 20...16 << 30
+  static let deadAfterRange: ClosedRange<Nanoseconds> = .seconds(5) ... .seconds(168 * 3600)
   static let historyRetentionRange: ClosedRange<Nanoseconds> = .seconds(1) ... .seconds(168 * 3600)
   static let scrubEveryRange: ClosedRange<Nanoseconds> = .seconds(1) ... .seconds(8760 * 3600)
 
@@ -121,6 +125,7 @@ package struct Configuration: Sendable {
     case .zone: zone = try parseLabel(text)
     case .preferLeading: preferLeading = try parseSwitch(text)
     case .balance: balance = try parseSwitch(text)
+    case .deadAfter: deadAfter = try parseDeadTime(text)
     case .busyPoll: busyPoll = try parseBusyPoll(text)
     case .historyRetention: historyRetention = try parseRetention(text)
     case .scrubEvery: scrubEvery = try parseScrubTime(text)
@@ -178,6 +183,11 @@ extension Configuration {
     if text == "off" { return .zero }
     if let time = parseTime(text), Self.historyRetentionRange.contains(time) { return time }
     throw ValueRefusal("write `off`, or a time from 1s to 168h, such as 30s, 5m or 2h")
+  }
+
+  private func parseDeadTime(_ text: String) throws(ValueRefusal) -> Nanoseconds {
+    if let time = parseTime(text), Self.deadAfterRange.contains(time) { return time }
+    throw ValueRefusal("write a time from 5s to 168h, such as 90s, 5m or 2h")
   }
 
   /// `off`, or a time of at least a second.
@@ -314,6 +324,7 @@ extension Configuration {
       case .zone: formatText(zone)
       case .preferLeading: preferLeading ? "on" : "off"
       case .balance: balance ? "on" : "off"
+      case .deadAfter: formatTime(deadAfter)
       case .busyPoll: busyPoll == .zero ? "off" : "\(busyPoll.rawValue / 1000)us"
       case .historyRetention: historyRetention == .zero ? "off" : formatTime(historyRetention)
       case .scrubEvery: scrubEvery == .zero ? "off" : formatTime(scrubEvery)

@@ -10,6 +10,7 @@ package enum Setting: String, CaseIterable, Sendable {
   case datacenter, zone
   case preferLeading = "prefer-leading"
   case balance
+  case deadAfter = "dead-after"
   case faults, insecure, log
 
   /// `FILESTORED_DISK_LIMIT` for `disk-limit`.

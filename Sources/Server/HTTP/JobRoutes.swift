@@ -36,7 +36,7 @@ enum JobRoutes {
   static func job(_ head: RequestHead, _ target: Target) -> Route {
     guard [.get, .head, .delete].contains(head.method) else { return Router.notAllowed("GET, HEAD, DELETE") }
     guard let id = target[2].decimal else {
-      return .refused(Problem(.notFound, "There is no job `\(target[2].text)`: GET /v1/jobs lists them."))
+      return .refused(Problem(.jobNotFound, "There is no job `\(target[2].text)`: GET /v1/jobs lists them."))
     }
     return Router.asked(head, target, head.method == .delete ? .job(.cancel(job: id)) : .listJobs(.one(id)))
   }

@@ -48,12 +48,21 @@ struct ClusterDirectory {
       .sorted { ($0.count, $0) < ($1.count, $1) }
   }
 
-  /// This directory, with another `cluster.yaml`.
-  func describing(_ changed: ClusterFile) throws(CommandError) -> ClusterDirectory {
+  /// This directory, with a node at `address` in `cluster.yaml`; nil: without it. Other commands may have changed that since it was read, or do so now.
+  func describing(_ node: String, at address: String?) throws(CommandError) -> ClusterDirectory {
+    let lock = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
+    defer { if lock >= 0 { close(lock) } }
+    guard lock >= 0, flock(lock, LOCK_EX) == 0 else { throw Self.unwritten(SystemError("flock", path)) }
+    var changed = try ClusterDirectory(path).file
+    changed.nodes[node] = address
     do throws(SystemError) {
       try FileSystem.replace(inside("cluster.yaml"), with: Array(changed.yaml.utf8), mode: 0o644)
-    } catch { throw .failed("cluster.yaml cannot be written: \(error)", next: "Repeat the command when it can.") }
+    } catch { throw Self.unwritten(error) }
     return try ClusterDirectory(path)
+  }
+
+  private static func unwritten(_ error: SystemError) -> CommandError {
+    .failed("cluster.yaml cannot be written: \(error)", next: "Repeat the command when it can.")
   }
 
   func process(of node: String) -> NodeProcess {

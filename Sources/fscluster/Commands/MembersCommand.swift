@@ -74,5 +74,6 @@ struct MembersCommand: ParsableCommand {
       default: "those who join get the data"
       }
     return "A change of members is under way: \(voters) are to vote; \(state)."
+      + (change.obstacle.map { " \($0)." } ?? "")
   }
 }

@@ -52,13 +52,12 @@ struct Recover: ParsableCommand {
     // Before anything is done: the answer with the report may get lost.
     for line in planned.lines { Console.note(line) }
     if yes, lost != nil { return names }
-    guard !yes, isatty(0) == 1, Console.errorIsTerminal else {
-      throw .usage(
-        "this may lose acknowledged writes",
-        next: "Make sure that they never run again, then give --lost \(names) --yes.")
-    }
-    Console.note("Type \(names) to confirm that these nodes will never run again:")
-    guard readLine() == names else { throw .usage("not confirmed: nothing was changed") }
+    let refusal = CommandError.usage(
+      "this may lose acknowledged writes", next: "Make sure that they never run again, then give --lost \(names) --yes."
+    )
+    if yes { throw refusal }
+    try Console.confirm(
+      by: names, "Type \(names) to confirm that these nodes will never run again:", elsewhere: refusal)
     return names
   }
 

@@ -12,6 +12,7 @@ struct Remove: ParsableCommand {
 
   @Argument(help: "The node that is to go.") var node: String
   @Flag(help: "Show the shards that would move, and change nothing.") var plan = false
+  @Flag(help: "Do not ask, though fewer than three members are left.") var yes = false
   @Flag(help: "Print the result as JSON.") var json = false
   @OptionGroup var wait: WaitOptions
   @OptionGroup var connection: ConnectionOptions
@@ -20,8 +21,13 @@ struct Remove: ParsableCommand {
     let place = try MemberPlace(connection, about: node)
     let members = place.members
     try place.check(node)
-    if plan { return try showPlan(members.cluster) }
-    if place.sight.node(node)?.member != nil {
+    if plan { return try showPlan(members.cluster, place.sight) }
+    if place.sight.node(node)?.member == "voter", place.sight.voters.count <= 3, !yes {
+      let danger = "without \(node) the cluster survives no failure of a node"
+      let refusal = CommandError.usage(danger, next: "Give --yes, or keep three members: `fscluster replace \(node)`.")
+      try Console.confirm(by: node, "Type \(node) to confirm: \(danger).", elsewhere: refusal)
+    }
+    if let known = place.sight.node(node), known.member != nil || place.sight.change?.isDecided == true {
       let order = MemberOrder(remove: node)
       if let index = try members.begin(order) {
         try ChangeWait(members: members, order: order, seconds: wait.seconds).end(of: index)
@@ -33,23 +39,31 @@ struct Remove: ParsableCommand {
     try place.warn(members)
   }
 
-  private func showPlan(_ cluster: Cluster) throws(CommandError) {
+  private func showPlan(_ cluster: Cluster, _ sight: MemberSight) throws(CommandError) {
     struct Plan: Encodable {
       var node: String
       var shards: [ShardLine]
       var bytes: UInt64
       /// That one node needs to send them.
       var seconds: Double
+      /// Shards that only a member could take that is away. One that is short of room is not seen here.
+      var unplaceable: [UInt64]
     }
     let shards = try ShardLine.all(cluster).filter { $0.replicas.contains { $0.node == node } }
     let bytes = shards.compactMap(\.bytes).reduce(0, +)
     let seconds = Double(bytes) / Double(NodeLimits().snapshotBytesPerSecond)
-    if json { return Console.out(Console.json(Plan(node: node, shards: shards, bytes: bytes, seconds: seconds))) }
+    let stuck = shards.filter { shard in
+      let others = sight.voters.filter { voter in !shard.replicas.contains { $0.node == voter.id } }
+      return !others.isEmpty && others.allSatisfy { $0.state != "up" }
+    }.map(\.id)
+    let plan = Plan(node: node, shards: shards, bytes: bytes, seconds: seconds, unplaceable: stuck)
+    if json { return Console.out(Console.json(plan)) }
     for line in ShardLine.table(shards) + [""] { Console.out(line) }
     Console.out(
       "\(Humane.count(shards.count, "shard")) with \(Humane.bytes(bytes)) of rows would leave \(node). Nothing was changed."
     )
     Console.out("Each is copied to a member that does not have it; where there is none, it has one replica less.")
+    if !stuck.isEmpty { Console.out("The members that could take these are away: \(stuck). See `fscluster status`.") }
     Console.out(
       "One node would send that in \(Humane.seconds(seconds)) at the default catch-up-rate; the removal itself tells how long it has left."
     )
@@ -65,6 +79,7 @@ struct MemberPlace {
 
   init(_ connection: ConnectionOptions, about node: String) throws(CommandError) {
     directory = try connection.place.localDirectory()
+    try directory?.checkIsNotAlone(node)
     let configuration = try connection.clientConfiguration()
     let avoided = try directory.map { directory throws(CommandError) in
       try directory.addresses(of: [node] + directory.joiningNodes)
@@ -90,7 +105,7 @@ struct MemberPlace {
 
   /// Says so when the members that are left tolerate nothing any more.
   func warn(_ members: Members) throws(CommandError) {
-    let voters = try members.look().nodes.filter { $0.member == "voter" }.count
+    let voters = try members.look().voters.count
     guard voters < 3 else { return }
     Console.note(
       "\(Humane.count(voters, "voting member")) left: the cluster survives no failure of a node. `fscluster join` adds one."

@@ -34,10 +34,12 @@ struct Replace: ParsableCommand {
 
   func run() throws(CommandError) {
     let directory = try ClusterDirectory.named(local.directory)
+    try directory.checkIsNotAlone(node)
     let sight = try Members(directory, avoiding: [node]).look()
     guard let leaving = sight.node(node)?.member, leaving == "voter" || leaving == "leaving" else {
       throw .usage(
-        "\(node) is no member", next: "`fscluster remove \(node)` has it forgotten; see `fscluster members`.")
+        "\(node) is no member",
+        next: "`fscluster remove \(node)` waits for its shards, and has it forgotten; see `fscluster members`.")
     }
     // A join that went on by itself after its command had ended: that node is nobody's successor.
     if leaving == "voter" {

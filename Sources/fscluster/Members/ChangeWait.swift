@@ -53,7 +53,9 @@ struct ChangeWait {
   private func words(_ sight: MemberSight) -> String {
     guard let change = sight.change else { return "the change has begun" }
     if change.state == "joint" { return "the voters of before and those to be decide together" }
-    if change.state == "tables" { return "\(Humane.count(Int(change.tablesLeft ?? 0), "shard")) left to move" }
+    if change.isDecided {
+      return change.obstacle ?? "\(Humane.count(Int(change.tablesLeft ?? 0), "shard")) left to move"
+    }
     guard let node = order.add else { return "the others have to be heard from" }
     if let snapshot = try? members.limits(of: node).first(where: { $0.contains("snapshot comes") }) { return snapshot }
     guard let behind = sight.entriesBehind(node) else { return "\(node) does not answer" }
@@ -70,7 +72,7 @@ struct ChangeWait {
     .failed(
       "the change of members is not done after \(Humane.seconds(seconds)): \(state)",
       next: "It goes on by itself: `fscluster status` shows how far it is, the same command waits again, "
-        + "`fscluster members --cancel` gives it up.")
+        + "`fscluster members --cancel` gives it up until only the shards are left to move.")
   }
 }
 

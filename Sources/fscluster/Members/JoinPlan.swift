@@ -28,7 +28,7 @@ struct JoinPlan {
 struct JoinPlanner {
   let directory: ClusterDirectory
   let sight: MemberSight
-  let recorded: [NodeID]
+  let recorded: [RecordedNode]
 
   func plan(name: String?, address: String?) throws(CommandError) -> JoinPlan {
     let node = if let name { try named(name) } else { try unnamed() }
@@ -59,6 +59,9 @@ struct JoinPlanner {
     guard let node = NodeID(name: name) else {
       throw .usage("`\(name)` is no name of a node", next: "Nodes are named n1, n2, …; --name n4 for instance.")
     }
+    guard !recorded.contains(RecordedNode(node: node.rawValue, state: "removed")) else {
+      throw .usage("\(name) was removed, and no name comes again", next: "Give another name, or none.")
+    }
     return node
   }
 
@@ -70,7 +73,7 @@ struct JoinPlanner {
     }
     if let one = joining.first { return try named(one) }
     let names = directory.file.nodeNames + sight.nodes.map(\.id) + ((try? FileSystem.list(directory.path)) ?? [])
-    let numbers = (names.compactMap { NodeID(name: $0) } + recorded).map(\.rawValue)
+    let numbers = names.compactMap { NodeID(name: $0)?.rawValue } + recorded.map(\.node)
     return NodeID((numbers.max() ?? 0) + 1)
   }
 

@@ -29,7 +29,7 @@ struct Joiner {
     let sight = try members.look()
     let planner = JoinPlanner(directory: directory, sight: sight, recorded: try members.recordedNodes())
     plan = try planner.plan(name: name, address: address)
-    if let change = sight.change, !change.voters.contains(plan.name) { throw Members.busy(change) }
+    if let change = sight.change, !change.isDecided, !change.voters.contains(plan.name) { throw Members.busy(change) }
     if plan.state != .elsewhere, directory.process(of: plan.name).running() == nil,
       let obstacle = NodeStarter.obstacle(plan.address),
       !obstacle.isAddressUnknown, try !isAnswering(directory)
@@ -49,9 +49,7 @@ struct Joiner {
     }
     try members.record(plan.name, at: plan.address, incarnation)
     guard directory.file.nodes[plan.name] != plan.address.description else { return directory }
-    var file = directory.file
-    file.nodes[plan.name] = plan.address.description
-    return try directory.describing(file)
+    return try directory.describing(plan.name, at: plan.address.description)
   }
 
   func enter() throws(CommandError) -> Entered {

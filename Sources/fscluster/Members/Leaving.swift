@@ -27,9 +27,7 @@ struct Leaving {
     try members.forget(node)
     guard let directory, directory.file.nodes[node] != nil else { return Left(node: node) }
     let stopped = try NodeStopper(directory: directory, force: false).stop([node])
-    var file = directory.file
-    file.nodes[node] = nil
-    _ = try directory.describing(file)
+    _ = try directory.describing(node, at: nil)
     directory.noteJoined(node)
     return Left(node: node, directory: directory.inside(node), stoppedPid: stopped.first?.pid)
   }

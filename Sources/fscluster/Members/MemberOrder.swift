@@ -38,6 +38,8 @@ struct MemberSight {
 
   func node(_ name: String) -> NodeList.Node? { nodes.first { $0.id == name } }
 
+  var voters: [NodeList.Node] { nodes.filter { $0.member == "voter" } }
+
   /// The highest that any node says is committed in the system's shard.
   var commitIndex: UInt64 { nodes.compactMap(\.replicas.first?.commitIndex).max() ?? 0 }
 

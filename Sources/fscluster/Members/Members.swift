@@ -37,14 +37,25 @@ struct Members {
 
   // MARK: What there is
 
+  /// As a member sees it, if one answers: a node that has left may still run, and knows nothing new.
   func look() throws(CommandError) -> MemberSight {
+    let first = try look(at: nil)
+    guard first.hasLeft else { return first.sight }
+    let others = cluster.client.configuration.endpoints.indices.lazy.compactMap { try? look(at: $0) }
+    return others.first { !$0.hasLeft }?.sight ?? first.sight
+  }
+
+  private func look(at endpoint: Int?) throws(CommandError) -> (sight: MemberSight, hasLeft: Bool) {
     var request = ClientRequest(.get, "/v1/nodes")
-    request.timeoutMilliseconds = 5000
+    (request.timeoutMilliseconds, request.endpoint, request.retries) = (5000, endpoint, endpoint == nil)
     let response = try cluster.send(request)
     let list = try Cluster.decode(NodeList.self, response.body, of: request.path)
-    let asked = cluster.client.configuration.endpoints[response.endpoint].description
-    let index = list.nodes.first { $0.address == asked }?.appliedIndex
-    return MemberSight(nodes: list.nodes, change: list.change, index: index)
+    let address = cluster.client.configuration.endpoints[response.endpoint].description
+    let asked = list.nodes.first { $0.address == address }
+    return (
+      MemberSight(nodes: list.nodes, change: list.change, index: asked?.appliedIndex),
+      asked.map { $0.member == nil } ?? false
+    )
   }
 
   /// What the nodes say of a node in words, a snapshot that it gets for instance.
@@ -56,12 +67,9 @@ struct Members {
   }
 
   /// All that were ever recorded, those that were removed too.
-  func recordedNodes() throws(CommandError) -> [NodeID] {
-    struct Page: Decodable {
-      struct Row: Decodable { var node: UInt32 }
-      var rows: [Row]
-    }
-    return try cluster.decode(Page.self, "/v1/tables/fs_nodes/rows?limit=1000").rows.map { NodeID($0.node) }
+  func recordedNodes() throws(CommandError) -> [RecordedNode] {
+    struct Page: Decodable { var rows: [RecordedNode] }
+    return try cluster.decode(Page.self, "/v1/tables/fs_nodes/rows?limit=1000").rows
   }
 
   // MARK: What is changed
@@ -85,7 +93,7 @@ struct Members {
     switch try standing(of: wanted) {
     case .underWay(let index): return index
     case .done: return nil
-    case .none(let change?): throw Members.busy(change)
+    case .none(let change?) where !change.isDecided: throw Members.busy(change)
     case .none: break
     }
     let end = Monotonic.now() + Members.conflictSeconds
@@ -99,7 +107,8 @@ struct Members {
       switch try standing(of: wanted) {
       case .underWay(let index): return index
       case .done: return nil
-      case .none(nil) where problem.code == "conflict" && Monotonic.now() < end: usleep(200_000)
+      case .none(let other) where other?.isDecided != false && problem.code == "conflict" && Monotonic.now() < end:
+        usleep(200_000)
       case .none: throw Cluster.error(problem)
       }
     }
@@ -165,7 +174,22 @@ struct Members {
   }
 }
 
+/// A row of `fs_nodes`.
+struct RecordedNode: Decodable, Equatable {
+  var node: UInt32
+  /// `member` or `removed`.
+  var state: String
+}
+
 extension ClusterDirectory {
+  /// A node that goes is not asked about that, so there has to be another one.
+  func checkIsNotAlone(_ node: String) throws(CommandError) {
+    guard file.nodeNames.filter({ !joiningNodes.contains($0) }) == [node] else { return }
+    throw .usage(
+      "\(node) is the only member in \(path), and the last one of a cluster cannot go",
+      next: "Add one by `fscluster join`, then `fscluster remove \(node) --yes`; or name others with --endpoints.")
+  }
+
   /// Of those of these nodes that stand in `cluster.yaml`.
   func addresses(of names: [String]) throws(CommandError) -> [NodeAddress] {
     var addresses: [NodeAddress] = []

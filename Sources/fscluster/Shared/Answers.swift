@@ -43,9 +43,14 @@ struct NodeList: Codable, Equatable {
     var voters: [String]
     /// With `tables`: so many shards do not have them yet.
     var tablesLeft: UInt64?
+    /// With `tables`: why some of those cannot move.
+    var obstacle: String?
+
+    /// It cannot be given up any more, and another one may begin: that is the way out when its shards find no place.
+    var isDecided: Bool { state == "tables" }
 
     enum CodingKeys: String, CodingKey {
-      case state, voters
+      case state, voters, obstacle
       case tablesLeft = "tables_left"
     }
   }

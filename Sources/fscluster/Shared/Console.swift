@@ -34,6 +34,13 @@ enum Console {
   }
 
   static var errorIsTerminal: Bool { isatty(2) == 1 }
+
+  /// Before a dangerous change: has `word` typed on a terminal, and throws `refusal` where there is none.
+  static func confirm(by word: String, _ question: String, elsewhere refusal: CommandError) throws(CommandError) {
+    guard isatty(0) == 1, errorIsTerminal, capture == nil else { throw refusal }
+    note(question)
+    guard readLine() == word else { throw .usage("not confirmed: nothing was changed") }
+  }
   static var outputIsTerminal: Bool { isatty(1) == 1 }
 
   /// Columns of the terminal behind standard error; 80 when it does not tell.

@@ -1,0 +1,154 @@
+import Primitives
+import Tables
+import Testing
+
+@testable import Node
+
+/// What a cluster does about its shards unasked, and where it puts none.
+@Suite struct SchedulingTests {
+  private typealias World = ShardTests.World
+  private let splitsItself = #","auto_split":true"#
+
+  /// Four nodes. The table is on three of them; the first of those leads everything.
+  private struct Four {
+    let world: World
+    let holders: [NodeID]
+    let spare: NodeID
+
+    init(_ adjust: (inout Harness.Room) -> Void = { _ in }) throws {
+      world = try World(nodes: 4, adjust: adjust)
+      let holders = world.harness.machines[0].node.rows.members.voters.map(\.node)
+      (self.holders, spare) = (holders, try #require((1...4).map(NodeID.init).first { !holders.contains($0) }))
+      try world.fill(30)
+      for shard in [Node.systemShard, Harness.rows] {
+        try world.ask(.transferLeadership(shard, to: holders[0]))
+        world.harness.pass(.seconds(1))
+      }
+    }
+
+    func machine(_ node: NodeID) -> Harness.Machine { world.harness.machines[Int(node.rawValue) - 1] }
+    var voters: Set<NodeID> { Set(machine(holders[0]).node.rows.members.voters.map(\.node)) }
+
+    @discardableResult
+    func ask(_ operation: Operation) throws -> NodeReply { try world.ask(operation, at: Int(holders[0].rawValue) - 1) }
+    func text(_ operation: Operation) throws -> String { String(decoding: try ask(operation).body, as: UTF8.self) }
+    func remove(_ node: NodeID) throws -> Problem? { try ask(.changeMembers(.nodes(add: [], remove: [node]))).problem }
+
+    func silence(_ node: NodeID) {
+      world.harness.isolated = [node.rawValue]
+      world.harness.pass(.seconds(2))
+    }
+  }
+
+  @Test func aNodeStaysWhileNobodyCanTakeItsReplicas() throws {
+    let four = try Four()
+    four.silence(four.spare)
+    let refused = try four.remove(four.holders[2])
+    #expect(refused?.code == .conflict && refused?.detail.contains("[100]: \(four.spare) is silent") == true)
+    #expect(try four.remove(four.spare) == nil)
+    four.world.harness.pass(.seconds(1))
+    #expect(try four.remove(four.holders[2]) == nil)
+    four.world.harness.pass(.seconds(3))
+    #expect(four.voters == Set(four.holders.prefix(2)))
+  }
+
+  @Test func aChangeThatLosesItsLastPlaceSaysSoAndAnotherOneEndsIt() throws {
+    let four = try Four()
+    // Nobody has noticed yet.
+    four.world.harness.isolated = [four.spare.rawValue]
+    #expect(try four.remove(four.holders[2]) == nil)
+    four.world.harness.pass(.seconds(3))
+    #expect(try four.text(.nodesStatus).contains("[100]: \(four.spare) is silent"))
+    #expect(try four.remove(four.spare) == nil)
+    four.world.harness.pass(.seconds(35))
+    #expect(try four.text(.nodesStatus).contains(#""change":null"#) && four.voters == Set(four.holders.prefix(2)))
+  }
+
+  @Test func theReplicasOfADeadNodeAreMadeAnewAndNotSooner() throws {
+    let four = try Four { $0.placement.deadAfter = .seconds(10) }
+    four.silence(four.holders[2])
+    #expect(
+      try four.text(.clusterStatus).contains(
+        "1 of its replicas are made anew on others when it has been silent for 10 s"))
+    four.world.harness.pass(.seconds(6))
+    #expect(four.voters == Set(four.holders))
+    four.world.harness.pass(.seconds(6))
+    #expect(four.voters == [four.holders[0], four.holders[1], four.spare])
+    #expect(four.machine(four.spare).node.rows.totals.rows == 30)
+    #expect(four.world.catalog.jobs.contains { $0.reason.contains("has been silent for 10 s") })
+    #expect(try !four.text(.clusterStatus).contains("made anew"))
+  }
+
+  @Test(arguments: ["drained", "short of room"]) func nothingIsMovedToANodeThatIs(_ state: String) throws {
+    let four = try Four { $0.pagesMax = { $0 == 1 ? 256 : 8192 } }
+    try #require(four.spare == NodeID(1))
+    if state == "drained" {
+      #expect(try four.ask(.job(.drain(four.spare))).status == 202)
+    } else {
+      let table =
+        #"{"name":"all","columns":[{"name":"k","type":"int64"},{"name":"v","type":"text"}],"primary_key":["k"],"replicas":4}"#
+      try four.ask(.createTable(body: Array(table.utf8)))
+      let row = Array(#"{"v":"\#(String(repeating: "x", count: 100_000))"}"#.utf8)
+      for key in 0..<100 where four.machine(four.spare).node.shortage == nil {
+        try four.ask(.put(RowPath(table: "all", key: Array("\(key)".utf8)), body: row, .none))
+      }
+    }
+    four.world.harness.pass(.seconds(1))
+    let refused = try four.ask(.job(.move(Harness.rows, from: four.holders[1], to: four.spare))).problem
+    #expect(refused?.code == .conflict && refused?.detail.contains("it is \(state)") == true)
+    #expect(four.voters == Set(four.holders))
+  }
+
+  @Test func replicasLeaveANodeWhoseFileSystemFills() throws {
+    let four = try Four()
+    let small = four.machine(four.holders[2])
+    // Ten times the step by which the page file grows, and so what is free in it.
+    for key in 0..<110 { try four.ask(World.batch([key], bytes: 100_000)) }
+    four.world.harness.pass(.seconds(6))
+    #expect(four.voters == Set(four.holders))
+    four.world.harness.tell(small, .fileSystemMeasured(freeBytes: 0))
+    four.world.harness.pass(.seconds(10))
+    #expect(four.voters == [four.holders[0], four.holders[1], four.spare])
+    #expect(four.world.catalog.jobs.last?.reason.hasPrefix("the disk of \(four.holders[2])") == true)
+  }
+
+  @Test(arguments: [World.batch(0..<50, bytes: 2000), .scan(ScanQuery(table: "t"))])
+  func aLargeRequestCountsByItsSize(_ operation: Operation) throws {
+    let world = try World(nodes: 1)
+    try world.fill(50, bytes: 2000)
+    world.harness.pass(.seconds(10))
+    for _ in 0..<6 {
+      try world.ask(operation)
+      world.harness.pass(.seconds(1))
+    }
+    #expect((60...110).contains(world.harness.machines[0].node.rows.place.load))
+  }
+
+  @Test func aTableSplitsAsItGrowsAndMergesAsItShrinks() throws {
+    let world = try World(more: splitsItself) {
+      ($0.placement.splitBytes, $0.placement.mergeAfter) = (100_000, .seconds(5))
+    }
+    try world.fill(300, bytes: 1000)
+    world.harness.pass(.seconds(20))
+    #expect(world.shards.count >= 4 && world.catalog.jobs.allSatisfy { $0.kind != .merge })
+    #expect(try world.keys() == Array(0..<300))
+    for key in 10..<300 { try world.ask(.delete(path(key), .none)) }
+    world.harness.pass(.seconds(40))
+    #expect(try world.shards == [Harness.rows] && world.keys() == Array(0..<10))
+  }
+
+  @Test(arguments: [1, 50]) func loadSplitsAShardUnlessItIsOneKey(keys: Int) throws {
+    let world = try World(nodes: 1, more: splitsItself) { $0.placement.splitLoad = 400 }
+    try world.fill(50)
+    for _ in 0..<8 {
+      for number in 0..<601 {
+        _ = world.harness.begin(world.harness.machines[0], .get(path(number % keys), columns: nil))
+      }
+      world.harness.pass(.seconds(1))
+    }
+    let isNoted = String(decoding: try world.ask(.nodesStatus).body, as: UTF8.self).contains("one hot key")
+    #expect(isNoted == (keys == 1) && (world.shards.count == 1) == (keys == 1))
+  }
+
+  private func path(_ key: Int) -> RowPath { RowPath(table: "t", key: Array("\(key)".utf8)) }
+}
