@@ -148,7 +148,7 @@ class Leaving(unittest.TestCase):
         cluster.ask("POST", "/v1/tables", {"name": "t", "columns": [{"name": "k", "type": "text"}], "primary_key": ["k"]})
         cluster.ask("PUT", "/v1/tables/t/rows/before", {})
         cluster.start(cluster.prepare())
-        cluster.wait(lambda: cluster.ask("GET", "/v1/nodes").json["nodes"][-1]["state"] == "up", "n4 answers")
+        cluster.wait(lambda: [node["state"] for node in cluster.ask("GET", "/v1/nodes").json["nodes"]] == ["up"] * 4, "n4 answers")
         self.command(0, "join")
 
     def command(self, code, *arguments):
