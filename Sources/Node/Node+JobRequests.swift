@@ -43,7 +43,7 @@ extension Node {
         throw Problem(
           .invalidArgument, "The shard's replicas are on \(voters): it moves from one of those to another node.")
       }
-      guard target.state == .up else {
+      guard target.state <= .suspect else {
         throw Problem(.conflict, "\(to) takes no replica now: it is \(target.state.text).")
       }
       return .move(voters: voters.map { $0.node == from ? target.member : $0 }.sorted())
@@ -142,6 +142,7 @@ extension NodeView.State {
   var text: String {
     switch self {
     case .up: "up"
+    case .suspect: "up, but was silent again and again"
     case .strained: "short of room, slow or stopping"
     case .drained: "drained"
     case .down, .dead: "silent"

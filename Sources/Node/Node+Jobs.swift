@@ -35,6 +35,7 @@ struct JobWork {
   var decidedThrough = LogIndex.zero
   let leadingSince: Instant
   var census: WriteCensus
+  var silences = Silences()
   /// Tables that this leader has given founders.
   var founded = 0
   /// It has named founders of a shard that may not be in the catalog yet.
@@ -69,6 +70,7 @@ extension Node {
       hasRoomForOwnWork(of: system)
     else { return jobs.dueAt = now + .milliseconds(20) }
     let (running, nodes) = (system.machine.catalog.jobs.filter { !$0.isOver }, nodeViews)
+    jobs.silences.observe(nodes, at: now, period: settings.placement.suspectFor)
     for job in running {
       if jobs.progress[job.id] == nil { jobs.progress[job.id] = JobProgress(begunAt: now) }
       advance(job, nodes)
@@ -181,7 +183,9 @@ extension Node {
       return reshape(job.other, isReady ? .freeze : .fence)
     case (.drain, _):
       guard job.members == [settings.me.founder] else { return nil }
-      return nodes.first { $0.state == .up }.map { .transferLeadership(system.shard, to: $0.member.node) }
+      return nodes.filter { $0.state <= .suspect }.min { $0.state < $1.state }.map {
+        .transferLeadership(system.shard, to: $0.member.node)
+      }
     }
   }
 
@@ -268,7 +272,7 @@ extension Node {
         if !isMe, !isHeard(member.node) {
           silence >= settings.placement.deadAfter ? .dead : .down
         } else if drained.contains(member.founder) { .drained } else {
-          peer?.isStrained ?? isStrained ? .strained : .up
+          peer?.isStrained ?? isStrained ? .strained : jobs.silences.isSuspect(member) ? .suspect : .up
         }
       return NodeView(member, state, labels: peer?.labels ?? settings.labels, disk: isMe ? diskUse : peer?.disk)
     }

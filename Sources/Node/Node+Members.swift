@@ -115,7 +115,9 @@ extension Node {
       return !Scheduler.hasPlace(for: voters, wanted: Int(table.description.replicas), among: nodes)
     }
     guard !stuck.isEmpty else { return nil }
-    let unfit = nodes.filter { $0.state != .up && $0.state != .drained }.map { "\($0.member.node) is \($0.state.text)" }
+    let unfit = nodes.filter { $0.state > .suspect && $0.state != .drained }.map {
+      "\($0.member.node) is \($0.state.text)"
+    }
     return "No node can take the replicas of \(stuck.count) shards, among them \(stuck.prefix(10).map(\.id.rawValue)): "
       + unfit.joined(separator: "; ")
   }

@@ -24,6 +24,8 @@ package struct PlacementSettings: Sendable {
   package var balances = true
   /// The replicas of a node that was silent for so long are made anew elsewhere.
   package var deadAfter = Nanoseconds.seconds(300)
+  /// A node that falls silent again within this time of its return is suspect, until it has answered for so long.
+  package var suspectFor = Nanoseconds.seconds(30)
   /// Bytes of rows, and requests a second, from which a shard is split.
   package var splitBytes: UInt64 = 64 << 20
   package var splitLoad: UInt64 = 10_000
@@ -106,6 +108,8 @@ package struct DiskUse: Equatable, Sendable {
 package struct NodeView: Equatable, Sendable {
   package enum State: Comparable, Sendable {
     case up
+    /// It answers, and was silent more than once of late. It gets what has to go somewhere, and nothing for the sake of balance.
+    case suspect
     /// It answers, and is short of room, slow or stopping; or is drained. It gets nothing more.
     case strained, drained
     /// It does not answer; for too long.

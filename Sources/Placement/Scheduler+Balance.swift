@@ -16,7 +16,7 @@ extension Scheduler {
   /// A nearly full disk gives up its largest replicas, to the emptiest ones that have room for them.
   private mutating func shed(_ member: Member) {
     while room > 0, let from = share(member), from.diskPercent >= settings.diskShedsFrom {
-      let targets = shares.filter { $0.node.state == .up }.sorted { $0.diskPercent < $1.diskPercent }
+      let targets = shares.filter { $0.node.state <= .suspect }.sorted { $0.diskPercent < $1.diskPercent }
       let moves = targets.compactMap { to in movable(from: from, to: to, near: .max).map { (shard: $0, to: to) } }
       guard let (i, to) = moves.first(where: { shards[$0.shard].storedBytes > 0 }) else { return }
       decide(
@@ -34,13 +34,25 @@ extension Scheduler {
       let nodes = shares.filter { $0.node.state == .up }.sorted { measure($0) > measure($1) }
       let sum = nodes.reduce(0) { $0 + measure($1) }
       func isOff(_ share: Share) -> Bool { abs(measure(share) * nodes.count - sum) * 100 > sum * percent }
+      let (before, roomBefore) = (imbalance(measure), room)
       let hasMoved = nodes.contains { from in
         nodes.reversed().contains { to in
           measure(from) - measure(to) > slack && (isOff(from) || isOff(to)) && move(&self, from, to)
         }
       }
       guard hasMoved else { return }
+      explain(last: roomBefore - room, " (imbalance \(before) %, then \(imbalance(measure)) %)")
     }
+  }
+
+  /// The score of a decision for balance: the standard deviation among the nodes that are up, in percent of their mean, with one decimal.
+  private func imbalance(_ measure: (Share) -> Int) -> String {
+    let values = shares.filter { $0.node.state == .up }.map { Double(measure($0)) }
+    let mean = values.reduce(0, +) / Double(values.count)
+    guard mean > 0 else { return "0.0" }
+    let deviation = (values.reduce(0) { $0 + ($1 - mean) * ($1 - mean) } / Double(values.count)).squareRoot()
+    let tenths = Int((1000 * deviation / mean).rounded())
+    return "\(tenths / 10).\(tenths % 10)"
   }
 
   private func voters(_ i: Int, _ from: Share, _ to: Share) -> [Member] {

@@ -74,7 +74,7 @@ package struct Scheduler {
   /// Whether those of `voters` that are not among `nodes` can be done without now: others have room and take their place, or there are so few
   /// nodes that the shard is to have fewer replicas.
   package static func hasPlace(for voters: [Member], wanted: Int, among nodes: [NodeView]) -> Bool {
-    let able = nodes.count { voters.contains($0.member) || $0.state == .up || $0.state == .drained }
+    let able = nodes.count { voters.contains($0.member) || $0.state <= .suspect || $0.state == .drained }
     return able >= min(wanted, nodes.count, voters.count)
   }
 
@@ -130,6 +130,11 @@ package struct Scheduler {
     room -= 1
   }
 
+  /// Adds to the reasons of the last `count` decisions.
+  mutating func explain(last count: Int, _ text: String) {
+    for index in taken.indices.suffix(count) { taken[index].reason += text }
+  }
+
   // MARK: What is broken
 
   private mutating func repair(_ i: Int) {
@@ -158,9 +163,10 @@ package struct Scheduler {
   private func filled(_ voters: [Member], to count: Int, bytes: UInt64, isEager: Bool) -> [Member] {
     var goal = voters
     func rank(_ share: Share) -> (NodeView.State, Int, Int, Int, Int) {
-      (
-        share.node.state, wouldShed(share, with: bytes) ? 1 : 0, -spread(goal + [share.member]).score,
-        hasRoom(share, for: bytes) ? 0 : 1, share.replicas
+      let isSuspect = share.node.state == .suspect
+      return (
+        isSuspect ? .up : share.node.state, wouldShed(share, with: bytes) ? 1 : 0,
+        -spread(goal + [share.member]).score, hasRoom(share, for: bytes) && !isSuspect ? 0 : 1, share.replicas
       )
     }
     while goal.count < count {
@@ -186,7 +192,7 @@ package struct Scheduler {
     let goal = filled(voters.filter { $0 != spare }, to: voters.count, bytes: shards[i].storedBytes, isEager: false)
     let new = goal.filter { !voters.contains($0) }.compactMap(share)
     guard spread(goal) > spread(voters), goal.allSatisfy(takesMore),
-      new.allSatisfy({ !wouldShed($0, with: shards[i].storedBytes) })
+      new.allSatisfy({ $0.node.state != .suspect && !wouldShed($0, with: shards[i].storedBytes) })
     else { return }
     decide(i, .move(voters: goal), "its replicas are in \(spread(voters)) and can be in \(spread(goal))")
   }
@@ -195,8 +201,9 @@ package struct Scheduler {
     guard let from = shares.first(where: { $0.member.node == shards[i].leader }), from.node.state == .drained else {
       return
     }
-    let others = shards[i].voters.compactMap(share).filter { $0.node.state == .up }
-    if let to = others.min(by: { $0.leaders < $1.leaders }) { decide(i, .lead(to.member), "\(from.member) is drained") }
+    let others = shards[i].voters.compactMap(share).filter { $0.node.state <= .suspect }
+    guard let to = others.min(by: { ($0.node.state, $0.leaders) < ($1.node.state, $1.leaders) }) else { return }
+    decide(i, .lead(to.member), "\(from.member) is drained")
   }
 
   private mutating func prefer(_ i: Int) {

@@ -40,6 +40,21 @@ import Testing
     }
   }
 
+  @Test func aNodeThatComesAndGoesIsSuspectForAWhile() throws {
+    let four = try Four { $0.placement.suspectFor = .seconds(5) }
+    func state() -> String? {
+      four.machine(four.holders[0]).node.nodeViews.first { $0.member.node == four.spare }.map { "\($0.state)" }
+    }
+    for expected in ["up", "suspect"] {
+      four.silence(four.spare)
+      four.world.harness.isolated = []
+      four.world.harness.pass(.seconds(2))
+      #expect(state() == expected)
+    }
+    four.world.harness.pass(.seconds(5))
+    #expect(state() == "up")
+  }
+
   @Test func aNodeStaysWhileNobodyCanTakeItsReplicas() throws {
     let four = try Four()
     four.silence(four.spare)

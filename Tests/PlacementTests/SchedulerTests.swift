@@ -60,6 +60,32 @@ private struct World {
 }
 
 @Suite struct SchedulerTests {
+  @Test func aDecisionForBalanceSaysWhatItGains() {
+    // 4, 4, 4 and 0 replicas become 3, 4, 4 and 1.
+    let reason = World(nodes: 4, shards: 4).decisions.first?.reason
+    #expect(reason == "n1 has 4 replicas, n4 has 0 (imbalance 57.7 %, then 40.8 %)")
+  }
+
+  @Test func aSuspectNodeGetsOnlyWhatHasToGoSomewhere() {
+    var world = World(nodes: 4, shards: 4)
+    world.nodes[3].state = .suspect
+    #expect(world.decisions.isEmpty)
+    world.nodes[2].state = .dead
+    #expect(world.decisions.map(\.action) == Array(repeating: .move(voters: members(1, 2, 4)), count: 4))
+  }
+
+  @Test func aNodeIsSuspectFromItsSecondSilenceUntilItHasAnsweredForLong() {
+    var silences = Silences()
+    let story: [(second: UInt64, NodeView.State, isSuspect: Bool)] = [
+      (0, .down, false), (1, .up, false), (2, .down, false), (3, .up, false), (33, .down, false), (34, .up, false),
+      (63, .down, true), (200, .down, true), (201, .up, true), (230, .up, true), (231, .up, false),
+    ]
+    for (second, state, isSuspect) in story {
+      silences.observe([NodeView(members(1)[0], state)], at: .zero + .seconds(second), period: .seconds(30))
+      #expect(silences.isSuspect(members(1)[0]) == isSuspect, "at \(second) s")
+    }
+  }
+
   @Test func twoNewNodesGetTheirShareWithFewMoves() {
     var (world, random) = (World(nodes: 5, shards: 300), SeededRandom(seed: 1))
     world.settings.leadersSlack = 2
