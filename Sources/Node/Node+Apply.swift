@@ -124,6 +124,8 @@ extension Node {
       routesGeneration += 1
       noteChanged(replica)
       if replica === system { jobs.dueAt = now }
+      // Splits that wait for the catalog to know their shard may wait no more.
+      if replica === system, Generation(of: entry.term) > appliedGeneration { tables.catalogSeen = nil }
       if !replica.appended.isEmpty { membersChanged(replica, entry) }
       return true
     }

@@ -1,5 +1,6 @@
 import Primitives
 import Raft
+import Tables
 
 // Going on without a majority that is lost for good (Docs/Decisions/0027).
 //
@@ -44,6 +45,8 @@ extension Node {
   private func enter(_ generation: Generation) {
     // What was said before is of the generation before.
     sendOutboxes()
+    // Their shards may never be made, and their numbers be given out again.
+    reporting.early = [:]
     // A snapshot may end behind all logs that are left, where other entries will stand.
     for replica in replicas where replica.receiving.hasIncoming {
       replica.receiving.giveUp()
@@ -79,6 +82,36 @@ extension Node {
     if replica.isVacant { return replica.raft.followers.allSatisfy { $0.room == .restoring } }
     return replica.raft.committedInTerm.map { replica.appliedIndex >= $0 } == true
       && replica.machine.span.epoch < record.span.epoch
+  }
+
+  // MARK: Shards that are ahead of the catalog
+
+  /// Its job was lost with the end of the catalog's log. The split is passed over, at every replica and in every replay: none has applied it, as
+  /// that waits for the catalog, and the number may be another table's by now.
+  func wasNeverMade(_ child: ShardID, namedIn generation: Generation) -> Bool {
+    generation < appliedGeneration && child >= system.machine.catalog.nextTable(after: generation).shard
+  }
+
+  /// A state with this span is from behind a split that the catalog here has not heard of. As the command does, a snapshot waits for that.
+  func isBehindUnknownSplit(_ span: ShardSpan, of shard: ShardID) -> Bool {
+    let catalog = system.machine.catalog
+    guard let record = catalog.shard(shard), span.epoch > record.span.epoch, !span.end.isEmpty,
+      record.span.holds(span.end), !catalog.leaving.contains(record.table), !system.isNobody
+    else { return false }
+    return !catalog.jobs.contains { !$0.isOver && $0.kind == .split && $0.shard == shard && $0.key == span.end }
+  }
+
+  /// For the status: it is frozen, or has grown, for a merge whose job was lost. Asked for again, that goes on where it was.
+  func lostMerge(of replica: Replica) -> String? {
+    let (catalog, span) = (system.machine.catalog, replica.machine.span)
+    guard appliedGeneration > .zero, replica.isLeader, let record = catalog.shard(replica.shard),
+      span.epoch > record.span.epoch, span.isFrozen || span.end != record.span.end,
+      !catalog.jobs.contains(where: { !$0.isOver && $0.shards.contains(replica.shard) })
+    else { return nil }
+    let left = span.isFrozen ? catalog.shard(of: record.table, .before(span.start)) : replica.shard
+    return
+      "shard \(replica.shard.rawValue) was in a job that `recover` has not kept: `fscluster merge \(left.rawValue)` "
+      + "finishes it. If that does not end as done, export the table and make it anew"
   }
 
   // MARK: Other generations

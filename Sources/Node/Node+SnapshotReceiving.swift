@@ -179,7 +179,7 @@ extension Node {
     {
       return
     }
-    guard let audit = audit(for: replica) else { return }
+    guard !isBehindUnknownSplit(offer.record.span, of: replica.shard), let audit = audit(for: replica) else { return }
     replica.receiving.incoming = IncomingSnapshot(id: offer.id, from: node, offer: offer, audit: audit)
     replica.receiving.stall = nil
     if lacksRoom(for: offer.bytes) { return giveUpForRoom(replica, offer) }

@@ -121,6 +121,7 @@ extension Node {
       }
     }
     if isForfeit(replica) { limits.append(Problem.forfeit(replica.shard).detail) }
+    if let limit = lostMerge(of: replica) { limits.append(limit) }
     if let lost = replica.lost {
       limits.append("\(shard): \(settings.me.node) gets a new copy of it, since \(lost.text)")
     }

@@ -72,6 +72,7 @@ extension Node {
     -> Bool
   {
     let cut = parent.cut ?? ShardCut(command, of: parent.machine)
+    if wasNeverMade(cut.child, namedIn: Generation(of: version)) { return true }
     let child = replica(cut.child)
     let catalog = system.machine.catalog
     // The catalog has had it before the parent's log, though perhaps not here. A node that was removed will not hear of it.

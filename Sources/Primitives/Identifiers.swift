@@ -15,6 +15,8 @@
   @usableFromInline package var rawValue: UInt8
   @inlinable package init(_ rawValue: UInt8) { self.rawValue = rawValue }
   @inlinable package init(of term: Term) { rawValue = UInt8(clamping: term.rawValue >> 32) }
+  /// That of the oracle which gave it out.
+  @inlinable package init(of timestamp: Timestamp) { rawValue = UInt8(clamping: timestamp.rawValue >> 52) }
 
   @inlinable package static var zero: Generation { Generation(0) }
   /// Timestamps have 18 digits until here.

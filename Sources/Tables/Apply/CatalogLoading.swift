@@ -75,10 +75,16 @@ extension Catalog {
   }
 
   private mutating func set(_ name: [UInt8], _ value: [UInt8]) {
-    guard name.elementsEqual(SystemTables.nextTableSetting.utf8) else { return }
-    guard let id = UInt32(String(decoding: value, as: UTF8.self)) else {
-      preconditionFailure("the next table's id is a number")
+    var id: TableID {
+      guard let id = UInt32(String(decoding: value, as: UTF8.self)) else {
+        preconditionFailure("a table's id is a number")
+      }
+      return TableID(id)
     }
-    setNextTable(TableID(id))
+    if name.elementsEqual(SystemTables.nextTableSetting.utf8) { return setNextTable(id) }
+    let prefix = SystemTables.firstTableSetting.utf8
+    guard name.starts(with: prefix), let number = UInt8(String(decoding: name.dropFirst(prefix.count), as: UTF8.self))
+    else { return }
+    setFirstTable(id, of: Generation(number))
   }
 }

@@ -26,6 +26,11 @@ extension ShardMachine {
   func stageNextNumber(_ version: Timestamp, _ store: Store) throws(PrepareFailure) {
     let next = Array(String(catalog.nextTable.rawValue + 1).utf8)
     try stagePut(SystemTables.settings, [.string(SystemTables.nextTableSetting)], [.json(next)], version, store)
+    let generation = Generation(of: version)
+    guard generation > .zero, !catalog.hasGivenIDs(in: generation) else { return }
+    let (name, first) = ("\(SystemTables.firstTableSetting)\(generation)", String(catalog.nextTable.rawValue))
+    try stagePut(SystemTables.settings, [.string(name)], [.json(Array(first.utf8))], version, store)
+    room.staging.catalogChanges.append(.firstTableSet(catalog.nextTable, generation))
   }
 
   /// False when its description is too long.

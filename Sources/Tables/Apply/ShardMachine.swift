@@ -230,6 +230,7 @@ extension Catalog {
     case .shardRemoved(let shard): remove(shard)
     case .jobSet(let job): directory.set(job)
     case .jobRemoved(let id): directory.removeJob(id)
+    case .firstTableSet(let id, let generation): setFirstTable(id, of: generation)
     case .spanSet: break
     }
   }

@@ -43,6 +43,7 @@ struct Staging {
     case shardRemoved(ShardID)
     indirect case jobSet(Job)
     case jobRemoved(UInt64)
+    case firstTableSet(TableID, Generation)
     /// In a table's shard.
     case spanSet(ShardSpan)
   }

@@ -18,6 +18,8 @@ package struct Catalog: Sendable {
     var joins: [JoinRecord] = []
     var directory = ShardDirectory()
     var nextTable = TableID.firstOfUsers
+    /// Of each generation but the first that has given out ids, in any order.
+    var firstTables: [(generation: Generation, id: TableID)] = []
     var generation: UInt64 = 0
 
     init(_ tables: [Table]) {
@@ -32,7 +34,7 @@ package struct Catalog: Sendable {
     init(_ other: Parts) {
       (byID, byName, byHash) = (other.byID, other.byName, other.byHash)
       (homes, leaving, revoked) = (other.homes, other.leaving, other.revoked)
-      (directory, joins) = (other.directory, other.joins)
+      (directory, joins, firstTables) = (other.directory, other.joins, other.firstTables)
       (nodes, pins, nextTable, generation) = (other.nodes, other.pins, other.nextTable, other.generation)
     }
   }
@@ -285,6 +287,18 @@ package struct Catalog: Sendable {
   }
 
   mutating func setNextTable(_ id: TableID) { nextTable = id }
+
+  mutating func setFirstTable(_ id: TableID, of generation: Generation) {
+    own()
+    parts.firstTables.append((generation, id))
+  }
+
+  /// The ids that were given out until the end of this generation, or until now, are below this one. Lost nodes may have given out more.
+  package func nextTable(after generation: Generation) -> TableID {
+    parts.firstTables.filter { $0.generation > generation }.map(\.id).min() ?? nextTable
+  }
+
+  func hasGivenIDs(in generation: Generation) -> Bool { parts.firstTables.contains { $0.generation == generation } }
 
   private func position(_ id: TableID) -> Int { byID.partition { $0.id >= id } }
 

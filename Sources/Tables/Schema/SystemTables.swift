@@ -2,7 +2,8 @@
 //
 //     fs_tables    name → id, schema, description (JSON, for people), definition (binary, for us), founders (the replicas that its
 //                  shard begins with), state ("ready", or "leaving" while it is being dropped)
-//     fs_settings  name → value (JSON).  next_table_id: the id that the next table or shard will get
+//     fs_settings  name → value (JSON).  next_table_id: the id that the next table or shard will get;
+//                  first_table_id_G: the first one that generation G gave out, from 1 on
 //     fs_revoked   kind, serial → expires.  kind is "token" or "certificate"; rows may go when `expires` has passed
 //     fs_nodes     node → incarnation (hexadecimal), address (HOST:PORT), state ("member" or "removed")
 //     fs_snapshots snapshot → owner, since, until (milliseconds on the shard's clock).  moments that are kept for somebody
@@ -54,6 +55,8 @@ package enum SystemTables {
   package static let all: [Table] = [tables, settings, revoked, nodes, snapshots, shards, jobs, joins]
 
   static let nextTableSetting = "next_table_id"
+  /// With the number of a generation behind it.
+  static let firstTableSetting = "first_table_id_"
 
   /// The first `key` columns are the primary key.
   private static func make(
