@@ -44,10 +44,11 @@ package struct VerifyReport: Equatable, Sendable {
 }
 
 /// Walks everything that `superblock` leads to. `row` is handed every row of every shard in key order; of a row whose value lies
-/// in pages that are damaged, nothing.
+/// in pages that are damaged, nothing. Before any row, `shards` is told of all.
 package func verifyStore<Source: PageSource>(
   _ source: inout Source, _ superblock: Superblock,
-  row: (ShardID, _ key: UnsafeRawBufferPointer, _ value: [UInt8]) -> Void = { _, _, _ in }
+  row: (ShardID, _ key: UnsafeRawBufferPointer, _ value: [UInt8]) -> Void = { _, _, _ in },
+  shards: ([VerifyReport.Shard]) -> Void = { _ in }
 ) -> VerifyReport {
   var walk = Walk(superblock)
   var records: [(ShardID, DirectoryRecord)] = []
@@ -65,11 +66,13 @@ package func verifyStore<Source: PageSource>(
     records.append((ShardID(UInt64(bigEndian: key.loadUnaligned(as: UInt64.self))), record))
     return true
   }
+  walk.report.shards = records.map { shard, record in
+    VerifyReport.Shard(
+      shard: shard, rows: record.tree.rows, bytes: record.tree.bytes, height: record.tree.height,
+      metadata: record.metadata)
+  }
+  shards(walk.report.shards)
   for (shard, record) in records {
-    walk.report.shards.append(
-      VerifyReport.Shard(
-        shard: shard, rows: record.tree.rows, bytes: record.tree.bytes, height: record.tree.height,
-        metadata: record.metadata))
     walk.tree(record.tree, &source) { key, value in
       row(shard, key, value)
       return true

@@ -26,9 +26,11 @@ extension StoppedData {
     var source = StoppedPages(data: self)
     let report = verifyStore(&source, superblock) { shard, key, value in
       guard failure == nil, !shard.isIncoming else { return }
-      value.withUnsafeBytes { printer.take(key, $0) }
+      value.withUnsafeBytes { printer.take(key, $0, of: shard) }
       guard printer.lines.count >= 1 << 20 else { return }
       do throws(CommandError) { try write(printer.takeLines()) } catch { failure = error }
+    } shards: {
+      printer.sources = RowSources($0)
     }
     if let failure { throw failure }
     try write(printer.takeLines())
@@ -107,6 +109,7 @@ extension StoppedData {
 private struct RowLines {
   private let only: String?
   private var audit = StateAudit()
+  var sources = RowSources(copies: [])
   private(set) var lines: [UInt8] = []
   private(set) var rows = 0
   private(set) var wrong: [String] = []
@@ -118,11 +121,13 @@ private struct RowLines {
   /// The table that was asked for is there.
   var isFound: Bool { only.map { audit.catalog.table(named: $0) != nil } ?? true }
 
-  mutating func take(_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) {
+  mutating func take(_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer, of shard: ShardID) {
     switch audit.take(key: key, value: value) {
     case .row(let id):
       guard let table = audit.catalog.table(id), only.map({ $0 == table.name }) ?? !id.isSystem else { return }
-      append(table, key, value)
+      let catalog = audit.catalog
+      let isOwn = sources.takes(key.dropFirst(StateKey.rowPrefixBytes), from: shard) { catalog.shard($0)?.table == id }
+      if isOwn { append(table, key, value) }
     case .history: break
     case .wrong(let text): if wrong.count < 1000 { wrong.append("lane-0/pages: \(text)") }
     }
