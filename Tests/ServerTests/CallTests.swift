@@ -177,6 +177,10 @@ private final class Caller {
     #expect(try node.call(.nodes).body.contains(field(5, "up")))
     #expect(try node.call(.shards, table).body.contains(field(2, "voter")))
     #expect(try node.call(.transferLeadership, field(1, is: 1), field(2, "n9")).error == "node-not-found")
+    #expect(try node.call(.drain, field(1, "n1")).body.contains(field(2, "drain")))
+    #expect(try node.call(.jobs).body.contains(field(5, "n1")))
+    #expect(try node.call(.cancelJob, field(1, is: 1)).error == nil)
+    #expect(try node.call(.getJob, field(1, is: 2)).error == "job-not-found")
     #expect(try node.call(.dropTable, table).error == nil)
     #expect(try node.call(path: "/filestore.v1.SQL/Execute", framed([])).error == "not-supported")
     node.token = "wrong"

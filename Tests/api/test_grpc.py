@@ -249,6 +249,25 @@ class G2_Services(Case):
         stub.TransferLeadership(fs.TransferLeadershipRequest(shard=shard.id, to=shard.leader))
         self.fails("NOT_FOUND", "node-not-found", stub.TransferLeadership, fs.TransferLeadershipRequest(shard=shard.id, to="n9"))
 
+    def test_jobs(self):
+        stub = nodes[2].cluster
+        job = stub.Drain(fs.NodeName(name="n3"))
+        self.assertEqual((job.kind, job.state, job.nodes), ("drain", "running", ["n3"]))
+        self.assertIn(job.id, [one.id for one in stub.Jobs(fs.Empty()).jobs])
+        stub.CancelJob(fs.JobID(id=job.id))
+        cluster.wait(lambda: stub.GetJob(fs.JobID(id=job.id)).state == "cancelled", "the drain has ended")
+
+        self.tables.Create(described("halves", v="text"))
+        self.addCleanup(self.tables.Drop, fs.TableName(name="halves"))
+        shard, = stub.Shards(fs.TableName(name="halves")).shards
+        cluster.wait(lambda: cluster.ask("POST", f"/v1/shards/{shard.id}/split", {"at": "m"}).status == 202, "it is taken")
+        cluster.wait(lambda: any(one.kind == "split" for one in stub.Events(fs.Empty()).jobs), "the split has ended")
+        self.assertIn([one.id for one in stub.Shards(fs.TableName(name="halves")).shards],
+                      [list(one.shards) for one in stub.Events(fs.Empty()).jobs])
+        self.fails("NOT_FOUND", "job-not-found", stub.GetJob, fs.JobID(id=2**64 - 1))
+        for name in ("", "n1/../n2", "x"):
+            self.fails("INVALID_ARGUMENT", "invalid-argument", stub.Drain, fs.NodeName(name=name))
+
     def test_what_is_not_built_says_so(self):
         channel = nodes[1].channel
         for method in (self.rows.Watch, services.TransactionsStub(channel).Begin, services.SQLStub(channel).Execute):

@@ -30,6 +30,9 @@ struct Call {
       case .status: return MessageShape.clusterStatus.message(json)
       case .nodes: return MessageShape.nodeList.message(json)
       case .shards: return MessageShape.shardMap.message(json)
+      case .jobs: return MessageShape.jobList.message(json)
+      case .events: return MessageShape.eventList.message(json)
+      case .getJob, .cancelJob, .drain: return MessageShape.job.message(json)
       case .delete, .dropTable, .transferLeadership: return ProtoWriter()
       }
     }

@@ -17,6 +17,11 @@ enum CallMethod: String, CaseIterable {
   case nodes = "/filestore.v1.Cluster/Nodes"
   case shards = "/filestore.v1.Cluster/Shards"
   case transferLeadership = "/filestore.v1.Cluster/TransferLeadership"
+  case jobs = "/filestore.v1.Cluster/Jobs"
+  case events = "/filestore.v1.Cluster/Events"
+  case getJob = "/filestore.v1.Cluster/GetJob"
+  case cancelJob = "/filestore.v1.Cluster/CancelJob"
+  case drain = "/filestore.v1.Cluster/Drain"
 
   init(path: UnsafeRawBufferPointer) throws(Problem) {
     guard let method = CallMethod(rawValue: path.text) else {
@@ -28,8 +33,8 @@ enum CallMethod: String, CaseIterable {
   /// The highest number of a field of its request.
   var knownFields: Int {
     switch self {
-    case .listTables, .status, .nodes: 0
-    case .getTable, .dropTable, .shards: 1
+    case .listTables, .status, .nodes, .jobs, .events: 0
+    case .getTable, .dropTable, .shards, .getJob, .cancelJob, .drain: 1
     case .batch, .transferLeadership: 2
     case .get, .lookup: 3
     case .delete: 4

@@ -35,6 +35,11 @@ struct JSONRequest {
       var json = JSONObjectWriter()
       json.add("to", try message.string(2))
       post("/v1/shards/\(try message.unsigned(1))/leader", json.finish())
+    case .jobs: target = "/v1/jobs"
+    case .events: target = "/v1/events"
+    case .getJob: target = "/v1/jobs/\(try message.unsigned(1))"
+    case .cancelJob: (method, target) = (.delete, "/v1/jobs/\(try message.unsigned(1))")
+    case .drain: post("/v1/nodes/\(percentEncoded(try message.string(1).utf8))/drain", [])
     }
     guard target.utf8.count <= Self.targetBytesMax else {
       throw Problem(.tooLarge, "Keys, columns and cursor have at most \(Self.targetBytesMax) bytes, percent-encoded.")

@@ -23,7 +23,7 @@ struct MessageShape: ExpressibleByDictionaryLiteral, Sendable {
       var all: [JSONPart] { json.text.first == UInt8(ascii: "[") ? json.elements : [json] }
       switch fields[index].field {
       case .string: for text in all.compactMap(\.string) { message.add(number, text) }
-      case .unsigned: message.add(number, unsigned: json.unsigned ?? 0)
+      case .unsigned: for one in all { message.add(number, unsigned: one.unsigned ?? 0) }
       case .bool: message.add(number, bool: json.text.equals("true"))
       case .message(let shape): for one in all { message.add(number, shape.message(one)) }
       case .columnType: message.add(number, unsigned: UInt64(type?.rawValue ?? 0))
@@ -61,6 +61,13 @@ struct MessageShape: ExpressibleByDictionaryLiteral, Sendable {
     "id": .unsigned, "table": .string, "start": .string, "end": .string, "leader": .string,
     "replicas": .message(["node": .string, "role": .string]), "epoch": .unsigned,
   ]
+
+  static let job: Self = [
+    "id": .unsigned, "kind": .string, "state": .string, "shards": .unsigned, "nodes": .string, "reason": .string,
+    "waits_for": .string,
+  ]
+  static let jobList: Self = ["jobs": .message(job)]
+  static let eventList: Self = ["events": .message(job)]
 
   static let error: Self = [
     "code": .string, "retry": .string, "request_id": .string, "leader": .string, "leader_address": .string,
