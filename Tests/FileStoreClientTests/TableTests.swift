@@ -48,6 +48,24 @@ import Testing
     }
   }
 
+  @Test func aSnapshotShowsOneMomentWhileWritesGoOn() async throws {
+    try await withCluster { _, client in
+      let (table, one) = (client.counters, CounterRow(count: 1))
+      try await table.batch((1...3).map { .put($0, one) })
+      let snapshot = try await client.store.keepSnapshot(for: .seconds(3600))
+      try await table.batch([.delete(1), .put(2, CounterRow(count: 2)), .put(4, one)])
+
+      let past = table.at(snapshot).withTimeout(.seconds(900))
+      #expect(try await past.get(2)?.row == one)
+      #expect(try await past.lookup([1, 2, 4]) == [one, one, nil])
+      #expect(try await past.scan(pageRows: 1).reduce(into: []) { $0.append($1) } == [one, one, one])
+      #expect(await failure { try await past.put(5, one) }?.problem?.code == "invalid-argument")
+      for _ in 0..<2 { try await client.store.release(snapshot) }
+      #expect(try await client.store.table("fs_snapshots", of: CounterRow.self).scan().page().rows.isEmpty)
+      #expect(await failure { try await table.at(.init(number: 1)).get(2) }?.problem?.code == "snapshot-too-old")
+    }
+  }
+
   @Test func conditionsGuardWritesAndBatches() async throws {
     try await withCluster { _, client in
       let table = client.counters

@@ -13,7 +13,7 @@
 /// has changed nothing and will not, unless the error is ``FileStoreError/outcomeUnknown(_:)``. A call whose task is cancelled ends at
 /// once.
 ///
-/// **What it does not do.** Reads of snapshots or at followers; administration; a new token without a new client.
+/// **What it does not do.** Reads at followers; administration; a new token without a new client.
 public final class FileStore: Sendable {
   public let configuration: Configuration
   private let thread: ClientThread

@@ -24,7 +24,8 @@ extension FileStore.Table {
   }
 
   /// A page is fetched when the one before is used up: a slow reader holds one page, and nothing of a node's. Each page is a call with
-  /// its own timeout and repeats, so a scan outlives nodes and leaders. No key comes twice; different pages show different moments.
+  /// its own timeout and repeats, so a scan outlives nodes and leaders. No key comes twice; different pages show different moments,
+  /// unless the table is `at` a snapshot.
   public struct Scan: AsyncSequence, Sendable {
     let table: FileStore.Table<Row>
     let path: String

@@ -24,9 +24,12 @@ extension FileStore {
     let store: FileStore
     public let name: String
     let timeout: Duration
+    var snapshot: Snapshot?
 
     /// The same table, with another timeout for each call than the configuration's.
-    public func withTimeout(_ timeout: Duration) -> Table { Table(store: store, name: name, timeout: timeout) }
+    public func withTimeout(_ timeout: Duration) -> Table {
+      Table(store: store, name: name, timeout: timeout, snapshot: snapshot)
+    }
   }
 }
 
@@ -96,6 +99,7 @@ extension FileStore.Table {
       request.headers = [Header("if-match", version.etag)]
     case nil: break
     }
+    if let snapshot { request.headers.append(Header("fs-read", "snapshot=\(snapshot.number)")) }
     return try await store.send(operation, request, timeout: timeout)
   }
 }
