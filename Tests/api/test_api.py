@@ -1062,7 +1062,11 @@ class B1_Failures(Case):
         try:
             # Not asked before: a request that was taken and ends would leave its place to the next one.
             cluster.wait(lambda: "filestore_requests_waiting 16384" in str(cluster.http1(node, "/metrics")), "it is full", 9)
-            self.expect(429, "overloaded", "GET", "/v1/tables/t/rows/a", headers={"fs-timeout-ms": "200"}, node=node)
+            # The node's own requests have places too, and end sooner: the first ones that come may get those, and keep them.
+            with concurrent.futures.ThreadPoolExecutor(6) as pool:
+                answers = list(pool.map(
+                    lambda _: self.ask("GET", "/v1/tables/t/rows/a", headers={"fs-timeout-ms": "3000"}, node=node), range(6)))
+            self.assertEqual({(one.status, one.code) for one in answers} - {(503, "no-quorum")}, {(429, "overloaded")})
         finally:
             output = load.communicate(timeout=60)[0]
         self.assertIn("19200 done", output)
