@@ -56,6 +56,9 @@ import Testing
     let cluster = try Cluster()
     try cluster.run(.split(Harness.rows, at: "10"))
     #expect(cluster.world.harness.machines[cluster.survivor].node.rows.applyStall == .catalog)
+    // The new shard reports a later term than a new table begins with.
+    try cluster.world.ask(.transferLeadership(ShardID(101), to: cluster.lost[1]), at: Int(cluster.lost[0].rawValue) - 1)
+    cluster.world.harness.pass(.seconds(1))
     try cluster.recover()
     #expect(try cluster.has(0, 10, 29))
 
@@ -63,8 +66,9 @@ import Testing
     #expect(try cluster.world.ask(.createTable(body: Array(table.utf8)), at: cluster.survivor).status == 201)
     func catalog() -> Catalog { cluster.world.harness.machines[cluster.survivor].node.catalog }
     #expect(catalog().table(named: "u")?.id.shard == ShardID(101))
-    let members = cluster.world.harness.machines[cluster.survivor].node.replica(ShardID(101))?.members
-    #expect(members?.voters.count == 1, "what was reported of the lost shard 101 is forgotten")
+    cluster.world.harness.pass(.seconds(1))
+    let report = cluster.world.harness.machines[cluster.survivor].node.replica(ShardID(101))?.place.report
+    #expect(report?.configuration.voters.count == 1, "what was reported of the lost shard 101 is forgotten")
     try cluster.world.harness.restart(cluster.survivor)
     cluster.world.harness.pass(.seconds(3))
     #expect(try cluster.has(0, 10, 29))
