@@ -4,7 +4,7 @@ import GRPCNIOTransportHTTP2Posix
 import GRPCProtobuf
 import SwiftProtobuf
 
-/// Every method that is built, and the ways in which a call fails, at one node after the other: most of them forward.
+/// Every method that is built but those of jobs, and how calls fail, at one node after the other: most of them forward.
 @main struct Check {
   typealias Transport = HTTP2ClientTransport.Posix
 
