@@ -100,7 +100,10 @@ import Testing
     let unasked = try run(Remove.self, ["n1"] + here).error
     #expect(unasked?.outcome == .usage && unasked?.next?.contains("--yes") == true)
     #expect(try voters(cluster, avoiding: "n1") == ["n1", "n2", "n3"])
-    for gone in ["n1", "n2"] { #expect(try run(Remove.self, [gone, "--yes"] + here).error == nil) }
+    for gone in ["n1", "n2"] {
+      let removed = try run(Remove.self, [gone, "--yes"] + here)
+      try #require(removed.error == nil, "\(gone): \(removed)")
+    }
     for last in [try run(Remove.self, ["n3", "--yes"] + here), try run(Replace.self, ["n3"] + here)] {
       #expect(last.error?.outcome == .usage && last.error?.message.hasPrefix("n3 is the only member") == true)
     }
@@ -111,6 +114,17 @@ import Testing
     #expect(try voters(cluster, avoiding: "n3") == ["n4", "n5"])
     #expect(try run(Export.self, ["t", file + ".out"] + here).error == nil)
     #expect(FileManager.default.contentsEqual(atPath: file, andPath: file + ".out"))
+  }
+
+  @Test func aNodeIsForgottenAsSoonAsItsLastReplicaHasLeft() throws {
+    let cluster = try started()
+    defer { end(cluster) }
+    let file = try cluster.file("t.ndjson", "{\"id\":1}\n")
+    #expect(try run(Import.self, "t", file, "--create", "--key", "id", "--directory", cluster.directory).error == nil)
+    let members = try members(cluster, avoiding: "n1")
+    #expect(try members.begin(MemberOrder(remove: "n1")) != nil)
+    try members.forget("n1")
+    #expect(try members.recordedNodes() == [RecordedNode(node: 1, state: "removed")])
   }
 
   @Test func aChangeIsShownWaitedForGivenUpAndBegunAgain() throws {

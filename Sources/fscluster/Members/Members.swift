@@ -83,9 +83,14 @@ struct Members {
   }
 
   /// Takes a node that has no replica out of the address book. Nothing happens when it does not stand there.
+  ///
+  /// The leader may hear later than another node that the last replica has left, and a new leader has to hear it of every shard.
   func forget(_ node: String) throws(CommandError) {
-    let response = try order(.delete, "/v1/nodes/\(node)")
-    if let problem = response.problem, problem.status != 404 { throw Cluster.error(problem) }
+    let end = Monotonic.now() + Members.conflictSeconds
+    while let problem = try order(.delete, "/v1/nodes/\(node)").problem, problem.status != 404 {
+      guard problem.code == "conflict", Monotonic.now() < end else { throw Cluster.error(problem) }
+      usleep(200_000)
+    }
   }
 
   /// Has a change begun, unless it is under way or done. The index from which on an answer tells of it; nil: it is done.
