@@ -82,7 +82,7 @@
 
   /// Reads `digits`; nil for anything else, and for zero, which no directory has.
   package init?(digits text: some StringProtocol) {
-    guard text.utf8.count == 16, text.allSatisfy(\.isHexDigit), let raw = UInt64(text, radix: 16), raw > 0 else {
+    guard text.utf8.count == 16, text.first?.isHexDigit == true, let raw = UInt64(text, radix: 16), raw > 0 else {
       return nil
     }
     self.init(raw)

@@ -55,8 +55,8 @@ extension TableHome {
 
   static func founders(_ column: Value) -> [Founder]? {
     var founders: [Founder] = []
-    for name in (column.words ?? "").split(separator: " ") {
-      let parts = name.split(separator: "/")
+    for name in (column.words ?? "").utf8.split(separator: UInt8(ascii: " ")) {
+      let parts = name.split(separator: UInt8(ascii: "/")).map(Substring.init)
       guard parts.count == 2, let node = NodeID(name: parts[0]), let incarnation = Incarnation(digits: parts[1]) else {
         return nil
       }
