@@ -14,6 +14,7 @@ extension FuzzTarget {
     var input = input
     let kind = input.byte()
     let bytes = input.rest()
+    if kind == 8 { return peers(sealed(bytes)) }
     switch kind % 8 {
     case 0:
       isTheSame(bytes, addsGoal: true) { (bytes) throws(DecodeError) in
@@ -112,7 +113,18 @@ extension FuzzTarget {
     } catch {}
   }
 
+  /// The first slot of the file `peers`: what is not sound is an empty memory.
+  private static func peers(_ bytes: [UInt8]) {
+    var memory = PeerMemory(file: bytes)
+    require(memory.records.count <= PeerMemory.countMax, "the list of peers is bounded")
+    let again = PeerMemory(file: memory.nextWrite.bytes)
+    memory.generation += 1
+    require(again == memory || memory.generation == 1 << 62, "the list of peers is read as it was written")
+  }
+
   private static func recordSeeds() -> [[UInt8]] {
+    var peers = PeerMemory()
+    peers.noteStart(DirectoryMark(boot: 2, nonce: 3, sequence: 4), of: SoloNode.member(2))
     let founders = Raft.Configuration(voters: (1...3).map { SoloNode.member($0) })
     let record = ReplicaRecord(
       appliedIndex: LogIndex(5), appliedOrdinal: 1, appliedTerm: Term(2), totals: ShardTotals(),
@@ -130,7 +142,7 @@ extension FuzzTarget {
     return [
       [0] + record.encoded(), [1] + boots.encoded().dropLast(4), [2] + founders.encoded(),
       [3] + builder.finish(Timestamp(7)),
-      [5] + outcome.bytes, [7] + hello.encoded(to: NodeID(2)).dropFirst(),
+      [5] + outcome.bytes, [7] + hello.encoded(to: NodeID(2)).dropFirst(), [8] + peers.nextWrite.bytes.dropLast(4),
     ] + replies.map { [4] + $0.encoded() } + SystemTables.all.map { [6] + $0.description.encoded() }
   }
 
