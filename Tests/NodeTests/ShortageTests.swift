@@ -15,7 +15,8 @@ import Testing
   private static func path(_ key: Int) -> RowPath { RowPath(table: "w", key: Array("\(key)".utf8)) }
   /// A row of a page, or of several.
   private static func wide(_ key: Int, pages: Int = 1) -> Operation {
-    .put(path(key), body: Array("{\"s\":\"\(String(repeating: "x", count: 15_000 * pages))\"}".utf8), .none)
+    let text = String(repeating: String(repeating: "x", count: 150), count: 100 * pages)
+    return .put(path(key), body: Array("{\"s\":\"\(text)\"}".utf8), .none)
   }
 
   private func text(_ reply: Reply?) -> String { String(decoding: reply?.body ?? [], as: UTF8.self) }

@@ -3,6 +3,7 @@ import Foundation
 import Ring
 import Sealing
 import TestNodes
+import TestScale
 import Testing
 
 @testable import Server
@@ -91,7 +92,7 @@ import Testing
 
   /// The files that hold `text`.
   private func holders(of text: String, in files: [String: Data]) -> [String] {
-    files.filter { $0.value.range(of: Data(text.utf8)) != nil }.map(\.key).sorted()
+    files.filter { $0.value.withUnsafeBytes { $0.contains(text: text) } }.map(\.key).sorted()
   }
 
   /// Keys and values of rows, short and long, in log and pages. Without encryption they are found in both, so the search

@@ -1,5 +1,6 @@
 // What the tests share: a disk that can lose and tear unsynced writes, a driver, and a plain model of a shard.
 
+import Glibc
 import Primitives
 import TestScale
 
@@ -419,9 +420,11 @@ func numbered(_ n: Int) -> [UInt8] {
 func filled(_ count: Int, _ seed: Int) -> [UInt8] {
   [UInt8](unsafeUninitializedCapacity: count + 8) { buffer, used in
     var value = UInt64(truncatingIfNeeded: seed) &* 0x9e37_79b9_7f4a_7c15 &+ 1
-    for offset in stride(from: 0, to: count, by: 8) {
-      UnsafeMutableRawBufferPointer(buffer).storeBytes(of: value, toByteOffset: offset, as: UInt64.self)
+    var offset = 0
+    while offset < count {
+      memcpy(buffer.baseAddress.unsafelyUnwrapped + offset, &value, 8)
       value = value &* 0x5851_f42d_4c95_7f2d &+ 0x1405_7b7e_f767_814f
+      offset += 8
     }
     used = count
   }

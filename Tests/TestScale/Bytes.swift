@@ -21,3 +21,17 @@ extension [UInt8] {
 
   package func isEqual(to other: [UInt8]) -> Bool { count == other.count && memcmp(self, other, count) == 0 }
 }
+
+extension UnsafeRawBufferPointer {
+  /// Whether the UTF-8 of `text`, which is not empty, stands anywhere in it.
+  package func contains(text: String) -> Bool {
+    let wanted = Array(text.utf8)
+    guard var place = baseAddress, count >= wanted.count else { return false }
+    let end = place + (count - wanted.count + 1)
+    while let found = memchr(place, Int32(wanted[0]), end - place) {
+      if memcmp(found, wanted, wanted.count) == 0 { return true }
+      place = UnsafeRawPointer(found) + 1
+    }
+    return false
+  }
+}

@@ -129,7 +129,8 @@ private func at(_ milliseconds: UInt64) -> Instant { .zero + .milliseconds(milli
     #expect(try figure("count").ratio == 0.2)
     #expect(abs(try figure("begin").value - 0.003) < 1e-9)
     // 10 pages and 52 960 bytes of log for 4 rows of 116 bytes.
-    #expect(try figure("write-amplification").value == (10 * 16_384 + 52_960) / (4.0 * 116))
+    let written: Double = 10 * 16_384 + 52_960
+    #expect(try figure("write-amplification").value == written / Double(4 * 116))
   }
 
   @Test func aShorterWaitDuringCheckpointsIsNoExcess() throws {

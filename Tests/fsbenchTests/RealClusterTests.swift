@@ -36,12 +36,10 @@ import Testing
     let place = ["--endpoint", "\(cluster.endpoints[0])", "--ca", authority, "--token", token]
     let size = ["--seconds", "0.1", "--rounds", "1", "--shapes", "1x1,2x3"]
     let found = try figures(["api", "--row", "/v1/tables/t/rows/a"] + place + size)
-    #expect(
-      found.map(\.name)
-        == ["1x1", "2x3"].flatMap { shape in
-          ["read/\(shape)/nghttpd", "read/\(shape)/latency", "write/\(shape)", "write/\(shape)/latency"]
-            .map { "api/" + $0 }
-        })
+    let names = ["1x1", "2x3"].flatMap { (shape: String) -> [String] in
+      ["api/read/\(shape)/nghttpd", "api/read/\(shape)/latency", "api/write/\(shape)", "api/write/\(shape)/latency"]
+    }
+    #expect(found.map(\.name) == names)
     #expect(found.allSatisfy { $0.value > 0 && ($0.reference == "nghttpd") == $0.name.hasSuffix("nghttpd") })
     let after = try client.ask(.get, "/v1/tables/t/rows/a")
     #expect(after.body == before.body && after.etag != before.etag, "it was written as it was")
