@@ -8,7 +8,7 @@ let isFuzzing = Context.environment["FILESTORE_FUZZ"] != nil
 let hasThreadsOnly = Context.environment["FILESTORE_THREADS"] != nil
 
 /// With FILESTORE_OPTIMIZED in the environment debug builds have our libraries optimized, with all their assertions: for tests under
-/// sanitizers, which would take five times as long.
+/// the address sanitizer, which would take five times as long.
 let isOptimized = Context.environment["FILESTORE_OPTIMIZED"] != nil
 
 let strict: [SwiftSetting] =
