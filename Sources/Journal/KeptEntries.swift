@@ -22,7 +22,7 @@ struct KeptEntries {
   private var last: LogIndex
   private var bytes = 0
   /// A block said that this entry is committed.
-  private var committed = TermStart(index: .zero, term: .zero)
+  private(set) var committed = LogPosition(index: .zero, term: .zero)
 
   /// After a checkpoint that holds `applied`.
   init(applied: LogIndex, term: Term = .zero) {
@@ -60,7 +60,7 @@ struct KeptEntries {
   }
 
   mutating func noteCommitted(_ index: LogIndex, _ term: Term) {
-    if index > committed.index { committed = TermStart(index: index, term: term) }
+    if index > committed.index { committed = LogPosition(index: index, term: term) }
   }
 
   /// The next entry to be taken, if it is here and known to be committed. An entry of the right index and another term is one that

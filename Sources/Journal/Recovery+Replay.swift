@@ -451,7 +451,7 @@ struct Replay {
         RecoveredShard(
           shard: log.shard, hardState: hardState, logStart: LogIndex(isEmpty ? applied[slot] + 1 : log.first),
           lastIndex: LogIndex(isEmpty ? applied[slot] : log.last), installed: installed[slot],
-          taken: kept[slot].taken, lostThrough: lostLogs[slot]?.last,
+          taken: kept[slot].taken, committed: kept[slot].committed, lostThrough: lostLogs[slot]?.last,
           remains: lostLogs[slot].map { Array($0.remains.entries) } ?? [],
           entries: Array(kept[slot].entries), terms: kept[slot].terms, configurations: kept[slot].configurations))
       kept[slot] = KeptEntries(applied: kept[slot].taken)

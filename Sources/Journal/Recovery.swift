@@ -82,6 +82,8 @@ package struct RecoveredShard: Equatable, Sendable {
   package var installed: LogPosition?
   /// The last entry that was taken while the log was read; the checkpoint's if none was.
   package var taken: LogIndex
+  /// The last one that a block calls committed. It may lie before `taken`, and the log need not have it.
+  package var committed: LogPosition
   /// Part of the log was lost: it held entries up to here, none of which are told. The replica knows no more than its checkpoint, and
   /// has promised to hold all this.
   package var lostThrough: LogPosition?

@@ -77,7 +77,9 @@ extension Node {
       let isGone = order.from < journal.firstIndex(of: replica.shard)
       stepRaft(replica, isGone ? .entriesGone(order) : .entriesLoaded(order, []))
     case .loadFailed(_, .fault(let fault)), .failed(let fault): fail(fault.text)
-    case .opened: isOpen = true
+    case .opened:
+      isOpen = true
+      resumeCatalog()
     case .closed: isClosed = true
     }
   }

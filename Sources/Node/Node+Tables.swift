@@ -32,11 +32,21 @@ struct TableWork {
   /// When one that could not be closed is tried again.
   var closeAgainAt = Instant.zero
 
-  init(_ opened: OpenedShards) { (logs, discards) = (opened.logs, opened.leftovers) }
+  /// So far the catalog was known before this start, which may have left some of that for later.
+  var catalogCommitted: LogPosition?
+
+  init(_ opened: OpenedShards) {
+    (logs, discards, catalogCommitted) = (opened.logs, opened.leftovers, opened.catalogCommitted)
+  }
 }
 
 extension Node {
   // MARK: Replicas come and go
+
+  /// When the log has opened. Shards that this node has voted in do not wait for a leader of the system's shard.
+  func resumeCatalog() {
+    if let position = tables.catalogCommitted.take() { stepRaft(system, .knownCommitted(position)) }
+  }
 
   /// At the end of each turn, with nearly always nothing to do.
   func followTables() {

@@ -70,6 +70,8 @@ struct OpenedShards {
   var hadSnapshot: Bool
   /// Of the log, which some shards lack therefore.
   var losses: [JournalDamage] = []
+  /// What the log calls committed of the system's shard.
+  var catalogCommitted: LogPosition?
 }
 
 /// What a shard holds when the node begins.
@@ -173,6 +175,7 @@ extension Node {
   ) throws(OpenRefusal) -> OpenedShards {
     var logs = Dictionary(uniqueKeysWithValues: recovered.shards.map { ($0.shard, $0) })
     var opened = OpenedShards(replicas: [], logs: [:], leftovers: [], hadSnapshot: false)
+    opened.catalogCommitted = logs[systemShard]?.committed
     var system = stored.system.machine
     for shard in early.shards.keys.sorted() {
       guard let found = early.shards[shard] else { continue }

@@ -25,6 +25,16 @@ import Testing
     #expect(Set(world.machines.map(\.node.rows.appliedIndex)).count == 1)
   }
 
+  @Test func aStartWithoutLeaderGetsToTheTablesThatWereKnown() throws {
+    let world = try Harness(3, limits: limits(recovered: 0))
+    world.request(try world.elect(), Harness.createTable)
+    world.pass(.seconds(1))
+    world.isolated = [1]
+    try world.restart(0)
+    world.pass(.seconds(1))
+    #expect(world.machines[0].node.replica(Harness.rows)?.members.voters.count == 3)
+  }
+
   @Test func aTurnAppliesItsShareAndTheNextOneGoesOn() throws {
     var limits = NodeLimits()
     limits.applyBytesMax = 1
@@ -148,7 +158,7 @@ import Testing
     for key in 0..<5 { world.request(old, put(key), timeout: .milliseconds(100)) }
     let last = old.node.rows.raft.lastIndex
     try world.restart(index)
-    #expect(old.node.tables.logs[Harness.rows]?.lastIndex == last, "it waits for the table's creation")
+    #expect(old.node.replica(Harness.rows)?.raft.lastIndex == last)
     let leader = try world.elect()
     for key in 10..<13 { #expect(world.reply(world.request(leader, put(key)))?.status == 201) }
     world.isolated = []
