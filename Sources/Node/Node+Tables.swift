@@ -193,11 +193,15 @@ extension Node {
     if now >= jobs.dueAt { runJobs() }
     let leaving = system.machine.catalog.leaving
     guard !leaving.isEmpty, now >= tables.closeAgainAt else { return }
+    // A shard that no checkpoint holds yet is made anew from its parent's log after a crash: it goes first.
+    let parents = system.machine.catalog.jobs.filter {
+      $0.kind == .split && $0.state != .done && system.machine.catalog.shard($0.other) != nil
+    }.map(\.shard)
     for table in leaving {
       // Its first shard goes last.
       let shards = system.machine.catalog.shards(of: table)
-      for shard in shards.dropFirst(shards.count > 1 ? 1 : 0).prefix(64) where tables.closing.insert(shard.id).inserted
-      {
+      let due = shards.dropFirst(shards.count > 1 ? 1 : 0).lazy.filter { !parents.contains($0.id) }
+      for shard in due.prefix(64) where tables.closing.insert(shard.id).inserted {
         guard !shard.isPending else {
           shardClosed(shard.id, Reply(status: 204))
           continue

@@ -148,6 +148,23 @@ import Testing
     #expect(try world.keys() == Array(0..<30))
   }
 
+  @Test func aDropEndsThoughAllCrashBeforeACheckpointHasTheNewestShard() throws {
+    let world = try World()
+    try world.fill(30)
+    try world.split(at: 10)
+    for machine in world.harness.machines { machine.holdsPages = true }
+    #expect(try world.run(.split(world.shards[1], at: "20")) == .saving)
+    let newest = world.shards[2]
+    world.harness.tampers = { _, payload in try Harness.dropping(from: payload) { $0.shard == newest } }
+    world.harness.request(world.harness.machines[0], .dropTable("t"))
+    world.harness.pass(.seconds(1))
+    world.harness.tampers = nil
+    for machine in world.harness.machines { (machine.holdsPages, machine.heldPages) = (false, []) }
+    try world.crashAll()
+    world.harness.pass(.seconds(3))
+    #expect(world.shards.isEmpty)
+  }
+
   @Test func theOnlyReplicaMovesAwayAndBackThroughCrashes() throws {
     let world = try World(replicas: 1)
     try world.fill(30)
