@@ -122,6 +122,8 @@ import Testing
     let file = try cluster.file("t.ndjson", "{\"id\":1}\n")
     #expect(try run(Import.self, "t", file, "--create", "--key", "id", "--directory", cluster.directory).error == nil)
     let members = try members(cluster, avoiding: "n1")
+    let refusal = #expect(throws: CommandError.self) { try members.forget("n1", within: 0.5) }
+    #expect(refusal?.next?.contains("n1 has a replica") == true)
     #expect(try members.begin(MemberOrder(remove: "n1")) != nil)
     try members.forget("n1")
     #expect(try members.recordedNodes() == [RecordedNode(node: 1, state: "removed")])

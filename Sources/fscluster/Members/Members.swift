@@ -85,8 +85,8 @@ struct Members {
   /// Takes a node that has no replica out of the address book. Nothing happens when it does not stand there.
   ///
   /// The leader may hear later than another node that the last replica has left, and a new leader has to hear it of every shard.
-  func forget(_ node: String) throws(CommandError) {
-    let end = Monotonic.now() + Members.conflictSeconds
+  func forget(_ node: String, within seconds: Double = Members.conflictSeconds) throws(CommandError) {
+    let end = Monotonic.now() + seconds
     while let problem = try order(.delete, "/v1/nodes/\(node)").problem, problem.status != 404 {
       guard problem.code == "conflict", Monotonic.now() < end else { throw Cluster.error(problem) }
       usleep(200_000)
