@@ -48,7 +48,7 @@ extension Node {
       }
       return .move(voters: voters.map { $0.node == from ? target.member : $0 }.sorted())
     }
-    guard voters.allSatisfy(system.raft.configuration.contains) else {
+    guard areStaying(voters) else {
       throw Problem(.conflict, "The shard still has a replica on a node that has left: repeat it when that has moved.")
     }
     if case .split(_, let text) = order {

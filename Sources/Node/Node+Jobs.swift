@@ -23,6 +23,8 @@ struct JobWork {
   static let idleIntervalPerShard = Nanoseconds.milliseconds(12)
 
   var dueAt = Instant.zero
+  /// When nodes that have left are looked for again.
+  var leaversAt = Instant.zero
   /// Of jobs under way. Only looked up.
   var progress: [UInt64: JobProgress] = [:]
   /// Something was reported since the scheduler last looked; when that was, and what it saw of the nodes.
@@ -65,6 +67,7 @@ extension Node {
   /// At the end of a turn.
   func runJobs() {
     jobs.dueAt = now + JobWork.scheduleInterval
+    keepLeaversInformed()
     guard let committed = system.raft.committedInTerm, system.appliedIndex >= committed, !system.hasLostState,
       !system.raft.isTransferring,
       hasRoomForOwnWork(of: system)
@@ -314,11 +317,13 @@ extension Node {
     (view.replicasWanted, view.bytes, view.load) = (Int(table.description.replicas), report.bytes, report.load)
     (view.keptBytes, view.isUnsettled, view.hasJob) = (report.keptBytes, !report.configuration.isSettled, job != nil)
     (view.sinceJob, view.sinceBusy) = (now - replica.place.jobAt, now - max(replica.place.busyAt, jobs.leadingSince))
-    if !report.splitKey.isEmpty, record.span.canSplit(at: report.splitKey) { view.splitKey = report.splitKey }
+    if !report.splitKey.isEmpty, record.span.canSplit(at: report.splitKey), areStaying(view.voters) {
+      view.splitKey = report.splitKey
+    }
     view.mayMerge = table.description.autoSplits && !record.isFirst && !report.hasHistory
     if table.description.shards > 1, case let bounds = table.plannedBounds {
       let missing = bounds.filter(record.span.canSplit)
-      if !missing.isEmpty, system.raft.configuration.isSettled { view.plannedKey = missing[missing.count / 2] }
+      if !missing.isEmpty, areStaying(view.voters) { view.plannedKey = missing[missing.count / 2] }
       if bounds.contains(record.span.start) { view.mayMerge = false }
     }
     if let job, job.kind == .leader { view.leader = job.members[0].node }

@@ -141,7 +141,7 @@ extension Node {
   func snapshotNeeded(_ replica: Replica, _ position: LogPosition, by node: NodeID) {
     // One without a state has none to give, and is to know who else lacks it.
     guard replica.isLeader, replica.hasLostState || replica.position.isAsNew(as: position),
-      replica.raft.configuration.membership(of: node) != nil
+      replica.raft.getsSnapshots(node)
     else { return }
     replica.comparison.forget(node)
     replica.sending.needs.removeAll { $0.node == node }

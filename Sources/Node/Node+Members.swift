@@ -72,7 +72,30 @@ extension Node {
     carryOutRaft(replica)
   }
 
-  /// A node that has left hears no more of the catalog: shards that it has not heard of by then could never get it back.
+  /// A node that has left goes on getting the catalog while a shard counts on it: it has to know that shard, what is split from it, and the
+  /// nodes that take it over (Docs/Decisions/0035).
+  func keepLeaversInformed() {
+    guard now >= jobs.leaversAt else { return }
+    jobs.leaversAt = now + .milliseconds(250)
+    for node in peers.map(\.node) where system.raft.configuration.membership(of: node) == nil && isHeard(node) {
+      if let member = voter(on: node) { stepRaft(system, .stillNeeded(member)) }
+    }
+  }
+
+  /// Of any table's shard. Not a data directory that the address book has another one for.
+  private func voter(on node: NodeID) -> Member? {
+    let catalog = system.machine.catalog
+    let recorded = catalog.node(node)?.incarnation
+    func isIt(_ member: Member) -> Bool { member.node == node && member.incarnation == recorded ?? member.incarnation }
+    for replica in replicas where replica !== system {
+      let members = replica.members
+      let voters = members.isKnown ? members.voters : catalog.shard(replica.shard)?.founders.map(Member.init) ?? []
+      if let member = voters.first(where: isIt) ?? members.outgoing.first(where: isIt) { return member }
+    }
+    return nil
+  }
+
+  /// Who is removed may be switched off soon: its shards have to be able to move at once.
   private func checkCanDoWithout(_ leaving: [Member]) throws(Problem) {
     guard !leaving.isEmpty else { return }
     if system.batchedBytes == 0, system.appliedIndex == system.raft.lastIndex { jobs.isFounding = false }
@@ -122,8 +145,13 @@ extension Node {
       + unfit.joined(separator: "; ")
   }
 
-  /// The first replicas of a table: nodes that are members whether a change under way ends or is given up. One that leaves may never
-  /// hear of the table, and its vote would be waited for for ever.
+  /// By the newest configuration in the log, which `nodeViews` may lag behind. A shard moves off a node that leaves before it is split.
+  func areStaying(_ members: [Member]) -> Bool {
+    system.raft.configuration.isSettled && members.allSatisfy(system.raft.configuration.contains)
+  }
+
+  /// The first replicas of a table: nodes that are members whether a change under way ends or is given up. One that leaves may be
+  /// switched off before it has heard of the table, and its vote would be waited for for ever.
   func founders(_ count: Int) throws(Refusal) -> [Member] {
     let (all, configuration) = (nodeViews, system.raft.configuration)
     let goal = configuration.goal.isEmpty ? configuration.voters : configuration.goal
@@ -195,7 +223,6 @@ extension Node {
   /// Without the system's shard no request finds a leader here any more, whatever its table.
   func nobodyIsKnown(_ replica: Replica) {
     routeWaiting(replica === system ? nil : replica)
-    applyAgain { $0 == .catalog }
   }
 
   /// The first step is committed.
@@ -267,6 +294,18 @@ extension Node {
     if left > 0 {
       return Problem(
         .conflict, "\(node) still has replicas of \(left) shards, which are leaving it: repeat this in a moment.")
+    }
+    // A move goes on by itself, also where nobody hears of it.
+    let moves = system.machine.catalog.jobs.filter { $0.kind == .move && $0.state != .done }
+    let unheard = moves.first { (job: Job) in
+      guard job.members.map(\.node).contains(node), self.replica(job.shard) != nil else { return false }
+      return liveLeader(of: job.shard) == nil
+    }
+    if let unheard {
+      return Problem(
+        .conflict,
+        "Job \(unheard.id) may have moved shard \(unheard.shard.rawValue) to \(node): repeat this when that has a leader."
+      )
     }
     if knownRecord(of: node) != nil { return nil }
     return Problem(.nodeNotFound, "The address book has no \(node).")

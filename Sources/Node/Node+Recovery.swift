@@ -96,7 +96,7 @@ extension Node {
   func isBehindUnknownSplit(_ span: ShardSpan, of shard: ShardID) -> Bool {
     let catalog = system.machine.catalog
     guard let record = catalog.shard(shard), span.epoch > record.span.epoch, !span.end.isEmpty,
-      record.span.holds(span.end), !catalog.leaving.contains(record.table), !system.isNobody
+      record.span.holds(span.end), !catalog.leaving.contains(record.table)
     else { return false }
     return !catalog.jobs.contains { !$0.isOver && $0.kind == .split && $0.shard == shard && $0.key == span.end }
   }

@@ -184,7 +184,7 @@ struct ClusterView {
   private var leader: NodeID? {
     for status in heard {
       guard let replica = status.replicas.first, replica.role == "leader" else { continue }
-      let followers = heard.filter { $0.replicas.first?.leader == status.node }.count
+      let followers = heard.count { $0.replicas.first?.leader == status.node && voters.contains($0.node) }
       if followers > voters.count / 2 { return status.node }
     }
     return nil

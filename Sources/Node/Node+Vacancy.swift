@@ -75,8 +75,8 @@ extension Node {
     if wasNeverMade(cut.child, namedIn: Generation(of: version)) { return true }
     let child = replica(cut.child)
     let catalog = system.machine.catalog
-    // The catalog has had it before the parent's log, though perhaps not here. A node that was removed will not hear of it.
-    if child == nil, catalog.shard(cut.child) != nil || cut.child >= catalog.nextTable.shard && !system.isNobody {
+    // The catalog has had it before the parent's log, though perhaps not here.
+    if child == nil, catalog.shard(cut.child) != nil || cut.child >= catalog.nextTable.shard {
       parent.applyStall = .catalog
       return false
     }

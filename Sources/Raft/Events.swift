@@ -36,6 +36,8 @@ package enum RaftEvent: Equatable, Sendable {
   case catchUpAllowed
   /// All members are to learn now what is committed, and not with the next heartbeat.
   case commitUrgent
+  /// This former member is to get the log, or a snapshot, for twice `quorumTimeout` from now on. It counts for nothing.
+  case stillNeeded(Member)
   /// Nobody has led this group yet, and this replica is the one to begin.
   case leaderWanted
   /// No other members than these will ever be heard again. Each of them is told the same, and a generation has one such list.

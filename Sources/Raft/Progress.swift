@@ -48,6 +48,8 @@ struct Progress: Sendable {
   var loadedPrevious: (index: LogIndex, term: Term)?
   /// A member no more, by a configuration that was committed then, or will be: it is told for a while.
   var leftAt: Instant?
+  /// Though it has left, as the caller has said.
+  var isStillNeeded = false
   /// It came back so many entries behind, less what it has been allowed to gain since (Raft+CatchingUp.swift).
   var lagAllowed: UInt64 = 0
   /// Its next message may shorten that.
@@ -73,8 +75,9 @@ struct Progress: Sendable {
   var awaitsSnapshot: Bool { if case .snapshot = state { true } else { false } }
   var isAbsent: Bool { isAway || isProbing }
   var wantsAllowance: Bool { lagAllowed > 0 && !hasAllowance && !isAway }
-  /// Who has left gets none.
-  var isToGetSnapshot: Bool { awaitsSnapshot && leftAt == nil }
+  /// Who is only told that it has left gets none.
+  var getsSnapshots: Bool { leftAt == nil || isStillNeeded }
+  var isToGetSnapshot: Bool { awaitsSnapshot && getsSnapshots }
 
   @inline(__always) mutating func prefetchInflight() { prefetch(list: &inflight) }
 

@@ -13,7 +13,7 @@
 // one before it: each configuration in any log then has that one's majority in its quorum. Once it is committed, the
 // new voters alone follow in the same step.
 //
-// *Who leaves* is told for a while after the configuration without it was committed. If it does not hear of it, everybody whom it
+// *Who leaves* is told for a while after the configuration without it was committed, and for as long as the caller says that it is needed. If it does not hear of it, everybody whom it
 // asks for a pre-vote tells it. A leader that leaves hands over to a voter that has everything.
 
 import Primitives
@@ -156,6 +156,16 @@ extension RaftGroup {
 
   /// For observers: by some configuration that may be in force this one is a member.
   package func mayCount(_ member: Member) -> Bool { configurations.contains { $0.configuration.contains(member) } }
+
+  /// The next heartbeat probes one that was forgotten.
+  func handleStillNeeded(_ member: Member) {
+    guard isLeader, member != me, !configuration.contains(member) else { return }
+    let i = progresses.firstIndex { $0.member >= member } ?? progresses.count
+    if progresses.position(of: member) == nil {
+      progresses.insert(Progress(member: member, next: log.lastIndex.next), at: i)
+    }
+    (progresses[i].leftAt, progresses[i].isStillNeeded) = (clock, true)
+  }
 
   /// Who left has been told long enough.
   func forgetThoseWhoLeft() {

@@ -16,6 +16,11 @@ extension RaftGroup {
     progresses.filter(\.isToGetSnapshot).map { ($0.member, $0.match) }
   }
 
+  /// At the leader: it is a member, or one that has left and is still needed.
+  package func getsSnapshots(_ node: NodeID) -> Bool {
+    progresses.contains { $0.member.node == node && $0.getsSnapshots }
+  }
+
   package var isAnyoneAwaitingSnapshot: Bool {
     progresses.contains(where: \.isToGetSnapshot)
   }
@@ -78,6 +83,7 @@ extension RaftGroup {
     log.restart(at: mark.position, order: lastOrder + 1)
     adoptConfiguration(of: mark)
     (unsavedInstalled, beginsAnew, remains) = (mark.position, nil, [])
+    noticeRemoval(into: &effects)
     guard case .follower(var following) = state else { return }
     following.verified = mark.position.index
     following.owesAcknowledgement = true

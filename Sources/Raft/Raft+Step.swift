@@ -30,6 +30,7 @@ extension RaftGroup {
     case .reachable(let member): handleReachable(member, into: &effects)
     case .catchUpAllowed: handleCatchUpAllowed(into: &effects)
     case .commitUrgent: if isLeader { wakeAll(into: &effects) }
+    case .stillNeeded(let member): handleStillNeeded(member)
     case .majorityLost(let generation, let survivors): handleMajorityLost(generation, survivors, into: &effects)
     case .generationBegan(let generation): handleGenerationBegan(generation, into: &effects)
     case .leaderWanted:

@@ -119,7 +119,7 @@ import struct Tables.NodeRecord
     world.tampers = { $0 == NodeID(4) ? try Harness.dropping(from: $1) { $0.shard == Harness.rows } : $1 }
     try ask(world, all[0], .changeMembers(.nodes(add: [NodeID(4)], remove: [all[2].identity.node])))
     world.pass(.seconds(3))
-    try #require(all[2].node.system.isNobody && new.node.rows.raft.lastIndex == .zero)
+    try #require(all[2].node.system.raft.removedAt != nil && new.node.rows.raft.lastIndex == .zero)
     lose(all[..<2], world)
     world.tampers = nil
     try recover(world)

@@ -122,17 +122,18 @@ import Testing
   }
 
   /// The new node gets the catalog at once, and the table not for a long time.
-  @Test(arguments: [1, 3]) func writesGoOnWhileATableFollowsTheReplacementOfItsLeader(count: Int) throws {
+  @Test(arguments: [1, 3], [false, true])
+  func writesGoOnWhileATableFollowsTheReplacementOfItsLeader(count: Int, isInformed: Bool) throws {
     let world = try makeWorld(count)
     let (old, new) = (try world.leader(), try world.join(UInt32(count + 1)))
     try met(world, new)
     world.tampers = { node, payload in
-      guard node == new.identity.node else { return payload }
-      return try Harness.dropping(from: payload) { $0.shard == Harness.rows }
+      let isCutOff = !isInformed && node == old.identity.node && old.node.system.raft.removedAt != nil
+      return try Harness.dropping(from: payload) { $0.shard == Harness.rows ? node == new.identity.node : isCutOff }
     }
     #expect(try change(world, add: [UInt32(count + 1)], remove: [old.identity.node.rawValue]).status == 202)
     world.pass(.seconds(3))
-    #expect(old.node.system.isNobody && old.node.rows.isLeader == (count == 1))
+    #expect(old.node.system.isNobody != isInformed && old.node.rows.isLeader == (count == 1))
     let leader = try #require(world.machines.first { $0.node.rows.isLeader })
     #expect(world.reply(world.request(leader, Harness.put(2)))?.status == 200)
   }
@@ -164,6 +165,8 @@ import Testing
     world.pass(.seconds(1))
     #expect(!leader.node.rows.isLeader)
     #expect(world.reply(waiting) != nil)
+    // It had the catalog sent until the table had left it.
+    world.pass(.seconds(2))
     let refused = world.reply(world.request(leader, Harness.put(7)))?.problem
     #expect(refused?.code == .notReady && refused?.retry == .elsewhere)
     try put(world, 8)

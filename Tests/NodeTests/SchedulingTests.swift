@@ -15,8 +15,8 @@ import Testing
     let holders: [NodeID]
     let spare: NodeID
 
-    init(_ adjust: (inout Harness.Room) -> Void = { _ in }) throws {
-      world = try World(nodes: 4, adjust: adjust)
+    init(more: String = "", _ adjust: (inout Harness.Room) -> Void = { _ in }) throws {
+      world = try World(nodes: 4, more: more, adjust: adjust)
       let holders = world.harness.machines[0].node.rows.members.voters.map(\.node)
       (self.holders, spare) = (holders, try #require((1...4).map(NodeID.init).first { !holders.contains($0) }))
       try world.fill(30)
@@ -77,6 +77,64 @@ import Testing
     #expect(try four.remove(four.spare) == nil)
     four.world.harness.pass(.seconds(35))
     #expect(try four.text(.nodesStatus).contains(#""change":null"#) && four.voters == Set(four.holders.prefix(2)))
+  }
+
+  @Test func nothingIsSplitOnANodeWhoseRemovalIsInTheLog() throws {
+    let four = try Four(more: splitsItself) { $0.placement.splitBytes = 20_000 }
+    let (leader, leaving) = (four.machine(four.holders[0]).node, four.holders[2])
+    // The last step of the change reaches nobody, so it is not applied.
+    four.world.harness.tampers = { _, payload in
+      try Harness.dropping(from: payload) { message in
+        guard message.shard == Node.systemShard, case .append(let append) = message.body else { return false }
+        return !append.entries.isEmpty && leader.system.raft.configuration.membership(of: leaving) == nil
+      }
+    }
+    #expect(try four.remove(leaving) == nil)
+    #expect(try four.ask(World.batch(0..<30, bytes: 1000)).status == 200)
+    four.world.harness.pass(.seconds(6))
+    #expect(leader.isLeader && leader.nodeViews.count == 4)
+    four.world.harness.tampers = nil
+    four.world.harness.pass(.seconds(10))
+    let splits = four.world.catalog.jobs.filter { $0.kind == .split }
+    #expect(!splits.isEmpty && !splits.flatMap(\.members).map(\.node).contains(leaving))
+  }
+
+  @Test(arguments: [false, true]) func aNodeThatHasLeftHearsOfTheNodesThatItsShardsMayGoTo(isDamaged: Bool) throws {
+    let four = try Four()
+    let (harness, leaving) = (four.world.harness, four.machine(four.holders[2]))
+    // Nothing gets to the spare node, so the shard stays where it is.
+    harness.tampers = { to, payload in
+      try Harness.dropping(from: payload) { to == four.spare && $0.shard == Harness.rows }
+    }
+    #expect(try four.remove(four.holders[2]) == nil)
+    harness.pass(.seconds(2))
+    try four.ask(.transferLeadership(Node.systemShard, to: four.holders[1]))
+    if isDamaged { leaving.node.loseState(of: leaving.node.system, "a test says so") }
+    let record = NodeRecord(node: NodeID(5), incarnation: Incarnation(85), address: "n5")
+    #expect(try four.ask(.setNode(record)).problem == nil)
+    harness.pass(.seconds(2))
+    #expect(leaving.node.catalog.node(NodeID(5)) == record)
+    harness.tampers = nil
+    harness.pass(.seconds(5))
+    #expect(!four.voters.contains(four.holders[2]) && leaving.node.system.isNobody)
+  }
+
+  @Test func aNodeIsNotForgottenWhileAShardMayHaveMovedToIt() throws {
+    let world = try World(nodes: 5, replicas: 1)
+    let holder = world.harness.machines[0].node.rows.members.voters[0].node
+    let others = (1...5).map(NodeID.init).filter { $0 != holder }
+    let (asked, target) = (Int(others[0].rawValue) - 1, others[1])
+    try world.ask(.transferLeadership(Node.systemShard, to: others[0]))
+    world.harness.pass(.seconds(1))
+    world.harness.isolated = [holder.rawValue, target.rawValue]
+    #expect(try world.ask(.job(.move(Harness.rows, from: holder, to: target)), at: asked).problem == nil)
+    world.harness.pass(.seconds(1))
+    #expect(try world.ask(.changeMembers(.nodes(add: [], remove: [target])), at: asked).problem == nil)
+    world.harness.pass(.seconds(1))
+    #expect(try world.ask(.removeNode(target), at: asked).problem?.detail.contains("may have moved shard 100") == true)
+    world.harness.isolated = [target.rawValue]
+    world.harness.pass(.seconds(3))
+    #expect(try world.ask(.removeNode(target), at: asked).problem == nil)
   }
 
   @Test func theReplicasOfADeadNodeAreMadeAnewAndNotSooner() throws {

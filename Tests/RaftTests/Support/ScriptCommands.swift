@@ -4,7 +4,7 @@
 //     timeout N (clock to its deadline, then tick)      elect N, win N [among=1,2]     stabilize [loud] [among=1,2]
 //     join N (a replica that knows nobody)     members N VOTER,…     learner N +M or -M     cancel N
 //     propose N TEXT   propose-large N BYTES   read N ID   lease N   transfer N TO   unreachable N TO   apply N INDEX
-//     room N LEVEL (ample, scarce, exhausted, busy)
+//     room N LEVEL (ample, scarce, exhausted, busy)   needed N FORMER-MEMBER
 //     persist N [through=ORDER]   load N [failing, gone]   install N from=M (the state of M)   crash N [keeping=ORDERS]   start N   status [N]
 //     lose N behind=INDEX [from=INDEX through=INDEX] (of a crashed one's log, behind its checkpoint)
 //     deliver, drop, duplicate [1->2] [KIND] [nth=]     send 1->2 KIND term= … (a message out of nowhere)
@@ -67,6 +67,7 @@ extension ScriptWorld {
     case "lease": runLease(line)
     case "transfer": step(line.replica(0), .transferRequested(member(line.replica(1))))
     case "unreachable": step(line.replica(0), .unreachable(member(line.replica(1))))
+    case "needed": step(line.replica(0), .stillNeeded(member(line.replica(1))))
     case "silent": step(line.replica(0), .silent(member(line.replica(1))))
     case "reachable": step(line.replica(0), .reachable(member(line.replica(1))))
     case "room":
@@ -243,7 +244,8 @@ extension ScriptWorld {
       for follower in group.followers {
         output.append(
           "   \(follower.member) \(follower.isProbing ? "probe" : "replicate") match=\(follower.match)"
-            + " next=\(follower.next) inflight=\(follower.inflightBytes)")
+            + " next=\(follower.next) inflight=\(follower.inflightBytes)"
+            + (group.membersAwaitingSnapshot.contains { $0.member == follower.member } ? " gets a snapshot" : ""))
       }
     }
   }
