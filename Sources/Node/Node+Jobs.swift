@@ -199,12 +199,19 @@ extension Node {
     else { return }
     progress.obstacle = reply.problem?.detail
     let next =
-      reply.problem == nil
-      ? step(of: job, after: progress.step, reply)
-      : job.kind == .leader ? .end(.cancelled, why: progress.obstacle) : nil
+      if let problem = reply.problem { step(of: job, after: progress.step, refusedWith: problem) } else {
+        step(of: job, after: progress.step, reply)
+      }
     (progress.step, progress.dueAt) = (next ?? progress.step, next == nil ? now + JobWork.retryInterval : now)
     jobs.progress[id] = progress
     jobs.dueAt = min(jobs.dueAt, progress.dueAt)
+  }
+
+  /// Nil: the same again. A node that takes writes may yet have too little room to prepare a whole piece.
+  private func step(of job: Job, after step: JobProgress.Step, refusedWith problem: Problem) -> JobProgress.Step? {
+    if job.kind == .leader { return .end(.cancelled, why: problem.detail) }
+    guard case .absorb(let piece, _) = step, problem.code == .diskFull else { return nil }
+    return Reshape.half(of: piece).map { .absorb($0.bytes, next: $0.next) }
   }
 
   /// Nil: the same again.

@@ -165,6 +165,14 @@ import Testing
     #expect(world.shards.isEmpty)
   }
 
+  @Test func aMergeEndsWhereAWholePieceCannotBePrepared() throws {
+    let world = try World(nodes: 1) { $0.pagesMax = { _ in 1024 } }
+    try world.fill(300)
+    try world.split(at: 10)
+    #expect(try world.run(.merge(Harness.rows)) == .done)
+    #expect(try world.shards == [Harness.rows] && world.keys() == Array(0..<300))
+  }
+
   @Test func theOnlyReplicaMovesAwayAndBackThroughCrashes() throws {
     let world = try World(replicas: 1)
     try world.fill(30)

@@ -19,6 +19,15 @@ package struct Reshape: Equatable, Sendable {
 
   package init(_ step: Step, epoch: UInt64) { (self.step, self.epoch) = (step, epoch) }
 
+  /// The first half of a piece's entries as a piece, and where the next one begins. Nil when it has fewer than two.
+  package static func half(of bytes: [UInt8]) -> (bytes: [UInt8], next: [UInt8])? {
+    guard var piece = try? MergePiece(bytes), piece.entries.count > 1 else { return nil }
+    let kept = piece.entries.count / 2
+    let next = piece.entries[kept].key
+    (piece.entries, piece.isLast) = (Array(piece.entries[..<kept]), false)
+    return (piece.encoded, next)
+  }
+
   package func encode(into writer: inout ByteWriter) {
     writer.write(epoch)
     switch step {
