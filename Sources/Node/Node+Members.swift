@@ -207,7 +207,7 @@ extension Node {
     let staying = replica.raft.followers.filter {
       voters.contains($0.member) && replica.raft.configuration.isVoter($0.member)
     }
-    let doubtful = staying.count { $0.answeredSentAt == .zero || $0.room != .ample && $0.room != .scarce }
+    let doubtful = staying.count { !$0.hasState }
     let needs = replica.sending.needs.map(\.node)
     return voters.count - doubtful > voters.count / 2
       && !staying.contains { isHeard($0.member.node) && ($0.room == .restoring || needs.contains($0.member.node)) }

@@ -108,8 +108,7 @@ extension Node {
     let replica = Node.makeReplica(settings, shard, state, log, checkpointed: nil, now)
     add(replica)
     if let early = reporting.early.removeValue(forKey: shard) { take(early.report, of: replica, by: early.leader) }
-    let level = roomLevel
-    if level != .ample { stepRaft(replica, .roomChanged(level)) }
+    tellRoom(to: replica)
     return replica
   }
 

@@ -124,7 +124,7 @@ extension Replica {
 
   /// At the leader. Whoever has its rows in no checkpoint calls itself restoring.
   var isSavedByMajority: Bool {
-    let saved = raft.followers.filter { $0.answeredSentAt > .zero && $0.room == .ample }.map(\.member)
+    let saved = raft.followers.filter(\.hasState).map(\.member)
     return raft.configuration.outcome(granted: checkpointsToKeep == 0 ? saved + [raft.me] : saved, refused: []) == .won
   }
 
@@ -135,6 +135,11 @@ extension Replica {
     }
     return report.configuration
   }
+}
+
+extension RaftGroup.FollowerStatus {
+  /// It has said so, and that a checkpoint holds it. The levels that take no entries say nothing of that.
+  var hasState: Bool { answeredSentAt > .zero && (room == .ample || room == .scarce) }
 }
 
 extension Member {

@@ -173,6 +173,25 @@ import Testing
     #expect(try world.shards == [Harness.rows] && world.keys() == Array(0..<300))
   }
 
+  @Test func aNodeThatIsShortOfRoomCountsForASplitOnceItHasTheRows() throws {
+    let world = try World { $0.pagesMax = { $0 == 3 ? 256 : 8192 } }
+    let (harness, short) = (world.harness, world.harness.machines[2].node)
+    for shard in [Node.systemShard, Harness.rows] { try world.ask(.transferLeadership(shard, to: NodeID(1))) }
+    for key in 0..<100 where short.shortage == nil { try world.ask(World.batch([key], bytes: 100_000)) }
+    harness.pass(.seconds(1))
+    try #require(short.roomLevel == .scarce)
+    harness.machines[1].holdsPages = true
+    harness.tampers = { to, payload in
+      try Harness.dropping(from: payload) { to == NodeID(3) && $0.shard == Harness.rows }
+    }
+    try world.ask(.job(.split(Harness.rows, at: "5")))
+    harness.pass(.milliseconds(700))
+    #expect(world.catalog.jobs.last?.state == .saving)
+    harness.tampers = nil
+    harness.pass(.seconds(3))
+    #expect(world.catalog.jobs.last?.state == .done && short.roomLevel == .scarce)
+  }
+
   @Test func theOnlyReplicaMovesAwayAndBackThroughCrashes() throws {
     let world = try World(replicas: 1)
     try world.fill(30)
