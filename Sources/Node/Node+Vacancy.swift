@@ -118,8 +118,17 @@ extension Replica {
   /// A configuration without it is committed, and it knows of no later one. Indexes of another generation say nothing.
   var isDismissed: Bool {
     guard place.isElsewhere, !isLeader, let report = place.report else { return false }
-    return report.isCommitted && report.configurationIndex >= raft.configurationIndex
-      && Generation(of: report.term) >= Generation(of: raft.term)
+    return report.isCommitted && Generation(of: report.term) >= Generation(of: raft.term)
+      && (report.configurationIndex >= raft.configurationIndex || isConfigurationOverruled(in: report.term))
+  }
+
+  /// The configuration here is an earlier leader's, and the leader of this term lacks it: nobody will come to take it out of the log.
+  /// A leader of a still later term might have it and count on this replica's rows, so none must have been heard of.
+  private func isConfigurationOverruled(in term: Term) -> Bool {
+    guard raft.configurationIndex > raft.commitIndex, let made = raft.term(at: raft.configurationIndex) else {
+      return false
+    }
+    return made < term && raft.term <= term
   }
 
   /// At the leader. Whoever has its rows in no checkpoint calls itself restoring.

@@ -1,4 +1,5 @@
 import Primitives
+import Raft
 import Tables
 import Testing
 
@@ -117,6 +118,37 @@ import Testing
     harness.tampers = nil
     harness.pass(.seconds(5))
     #expect(!four.voters.contains(four.holders[2]) && leaving.node.system.isNobody)
+  }
+
+  @Test(arguments: [false, true]) func aCopyIsGivenUpWhenTheLatestLeaderKnowsNothingOfItsMove(isLatest: Bool) throws {
+    let four = try Four()
+    let (harness, leader, spare) = (four.world.harness, four.holders[0], four.machine(four.spare).node.rows)
+    try four.ask(.transferLeadership(Node.systemShard, to: four.holders[1]))
+    harness.pass(.seconds(1))
+    // Only the learner hears that it is one.
+    harness.tampers = { to, payload in
+      try Harness.dropping(from: payload) { message in
+        guard message.shard == Harness.rows, case .append(let append) = message.body else { return false }
+        return to != four.spare && message.from.node == leader && !append.entries.isEmpty
+      }
+    }
+    #expect(try four.ask(.job(.move(Harness.rows, from: four.holders[2], to: four.spare))).problem == nil)
+    harness.pass(.seconds(1))
+    #expect(spare.machine.totals.rows == 30 && spare.raft.configurationIndex > spare.raft.commitIndex)
+    harness.isolated = [leader.rawValue]
+    if !isLatest {
+      let (raft, later) = (spare.raft, Term(spare.raft.term.rawValue + 10))
+      let request = VoteRequest(
+        lastIndex: raft.lastIndex, lastTerm: raft.term, transfer: true, configurationIndex: raft.configurationIndex)
+      let vote = RaftMessage(
+        shard: spare.shard, from: raft.configuration.voters[0], to: raft.me, term: later, body: .vote(request))
+      four.machine(four.spare).node.stepRaft(spare, .received(vote))
+      harness.tampers = { _, payload in try Harness.dropping(from: payload) { $0.term == later } }
+    }
+    let job = try #require(four.world.catalog.jobs.last).id
+    #expect(try four.world.ask(.job(.cancel(job: job)), at: Int(four.holders[1].rawValue) - 1).problem == nil)
+    harness.pass(.seconds(3))
+    #expect(spare.place.isElsewhere && spare.machine.totals.rows == (isLatest ? 0 : 30))
   }
 
   @Test func aNodeIsNotForgottenWhileAShardMayHaveMovedToIt() throws {
