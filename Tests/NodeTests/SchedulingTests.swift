@@ -126,10 +126,10 @@ import Testing
     try four.ask(.transferLeadership(Node.systemShard, to: four.holders[1]))
     harness.pass(.seconds(1))
     // Only the learner hears that it is one.
-    harness.tampers = { to, payload in
+    harness.tampers = { [learner = four.spare] to, payload in
       try Harness.dropping(from: payload) { message in
         guard message.shard == Harness.rows, case .append(let append) = message.body else { return false }
-        return to != four.spare && message.from.node == leader && !append.entries.isEmpty
+        return to != learner && message.from.node == leader && !append.entries.isEmpty
       }
     }
     #expect(try four.ask(.job(.move(Harness.rows, from: four.holders[2], to: four.spare))).problem == nil)
