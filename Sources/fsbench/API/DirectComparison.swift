@@ -2,12 +2,19 @@ import Foundation
 
 /// What a client gains by routing itself: the same requests to the leader with `fs-route: direct`, and to a follower without.
 final class DirectComparison {
+  private struct Run {
+    var perSecond: Double
+    /// Seconds of processor time for one request, of each voter; the leader's first.
+    var processor: [Double]
+  }
+
   private let h2load: H2load
+  private let system: FileStoreSystem
   private let scratch: Scratch
   private let target: Target
   private let seconds: Double
   private let machine: Machine
-  private var rates: [String: [(direct: Double, forwarded: Double)]] = [:]
+  private var runs: [String: [(direct: Run, forwarded: Run)]] = [:]
 
   init(_ target: Target, seconds: Double, machine: Machine) throws(BenchError) {
     guard !target.place.followers.isEmpty else { throw .usage("--direct needs a cluster of several nodes") }
@@ -15,6 +22,8 @@ final class DirectComparison {
     self.seconds = seconds
     self.machine = machine
     h2load = try H2load()
+    system = try FileStoreSystem(
+      target.leader, authority: target.authority, token: target.token, table: target.table, processes: [])
     scratch = try Scratch(under: NSTemporaryDirectory())
     guard FileManager.default.createFile(atPath: "\(scratch.path)/row", contents: Data(target.row)) else {
       throw .failed("\(scratch.path)/row cannot be written")
@@ -27,20 +36,36 @@ final class DirectComparison {
       var (direct, forwarded) = (request, request)
       direct.headers.append("fs-route: direct")
       forwarded.uri = "\(target.place.followers[0].endpoint)\(target.path)"
-      let reference = try rate(forwarded, shape)
-      rates["direct/\(kind)/\(shape)", default: []].append((try rate(direct, shape), reference))
+      let reference = try run(forwarded, shape)
+      runs["direct/\(kind)/\(shape)", default: []].append((try run(direct, shape), reference))
     }
   }
 
-  private func rate(_ request: H2load.Request, _ shape: Shape) throws(BenchError) -> Double {
-    try machine.measure { () throws(BenchError) in try h2load.run(request, shape, seconds: seconds) }.perSecond
+  private func run(_ request: H2load.Request, _ shape: Shape) throws(BenchError) -> Run {
+    try machine.measure { () throws(BenchError) in
+      let count = try h2load.count(of: request, shape, seconds: seconds)
+      let before = try processorTimes()
+      let result = try h2load.run(request, shape, count: count)
+      return Run(
+        perSecond: result.perSecond, processor: zip(try processorTimes(), before).map { ($0 - $1) / Double(count) })
+    }
+  }
+
+  private func processorTimes() throws(BenchError) -> [Double] {
+    try system.metricsOfVoters().map { $0.total("filestore_process_cpu_seconds_total") }
   }
 
   var figures: [Figure] {
-    rates.sorted { $0.key < $1.key }.map { name, rounds in
-      Figure(
-        name: name, value: rounds.map(\.direct).median, unit: .perSecond,
-        reference: .init(name: "forwarded", value: rounds.map(\.forwarded).median))
+    runs.sorted { $0.key < $1.key }.flatMap { name, rounds in
+      func figure(_ suffix: String, _ unit: Figure.Unit, _ value: (Run) -> Double) -> Figure {
+        Figure(
+          name: name + suffix, value: rounds.map { value($0.direct) }.median, unit: unit,
+          reference: .init(name: "forwarded", value: rounds.map { value($0.forwarded) }.median))
+      }
+      return [
+        figure("", .perSecond, \.perSecond), figure("/cpu", .seconds) { $0.processor.reduce(0, +) },
+        figure("/cpu/leader", .seconds) { $0.processor[0] },
+      ]
     }
   }
 }

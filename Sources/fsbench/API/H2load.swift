@@ -20,14 +20,17 @@ struct H2load {
 
   init() throws(BenchError) { program = try Program("h2load", package: "nghttp2-client") }
 
-  /// About `seconds` of requests: how many, a short run tells.
   func run(_ request: Request, _ shape: Shape, seconds: Double) throws(BenchError) -> Result {
-    let first = try run(request, shape, count: max(100, 10 * shape.inFlight))
-    let count = Int(min(Double(H2load.requestsMax), first.perSecond * seconds))
-    return try run(request, shape, count: max(count, shape.inFlight))
+    try run(request, shape, count: count(of: request, shape, seconds: seconds))
   }
 
-  private func run(_ request: Request, _ shape: Shape, count: Int) throws(BenchError) -> Result {
+  /// How many requests take about `seconds`: a short run tells.
+  func count(of request: Request, _ shape: Shape, seconds: Double) throws(BenchError) -> Int {
+    let first = try run(request, shape, count: max(100, 10 * shape.inFlight))
+    return max(shape.inFlight, Int(min(Double(H2load.requestsMax), first.perSecond * seconds)))
+  }
+
+  func run(_ request: Request, _ shape: Shape, count: Int) throws(BenchError) -> Result {
     var arguments = ["-n", "\(count)", "-c", "\(shape.connections)", "-m", "\(shape.streams)", "-t", "1"]
     for header in request.headers { arguments += ["-H", header] }
     if let body = request.body { arguments += ["-d", body] }
