@@ -135,6 +135,20 @@ class S1_Shards(unittest.TestCase):
             lambda: self.expect(421, "GET", f"{PATH}/80", headers=direct, code="wrong-node").json["leader"] == "n2", "n1 names n2", 5)
         self.assertEqual(self.get(f"{PATH}/80", direct, node=2), ROWS[20])
 
+    def test_fsbench_compares_routed_requests_with_forwarded_ones(self):
+        place = ["--endpoint", self.cluster.url(1, ""), "--ca", f"{self.cluster.path}/ca/nodes.pem", "--token", self.cluster.token]
+        size = ["--shapes", "1x2", "--seconds", "0.1", "--rounds", "1", "--moves", "1"]
+        before = self.cluster.leader_of("t")
+        lines = subprocess.check_output([os.environ["FSBENCH"], "api", "--direct", "--json", "--row", f"{PATH}/4", *place, *size], timeout=90)
+        figures = {figure["name"]: figure for figure in map(json.loads, lines.splitlines())}
+        names = [f"direct/{kind}/1x2{part}" for kind in ("read", "write") for part in ("", "/cpu", "/cpu/leader", "/cpu/client")]
+        self.assertEqual(list(figures), [*names, "direct/first-try"])
+        self.assertTrue(all(figure["value"] > 0 and figure["ratio"] > 0 for figure in figures.values()), figures)
+        self.assertLess(figures["direct/write/1x2/cpu/leader"]["value"], figures["direct/write/1x2/cpu"]["value"])
+        self.assertLess(figures["direct/first-try"]["ratio"], 1, "the move has cost some calls a second try")
+        self.assertNotEqual(self.cluster.leader_of("t"), before)
+        self.assertEqual(self.get(f"{PATH}/4"), ROWS[1])
+
     def test_a_route_from_before_ten_splits_is_mended_in_one_step(self):
         direct = {"fs-route": "direct"}
         self.split(*CUTS)

@@ -12,7 +12,7 @@ struct APICommand: ParsableCommand {
       beside etcd: Cluster/compare-etcd.
 
       With --direct: direct/read/CxM and direct/write/CxM are the rates at the leader beside those through a follower; \
-      their /cpu is the processor time of all voters for one request, /cpu/leader that of the leader alone; \
+      their /cpu is the processor time of all voters for one request, /cpu/leader that of the leader alone, /cpu/client that of h2load; \
       direct/first-try counts the calls of the Swift client that found the leader at once while it moved each second.
       """)
 

@@ -4,8 +4,9 @@ import Foundation
 final class DirectComparison {
   private struct Run {
     var perSecond: Double
-    /// Seconds of processor time for one request, of each voter; the leader's first.
-    var processor: [Double]
+    /// Seconds of processor time for one request: of h2load, and of each voter, the leader's first.
+    var client: Double
+    var voters: [Double]
   }
 
   private let h2load: H2load
@@ -44,10 +45,11 @@ final class DirectComparison {
   private func run(_ request: H2load.Request, _ shape: Shape) throws(BenchError) -> Run {
     try machine.measure { () throws(BenchError) in
       let count = try h2load.count(of: request, shape, seconds: seconds)
-      let before = try processorTimes()
+      let (client, voters) = (Child.processorSeconds, try processorTimes())
       let result = try h2load.run(request, shape, count: count)
       return Run(
-        perSecond: result.perSecond, processor: zip(try processorTimes(), before).map { ($0 - $1) / Double(count) })
+        perSecond: result.perSecond, client: (Child.processorSeconds - client) / Double(count),
+        voters: zip(try processorTimes(), voters).map { ($0 - $1) / Double(count) })
     }
   }
 
@@ -63,8 +65,8 @@ final class DirectComparison {
           reference: .init(name: "forwarded", value: rounds.map { value($0.forwarded) }.median))
       }
       return [
-        figure("", .perSecond, \.perSecond), figure("/cpu", .seconds) { $0.processor.reduce(0, +) },
-        figure("/cpu/leader", .seconds) { $0.processor[0] },
+        figure("", .perSecond, \.perSecond), figure("/cpu", .seconds) { $0.voters.reduce(0, +) },
+        figure("/cpu/leader", .seconds) { $0.voters[0] }, figure("/cpu/client", .seconds, \.client),
       ]
     }
   }

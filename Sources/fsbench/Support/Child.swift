@@ -27,6 +27,13 @@ final class Child {
     self.pid = pid
   }
 
+  /// The processor time of all children that have ended and were waited for.
+  static var processorSeconds: Double {
+    var usage = rusage()
+    getrusage(__rusage_who_t(RUSAGE_CHILDREN.rawValue), &usage)
+    return [usage.ru_utime, usage.ru_stime].reduce(0) { $0 + Double($1.tv_sec) + Double($1.tv_usec) / 1e6 }
+  }
+
   var isRunning: Bool { reap(WNOHANG) == nil }
 
   /// Waits for its end: the exit code, or 128 and the signal.
