@@ -498,9 +498,23 @@ paths:
       summary: The jobs under way
       responses:
         <<: *errors
-        "200":
+        "200": &running
           description: Oldest first.
-          content: {application/json: {schema: {type: object, required: [jobs], properties: {jobs: {type: array, items: *Job}}}}}
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [jobs, balanced, passed_over]
+                properties:
+                  jobs: {type: array, items: *Job}
+                  balanced: {type: boolean, description: "No replica and no leader is on its way to another node, or about to be."}
+                  passed_over:
+                    description: Nodes that get nothing for the sake of balance.
+                    type: array
+                    items:
+                      type: object
+                      required: [node, state]
+                      properties: {node: *text, state: {type: string, enum: [suspect, strained, drained, down, dead]}}
 
   /v1/jobs/{job}:
     parameters: [{name: job, in: path, required: true, schema: *count, example: 1}, *timeout, *route]
@@ -676,6 +690,14 @@ paths:
       summary: Make the token's node a member
       requestBody: *proof
       responses: {<<: *changing, "403": *problem}
+
+  /v1/join/jobs:
+    parameters: *common
+    post:
+      operationId: listJobsWhileJoining
+      summary: The jobs under way, for the token's node to see when it has its share
+      requestBody: *proof
+      responses: {<<: *errors, "200": *running, "403": *problem, "415": *problem}
 
   /v1/revocations:
     parameters: *common

@@ -185,7 +185,9 @@ final class LocalCluster: Sendable {
 
   // MARK: members
 
-  func join(_ name: String) throws(ChaosError) { try bring(name, by: ["join", "--name", name]) }
+  func join(_ name: String, until goal: String = "balanced") throws(ChaosError) {
+    try bring(name, by: ["join", "--name", name, "--until", goal])
+  }
 
   func remove(_ name: String) throws(ChaosError) {
     try fscluster(["remove", name])

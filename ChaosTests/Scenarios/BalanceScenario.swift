@@ -15,7 +15,10 @@ struct BalanceScenario {
     let (steering, view) = (try Steering(cluster), try ClusterView(cluster))
     try makeShards(steering)
     let (begun, before) = (Clock.now(), try steering.jobCount())
-    for node in ["n4", "n5"] { try cluster.join(node) }
+    try cluster.join("n4", until: "voting")
+    try cluster.join("n5")
+    report.add("balance/join-took", (Clock.now() - begun).seconds, "s")
+    let atJoin = try steering.jobCount()
     // Longer than a cool-down and the scheduler's pause together.
     var (count, restingSince) = (before, Clock.now())
     while Clock.now() - restingSince < .seconds(10), Clock.now() - begun < .seconds(300) {
@@ -25,6 +28,7 @@ struct BalanceScenario {
     }
     report.add("balance/took", (restingSince - begun).seconds, "s", .atMost(120))
     report.add("balance/jobs", Double(count - before), "jobs")
+    report.add("balance/jobs-after-join-ended", Double(count - atJoin), "jobs", .atMost(0))
     try judge(view.look())
     try cluster.checkStatus()
     Clock.sleep(.seconds(60 * minutes))

@@ -93,7 +93,19 @@ extension Node {
     list.add(
       query == .ended ? "events" : "jobs",
       system.machine.catalog.jobs.filter { $0.isOver == (query == .ended) }.map(json))
+    if query == .running {
+      let nodes = nodeViews
+      list.add("balanced", json: Array("\(isBalanced(nodes))".utf8))
+      list.add("passed_over", nodes.filter { $0.state != .up }.map(standing))
+    }
     return Reply(status: status, body: list.finish())
+  }
+
+  private func standing(_ node: NodeView) -> [UInt8] {
+    var json = JSONObjectWriter()
+    json.add("node", node.member.node.description)
+    json.add("state", node.state.name)
+    return json.finish()
   }
 
   private func json(_ job: Job) -> [UInt8] {
@@ -139,6 +151,18 @@ extension Job {
 }
 
 extension NodeView.State {
+  /// As the API has it.
+  var name: String {
+    switch self {
+    case .up: "up"
+    case .suspect: "suspect"
+    case .strained: "strained"
+    case .drained: "drained"
+    case .down: "down"
+    case .dead: "dead"
+    }
+  }
+
   var text: String {
     switch self {
     case .up: "up"

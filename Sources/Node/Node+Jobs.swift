@@ -21,6 +21,8 @@ struct JobWork {
   static let idleInterval = Nanoseconds.seconds(5)
   /// When that has brought nothing either, and there are many shards: a look at one takes some microseconds.
   static let idleIntervalPerShard = Nanoseconds.milliseconds(12)
+  /// How long an answer about balance is given again, so that asking often takes little of the leader's time.
+  static let verdictPerShard = Nanoseconds.milliseconds(1)
 
   var dueAt = Instant.zero
   /// When nodes that have left are looked for again.
@@ -38,6 +40,7 @@ struct JobWork {
   let leadingSince: Instant
   var census: WriteCensus
   var silences = Silences()
+  var verdict: (isBalanced: Bool, nodes: [NodeView], until: Instant)?
   /// Tables that this leader has given founders.
   var founded = 0
   /// It has named founders of a shard that may not be in the catalog yet.
@@ -312,6 +315,23 @@ extension Node {
     }
     proposeBatch(system)
     jobs.decidedThrough = system.raft.lastIndex
+  }
+
+  /// No replica and no leader is on its way, or is to be once it may.
+  func isBalanced(_ nodes: [NodeView]) -> Bool {
+    let catalog = system.machine.catalog
+    guard system.raft.configuration.isSettled, system.raft.appliedConfiguration.configuration.isSettled,
+      !catalog.jobs.contains(where: { !$0.isOver && ($0.kind == .move || $0.kind == .leader) }),
+      // A node that has just joined gets nothing until its first report.
+      nodes.allSatisfy({ $0.disk != nil || $0.state >= .down })
+    else { return false }
+    if let last = jobs.verdict, now < last.until, last.nodes == nodes { return last.isBalanced }
+    let views = catalog.servingShards.map { view(of: $0, nil) }
+    // A new leader waits for reports. Later, a shard without a leader is one that cannot move.
+    let isInformed = now - jobs.leadingSince >= settings.placement.coolDown || views.allSatisfy { $0.leader != nil }
+    let isBalanced = isInformed && Scheduler.isBalanced(views, among: nodes, settings: settings.placement)
+    jobs.verdict = (isBalanced, nodes, now + Nanoseconds(JobWork.verdictPerShard.rawValue * UInt64(views.count)))
+    return isBalanced
   }
 
   private func view(of record: ShardRecord, _ job: Job?) -> ShardView {

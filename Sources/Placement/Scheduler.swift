@@ -64,6 +64,17 @@ package struct Scheduler {
     return taken
   }
 
+  /// Whether no replica and no leader is to go elsewhere, now or when the shards have cooled down. Splits and merges do not count.
+  package static func isBalanced(_ shards: [ShardView], among nodes: [NodeView], settings: PlacementSettings) -> Bool {
+    let rested = shards.map { shard in
+      var shard = shard
+      (shard.sinceJob, shard.splitKey, shard.plannedKey, shard.mayMerge) = (settings.coolDown, [], [], false)
+      return shard
+    }
+    // A swap takes two.
+    return Scheduler(nodes: nodes, shards: rested, settings: settings).decisions(countMax: 2).isEmpty
+  }
+
   /// The replicas of a new table: the `turn`th one begins with the next node, so that many at once are spread too.
   package static func founders(_ count: Int, among nodes: [NodeView], turn: Int) -> [Member] {
     let rotated = nodes.indices.map { nodes[($0 + turn) % nodes.count] }

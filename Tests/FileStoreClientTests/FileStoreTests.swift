@@ -125,7 +125,7 @@ import Testing
       _ = try await client.store.send(
         "split", ClientRequest(.post, "/v1/shards/100/split", body: Array(#"{"at":"10"}"#.utf8)))
       try await eventually {
-        try await client.store.send("shards", ClientRequest(.get, "/v1/jobs")).body == Array(#"{"jobs":[]}"#.utf8)
+        try await client.store.send("shards", ClientRequest(.get, "/v1/jobs")).body.starts(with: #"{"jobs":[],"#.utf8)
       }
       let written = await counters.batchByShard(keys.map { .put($0, CounterRow(count: $0)) })
       let versions = written.compactMap { try? $0.get() }

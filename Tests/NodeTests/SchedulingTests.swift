@@ -1,3 +1,4 @@
+import Placement
 import Primitives
 import Raft
 import Tables
@@ -52,8 +53,26 @@ import Testing
       four.world.harness.pass(.seconds(2))
       #expect(state() == expected)
     }
+    #expect(try four.text(.listJobs(.running)).contains(#"[{"node":"\#(four.spare)","state":"suspect"}]"#))
     four.world.harness.pass(.seconds(5))
     #expect(state() == "up")
+  }
+
+  @Test func theClusterIsNotBalancedBeforeAllHaveReportedNorWhileAReplicaMoves() throws {
+    let four = try Four()
+    func isBalanced() throws -> Bool { try four.text(.listJobs(.running)).contains(#""balanced":true"#) }
+    #expect(try isBalanced())
+    let leader = four.machine(four.holders[0]).node
+    leader.reported(NodeReport(labels: NodeLabels(), isStrained: true, disk: nil, shards: []), by: four.spare)
+    #expect(!leader.isBalanced(leader.nodeViews), "as before a node's first report")
+    four.world.harness.pass(.seconds(1))
+    four.world.harness.isolated = [four.spare.rawValue]
+    try four.ask(.job(.move(Harness.rows, from: four.holders[2], to: four.spare)))
+    four.world.harness.pass(.seconds(1))
+    #expect(try !isBalanced())
+    four.world.harness.isolated = []
+    four.world.harness.pass(.seconds(5))
+    #expect(try isBalanced() && four.voters.contains(four.spare))
   }
 
   @Test func aNodeStaysWhileNobodyCanTakeItsReplicas() throws {

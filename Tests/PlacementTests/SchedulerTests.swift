@@ -66,6 +66,17 @@ private struct World {
     #expect(reason == "n1 has 4 replicas, n4 has 0 (imbalance 57.7 %, then 40.8 %)")
   }
 
+  @Test func shardsThatCoolDownAreNotBalancedAndOneThatIsToSplitIs() {
+    var world = World(nodes: 4, shards: 4)
+    var isBalanced: Bool { Scheduler.isBalanced(world.shards, among: world.nodes, settings: world.settings) }
+    for i in world.shards.indices { world.shards[i].sinceJob = .zero }
+    #expect(world.decisions.isEmpty && !isBalanced)
+    for i in world.shards.indices { world.shards[i].sinceJob = .seconds(10) }
+    world.comeToRest()
+    world.shards[0].splitKey = [1]
+    #expect(!world.decisions.isEmpty && isBalanced)
+  }
+
   @Test func aSuspectNodeGetsOnlyWhatHasToGoSomewhere() {
     var world = World(nodes: 4, shards: 4)
     world.nodes[3].state = .suspect

@@ -254,6 +254,8 @@ class G2_Services(Case):
         job = stub.Drain(fs.NodeName(name="n3"))
         self.assertEqual((job.kind, job.state, job.nodes), ("drain", "running", ["n3"]))
         self.assertIn(job.id, [one.id for one in stub.Jobs(fs.Empty()).jobs])
+        cluster.wait(lambda: stub.Jobs(fs.Empty()).balanced, "the leaders have left n3")
+        self.assertIn(fs.PassedOver(node="n3", state="drained"), stub.Jobs(fs.Empty()).passed_over)
         stub.CancelJob(fs.JobID(id=job.id))
         cluster.wait(lambda: stub.GetJob(fs.JobID(id=job.id)).state == "cancelled", "the drain has ended")
 

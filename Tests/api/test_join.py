@@ -52,7 +52,7 @@ class Joining(unittest.TestCase):
         self.assertEqual(self.join(0, token, "far", "--prepare", port=port)["node"], "n4")
         proof = {"incarnation": pathlib.Path(cluster.directory, "far/n4/joining").read_text().strip()}
         self.assertEqual(cluster.ask("POST", "/v1/join/member", proof, token=token, node=2).code, "conflict", "it does not run")
-        for step in ("member", "certificate"):
+        for step in ("member", "certificate", "jobs"):
             seen = cluster.ask("POST", f"/v1/join/{step}", {"incarnation": "00000000000000ff"}, token=token, node=2)
             self.assertEqual(seen.code, "forbidden", "who has only seen the token")
         self.assertIsNone(cluster.member(4))
@@ -134,6 +134,45 @@ class Joining(unittest.TestCase):
         self.assertEqual(cluster.ask("POST", "/v1/join", body, token=self.token("--host", "127.0.0.9", of=cluster)).status, 204)
 
 
+def start_another(cluster):
+    """It answers, so `join` starts no process for it."""
+    node = cluster.prepare()
+    cluster.start(node)
+    cluster.wait(lambda: [one["state"] for one in cluster.ask("GET", "/v1/nodes").json["nodes"]][node - 1:] == ["up"], f"n{node} answers")
+
+
+class Balancing(unittest.TestCase):
+    def test_join_ends_when_the_node_has_its_share_and_says_why_not(self):
+        cluster = Cluster("share")
+        self.addCleanup(cluster.destroy, keep=bool(os.environ.get("FS_KEEP")))
+        cluster.settings = {4: {"FILESTORED_FAULTS": "on"}}
+        cluster.start()
+        cluster.wait_ready()
+        for name in "abcd":
+            cluster.ask("POST", "/v1/tables", {"name": name, "columns": [{"name": "k", "type": "text"}], "primary_key": ["k"]})
+        start_another(cluster)
+        done = fscluster("join", "--directory", cluster.path)
+        self.assertEqual(done.returncode, 0, done.stderr)
+        self.assertEqual(cluster.ask("GET", "/v1/jobs").json, {"jobs": [], "balanced": True, "passed_over": []})
+        moves = [job for job in cluster.ask("GET", "/v1/events").json["events"] if job["kind"] == "move" and "n4" in job["nodes"]]
+        self.assertEqual([job["state"] for job in moves], ["done"] * 3)
+
+        # A move that cannot end: whoever joins now votes, and waits in vain.
+        shards = [cluster.ask("GET", f"/v1/shards?table={name}").json["shards"][0] for name in "abcd"]
+        [stuck] = [shard["id"] for shard in shards if "n4" not in [replica["node"] for replica in shard["replicas"]]]
+        self.assertEqual(cluster.ask("PUT", "/v1/faults", {"disk_delay": "60000ms"}, node=4).status, 204)
+        job = cluster.ask("POST", f"/v1/shards/{stuck}/move", {"from": "n1", "to": "n4"}).json["id"]
+        far, token = os.path.join(cluster.directory, "far"), fscluster("token", "--join", "--directory", cluster.path).stdout.strip()
+        self.addCleanup(fscluster, "stop", "--force", "--directory", far)
+        late = fscluster("join", "--via", f"127.0.0.1:{cluster.ports[1]}", "--token", token, "--data", far,
+                         "--address", f"127.0.0.1:{free_ports(1)[0]}", "--timeout", "6s")
+        self.assertEqual((late.returncode, late.stdout.split()[2]), (1, "joined"), late.stderr)
+        self.assertRegex(late.stderr, f"n5 has joined, and the cluster is not seen balanced: .* job {job} waits for n4")
+        self.assertIn("Not balanced yet", fscluster("status", "--directory", cluster.path).stdout)
+        self.addCleanup(fscluster, "stop", "--force", "--directory", cluster.path)
+        self.assertEqual(fscluster("join", "--directory", cluster.path, "--until", "voting", "--timeout", "20s").returncode, 0)
+
+
 class Leaving(unittest.TestCase):
     """Four nodes and a table on three of them."""
 
@@ -147,8 +186,7 @@ class Leaving(unittest.TestCase):
         cluster.wait_ready()
         cluster.ask("POST", "/v1/tables", {"name": "t", "columns": [{"name": "k", "type": "text"}], "primary_key": ["k"]})
         cluster.ask("PUT", "/v1/tables/t/rows/before", {})
-        cluster.start(cluster.prepare())
-        cluster.wait(lambda: [node["state"] for node in cluster.ask("GET", "/v1/nodes").json["nodes"]] == ["up"] * 4, "n4 answers")
+        start_another(cluster)
         self.command(0, "join")
 
     def command(self, code, *arguments):
@@ -159,6 +197,11 @@ class Leaving(unittest.TestCase):
     def holders(self):
         [shard] = self.cluster.ask("GET", "/v1/shards?table=t", node=2).json["shards"]
         return [replica["node"] for replica in shard["replicas"] if replica["role"] == "voter"]
+
+    def test_join_warns_of_a_node_that_is_passed_over(self):
+        self.command(0, "drain", "n2")
+        self.assertIn("n2 is drained: more may move", self.command(0, "join"))
+        self.assertRegex(self.command(0, "status"), r"n2 +\S+ +drained")
 
     def test_a_dead_node_is_announced_and_repaired(self):
         self.cluster.kill(3)

@@ -10,12 +10,12 @@ from schemathesis.specs.openapi import checks
 
 ORDER = """createTable listTables getTable changeTable putRow updateRow getRow scan lookup batch deleteRow keepSnapshot listSnapshots
 releaseSnapshot transferLeadership listShards splitShard mergeShard moveShard dropTable drainNode listJobs getJob cancelJob listEvents
-getCluster recordNode changeMembers listNodes cancelChange forgetNode revoke enrol getJoin certify enter
+getCluster recordNode changeMembers listNodes cancelChange forgetNode revoke enrol getJoin certify enter listJobsWhileJoining
 planRecovery recover injectFaults describeAPI alive ready metrics""".split()
 # Not built; needs the setting `faults`; needs a lost majority; needs a fourth member.
 REFUSED = {"changeTable": 501, "injectFaults": 403, "recover": 409, "moveShard": 404}
 # They need a token for joining: test_join.py.
-REFUSED |= dict.fromkeys(("enrol", "getJoin", "certify", "enter"), 403)
+REFUSED |= dict.fromkeys(("enrol", "getJoin", "certify", "enter", "listJobsWhileJoining"), 403)
 CHECKS = [checks.status_code_conformance, checks.content_type_conformance, checks.response_headers_conformance,
           checks.response_schema_conformance]
 

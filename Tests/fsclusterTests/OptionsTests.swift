@@ -127,5 +127,12 @@ import Transport
     #expect(lines.contains { $0.contains("42 %") && $0.contains("1 min 15 s ago") && $0.hasSuffix("7          6") })
     #expect(lines.contains { $0.hasPrefix("n1") && $0.contains("1.5 KiB") && $0.contains("4.0 MiB") })
     #expect(lines.last == "- n3 does not answer")
+
+    let job = JobAnswer(id: 7, kind: "move", state: "running", shards: [100], nodes: [], reason: "", waitsFor: "n3")
+    let running = RunningJobs(
+      jobs: [job], balanced: false, passedOver: ["n1", "n3"].map { .init(node: $0, state: "suspect") })
+    let moving = Status.lines(.init(cluster: cluster, nodes: nodes, running: running, json: ""))
+    #expect(moving.filter { $0.contains("suspect") }.map { $0.prefix(2) } == ["n1"])
+    #expect(moving.contains("Not balanced yet: 1 move under way, job 7 waits for n3."))
   }
 }

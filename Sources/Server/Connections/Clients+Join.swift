@@ -43,6 +43,9 @@ extension Clients {
           throw Problem(.conflict, "The node is not heard: start it, and see that the others reach it.")
         }
         submit(.enter)
+      case (.post, "jobs"):
+        _ = try standing(token, proof: head.body)
+        self.submit(.listJobs(.running), head, view.startedAt, handle, connection, session)
       default: return false
       }
     } catch { answer(error, to: handle, session) }

@@ -66,7 +66,9 @@ struct MessageShape: ExpressibleByDictionaryLiteral, Sendable {
     "id": .unsigned, "kind": .string, "state": .string, "shards": .unsigned, "nodes": .string, "reason": .string,
     "waits_for": .string,
   ]
-  static let jobList: Self = ["jobs": .message(job)]
+  static let jobList: Self = [
+    "jobs": .message(job), "balanced": .bool, "passed_over": .message(["node": .string, "state": .string]),
+  ]
   static let eventList: Self = ["events": .message(job)]
 
   static let error: Self = [

@@ -1,12 +1,14 @@
 import ArgumentParser
+import FileStoreClient
 
 /// `fscluster join`: a new node on this machine for a cluster that runs.
 struct Join: ParsableCommand {
   static let configuration = CommandConfiguration(
-    abstract: "Add a node of this machine to the cluster; waits until it is a voting member.",
+    abstract: "Add a node of this machine to the cluster; waits until it votes, then until no shard is left to move.",
     discussion: """
-      Makes the node's directory, tells the other nodes of it, starts it, and has it get all data. Repeated, it goes on where it \
-      was. With --name of a node that lost its data, that one is built anew; its data directory must be empty or away.
+      Makes the node's directory, tells the other nodes of it, starts it, and has it get all data. Repeated before it has said \
+      "joined", it goes on where it was. With --name of a node that lost its data, that one is built anew; its data \
+      directory must be empty or away.
 
       On a machine that has nothing of the cluster: --via, --token, --address and --data.
       """)
@@ -26,8 +28,11 @@ struct Join: ParsableCommand {
   var token: String?
   @Option(help: ArgumentHelp("With --via: an empty directory for all that the node has.", valueName: "dir"))
   var data: String?
+  @Option(help: "What to wait for. Shards move to the node either way.") var until = Goal.balanced
   @OptionGroup var wait: WaitOptions
   @OptionGroup var local: LocalOptions
+
+  enum Goal: String, CaseIterable, ExpressibleByArgument { case voting, balanced }
 
   struct Joined: Encodable {
     var node: String
@@ -46,9 +51,14 @@ struct Join: ParsableCommand {
   }
 
   func run() throws(CommandError) {
+    let deadline = Monotonic.now() + wait.seconds
     if let via, let address, let data {
       let joiner = try TokenJoiner(via: via, token: token, name: name, address: address, path: data)
-      return show(try prepare ? joiner.prepare() : joiner.join(within: wait.seconds))
+      guard !prepare else { return show(try joiner.prepare()) }
+      let (joined, jobs) = try joiner.join(within: wait.seconds)
+      show(joined)
+      guard until == .balanced, let jobs else { return }
+      return try joiner.connect().waitForBalance(with: joined.node, asking: jobs, until: deadline)
     }
     let directory = try ClusterDirectory.named(local.directory)
     let joiner = try Joiner(directory, name: name, address: address)
@@ -63,6 +73,9 @@ struct Join: ParsableCommand {
       Joined(
         node: entered.node, address: entered.address, directory: directory.inside(entered.node), pid: entered.pid,
         member: "voter"))
+    guard until == .balanced else { return }
+    try joiner.members.cluster.waitForBalance(
+      with: entered.node, asking: ClientRequest(.get, "/v1/jobs"), until: deadline)
   }
 
   private func prepared(_ joiner: Joiner) throws(CommandError) -> Joined {

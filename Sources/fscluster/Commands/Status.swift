@@ -16,7 +16,9 @@ struct Status: ParsableCommand {
     var cluster: ClusterAnswer
     var nodes: [NodeList.Node]
     var change: NodeList.Change?
-    /// Both answers as they came.
+    /// Nil when the leader of the system's shard did not say.
+    var running: RunningJobs?
+    /// The answers as they came.
     var json: String
   }
 
@@ -44,13 +46,22 @@ struct Status: ParsableCommand {
     let about = try cluster.send(request("/v1/cluster")).body
     let nodes = try cluster.send(request("/v1/nodes")).body
     let list = try Cluster.decode(NodeList.self, nodes, of: "/v1/nodes")
+    let answer = try Cluster.decode(ClusterAnswer.self, about, of: "/v1/cluster")
+    let running = answer.health == "down" ? nil : runningJobs(cluster)
     let parts = [
       "\"cluster\":\(String(decoding: about, as: UTF8.self))", "\"nodes\":\(Status.value("nodes", nodes) ?? "[]")",
-      "\"change\":\(Status.value("change", nodes) ?? "null")",
+      "\"change\":\(Status.value("change", nodes) ?? "null")", "\"placement\":\(running.map(Console.json) ?? "null")",
     ]
     return Report(
-      cluster: try Cluster.decode(ClusterAnswer.self, about, of: "/v1/cluster"), nodes: list.nodes, change: list.change,
+      cluster: answer, nodes: list.nodes, change: list.change, running: running,
       json: "{\(parts.joined(separator: ","))}")
+  }
+
+  /// All else is shown without a leader too, and does not wait long for one.
+  private func runningJobs(_ cluster: Cluster) -> RunningJobs? {
+    var request = ClientRequest(.get, "/v1/jobs")
+    request.timeoutMilliseconds = 1000
+    return try? Cluster.decode(RunningJobs.self, cluster.send(request).body, of: request.path)
   }
 
   /// Somebody waits before the screen.
@@ -81,13 +92,18 @@ struct Status: ParsableCommand {
     for node in report.nodes {
       let leads = node.replicas.count { $0.role == "leader" }
       let log = node.replicas.first?.logBytes.map(Humane.bytes) ?? "-"
+      // What the node says itself is newer than the scheduler's "down".
+      let standing = report.running?.state(of: node.id).flatMap {
+        node.state != "up" || $0 == "down" || $0 == "dead" ? nil : $0
+      }
       table.append([
-        node.id, node.address, node.state, node.member ?? "-",
+        node.id, node.address, standing ?? node.state, node.member ?? "-",
         node.replicas.isEmpty ? "-" : "\(leads) of \(node.replicas.count)", log,
       ])
     }
     lines += Humane.table(table, right: [5]) + [""] + shards(report.nodes) + [""]
     if let change = report.change { lines += [MembersCommand.words(change), ""] }
+    if let running = report.running, !running.balanced { lines += ["Not balanced yet: \(running.progress).", ""] }
     lines += disks(report.nodes) + scrubs(report.nodes) + memory(report.nodes)
     lines.append(cluster.limits.isEmpty ? "Nothing limits now." : "Limits now:")
     lines += cluster.limits.prefix(limitsMax).map { "- " + $0 }

@@ -92,7 +92,8 @@ struct TokenJoiner {
     return Join.Joined(node: node, address: address.description, directory: directory.inside(node))
   }
 
-  func join(within seconds: Double) throws(CommandError) -> Join.Joined {
+  /// Until it votes. `jobs` asks for those under way; nil when an earlier command got so far, since the proof for that is gone.
+  func join(within seconds: Double) throws(CommandError) -> (joined: Join.Joined, jobs: ClientRequest?) {
     var joined = try prepare()
     let (directory, cluster) = (try ClusterDirectory(path), try connect())
     joined.pid = try NodeStarter(directory: directory).start([joined.node], until: .answering).first?.pid
@@ -107,9 +108,10 @@ struct TokenJoiner {
         "\(joined.node) does not vote after \(Humane.seconds(seconds))",
         next: "It goes on by itself: `fscluster members` shows how far it is, and the same command waits again.")
     }
+    let jobs = try? proven("/jobs", by: joined.directory)
     directory.noteJoined(joined.node)
     joined.member = "voter"
-    return joined
+    return (joined, jobs)
   }
 
   private func made() throws(CommandError) -> ClusterDirectory {
@@ -180,7 +182,7 @@ struct TokenJoiner {
       }
     }
     let incarnation = try NodeMaker.incarnation(in: making)
-    let request = Self.post("/certificate", ["incarnation": incarnation.digits])
+    let request = try proven("/certificate", by: making)
     let papers = try Cluster.decode(Papers.self, cluster.send(request).body, of: request.path)
     let file = try ClusterFile.parse(
       ClusterFile(name: standing.cluster, id: claims.cluster, nodes: [standing.node: standing.address]).yaml)
@@ -208,7 +210,7 @@ struct TokenJoiner {
     var ticker = Ticker()
     defer { ticker.clear() }
     let end = Monotonic.now() + seconds
-    var request = Self.post("/member", ["incarnation": try NodeMaker.incarnation(in: joined.directory).digits])
+    var request = try proven("/member", by: joined.directory)
     request.retries = false
     while let problem = try cluster.answer(request).problem {
       if try standing(cluster, within: 0.5, where: { $0.member != nil }) != nil { return }
@@ -219,12 +221,17 @@ struct TokenJoiner {
 
   // MARK: Asking
 
-  private func connect() throws(CommandError) -> Cluster {
+  func connect() throws(CommandError) -> Cluster {
     try Cluster(ClientConfiguration(endpoints: [via], authority: authority, identity: .token(token)))
   }
 
   private static func post(_ step: String, _ fields: [String: String]) -> ClientRequest {
     ClientRequest(.post, "/v1/join" + step, body: Array(Console.json(fields).utf8), mayRepeat: true)
+  }
+
+  /// A step that only the node in this directory may take.
+  private func proven(_ step: String, by node: String) throws(CommandError) -> ClientRequest {
+    Self.post(step, ["incarnation": try NodeMaker.incarnation(in: node).digits])
   }
 
   /// Nil when it was not so in time.

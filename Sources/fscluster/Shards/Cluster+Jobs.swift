@@ -49,6 +49,37 @@ extension Cluster {
       usleep(100_000)
     }
   }
+
+  /// Until the answer to `request`, which lists the jobs under way, says that nothing is left to move, and `node` has not fallen silent.
+  /// `deadline` is of `Monotonic`.
+  func waitForBalance(with node: String, asking request: ClientRequest, until deadline: Double) throws(CommandError) {
+    var (ticker, request) = (Ticker(), request)
+    defer { ticker.clear() }
+    request.timeoutMilliseconds = 5000
+    while true {
+      var (state, isFinal) = ("no node answers", false)
+      if let response = try? answer(request) {
+        if let problem = response.problem {
+          (state, isFinal) = (problem.detail, problem.retry == .never)
+        } else {
+          let running = try Cluster.decode(RunningJobs.self, response.body, of: request.path)
+          let isSilent = ["down", "dead"].contains(running.state(of: node))
+          if running.balanced, !isSilent {
+            ticker.clear()
+            return running.passedOver.forEach { Console.note("\($0.node) is \($0.state): more may move when it is up") }
+          }
+          state = isSilent ? "\(node) does not answer" : running.progress
+        }
+      }
+      ticker.show("balancing, which goes on without this command too: \(state)")
+      guard !isFinal, Monotonic.now() < deadline else {
+        throw .failed(
+          "\(node) has joined, and the cluster is not seen balanced: \(state)",
+          next: "Do not repeat the command: it goes on by itself, see `fscluster status` and `fscluster jobs`.")
+      }
+      usleep(200_000)
+    }
+  }
 }
 
 /// What the commands that wait for a job have in common.
