@@ -11,6 +11,10 @@ let hasThreadsOnly = Context.environment["FILESTORE_THREADS"] != nil
 /// the address sanitizer, which would take five times as long.
 let isOptimized = Context.environment["FILESTORE_OPTIMIZED"] != nil
 
+/// FILESTORE_TEST_TARGETS, which Tests/unit sets, lists the test targets to build, separated by spaces. SwiftPM links all
+/// test targets into one program, so leaving out the others is the only way not to compile them.
+let selectedTests = Context.environment["FILESTORE_TEST_TARGETS"]?.split(separator: " ").map(String.init)
+
 let strict: [SwiftSetting] =
   [
     .swiftLanguageMode(.v6),
@@ -156,6 +160,9 @@ let package = Package(
   ]
 )
 
+if let selectedTests {
+  package.targets.removeAll { $0.type == .test && !selectedTests.contains($0.name) }
+}
 if hasThreadsOnly {
   let others = [
     "Checkers", "Simulator", "fsbench", "simulate", "ChaosTests", "BudgetMeter", "budgets", "PrimitivesTests",
