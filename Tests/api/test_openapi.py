@@ -4,13 +4,13 @@ import os
 import pathlib
 import re
 import subprocess
-import sys
 import unittest
 
 import yaml
 
 from bridge import Bridge
 from cluster import Cluster
+from pypi import programs
 
 HERE = pathlib.Path(__file__).resolve().parent
 ROOT = HERE.parents[1]
@@ -19,17 +19,6 @@ LONG = bool(os.environ.get("FS_LONG"))
 NOT_GENERATED = "recordNode|changeMembers|forgetNode|recover|dropTable|splitShard|mergeShard|moveShard|drainNode"
 # These refuse the token that the others take.
 NOT_GENERATED += "|^enrol$|^getJoin$|^certify$|^enter$"
-
-
-def programs():
-    """Where schemathesis is. It is installed when it is not there as it is pinned."""
-    place, wanted = ROOT / ".build/schemathesis", HERE / "requirements.txt"
-    installed = place / wanted.name
-    if not installed.exists() or installed.read_text() != wanted.read_text():
-        subprocess.run([sys.executable, "-m", "venv", "--clear", place], check=True)
-        subprocess.run([place / "bin/pip", "install", "--quiet", "--no-deps", "--no-compile", "-r", wanted], check=True)
-        installed.write_text(wanted.read_text())
-    return place / "bin"
 
 
 class O1_OpenAPI(unittest.TestCase):
