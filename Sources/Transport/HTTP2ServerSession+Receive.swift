@@ -7,7 +7,7 @@ import Primitives
 
 nonisolated(unsafe) private let callbacks: OpaquePointer = makeCallbacks()
 
-func makeServerSession(_ limits: HTTP2Limits) -> OpaquePointer {
+func makeServerSession(_ limits: HTTPLimits) -> OpaquePointer {
   var option: OpaquePointer?
   nghttp2_option_new(&option)
   defer { nghttp2_option_del(option) }
@@ -55,6 +55,7 @@ private func makeCallbacks() -> OpaquePointer {
   nghttp2_session_callbacks_set_on_stream_close_callback(made) { session, id, error, user in
     guard let session, let slot = slot(session, id) else { return 0 }
     return with(user) {
+      $0.detach(slot)
       $0.close(slot, error: error)
       return 0
     }
@@ -97,11 +98,8 @@ extension HTTP2ServerSession {
     }
     if name[0] == 58 {  // a colon
       pseudoHeader(slot, name, nameCount, value, valueCount)
-    } else if let known = KnownHeader(name, nameCount) {
-      knownHeader(slot, known, value, valueCount)
-    } else if nameCount > 3, memcmp(name, "fs-", 3) == 0, !slot.pointee.flags.contains(.unknownFS) {
-      slot.pointee.flags.insert(.unknownFS)
-      slot.pointee.unknownFS = slot.pointee.keep(name, nameCount)
+    } else {
+      storeHeader(slot, name, nameCount, value, valueCount)
     }
     return 0
   }
@@ -118,34 +116,11 @@ extension HTTP2ServerSession {
     }
   }
 
-  private func knownHeader(
-    _ slot: UnsafeMutablePointer<StreamSlot>, _ known: KnownHeader, _ value: UnsafePointer<UInt8>, _ valueCount: Int
-  ) {
-    let bit: UInt32 = 1 << UInt32(known.rawValue)
-    if slot.pointee.present & bit != 0 {
-      if known != .accept, known != .acceptEncoding { slot.pointee.repeated = slot.pointee.repeated ?? known }
-      return
-    }
-    slot.pointee.present |= bit
-    slot.pointee.known[known.rawValue] = slot.pointee.keep(value, valueCount)
-    if known == .contentLength { slot.pointee.contentLength = decimal(value, valueCount) }
-  }
-
   fileprivate func data(
     _ slot: UnsafeMutablePointer<StreamSlot>, _ bytes: UnsafePointer<UInt8>, _ count: Int
   ) -> Int32 {
     if slot.pointee.flags.contains(.refused) { return discard(slot, count) }
-    if slot.pointee.body.count + count > limits.bodyBytesMax {
-      refuse(slot, .bodyTooLarge)
-    } else if !budget.take(count) {
-      refuse(slot, .overBudget)
-    } else {
-      if slot.pointee.body.count == 0, let length = slot.pointee.contentLength, length <= UInt64(limits.bodyBytesMax) {
-        // As much as announced, but no more than has a right to be believed.
-        _ = slot.pointee.body.reserve(max(count, min(Int(length), 64 << 10)))
-      }
-      slot.pointee.body.append(bytes, count)
-    }
+    storeBody(slot, bytes, count)
     return 0
   }
 
@@ -194,34 +169,7 @@ extension HTTP2ServerSession {
       return refuse(slot, .headersTooLarge)
     }
     if isComplete { return completed(slot) }
-    if let length = slot.pointee.contentLength, length > UInt64(limits.bodyBytesMax) { refuse(slot, .bodyTooLarge) }
-  }
-
-  private func completed(_ slot: UnsafeMutablePointer<StreamSlot>) {
-    slot.pointee.flags.insert(.complete)
-    if slot.pointee.flags.contains(.refused) { return }
-    counters.requests += 1
-    events.append(.request(slot.pointee.handle))
-  }
-
-  private func refuse(_ slot: UnsafeMutablePointer<StreamSlot>, _ reason: Refusal) {
-    if slot.pointee.flags.contains(.refused) { return }
-    slot.pointee.flags.insert(.refused)
-    counters.refused += 1
-    budget.give(slot.pointee.body.count)
-    slot.pointee.body.clear(keeping: 0)
-    events.append(.refused(slot.pointee.handle, reason))
-  }
-
-  func close(_ slot: UnsafeMutablePointer<StreamSlot>, error: UInt32) {
-    let flags = slot.pointee.flags
-    if flags.contains(.delivered), !flags.contains(.finished) {
-      events.append(.closed(slot.pointee.handle, error: error))
-    }
-    budget.give(slot.pointee.body.count)
-    waitingBytes -= slot.pointee.out.count - slot.pointee.outSent
-    nghttp2_session_set_stream_user_data(session, slot.pointee.streamID, nil)
-    slab.give(slot)
+    awaitBody(slot, honoursExpect: true)
   }
 }
 

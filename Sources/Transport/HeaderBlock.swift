@@ -17,7 +17,7 @@ package final class HeaderBlock {
   private let offsets: UnsafeMutablePointer<Int>
   @exclusivity(unchecked) private(set) var count = 0
   @exclusivity(unchecked) private var values = RawBlock()
-  @exclusivity(unchecked) private var status = 0
+  @exclusivity(unchecked) private(set) var status = 0
 
   package init() {
     fields = .allocate(capacity: HeaderBlock.fieldsMax)

@@ -7,22 +7,20 @@ package final class TransportScratch {
   package init() {}
 }
 
-/// An accepted connection, from its first byte: TLS or plain, then HTTP/2, a probe's HTTP/1.1, or another node.
+/// An accepted connection, from its first byte: TLS or plain, then HTTP/2, HTTP/1.1, or another node.
 ///
 ///     connection.receive(bytes, at: now)
 ///     while let event = connection.nextEvent() { … }
 ///     if let bytes = connection.takeOutput() { ring.send(…) }     // later: connection.didSend(count) → the rest, or nil
-///     if connection.isFinished { shut down sending; read and drop until the other side ends, a second at most; close }
+///     if connection.isFinished { close the socket, or first linger: see `HTTP1ServerSession.needsLingeringClose` }
 ///
 /// What it is turns out by ALPN; without, and in plain text, by the first bytes. HTTP on the TLS port gets its 400 in plain text.
 package final class ServerConnection {
   package enum Event: Equatable, Sendable {
     /// It is known what this connection speaks, and `identity` is valid.
     case opened(ApplicationProtocol)
-    /// HTTP/2: `http2` is there to ask and answer.
-    case http2(HTTP2ServerSession.Event)
-    /// HTTP/1.1: answer by `answerProbe`.
-    case http1(HTTP1Probe.Request)
+    /// An event of `session`.
+    case http(ServerSession.Event)
     /// Frames of another node may have come: take them by `nextFrame` until it gives nil, before anything else.
     case frames
     /// The connection is of no more use. Send what is there (an alert, a GOAWAY, a line of text), then close.
@@ -50,8 +48,7 @@ package final class ServerConnection {
 
   enum Kind {
     case undecided
-    case http2(HTTP2ServerSession)
-    case http1(HTTP1Probe)
+    case http
     case peer(PeerFrameReader, PeerFrameWriter)
     case over
   }
@@ -59,7 +56,7 @@ package final class ServerConnection {
   let channel: Channel
   let output = OutputPair()
   private let scratch: TransportScratch
-  private let limits: HTTP2Limits
+  private let limits: HTTPLimits
   private let budget: BodyBudget
   @exclusivity(unchecked) private var kind = Kind.undecided
   /// The first bytes, while they could still be more than one thing.
@@ -67,10 +64,11 @@ package final class ServerConnection {
   @exclusivity(unchecked) private var events: [Event] = []
   @exclusivity(unchecked) private var eventsTaken = 0
   @exclusivity(unchecked) private var closesAfterOutput = false
+  private var isChannelClosed = false
 
   /// `context` nil: plain text.
   package init(
-    _ context: TLSContext?, scratch: TransportScratch, limits: HTTP2Limits = HTTP2Limits(), budget: BodyBudget
+    _ context: TLSContext?, scratch: TransportScratch, limits: HTTPLimits = HTTPLimits(), budget: BodyBudget
   ) {
     channel = context.map { Channel($0) } ?? Channel()
     self.scratch = scratch
@@ -82,11 +80,12 @@ package final class ServerConnection {
   package var identity: PeerIdentity { channel.identity }
   package var isSecure: Bool { channel.isSecure }
 
-  /// The session, when it is HTTP/2.
-  package var http2: HTTP2ServerSession? {
-    if case .http2(let session) = kind { return session }
-    return nil
-  }
+  /// The session, if the connection speaks any version of HTTP.
+  @exclusivity(unchecked) package private(set) var session: ServerSession?
+  /// The same session, if it is HTTP/2.
+  @exclusivity(unchecked) package private(set) var http2: HTTP2ServerSession?
+  /// The same session, if it is HTTP/1.x.
+  @exclusivity(unchecked) package private(set) var http1: HTTP1ServerSession?
 
   // MARK: input
 
@@ -105,9 +104,9 @@ package final class ServerConnection {
     }
   }
 
-  /// The socket gave an end (0 bytes) or an error. HTTP/2's announced streams are reported closed.
+  /// The socket gave an end (0 bytes) or an error. Announced streams are reported closed.
   package func inputEnded() {
-    http2?.connectionEnded()
+    session?.connectionEnded()
     if !closesAfterOutput { end(.ended) }
   }
 
@@ -118,8 +117,8 @@ package final class ServerConnection {
     }
     events.removeAll(keepingCapacity: true)
     eventsTaken = 0
-    guard case .http2(let session) = kind else { return nil }
-    if let event = session.nextEvent() { return .http2(event) }
+    guard let session else { return nil }
+    if let event = session.nextEvent() { return .http(event) }
     guard let failure = session.failure, !closesAfterOutput else { return nil }
     produce(session)
     end(.failed(.http2(failure)))
@@ -137,11 +136,23 @@ package final class ServerConnection {
 
   private func decideByProtocol() {
     switch channel.selectedProtocol {
-    case .http2: become(.http2(HTTP2ServerSession(limits: limits, budget: budget)), .http2)
-    case .http1: become(.http1(HTTP1Probe()), .http1)
+    case .http2: becomeHTTP2()
+    case .http1: becomeHTTP1()
     case .peer: become(.peer(PeerFrameReader(), PeerFrameWriter()), .peer)
     case nil: break
     }
+  }
+
+  private func becomeHTTP2() {
+    http2 = HTTP2ServerSession(limits: limits, budget: budget)
+    session = http2
+    become(.http, .http2)
+  }
+
+  private func becomeHTTP1() {
+    http1 = HTTP1ServerSession(limits: limits, budget: budget)
+    session = http1
+    become(.http, .http1)
   }
 
   private func become(_ kind: Kind, _ name: ApplicationProtocol) {
@@ -152,9 +163,7 @@ package final class ServerConnection {
   private func route(_ plaintext: UnsafeRawBufferPointer, at now: Instant) {
     switch kind {
     case .undecided: decideByBytes(plaintext, at: now)
-    case .http2(let session): session.receive(plaintext, at: now)
-    case .http1(let probe):
-      if let request = probe.receive(plaintext) { events.append(.http1(request)) }
+    case .http: session?.receive(plaintext, at: now)
     case .peer(let reader, _):
       reader.receive(plaintext)
       events.append(.frames)
@@ -168,14 +177,14 @@ package final class ServerConnection {
     let rest = plaintext.dropFirst(min(64, plaintext.count))
     if let extra = match(http2Preface) {
       if extra == nil { return }
-      become(.http2(HTTP2ServerSession(limits: limits, budget: budget)), .http2)
+      becomeHTTP2()
       feedOpening(from: 0, rest, at: now)
     } else if !channel.isSecure, let extra = match(PeerProtocol.preface) {
       guard let extra else { return }
       become(.peer(PeerFrameReader(), PeerFrameWriter()), .peer)
       feedOpening(from: extra, rest, at: now)
     } else {
-      become(.http1(HTTP1Probe()), .http1)
+      becomeHTTP1()
       feedOpening(from: 0, rest, at: now)
     }
   }
@@ -206,21 +215,6 @@ package final class ServerConnection {
     writer.append(payload)
   }
 
-  /// Answers a request of HTTP/1.1; the connection ends with it.
-  package func answerProbe(
-    status: Int, reason: StaticString, contentType: StaticString = "text/plain; charset=utf-8", body: [UInt8],
-    withBody: Bool = true
-  ) {
-    guard case .http1 = kind else { return }
-    scratch.frames.removeAll()
-    body.withUnsafeBytes {
-      HTTP1Probe.answer(
-        status: status, reason: reason, contentType: contentType, body: $0, withBody: withBody, into: scratch.frames)
-    }
-    channel.send(scratch.frames.bytes, output: output.filling)
-    finish()
-  }
-
   /// The bytes to send now, nil when there are none or when the last are still on their way. Valid until `didSend`.
   package func takeOutput() -> UnsafeRawBufferPointer? {
     if output.isSending { return nil }
@@ -230,14 +224,16 @@ package final class ServerConnection {
 
   private func flush() {
     switch kind {
-    case .http2(let session): produce(session)
+    case .http:
+      if let session { produce(session) }
+      if http1?.isFinished == true { closeChannel() }
     case .peer(_, let writer): writer.flush(channel, output: output.filling)
-    case .undecided, .http1, .over: break
+    case .undecided, .over: break
     }
   }
 
   /// All frames of the turn become one TLS record, or as many as it takes.
-  private func produce(_ session: HTTP2ServerSession) {
+  private func produce(_ session: ServerSession) {
     guard channel.isSecure else {
       session.produce(into: output.filling)
       return
@@ -259,26 +255,32 @@ package final class ServerConnection {
   /// Gives back what a connection at rest does not need.
   package func releaseSpare() {
     output.releaseSpare()
-    http2?.releaseSpare()
+    session?.releaseSpare()
   }
 
   /// Of memory, in buffers of its own.
-  package var heldBytes: Int { output.heldBytes }
+  package var heldBytes: Int { output.heldBytes + (http1?.heldBytes ?? 0) }
 
   // MARK: the end
 
   /// Ends it in order: close_notify behind what is there.
   package func finish() {
     flush()
-    channel.finish(output: output.filling)
-    closesAfterOutput = true
+    closeChannel()
   }
 
-  /// Nothing is left to be sent. Shut down sending and read on for a moment before closing: a socket closed with bytes unread
-  /// sends a reset, and that may overtake the alert or the GOAWAY that tells the client what was wrong.
+  private func closeChannel() {
+    closesAfterOutput = true
+    // After a body that only the end of the connection delimits, close_notify would tell the client that the body is complete.
+    guard !isChannelClosed, http1?.hasUnterminatedBody != true else { return }
+    isChannelClosed = true
+    channel.finish(output: output.filling)
+  }
+
+  /// True if nothing is left to send and the socket can be closed.
   package var isFinished: Bool {
     if !output.isEmpty { return false }
-    if case .http2(let session) = kind { return session.isFinished || closesAfterOutput && !session.wantsOutput }
+    if let session { return session.isFinished || closesAfterOutput && !session.wantsOutput }
     return closesAfterOutput
   }
 
@@ -288,13 +290,13 @@ package final class ServerConnection {
     if closesAfterOutput { return }
     closesAfterOutput = true
     events.append(event)
-    http2?.connectionEnded()
+    session?.connectionEnded()
   }
 
   private func explainTLS() {
-    let text: StaticString = "This port speaks TLS: use https://\n"
-    let body = UnsafeRawBufferPointer(start: text.utf8Start, count: text.utf8CodeUnitCount)
-    HTTP1Probe.answer(status: 400, reason: "Bad Request", body: body, into: output.filling)
+    let body = "This port speaks TLS: use https://\n"
+    output.filling.append("HTTP/1.1 400 Bad Request\r\ncontent-type: text/plain; charset=utf-8\r\n" as StaticString)
+    output.filling.append(text: "content-length: \(body.utf8.count)\r\nconnection: close\r\n\r\n\(body)")
   }
 }
 

@@ -29,6 +29,8 @@ struct StreamSlot: SlabSlot {
     static let filled = Flags(rawValue: 64)
     static let headersTooLarge = Flags(rawValue: 128)
     static let unknownFS = Flags(rawValue: 256)
+    /// The request arrived over HTTP/1.x.
+    static let http1 = Flags(rawValue: 512)
   }
 
   let index: UInt32
@@ -116,6 +118,7 @@ package struct RequestView {
   package var authority: UnsafeRawBufferPointer { slot.pointee.authority.bytes(in: slot.pointee.head) }
   package var body: UnsafeRawBufferPointer { slot.pointee.body.bytes }
   package var startedAt: Instant { slot.pointee.startedAt }
+  package var isHTTP1: Bool { slot.pointee.flags.contains(.http1) }
 
   /// The value; nil when it did not come. Of a repeated header the first.
   package func header(_ name: KnownHeader) -> UnsafeRawBufferPointer? {

@@ -1,9 +1,9 @@
-/// What stands between a socket's bytes and requests: TLS 1.3, HTTP/2, frames between nodes, certificates, tokens.
+/// What stands between a socket's bytes and requests: TLS 1.3, HTTP/2, HTTP/1.1, frames between nodes, certificates, tokens.
 ///
 /// **How it works.** Everything works on memory and performs no I/O. Received bytes go in, events and output bytes come out:
 ///
 ///     socket bytes ─► Channel (TLS or plain) ─► what kind? ─► HTTP2ServerSession ─► events: request, closed, drained …
-///                                                        ├──► HTTP1Probe: GET /healthz …
+///                                                        ├──► HTTP1ServerSession ─► the same events
 ///                                                        └──► FrameReader: frames of another node
 ///     socket ◄─ OutputPair ◄─ Channel ◄─ frames of one turn in one TLS record ◄─ responses
 ///

@@ -54,7 +54,7 @@ final class LoopbackServer: Sendable {
       guard count > 0 else { return }
       buffer.withUnsafeBytes { connection.receive(UnsafeRawBufferPointer(rebasing: $0[..<count]), at: bootTime()) }
       while let event = connection.nextEvent() {
-        guard case .http2(.request(let handle)) = event else { continue }
+        guard case .http(.request(let handle)) = event else { continue }
         guard respond(handle, connection, head) else { return }
       }
       while let bytes = connection.takeOutput() {

@@ -22,7 +22,7 @@ struct FuzzTarget: Sendable {
 
 let fuzzTargets: [FuzzTarget] = [
   .row, .batch, .tableDescription, .key, .read, .command, .peerMessage, .record, .node, .journal, .store, .connection,
-  .http2Client, .peerFrames, .token, .certificate, .router, .grpc, .configuration, .importedFile,
+  .http1, .http2Client, .peerFrames, .token, .certificate, .router, .grpc, .configuration, .importedFile,
 ]
 
 /// What one run may hold in memory at most.

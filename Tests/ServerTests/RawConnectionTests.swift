@@ -45,20 +45,32 @@ import Testing
   @Test func probesAreAnsweredOverHTTP1() throws {
     let cluster = try startedNode()
     defer { cluster.destroy() }
-    let alive = try say("GET /healthz HTTP/1.1\r\nhost: x\r\n\r\n", cluster)
+    let alive = try say("GET /healthz HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n", cluster)
     #expect(alive.hasPrefix("HTTP/1.1 200 ") && alive.hasSuffix("\r\n\r\nok\n"))
-    #expect(try say("GET /readyz HTTP/1.1\r\nhost: x\r\n\r\n", cluster, pieces: 1).hasSuffix("ready\n"))
-    let metrics = try say("GET /metrics HTTP/1.1\r\nhost: x\r\n\r\n", cluster)
+    #expect(try say("GET /readyz HTTP/1.0\r\n\r\n", cluster, pieces: 1).hasSuffix("ready\n"))
+    let metrics = try say("GET /metrics HTTP/1.0\r\n\r\n", cluster)
     #expect(metrics.contains("\nfilestore_ready 1\n") && metrics.contains("filestore_http_probes_total"))
-    #expect(!(try say("HEAD /healthz HTTP/1.1\r\nhost: x\r\n\r\n", cluster)).hasSuffix("ok\n"))
+    #expect(!(try say("HEAD /healthz HTTP/1.0\r\n\r\n", cluster)).hasSuffix("ok\n"))
   }
 
-  @Test func otherHTTP1IsToldWhatIsSpokenHere() throws {
+  @Test func theAPIIsServedOverPlainHTTP1() throws {
     let cluster = try startedNode()
     defer { cluster.destroy() }
-    for request in ["GET /v1/tables HTTP/1.1\r\nhost: x\r\n\r\n", "POST /healthz HTTP/1.1\r\nhost: x\r\n\r\n"] {
-      #expect(try say(request, cluster).hasPrefix("HTTP/1.1 505 "))
-    }
+    let request = "GET /v1/tables HTTP/1.1\r\nhost: x\r\n"
+    let answers = try say(request + "\r\n" + request + "connection: close\r\n\r\n", cluster)
+    #expect(answers.components(separatedBy: "HTTP/1.1 401 Unauthorized\r\n").count == 3)
+  }
+
+  @Test func idleAndIncompleteHTTP1ConnectionsAreClosed() throws {
+    var limits = EdgeLimits()
+    (limits.idleTime, limits.uploadTime) = (.milliseconds(300), .milliseconds(300))
+    let cluster = try startedNode(limits: limits)
+    defer { cluster.destroy() }
+    #expect(try say("GET /healthz HTTP/1.1\r\nhost: x\r\n\r\n", cluster).hasSuffix("ok\n"))
+    #expect(try say("GET /healthz HTT", cluster).isEmpty)
+    let client = try cluster.client()
+    #expect(try client.metric("filestore_uploads_cut_total") == 1)
+    #expect(try waitUntil { try client.metric("filestore_connections") == 1 })
   }
 
   @Test func plainTextOnTheSecurePortIsToldSo() throws {

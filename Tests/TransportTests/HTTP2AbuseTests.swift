@@ -13,7 +13,7 @@ import Testing
     var now = Instant(nanoseconds: 1_000_000_000)
     var output: [UInt8] = []
 
-    init(_ limits: HTTP2Limits = HTTP2Limits(), preface: Bool = true) {
+    init(_ limits: HTTPLimits = HTTPLimits(), preface: Bool = true) {
       server = ServerConnection(nil, scratch: TransportScratch(), limits: limits, budget: budget)
       if preface { feed(Array("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".utf8) + frame(4, 0, 0)) }
     }
@@ -53,18 +53,18 @@ import Testing
   }
 
   @Test func aClientThatOpensAndResetsStreamsWithoutEndIsSentAway() {
-    var limits = HTTP2Limits()
+    var limits = HTTPLimits()
     limits.resetsBurst = 100
     let victim = Victim(limits)
     for i in 0..<101 { victim.feed(request(UInt32(i) * 2 + 1, ends: true) + reset(UInt32(i) * 2 + 1)) }
     #expect(victim.failure?.contains("resets streams") == true)
     #expect(victim.goAway == 11)
     #expect(victim.server.isFinished)
-    #expect(!victim.events.contains { if case .http2(.request) = $0 { true } else { false } })
+    #expect(!victim.events.contains { if case .http(.request) = $0 { true } else { false } })
   }
 
   @Test func resetsAtABearableRateAreBorne() {
-    var limits = HTTP2Limits()
+    var limits = HTTPLimits()
     limits.resetsBurst = 100
     let victim = Victim(limits)
     for i in 0..<400 {
@@ -83,7 +83,7 @@ import Testing
       frame(8, 0, 0, [0, 0, 0, 1]),  // WINDOW_UPDATE
     ]
     for (i, flood) in floods.enumerated() {
-      var limits = HTTP2Limits()
+      var limits = HTTPLimits()
       limits.windowUpdatesBurst = 2000
       let victim = Victim(limits)
       victim.feed(request(1, ends: false))
@@ -106,7 +106,7 @@ import Testing
   @Test func whatAClosedWindowHoldsUpIsCounted() {
     let victim = Victim()
     victim.feed(frame(4, 0, 0, [0, 4, 0, 0, 0, 0]) + request(1, ends: true) + request(3, ends: true))
-    let handles = victim.events.compactMap { if case .http2(.request(let handle)) = $0 { handle } else { nil } }
+    let handles = victim.events.compactMap { if case .http(.request(let handle)) = $0 { handle } else { nil } }
     let session = victim.server.http2!
     for handle in handles { session.respond(handle, String(repeating: "a", count: 1000), HeaderBlock()) }
     victim.feed([])
@@ -120,11 +120,11 @@ import Testing
   }
 
   @Test func headersOverTheLimitAreRefusedWithoutEndTheyEndTheConnection() {
-    var limits = HTTP2Limits()
+    var limits = HTTPLimits()
     limits.headerBytesMax = 4096
     let victim = Victim(limits)
     victim.feed(request(1, ends: true, extra: literal("x-large", String(repeating: "a", count: 5000))))
-    guard case .http2(.refused(let handle, .headersTooLarge))? = victim.events.last else {
+    guard case .http(.refused(let handle, .headersTooLarge))? = victim.events.last else {
       Issue.record("\(victim.events)")
       return
     }
@@ -146,12 +146,12 @@ import Testing
   }
 
   @Test func aBodyOverTheLimitIsRefusedAtOnceWhenItIsAnnouncedElseWhenItComes() {
-    var limits = HTTP2Limits()
+    var limits = HTTPLimits()
     limits.bodyBytesMax = 100_000
     limits.discardBytesMax = 200_000
     let victim = Victim(limits)
     victim.feed(request(1, ends: false, extra: literal("content-length", "100001")))
-    guard case .http2(.refused(let announced, .bodyTooLarge))? = victim.events.last else {
+    guard case .http(.refused(let announced, .bodyTooLarge))? = victim.events.last else {
       Issue.record("\(victim.events)")
       return
     }
@@ -159,7 +159,7 @@ import Testing
     victim.server.http2?.respond(announced, "too large", head, status: 413)
     victim.feed(request(3, ends: false))
     for _ in 0..<7 { victim.feed(frame(0, 0, 3, [UInt8](repeating: 1, count: 16000))) }
-    guard case .http2(.refused(let arrived, .bodyTooLarge))? = victim.events.last else {
+    guard case .http(.refused(let arrived, .bodyTooLarge))? = victim.events.last else {
       Issue.record("\(victim.events)")
       return
     }
@@ -178,7 +178,7 @@ import Testing
     let victim = Victim()
     var id: UInt32 = 1
     var fed = 0
-    while fed < 9 << 20, victim.events.last.map({ if case .http2(.refused) = $0 { false } else { true } }) ?? true {
+    while fed < 9 << 20, victim.events.last.map({ if case .http(.refused) = $0 { false } else { true } }) ?? true {
       if fed % 160_000 == 0 {
         victim.feed(request(id, ends: false))
         id += 2
@@ -186,7 +186,7 @@ import Testing
       victim.feed(frame(0, 0, id - 2, [UInt8](repeating: 1, count: 16000)))
       fed += 16000
     }
-    guard case .http2(.refused(_, .overBudget))? = victim.events.last else {
+    guard case .http(.refused(_, .overBudget))? = victim.events.last else {
       Issue.record("\(String(describing: victim.events.last)) after \(fed)")
       return
     }
@@ -232,31 +232,6 @@ import Testing
       while victim.server.nextEvent() != nil {}
       #expect(victim.budget.usedBytes == 0)
     }
-  }
-
-  @Test func probesSpeakHTTP11EverythingElseIsToldApart() {
-    func ask(_ text: String) -> ServerConnection.Event? {
-      let victim = Victim(preface: false)
-      for byte in text.utf8 { victim.feed([byte]) }
-      #expect(victim.events.first == .opened(.http1))
-      return victim.events.last
-    }
-    #expect(ask("GET /healthz?x HTTP/1.1\r\nhost: a\r\n\r\n") == .http1(.probe(path: "/healthz", isHead: false)))
-    #expect(ask("HEAD /readyz HTTP/1.0\r\n\r\n") == .http1(.probe(path: "/readyz", isHead: true)))
-    #expect(ask("PUT /v1 HTTP/1.1\r\n\r\n") == .http1(.other))
-    #expect(ask("PRINT\r\n\r\n") == .http1(.malformed))
-    #expect(ask("\u{01}\u{02}") == .http1(.malformed))
-    #expect(ask("GET " + String(repeating: "a", count: 9000)) == .http1(.malformed))
-
-    let victim = Victim(preface: false)
-    victim.feed(Array("GET /healthz HTTP/1.1\r\n\r\n".utf8))
-    victim.server.answerProbe(status: 200, reason: "OK", body: Array("ok\n".utf8))
-    victim.feed([])
-    #expect(
-      String(decoding: victim.output, as: UTF8.self)
-        == "HTTP/1.1 200 OK\r\ncontent-type: text/plain; charset=utf-8\r\ncontent-length: 3\r\nconnection: close\r\n\r\nok\n"
-    )
-    #expect(victim.server.isFinished)
   }
 }
 

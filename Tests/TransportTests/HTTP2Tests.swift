@@ -76,7 +76,7 @@ import Testing
   }
 
   @Test func moreRequestsThanTheServerAllowsWaitForTheirTurn() throws {
-    var limits = HTTP2Limits()
+    var limits = HTTPLimits()
     limits.streamsMax = 10
     let pair = Pair(limits: limits)
     pair.run()  // The client learns the limit.
@@ -112,14 +112,14 @@ import Testing
   }
 
   @Test func aStreamedAnswerWaitsForTheReaderAndEndsWithTrailers() throws {
-    var limits = HTTP2Limits()
+    var limits = HTTPLimits()
     limits.streamLowBytes = 1000
     let pair = Pair(limits: limits)
     let line = Array("{\"n\":\"0123456789\"}\n".utf8)
     var written = 0
     var handle: StreamHandle?
     let block = HeaderBlock()
-    func fill(_ session: HTTP2ServerSession) {
+    func fill(_ session: ServerSession) {
       guard let handle else { return }
       while written < 2000 {
         let waiting = line.withUnsafeBytes { session.write(handle, $0) }
@@ -144,7 +144,7 @@ import Testing
       pair.run()
       let events = pair.serverEvents
       pair.serverEvents = []
-      for case .http2(.drained(let stream)) in events {
+      for case .http(.drained(let stream)) in events {
         #expect(stream == handle)
         drains += 1
         if let session = pair.server.http2 { fill(session) }
@@ -191,7 +191,7 @@ import Testing
     #expect(session.isOpen(stream))
     pair.client.http2.release(handle)
     pair.run()
-    #expect(pair.serverEvents.last == .http2(.closed(stream, error: 8)))
+    #expect(pair.serverEvents.last == .http(.closed(stream, error: 8)))
     #expect(!session.isOpen(stream) && session.request(stream) == nil)
     pair.head.answer(200)
     #expect(!session.respond(stream, pair.head))
@@ -205,7 +205,7 @@ import Testing
     try pair.submit(.get, "/x")
     pair.run()
     #expect(pair.failures == [.init(code: 2, isUnprocessed: false)])
-    #expect(!pair.serverEvents.contains { if case .http2(.closed) = $0 { true } else { false } })
+    #expect(!pair.serverEvents.contains { if case .http(.closed) = $0 { true } else { false } })
   }
 
   @Test func theEndOfAConnectionClosesWhatWasAnnouncedAndFailsWhatWasAsked() throws {
@@ -215,7 +215,7 @@ import Testing
     let stream = try #require(pair.requests.first)
     pair.server.inputEnded()
     pair.takeServerEvents()
-    #expect(pair.serverEvents.suffix(2) == [.ended, .http2(.closed(stream, error: 8))])
+    #expect(pair.serverEvents.suffix(2) == [.ended, .http(.closed(stream, error: 8))])
     #expect(pair.server.isFinished)
     pair.client.inputEnded()
     pair.takeClientEvents()

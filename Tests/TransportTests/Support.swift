@@ -71,11 +71,11 @@ final class Pair {
   var clientEvents: [ClientConnection.Event] = []
   let head = HeaderBlock()
   /// Called for each request event, with a block for the answer's head.
-  var answer: ((HTTP2ServerSession, StreamHandle, HeaderBlock) -> Void)?
+  var answer: ((ServerSession, StreamHandle, HeaderBlock) -> Void)?
 
   init(
     server context: TLSContext? = nil, client clientContext: TLSContext? = nil,
-    expecting: Channel.Expectation = .anyNode, limits: HTTP2Limits = HTTP2Limits(),
+    expecting: Channel.Expectation = .anyNode, limits: HTTPLimits = HTTPLimits(),
     clientLimits: HTTP2ClientLimits = HTTP2ClientLimits(), budget: BodyBudget = BodyBudget(limitBytes: 64 << 20)
   ) {
     server = ServerConnection(context, scratch: serverScratch, limits: limits, budget: budget)
@@ -120,7 +120,7 @@ final class Pair {
   func takeServerEvents() {
     while let event = server.nextEvent() {
       serverEvents.append(event)
-      if case .http2(.request(let handle)) = event, let session = server.http2 { answer?(session, handle, head) }
+      if case .http(.request(let handle)) = event, let session = server.http2 { answer?(session, handle, head) }
     }
   }
 
@@ -145,7 +145,7 @@ final class Pair {
   }
 
   var requests: [StreamHandle] {
-    serverEvents.compactMap { if case .http2(.request(let handle)) = $0 { handle } else { nil } }
+    serverEvents.compactMap { if case .http(.request(let handle)) = $0 { handle } else { nil } }
   }
 
   var serverFailure: ServerConnection.Failure? {
@@ -166,7 +166,7 @@ final class Pair {
 
 func text(_ bytes: UnsafeRawBufferPointer?) -> String? { bytes.map { String(decoding: $0, as: UTF8.self) } }
 
-extension HTTP2ServerSession {
+extension ServerSession {
   /// Answers 200 with a text.
   func respond(_ handle: StreamHandle, _ body: String, _ head: HeaderBlock, status: Int = 200) {
     head.answer(status)

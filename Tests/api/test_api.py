@@ -484,12 +484,6 @@ class A4_Connections(Case):
         self.assertIn(b"filestore_commands_applied_total", cluster.http1(1, "/metrics")[1])
         self.expect(405, "method-not-allowed", "POST", "/healthz", {}, token=None)
 
-    def test_http1_is_told_what_is_spoken_here(self):
-        for path, method in (("/v1/tables", "GET"), ("/", "GET"), ("/healthz", "POST")):
-            status, body = cluster.http1(1, path, method)
-            self.assertEqual(status, 505, body)
-            self.assertEqual(body.count(b"\n"), 1)
-
     def raw(self, data, seconds=15):
         with socket.create_connection(("127.0.0.1", cluster.ports[0]), timeout=seconds) as plain:
             plain.sendall(data)
@@ -595,7 +589,7 @@ class A4_Connections(Case):
             while time.monotonic() < end:
                 try:
                     with frames.connect(cluster.ports[0], self.authority, alpn=("http/1.1",)) as connection:
-                        connection.sendall(b"GET /healthz HTTP/1.1\r\nhost: x\r\n\r\n")
+                        connection.sendall(b"GET /healthz HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n")
                         answer = b""
                         while part := connection.recv(4096):
                             answer += part

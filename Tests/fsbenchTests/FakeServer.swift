@@ -80,7 +80,7 @@ final class FakeServer: Sendable {
       guard count > 0 else { return }
       buffer.withUnsafeBytes { connection.receive(UnsafeRawBufferPointer(rebasing: $0[..<count]), at: bootTime()) }
       while let event = connection.nextEvent() {
-        guard case .http2(.request(let handle)) = event, let session = connection.http2,
+        guard case .http(.request(let handle)) = event, let session = connection.http2,
           let request = session.request(handle).map(Request.init)
         else { continue }
         seen.withLock { $0.append(request) }
@@ -100,7 +100,7 @@ final class FakeServer: Sendable {
 
   /// False: the connection ends here.
   private func respond(
-    _ answer: Answer, to handle: StreamHandle, _ session: HTTP2ServerSession, flush: () -> Void
+    _ answer: Answer, to handle: StreamHandle, _ session: ServerSession, flush: () -> Void
   ) -> Bool {
     let head = HeaderBlock()
     switch answer {

@@ -18,7 +18,7 @@ extension Clients {
   @inline(never)
   func serveJoin(
     _ refusal: Problem, _ view: RequestView, _ handle: StreamHandle, _ connection: Connection,
-    _ session: HTTP2ServerSession
+    _ session: ServerSession
   ) -> Bool {
     let (head, target) = (RequestHead(view), Target(view.path))
     guard let token = authenticator.joinToken(refusal, connection.remembered), !CallFraming.isCall(view),

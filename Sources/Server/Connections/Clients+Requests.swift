@@ -9,9 +9,8 @@ extension Clients {
     while !connection.isEnding, let event = connection.transport.nextEvent() {
       switch event {
       case .opened(let kind): opened(connection, kind)
-      case .http2(let event):
-        if let session = connection.transport.http2 { http2(event, connection, session) }
-      case .http1(let request): probe(request, connection)
+      case .http(let event):
+        if let session = connection.transport.session { take(event, connection, session) }
       case .frames: arrivals.takeFrames(connection, self)
       case .failed(let failure): failed(connection, failure)
       case .ended: markDirty(connection)
@@ -25,11 +24,10 @@ extension Clients {
       return end(connection)
     }
     switch kind {
-    case .http2:
+    case .http2, .http1:
       connection.isOpened = true
-      connection.transport.http2?.duplexPrefix = Reflection.pathPrefix
-      if isDraining { connection.transport.http2?.drain() }
-    case .http1: break
+      connection.transport.session?.duplexPrefix = Reflection.pathPrefix
+      if isDraining { connection.transport.session?.drain() }
     case .peer: arrivals.opened(connection, self)
     }
   }
@@ -40,10 +38,11 @@ extension Clients {
     markDirty(connection)
   }
 
-  private func http2(_ event: HTTP2ServerSession.Event, _ connection: Connection, _ session: HTTP2ServerSession) {
+  private func take(_ event: ServerSession.Event, _ connection: Connection, _ session: ServerSession) {
     switch event {
     case .request(let handle): requested(handle, connection, session)
     case .refused(let handle, let reason): answer(refusal(reason), to: handle, session)
+    case .expectsContinue(let handle): answerExpectation(handle, connection, session)
     case .closed(let handle, _): connection.streams[handle.rawValue] = nil
     case .part(let handle): called(handle, connection, session)
     case .drained(let handle):
@@ -52,34 +51,59 @@ extension Clients {
     }
   }
 
-  private func refusal(_ reason: HTTP2ServerSession.Refusal) -> Problem {
+  private func refusal(_ reason: ServerSession.Refusal) -> Problem {
     switch reason {
     case .headersTooLarge:
-      Problem(.tooLarge, "The headers of a request are at most \(limits.http2.headerBytesMax) bytes.")
-    case .bodyTooLarge: Problem(.tooLarge, "A request is at most \(limits.http2.bodyBytesMax) bytes.")
+      Problem(.tooLarge, "The headers of a request are at most \(limits.http.headerBytesMax) bytes.")
+    case .bodyTooLarge: Problem(.tooLarge, "A request is at most \(limits.http.bodyBytesMax) bytes.")
     case .overBudget: .edgeOverloaded("as many bytes of requests as it takes at once")
+    case .malformed(let error): Problem(.invalidArgument, "Malformed HTTP request: \(error).")
     }
   }
 
   // MARK: - One request
 
-  private func requested(_ handle: StreamHandle, _ connection: Connection, _ session: HTTP2ServerSession) {
+  /// Handles `expect: 100-continue`: asks for the body, unless the headers alone show that the request will be rejected.
+  @inline(never)
+  private func answerExpectation(_ handle: StreamHandle, _ connection: Connection, _ session: ServerSession) {
+    guard let view = session.request(handle) else { return }
+    guard !CallFraming.hasCallType(view), let (problem, allow) = rejectionByHeaders(view, connection) else {
+      return session.sendContinue(handle)
+    }
+    session.declineBody(handle)
+    answer(problem, allow: allow, to: handle, session)
+  }
+
+  private func rejectionByHeaders(_ view: RequestView, _ connection: Connection) -> (Problem, allow: String?)? {
+    let head = RequestHead(view)
+    if Router.probe(head.target) == nil, let problem = identityProblem(view, connection) {
+      return authenticator.joinToken(problem, connection.remembered) == nil ? (problem, nil) : nil
+    }
+    if let problem = Router.checkHeaders(head) { return (problem, nil) }
+    // The router reads some bodies, so its status 400 may only mean that the body has not arrived yet.
+    if case .refused(let problem, let allow) = Router.route(head), problem.code.status != 400 {
+      return (problem, allow)
+    }
+    return overload(.write, connection).map { ($0, nil) }
+  }
+
+  private func requested(_ handle: StreamHandle, _ connection: Connection, _ session: ServerSession) {
     guard let view = session.request(handle) else { return }
     let head = RequestHead(view)
-    if head.method == .post, CallFraming.isCall(view) { return called(handle, connection, session) }
+    if head.method == .post, CallFraming.hasCallType(view) { return called(handle, connection, session) }
     if Router.probe(head.target) == nil, !isIdentified(view, handle, connection, session) { return }
     dispatch(head, view, handle, connection, session)
   }
 
   /// When it is not, that has been answered.
   @inline(__always) func isIdentified(
-    _ view: RequestView, _ handle: StreamHandle, _ connection: Connection, _ session: HTTP2ServerSession
+    _ view: RequestView, _ handle: StreamHandle, _ connection: Connection, _ session: ServerSession
   ) -> Bool {
     if let problem = identityProblem(view, connection) {
       if serveJoin(problem, view, handle, connection, session) { return false }
       answer(problem, to: handle, session)
       if connection.remembered.failures > limits.tokenFailuresMax {
-        session.terminate("a client sends wrong tokens without end")
+        connection.transport.http2?.terminate("a client sends wrong tokens without end")
       }
       return false
     }
@@ -89,7 +113,7 @@ extension Clients {
 
   @inline(__always) func dispatch(
     _ head: RequestHead, _ view: RequestView, _ handle: StreamHandle, _ connection: Connection,
-    _ session: HTTP2ServerSession
+    _ session: ServerSession
   ) {
     switch Router.route(head) {
     case .operation(.pinSnapshot(_, let milliseconds)):
@@ -120,7 +144,7 @@ extension Clients {
   }
 
   @inline(never)
-  private func describeAPI(to handle: StreamHandle, _ connection: Connection, _ session: HTTP2ServerSession) {
+  private func describeAPI(to handle: StreamHandle, _ connection: Connection, _ session: ServerSession) {
     if let problem = overload(.read, connection) { return answer(problem, to: handle, session) }
     answer(Reply(status: 200, body: Array(openAPIDescription.utf8)), to: handle, session)
   }
@@ -132,7 +156,7 @@ extension Clients {
 
   func submit(
     _ operation: Operation, _ head: RequestHead, _ startedAt: Instant, _ handle: StreamHandle,
-    _ connection: Connection, _ session: HTTP2ServerSession
+    _ connection: Connection, _ session: ServerSession
   ) {
     let kind = RequestKind(operation)
     if let problem = overload(kind, connection) { return answer(problem, to: handle, session) }
@@ -212,7 +236,7 @@ extension Clients {
 
   private func respond(_ reply: Reply, to request: PendingRequest) {
     guard let connection = connections[Int(request.slot)], connection.number == request.connection,
-      !connection.isEnding, let session = connection.transport.http2
+      !connection.isEnding, let session = connection.transport.session
     else { return }
     if request.isStream {
       pageCame(reply, request.stream, connection, session)
@@ -222,7 +246,7 @@ extension Clients {
     markDirty(connection)
   }
 
-  func answer(_ reply: Reply, to handle: StreamHandle, _ session: HTTP2ServerSession) {
+  func answer(_ reply: Reply, to handle: StreamHandle, _ session: ServerSession) {
     if let problem = reply.problem { return answer(problem, Provenance(reply), to: handle, session) }
     counters.answers[Int(reply.status) / 100] += 1
     answers.send(reply, to: handle, of: session)
@@ -230,7 +254,7 @@ extension Clients {
 
   func answer(
     _ problem: Problem, _ provenance: Provenance = Provenance(), allow: String? = nil, to handle: StreamHandle,
-    _ session: HTTP2ServerSession
+    _ session: ServerSession
   ) {
     counters.answers[Int(problem.code.status) / 100] += 1
     if problem.code == .overloaded { counters.overloaded += 1 }
@@ -251,7 +275,7 @@ extension Clients {
     endOfService ?? (node.isReady ? nil : Problem(.notReady, "The node knows no leader."))
   }
 
-  private func answer(_ probe: Probe, to handle: StreamHandle, _ session: HTTP2ServerSession) {
+  private func answer(_ probe: Probe, to handle: StreamHandle, _ session: ServerSession) {
     counters.probes += 1
     switch probe {
     case .alive: answers.sendText(200, Array("ok\n".utf8), to: handle, of: session)
@@ -260,37 +284,6 @@ extension Clients {
       answers.sendText(200, Array("ready\n".utf8), to: handle, of: session)
     case .metrics: answers.sendText(200, metrics(), to: handle, of: session)
     }
-  }
-
-  /// HTTP/1.1: a probe, or one line that says what is spoken here.
-  private func probe(_ request: HTTP1Probe.Request, _ connection: Connection) {
-    counters.probes += 1
-    markDirty(connection)
-    let transport = connection.transport
-    guard case .probe(let path, let isHead) = request else {
-      if request == .malformed {
-        return transport.answerProbe(status: 400, reason: "Bad Request", body: Array("This is no HTTP.\n".utf8))
-      }
-      return refuseHTTP1(transport)
-    }
-    switch Array(path.utf8).withUnsafeBytes({ Router.probe($0) }) {
-    case .alive: transport.answerProbe(status: 200, reason: "OK", body: Array("ok\n".utf8), withBody: !isHead)
-    case .ready:
-      guard let problem = readiness else {
-        return transport.answerProbe(status: 200, reason: "OK", body: Array("ready\n".utf8), withBody: !isHead)
-      }
-      let body = problemBody(problem, requestID: answers.nextRequestID())
-      transport.answerProbe(
-        status: 503, reason: "Service Unavailable", contentType: "application/problem+json", body: body,
-        withBody: !isHead)
-    case .metrics: transport.answerProbe(status: 200, reason: "OK", body: metrics(), withBody: !isHead)
-    case nil: refuseHTTP1(transport)
-    }
-  }
-
-  private func refuseHTTP1(_ transport: ServerConnection) {
-    let line = "This port speaks HTTP/2 (curl --http2); HTTP/1.1 only for GET /healthz, /readyz and /metrics.\n"
-    transport.answerProbe(status: 505, reason: "HTTP Version Not Supported", body: Array(line.utf8))
   }
 }
 

@@ -6,7 +6,7 @@ import Transport
 // one page at a time, has no total deadline, and ends when its client stops reading for as long as its timeout.
 
 extension Clients {
-  func fetch(_ handle: StreamHandle, _ connection: Connection, _ session: HTTP2ServerSession) {
+  func fetch(_ handle: StreamHandle, _ connection: Connection, _ session: ServerSession) {
     guard var stream = connection.streams[handle.rawValue], !stream.isFetching else { return }
     stream.isFetching = true
     stream.fullSince = .zero
@@ -22,11 +22,11 @@ extension Clients {
   }
 
   /// The client has read most of what was there.
-  func fetchMore(_ handle: StreamHandle, _ connection: Connection, _ session: HTTP2ServerSession) {
+  func fetchMore(_ handle: StreamHandle, _ connection: Connection, _ session: ServerSession) {
     if connection.streams[handle.rawValue] != nil { fetch(handle, connection, session) }
   }
 
-  func pageCame(_ reply: Reply, _ handle: StreamHandle, _ connection: Connection, _ session: HTTP2ServerSession) {
+  func pageCame(_ reply: Reply, _ handle: StreamHandle, _ connection: Connection, _ session: ServerSession) {
     guard var stream = connection.streams[handle.rawValue] else { return }
     stream.isFetching = false
     if let problem = reply.problem { return breakOff(stream, problem, handle, connection, session) }
@@ -43,6 +43,10 @@ extension Clients {
         answers.beginCall(reply, handle, of: session)
       }
     }
+    if session.request(handle)?.method == .head {
+      connection.streams[handle.rawValue] = nil
+      return answers.endLines(cursor: nil, problem: nil, of: handle, in: session)
+    }
     if let left = stream.rowsLeft { stream.rowsLeft = left - min(left, lines(in: reply.body)) }
     let waiting = body.withUnsafeBytes { session.write(handle, $0) }
     stream.query.cursor = reply.cursor
@@ -54,12 +58,12 @@ extension Clients {
     stream.query.cursor = cursor
     stream.fullSince = now
     connection.streams[handle.rawValue] = stream
-    if let waiting, waiting < limits.http2.streamLowBytes { fetch(handle, connection, session) }
+    if let waiting, waiting < limits.http.streamLowBytes { fetch(handle, connection, session) }
   }
 
   private func breakOff(
     _ stream: RowStream, _ problem: Problem, _ handle: StreamHandle, _ connection: Connection,
-    _ session: HTTP2ServerSession
+    _ session: ServerSession
   ) {
     connection.streams[handle.rawValue] = nil
     guard stream.hasBegun, stream.call == nil else { return answer(problem, to: handle, session) }

@@ -38,7 +38,7 @@ extension Clients {
 
   func watchShards(
     of table: String?, _ head: RequestHead, _ handle: StreamHandle, _ connection: Connection,
-    _ session: HTTP2ServerSession
+    _ session: ServerSession
   ) {
     if let problem = endOfService { return answer(problem, to: handle, session) }
     guard watches.all.count < limits.watchesMax else {
@@ -64,7 +64,7 @@ extension Clients {
   /// False when it has ended.
   private func serve(_ watch: ShardWatch, _ lines: inout Lines) -> Bool {
     let connection = watch.connection
-    guard !connection.isEnding, let session = connection.transport.http2, let view = session.request(watch.handle)
+    guard !connection.isEnding, let session = connection.transport.session, let view = session.request(watch.handle)
     else {
       return false
     }
@@ -78,7 +78,7 @@ extension Clients {
       return true
     }
     guard let waiting = line.withUnsafeBytes({ session.write(watch.handle, $0) }) else { return false }
-    (watch.wroteAt, watch.isFull) = (now, waiting >= limits.http2.streamLowBytes)
+    (watch.wroteAt, watch.isFull) = (now, waiting >= limits.http.streamLowBytes)
     countWaiting(connection)
     markDirty(connection)
     return true

@@ -7,8 +7,7 @@ import Transport
 
 /// All accepted connections of a thread: taken in, fed, answered, ended.
 ///
-///     accept ─► handshake ─► HTTP/2: requests ─► authenticate ─► route ─► node … reply ─► answer
-///                        ├─► HTTP/1.1: one probe, one answer, close
+///     accept ─► handshake ─► HTTP: requests ─► authenticate ─► route ─► node … reply ─► answer
 ///                        └─► another node: hello, then payloads to the inbox
 ///
 /// **Invariants.** A connection has at most one receive and one send in flight; its slot is free again only when both have
@@ -30,6 +29,7 @@ package final class Clients {
   private var freeSlots: [Int] = []
   private var nextNumber: UInt64 = 1
   private var dirty: [Connection] = []
+  private var wakeUps = WakeUps()
   var pending = PendingTable()
   var rowTypes = RecentRowTypes()
   var watches = ShardWatches()
@@ -99,7 +99,7 @@ package final class Clients {
     serveWatches()
     if isAcceptPaused { listener = nil } else { ring.cancel(Token(.accept).rawValue) }
     for case let connection? in connections {
-      connection.transport.http2?.drain()
+      connection.transport.session?.drain()
       markDirty(connection)
     }
   }
@@ -146,7 +146,7 @@ package final class Clients {
     let socket = SocketPump(
       descriptor, ring: ring, receive: Token(.receive, slot), send: Token(.send, slot), bufferBytes: 16 << 10,
       bufferBytesMax: 256 << 10)
-    let transport = ServerConnection(context, scratch: scratch, limits: limits.http2, budget: bodies)
+    let transport = ServerConnection(context, scratch: scratch, limits: limits.http, budget: bodies)
     let connection = Connection(slot: slot, number: nextNumber, transport: transport, socket: socket, now: now)
     nextNumber += 1
     connections[slot] = connection
@@ -193,7 +193,9 @@ package final class Clients {
   private func receiveMore(_ connection: Connection) {
     guard !connection.isEnding, !connection.socket.isReceiving else { return }
     // While nothing is being sent the client has closed its window: what opens it again has to be read.
-    connection.isPaused = connection.socket.isSending && connection.waitingBytes > limits.connectionWaitingBytesMax
+    connection.isPaused =
+      connection.socket.isSending && connection.waitingBytes > limits.connectionWaitingBytesMax
+      || connection.transport.http1?.isBacklogFull == true
     if !connection.isPaused { connection.socket.receive() }
   }
 
@@ -239,11 +241,23 @@ package final class Clients {
 
   private func flush(_ connection: Connection) {
     guard !connection.isEnding else { return }
+    if connection.transport.http1?.hasUnterminatedBody == true { connection.socket.setResetsOnClose(true) }
     if !connection.socket.isSending, let bytes = connection.transport.takeOutput() { send(bytes, connection) }
     takeEvents(connection)
     countWaiting(connection)
-    if connection.transport.isFinished || isDrained(connection) { return end(connection) }
+    if connection.transport.isFinished || isDrained(connection) { return close(connection) }
+    // One pipelined request per turn, and none while the client leaves responses unread.
+    if connection.transport.http1?.canResumeInput == true, !connection.socket.isSending {
+      wakeUps.add(connection, at: now)
+    }
     if connection.isPaused { receiveMore(connection) }
+  }
+
+  private func wake(_ connection: Connection) {
+    guard !connection.isEnding else { return }
+    connection.transport.http1?.resumeInput(at: now)
+    takeEvents(connection)
+    markDirty(connection)
   }
 
   private func isDrained(_ connection: Connection) -> Bool {
@@ -252,13 +266,24 @@ package final class Clients {
 
   /// For the socket, or for the client to open its window.
   func countWaiting(_ connection: Connection) {
-    var waiting = connection.transport.http2?.waitingBytes ?? 0
+    var waiting = connection.transport.session?.waitingBytes ?? 0
     if connection.socket.isSending { waiting += connection.transport.outputBytes }
     waitingBytes += waiting - connection.waitingBytes
     connection.waitingBytes = waiting
   }
 
   // MARK: - The end
+
+  /// Closes a connection whose output has all been sent, or lingers first if the client may still be sending.
+  private func close(_ connection: Connection) {
+    guard connection.transport.http1?.needsLingeringClose == true else { return end(connection) }
+    guard connection.lingersSince == nil else { return }
+    connection.lingersSince = now
+    connection.lastReceived = now
+    connection.socket.setResetsOnClose(false)
+    Sockets.shutDownSending(connection.socket.descriptor)
+    receiveMore(connection)
+  }
 
   /// Begins or goes on ending a connection; its slot is free once the kernel uses nothing of it any more.
   func end(_ connection: Connection) {
@@ -286,11 +311,14 @@ package final class Clients {
 
   // MARK: - Deadlines
 
-  package var nextDeadline: Instant { count == 0 && !isAcceptPaused ? .never : min(nextSweep, watches.lookAt) }
+  package var nextDeadline: Instant {
+    count == 0 && !isAcceptPaused ? .never : min(nextSweep, watches.lookAt, wakeUps.next)
+  }
 
   /// Serves watches when they are due. Once a second: cuts off whoever takes longer than is allowed.
   package func sweep() {
     if now >= watches.lookAt { serveWatches() }
+    if now >= wakeUps.next { wakeUps.takeDue(at: now).forEach(wake) }
     guard now >= nextSweep else { return }
     nextSweep = now + .seconds(1)
     throttle.refill()
@@ -305,7 +333,7 @@ package final class Clients {
   private func cutOffGreedy() {
     var slow: [Connection] = []
     for case let connection? in connections where !connection.isEnding && connection.peer == nil {
-      let sent = connection.transport.http2?.bodyBytesSent ?? 0
+      let sent = connection.transport.session?.bodyBytesSent ?? 0
       let isSlow =
         connection.waitingBytes > limits.connectionWaitingBytesMax
         && sent - connection.bodyBytesSwept < UInt64(connection.waitingBytes / 64)
@@ -339,6 +367,10 @@ package final class Clients {
   private static let connectionBytes = 64 << 10
 
   private func check(_ connection: Connection) {
+    if let since = connection.lingersSince {
+      if now - connection.lastReceived > limits.lingerTime || now - since > limits.uploadTime { end(connection) }
+      return
+    }
     if !connection.isOpened, now - connection.acceptedAt > limits.handshakeTime {
       counters.handshakesTimedOut += 1
       say(.info, "a connection did not say in time what it wants")
@@ -353,17 +385,17 @@ package final class Clients {
       if now - connection.lastReceived > Link.silenceMax { end(connection) }
       return
     }
-    if let session = connection.transport.http2, session.openStreams > 0 {
+    if let session = connection.transport.session, session.openStreams > 0 {
       checkStreams(connection, session)
     } else if now - connection.lastReceived > limits.idleTime {
-      connection.transport.http2?.drain()
+      connection.transport.session?.closeIdle()
       markDirty(connection)
     }
   }
 
   /// Answers wait, and for too long the client has let nothing of them come. What is being sent, and streams of rows, have their own time.
   private func isWindowClosed(_ connection: Connection) -> Bool {
-    guard let session = connection.transport.http2 else { return false }
+    guard let session = connection.transport.session else { return false }
     let isOtherwiseWatched = connection.socket.isSending || !connection.streams.isEmpty
     if session.waitingBytes == 0 || isOtherwiseWatched || connection.bodyBytesSeen != session.bodyBytesSent {
       (connection.bodyBytesSeen, connection.bodyMovedAt) = (session.bodyBytesSent, now)
@@ -371,7 +403,7 @@ package final class Clients {
     return now - connection.bodyMovedAt > limits.stalledTime
   }
 
-  private func checkStreams(_ connection: Connection, _ session: HTTP2ServerSession) {
+  private func checkStreams(_ connection: Connection, _ session: ServerSession) {
     let limit = limits.uploadTime
     if now.nanoseconds > limit.rawValue {
       let moment = Instant(nanoseconds: now.nanoseconds - limit.rawValue)

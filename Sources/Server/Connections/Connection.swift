@@ -2,7 +2,7 @@ import Node
 import Primitives
 import Transport
 
-/// One accepted connection: a client's, a probe's, or another node's.
+/// One accepted connection: a client's or another node's.
 final class Connection {
   let slot: Int
   /// Never used again in this process: a reply that comes too late finds another number here.
@@ -29,6 +29,10 @@ final class Connection {
   /// Not read from until answers have left.
   var isPaused = false
   var isEnding = false
+  /// Since when input is only discarded, after the last HTTP/1.x response. Nil before that.
+  var lingersSince: Instant?
+  /// The time of its entry in `WakeUps`.
+  var wakesAt = Instant.never
   /// It rests, and has given back what it does not need meanwhile.
   var isSpare = false
   /// Streams of rows by their stream's handle. Few.
@@ -53,7 +57,7 @@ final class Connection {
     lastReceived = now
   }
 
-  var openStreams: Int { transport.http2?.openStreams ?? 0 }
+  var openStreams: Int { transport.session?.openStreams ?? 0 }
 }
 
 /// A scan whose pages are fetched as its client takes them.

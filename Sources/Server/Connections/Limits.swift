@@ -18,7 +18,7 @@ package struct EdgeLimits: Sendable {
   package var connectionWaitingBytesMax = 1 << 20
   /// Bodies that are being received.
   package var bodyBytesMax = 64 << 20
-  /// From the first byte to a request: TLS, ALPN, the head of HTTP/1.1.
+  /// From accepting a connection until its protocol is known.
   package var handshakeTime = Nanoseconds.seconds(10)
   /// From a request's head to its end.
   package var uploadTime = Nanoseconds.seconds(60)
@@ -26,11 +26,13 @@ package struct EdgeLimits: Sendable {
   package var stalledTime = Nanoseconds.seconds(60)
   /// A connection without a request.
   package var idleTime = Nanoseconds.seconds(600)
+  /// After the last HTTP/1.x response of a connection: how long the client may stay silent before the socket is closed.
+  package var lingerTime = Nanoseconds.seconds(2)
   /// Tokens that are not accepted, on one connection.
   package var tokenFailuresMax = 64
   /// Bytes on their way to another node; beyond, payloads are dropped.
   package var linkBytesMax = 32 << 20
-  package var http2 = HTTP2Limits()
+  package var http = HTTPLimits()
 
-  package init() { http2.streamsMax = 128 }
+  package init() { http.streamsMax = 128 }
 }

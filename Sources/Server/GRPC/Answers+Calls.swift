@@ -9,7 +9,7 @@ import struct Node.Reply
 
 extension Answers {
   /// Sends the head, unless that has been done.
-  func beginCall(_ reply: Reply, _ handle: StreamHandle, of session: HTTP2ServerSession) {
+  func beginCall(_ reply: Reply, _ handle: StreamHandle, of session: ServerSession) {
     beginCallHead()
     add(Provenance(reply))
     if let snapshot = reply.snapshot { head.add("fs-snapshot", snapshot.rawValue) }
@@ -18,11 +18,11 @@ extension Answers {
 
   /// Returns the bytes that wait in its stream.
   @discardableResult
-  func write(_ message: ProtoWriter, to handle: StreamHandle, of session: HTTP2ServerSession) -> Int {
+  func write(_ message: ProtoWriter, to handle: StreamHandle, of session: ServerSession) -> Int {
     CallFraming.framed(message).withUnsafeBytes { session.write(handle, $0) } ?? 0
   }
 
-  func endCall(_ handle: StreamHandle, of session: HTTP2ServerSession) {
+  func endCall(_ handle: StreamHandle, of session: ServerSession) {
     trailers.clear()
     trailers.add("grpc-status", CallStatus.ok.rawValue)
     session.finish(handle, trailers: trailers)
@@ -33,7 +33,7 @@ extension Answers {
   /// apply only then.
   func failCall(
     _ problem: Problem, _ provenance: Provenance, _ view: RequestView, _ handle: StreamHandle,
-    of session: HTTP2ServerSession
+    of session: ServerSession
   ) -> String {
     let id = nextRequestID()
     beginCallHead()

@@ -7,7 +7,10 @@ import Transport
 enum CallFraming {
   static let prefixBytes = 5
 
-  static func isCall(_ view: RequestView) -> Bool {
+  static func isCall(_ view: RequestView) -> Bool { !view.isHTTP1 && hasCallType(view) }
+
+  /// True if the request is meant as a gRPC call, over whichever version of HTTP it arrived.
+  static func hasCallType(_ view: RequestView) -> Bool {
     guard view.method == .post, let type = view.header(.contentType) else { return false }
     return type.equals("application/grpc") || type.starts(with: "application/grpc+")
       || type.starts(with: "application/grpc;")

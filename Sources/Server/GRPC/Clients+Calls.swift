@@ -16,8 +16,12 @@ import struct Node.Reply
 extension Clients {
   /// A call has come: all of it, or of reflection some more.
   @inline(never)
-  func called(_ handle: StreamHandle, _ connection: Connection, _ session: HTTP2ServerSession) {
-    guard let view = session.request(handle), CallFraming.isCall(view) else { return }
+  func called(_ handle: StreamHandle, _ connection: Connection, _ session: ServerSession) {
+    guard let view = session.request(handle), CallFraming.hasCallType(view) else { return }
+    guard !view.isHTTP1 else {
+      let detail = "gRPC requires HTTP/2. Use the JSON API over HTTP/1.1, or have the proxy forward HTTP/2."
+      return answer(Problem(.unsupportedType, detail), to: handle, session)
+    }
     guard !view.isFinished else { return session.dropBody(handle) }
     let isProbe = view.path.starts(with: "/grpc.health.v1.Health/")
     guard isProbe || isIdentified(view, handle, connection, session) else { return }
@@ -37,7 +41,7 @@ extension Clients {
   }
 
   private func begin(
-    _ call: Call, _ view: RequestView, _ handle: StreamHandle, _ connection: Connection, _ session: HTTP2ServerSession
+    _ call: Call, _ view: RequestView, _ handle: StreamHandle, _ connection: Connection, _ session: ServerSession
   ) throws(Problem) {
     var call = call
     let message = try ProtoMessage(CallFraming.only(in: view.body), known: call.method.knownFields)
@@ -96,7 +100,7 @@ extension Clients {
 
   /// False when the reply is not for a call.
   @inline(never)
-  func answerCall(_ reply: Reply, _ handle: StreamHandle, _ connection: Connection, _ session: HTTP2ServerSession)
+  func answerCall(_ reply: Reply, _ handle: StreamHandle, _ connection: Connection, _ session: ServerSession)
     -> Bool
   {
     guard var call = connection.calls.removeValue(forKey: handle.rawValue), reply.problem == nil else { return false }
@@ -134,7 +138,7 @@ extension Clients {
   // MARK: - The services of gRPC itself
 
   /// As `/readyz`, for the node and for each service that is built.
-  private func checkHealth(_ view: RequestView, _ handle: StreamHandle, _ session: HTTP2ServerSession) throws(Problem) {
+  private func checkHealth(_ view: RequestView, _ handle: StreamHandle, _ session: ServerSession) throws(Problem) {
     counters.probes += 1
     let service = try ProtoMessage(CallFraming.only(in: view.body)).string(1)
     guard service.isEmpty || CallMethod.allCases.contains(where: { $0.rawValue.hasPrefix("/\(service)/") }) else {
@@ -147,7 +151,7 @@ extension Clients {
 
   /// Answers the questions that have come whole.
   private func reflect(
-    _ view: RequestView, _ handle: StreamHandle, _ connection: Connection, _ session: HTTP2ServerSession
+    _ view: RequestView, _ handle: StreamHandle, _ connection: Connection, _ session: ServerSession
   ) throws(Problem) {
     if let problem = overload(.read, connection) { throw problem }
     answers.beginCall(Reply(status: 200), handle, of: session)

@@ -5,8 +5,8 @@ import Transport
 /// The request of the JSON API that a call stands for. Numbers of fields are those of Docs/filestore.proto.
 struct JSONRequest {
   /// What a request over HTTP/2 can have, and so what other nodes take when it is forwarded.
-  static let targetBytesMax = HTTP2Limits().headerBytesMax
-  static let bodyBytesMax = HTTP2Limits().bodyBytesMax
+  static let targetBytesMax = HTTPLimits().headerBytesMax
+  static let bodyBytesMax = HTTPLimits().bodyBytesMax
   /// Of a batch, or of the answer to a lookup: they are translated in one turn, which everybody else waits for.
   static let valuesMax = 50_000
 

@@ -37,7 +37,7 @@ package final class Answers {
 
   /// Answers with a reply of the node. Returns the request id when it was a problem.
   @discardableResult
-  func send(_ reply: Reply, to handle: StreamHandle, of session: HTTP2ServerSession) -> String? {
+  func send(_ reply: Reply, to handle: StreamHandle, of session: ServerSession) -> String? {
     if let problem = reply.problem { return send(problem, Provenance(reply), to: handle, of: session) }
     begin(Int(reply.status))
     if let etag = reply.etag { addETag(etag) }
@@ -57,7 +57,7 @@ package final class Answers {
   @discardableResult
   func send(
     _ problem: Problem, _ provenance: Provenance = Provenance(), allow: String? = nil, to handle: StreamHandle,
-    of session: HTTP2ServerSession
+    of session: ServerSession
   ) -> String {
     if let view = session.request(handle), CallFraming.isCall(view) {
       return failCall(problem, provenance, view, handle, of: session)
@@ -75,22 +75,24 @@ package final class Answers {
     return id
   }
 
-  func sendText(_ status: Int, _ text: [UInt8], to handle: StreamHandle, of session: HTTP2ServerSession) {
+  func sendText(_ status: Int, _ text: [UInt8], to handle: StreamHandle, of session: ServerSession) {
     begin(status)
     head.add("content-type", "text/plain; charset=utf-8")
     text.withUnsafeBytes { _ = session.respond(handle, head, body: $0) }
   }
 
   /// Begins a stream of lines.
-  func beginLines(_ handle: StreamHandle, snapshot: Timestamp?, of session: HTTP2ServerSession) {
+  func beginLines(_ handle: StreamHandle, snapshot: Timestamp?, of session: ServerSession) {
     begin(200)
     if let snapshot { head.add("fs-snapshot", snapshot.rawValue) }
     head.add("content-type", "application/x-ndjson")
+    // Without this, nginx holds back the lines of a watch until its buffer is full.
+    if session.request(handle)?.isHTTP1 == true { head.add("x-accel-buffering", "no") }
     session.respondStreaming(handle, head)
   }
 
   /// Ends a stream of lines; `cursor` says where to go on, `problem` why it broke off.
-  func endLines(cursor: [UInt8]?, problem: Problem?, of handle: StreamHandle, in session: HTTP2ServerSession) {
+  func endLines(cursor: [UInt8]?, problem: Problem?, of handle: StreamHandle, in session: ServerSession) {
     trailers.clear()
     if let cursor { cursor.withUnsafeBytes { trailers.add("fs-cursor", $0) } }
     if let problem {

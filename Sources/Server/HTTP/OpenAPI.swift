@@ -6,7 +6,7 @@ let openAPIDescription = ##"""
   "info":{
   "title":"FileStore",
   "version":"1",
-  "description":"HTTP/2 over TLS 1.3; any node answers. HEAD is answered wherever GET is. Unknown parameters, members and `fs-` headers are refused. A client certificate serves as well as a token. After a recovery from a lost majority every answer has the header `fs-generation`. Docs/API.md has the whole contract."},
+  "description":"HTTP/2 or HTTP/1.1 over TLS 1.3; any node answers. HEAD is answered wherever GET is. Unknown parameters, members and `fs-` headers are refused. A client certificate serves as well as a token. After a recovery from a lost majority every answer has the header `fs-generation`. Docs/API.md has the whole contract."},
   "security":[{"token":[]}],
   "components":{
   "securitySchemes":{"token":{"type":"http","scheme":"bearer","description":"Made by `fscluster token`."}},

@@ -5,7 +5,7 @@ import Primitives
 @testable import Transport
 
 extension FuzzTarget {
-  /// An accepted connection, from its first byte: HTTP/2, a probe's HTTP/1.1, another node, TLS.
+  /// An accepted connection, from its first byte: HTTP/2, HTTP/1.1, another node, TLS.
   ///
   ///     kind      1     0 bytes as they come, 1 frames of HTTP/2 behind its preface, 2 frames of a node behind theirs, 3 TLS
   ///     piece     1     received in pieces of so many bytes
@@ -40,7 +40,8 @@ extension FuzzTarget {
       [1, 0, 8] + described(4, 0, 0, [0, 4, 0, 0, 0, 0]) + described(1, 5, 1, get) + described(8, 0, 1, [0, 0, 9, 9]),
       [1, 0, 0] + described(6, 0, 0, [1, 2, 3, 4, 5, 6, 7, 8]) + priority
         + described(7, 0, 0, [0, 0, 0, 0, 0, 0, 0, 0]),
-      [0, 5, 0] + utf8("GET /healthz HTTP/1.1\r\nhost: a\r\n\r\n"), [0, 0, 0] + utf8("HEAD /metrics?x HTTP/1.0\n\n"),
+      [0, 5, 0] + utf8("GET /healthz HTTP/1.1\r\nhost: a\r\n\r\n"),
+      [0, 0, 0] + utf8("HEAD /metrics?x HTTP/1.0\r\n\r\n"),
       [2, 3, 0] + sealedFrame([5]) + sealedFrame([]),
       [3, 0, 0] + [0x16, 3, 1, 0, 5, 1, 0, 0, 1, 0], [3, 0, 0] + utf8("GET / HTTP/1.1\r\n\r\n"),
     ]
@@ -62,7 +63,7 @@ private struct HostileClient {
   private var hasEnded = false
 
   init(_ context: TLSContext?, _ budget: BodyBudget, answers: UInt8) {
-    var limits = HTTP2Limits()
+    var limits = HTTPLimits()
     (limits.streamsMax, limits.headerBytesMax, limits.bodyBytesMax) = (8, 1024, 2048)
     (limits.resetsBurst, limits.idleFramesBurst, limits.discardBytesMax) = (20, 40, 4096)
     connection = ServerConnection(context, scratch: TransportScratch(), limits: limits, budget: budget)
@@ -77,6 +78,11 @@ private struct HostileClient {
       takeEvents()
     }
     takeOutput()
+    while let session = connection.http1, session.canResumeInput {
+      session.resumeInput(at: now)
+      takeEvents()
+      takeOutput()
+    }
   }
 
   private mutating func takeOutput() {
@@ -93,18 +99,17 @@ private struct HostileClient {
       require(!hasEnded, "nothing comes behind the end")
       switch event {
       case .opened: break
-      case .http2(let event): take(event)
-      case .http1(let request): answer(request)
+      case .http(let event): take(event)
       case .frames: while connection.nextFrame() != nil {}
       case .failed, .ended:
         // Streams that were announced are told as closed once the end is known.
-        hasEnded = connection.http2 == nil
+        hasEnded = connection.session == nil
       }
     }
   }
 
-  private mutating func take(_ event: HTTP2ServerSession.Event) {
-    guard let session = connection.http2 else { fatalError("an event of HTTP/2 has its session") }
+  private mutating func take(_ event: ServerSession.Event) {
+    guard let session = connection.session else { fatalError("an event of HTTP has its session") }
     switch event {
     case .request(let handle):
       require(open.insert(handle).inserted, "a request is announced once")
@@ -112,13 +117,17 @@ private struct HostileClient {
     case .refused(let handle, _):
       require(open.insert(handle).inserted, "a request is announced once")
       respond(handle, session, status: 413)
+    case .expectsContinue(let handle):
+      guard answers & 1 == 1 else { return session.sendContinue(handle) }
+      session.declineBody(handle)
+      respond(handle, session, status: 401)
     case .closed(let handle, _): require(open.remove(handle) != nil, "only what is open is closed")
     case .drained(let handle): require(session.isOpen(handle), "only an open stream is drained")
     case .part: fatalError("no path is duplex here")
     }
   }
 
-  private mutating func answer(_ handle: StreamHandle, _ session: HTTP2ServerSession) {
+  private mutating func answer(_ handle: StreamHandle, _ session: ServerSession) {
     guard let view = session.request(handle) else { fatalError("a request that was announced is there") }
     _ = Router.timeoutMilliseconds(RequestHead(view))
     _ = Router.route(RequestHead(view))
@@ -134,7 +143,7 @@ private struct HostileClient {
     }
   }
 
-  private mutating func respond(_ handle: StreamHandle, _ session: HTTP2ServerSession, status: Int) {
+  private mutating func respond(_ handle: StreamHandle, _ session: ServerSession, status: Int) {
     head.answer(status)
     let body = [UInt8](repeating: 65, count: 3000)
     require(body.withUnsafeBytes { session.respond(handle, head, body: $0) }, "an open request takes its answer")
@@ -142,7 +151,7 @@ private struct HostileClient {
     open.remove(handle)
   }
 
-  private mutating func stream(_ handle: StreamHandle, _ session: HTTP2ServerSession) {
+  private mutating func stream(_ handle: StreamHandle, _ session: ServerSession) {
     head.answer(200)
     require(session.respondStreaming(handle, head), "an open request takes its answer")
     let piece = [UInt8](repeating: 66, count: 70_000)
@@ -153,12 +162,8 @@ private struct HostileClient {
     open.remove(handle)
   }
 
-  private func answer(_ request: HTTP1Probe.Request) {
-    connection.answerProbe(status: 200, reason: "OK", body: utf8("ok\n"))
-  }
-
   mutating func finish() {
-    if let session = connection.http2 { _ = session.expireIncomplete(startedBefore: now) }
+    if let session = connection.session { _ = session.expireIncomplete(startedBefore: now) }
     takeOutput()
     connection.inputEnded()
     takeEvents()

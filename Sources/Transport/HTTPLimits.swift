@@ -1,7 +1,7 @@
 import Primitives
 
-/// What one HTTP/2 connection may cost.
-package struct HTTP2Limits: Sendable, Equatable {
+/// What one HTTP connection may cost. HTTP/1.1 uses the limits on headers, bodies and output.
+package struct HTTPLimits: Sendable, Equatable {
   /// Requests at once (SETTINGS_MAX_CONCURRENT_STREAMS).
   package var streamsMax = 256
   /// Names and values of a request's headers, path included; beyond: `.headersTooLarge`.
@@ -94,7 +94,7 @@ struct FloodGuard {
   var idle: Bucket
   var windowUpdates: Bucket
 
-  init(_ limits: HTTP2Limits) {
+  init(_ limits: HTTPLimits) {
     resets = Bucket(limits.resetsBurst, limits.resetsPerSecond)
     idle = Bucket(limits.idleFramesBurst, limits.idleFramesPerSecond)
     windowUpdates = Bucket(limits.windowUpdatesBurst, limits.windowUpdatesPerSecond)

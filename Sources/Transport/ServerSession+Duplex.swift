@@ -1,7 +1,7 @@
 // Requests that are answered while they still come: those whose path begins with `duplexPrefix`. Each piece of such a body is told
 // by `.part`, its end by `.request` as ever.
 
-extension HTTP2ServerSession {
+extension ServerSession {
   /// A piece of a body has come, and not the last one.
   func partCame(_ slot: UnsafeMutablePointer<StreamSlot>) {
     guard !duplexPrefix.isEmpty, !slot.pointee.flags.contains(.refused),

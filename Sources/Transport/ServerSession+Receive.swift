@@ -1,0 +1,88 @@
+import Glibc
+import Primitives
+
+// How the parser of each HTTP version stores a request in its slot. The limits of a request are enforced here.
+
+extension ServerSession {
+  /// Stores a header field if the server knows it. `name` is in lower case.
+  @inline(__always) func storeHeader(
+    _ slot: UnsafeMutablePointer<StreamSlot>, _ name: UnsafePointer<UInt8>, _ nameCount: Int,
+    _ value: UnsafePointer<UInt8>, _ valueCount: Int
+  ) {
+    if let known = KnownHeader(name, nameCount) {
+      knownHeader(slot, known, value, valueCount)
+    } else if nameCount > 3, memcmp(name, "fs-", 3) == 0, !slot.pointee.flags.contains(.unknownFS) {
+      slot.pointee.flags.insert(.unknownFS)
+      slot.pointee.unknownFS = slot.pointee.keep(name, nameCount)
+    }
+  }
+
+  private func knownHeader(
+    _ slot: UnsafeMutablePointer<StreamSlot>, _ known: KnownHeader, _ value: UnsafePointer<UInt8>, _ valueCount: Int
+  ) {
+    let bit: UInt32 = 1 << UInt32(known.rawValue)
+    if slot.pointee.present & bit != 0 {
+      if known != .accept, known != .acceptEncoding { slot.pointee.repeated = slot.pointee.repeated ?? known }
+      return
+    }
+    slot.pointee.present |= bit
+    slot.pointee.known[known.rawValue] = slot.pointee.keep(value, valueCount)
+    if known == .contentLength { slot.pointee.contentLength = decimal(value, valueCount) }
+  }
+
+  /// Handles the end of the headers of a request that has a body.
+  func awaitBody(_ slot: UnsafeMutablePointer<StreamSlot>, honoursExpect: Bool) {
+    let length = slot.pointee.contentLength ?? 0
+    if length > UInt64(limits.bodyBytesMax) { return refuse(slot, .bodyTooLarge) }
+    guard honoursExpect, let expect = RequestView(slot: slot).header(.expect), expect.equalsIgnoringCase("100-continue")
+    else { return }
+    if budget.usedBytes + Int(length) > budget.limitBytes { return refuse(slot, .overBudget) }
+    events.append(.expectsContinue(slot.pointee.handle))
+  }
+
+  /// Appends to the request body, or refuses the request if the bytes exceed a limit.
+  @inline(__always) func storeBody(_ slot: UnsafeMutablePointer<StreamSlot>, _ bytes: UnsafeRawPointer, _ count: Int) {
+    if slot.pointee.body.count + count > limits.bodyBytesMax { return refuse(slot, .bodyTooLarge) }
+    guard budget.take(count) else { return refuse(slot, .overBudget) }
+    if slot.pointee.body.count == 0, let length = slot.pointee.contentLength, length <= UInt64(limits.bodyBytesMax) {
+      // The announced length is trusted only up to 64 KiB.
+      _ = slot.pointee.body.reserve(max(count, min(Int(length), 64 << 10)))
+    }
+    slot.pointee.body.append(bytes, count)
+  }
+
+  func completed(_ slot: UnsafeMutablePointer<StreamSlot>) {
+    slot.pointee.flags.insert(.complete)
+    if slot.pointee.flags.contains(.refused) { return }
+    counters.requests += 1
+    events.append(.request(slot.pointee.handle))
+  }
+
+  func refuse(_ slot: UnsafeMutablePointer<StreamSlot>, _ reason: Refusal) {
+    if slot.pointee.flags.contains(.refused) { return }
+    slot.pointee.flags.insert(.refused)
+    counters.refused += 1
+    budget.give(slot.pointee.body.count)
+    slot.pointee.body.clear(keeping: 0)
+    events.append(.refused(slot.pointee.handle, reason))
+  }
+
+  func close(_ slot: UnsafeMutablePointer<StreamSlot>, error: UInt32) {
+    let flags = slot.pointee.flags
+    if flags.contains(.delivered), !flags.contains(.finished) {
+      events.append(.closed(slot.pointee.handle, error: error))
+    }
+    budget.give(slot.pointee.body.count)
+    waitingBytes -= slot.pointee.out.count - slot.pointee.outSent
+    slab.give(slot)
+  }
+}
+
+extension UnsafeRawBufferPointer {
+  /// Compares with `text`, which is in lower case, ignoring the case of ASCII letters.
+  func equalsIgnoringCase(_ text: StaticString) -> Bool {
+    count == text.utf8CodeUnitCount && indices.allSatisfy { asciiLowercased(self[$0]) == text.utf8Start[$0] }
+  }
+}
+
+func asciiLowercased(_ byte: UInt8) -> UInt8 { byte >= 0x41 && byte <= 0x5A ? byte | 0x20 : byte }

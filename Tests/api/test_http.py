@@ -1,0 +1,247 @@
+"""The HTTP layer as clients and proxies see it: HTTP/1.1, HTTP/1.0, interim responses and failed streams."""
+
+import http.client
+import json
+import os
+import pathlib
+import socket
+import ssl
+import subprocess
+import time
+import unittest
+
+import h2.config
+import h2.connection
+import h2.events
+
+import frames
+from cluster import Cluster, free_ports
+
+NDJSON = {"accept": "application/x-ndjson"}
+# A stream of this many rows is larger than the socket buffers, so the node is still sending it when the client pauses.
+ROWS, PADDING = 20_000, "x" * 1000
+
+cluster = None
+
+
+def setUpModule():
+    global cluster
+    cluster = Cluster("http")
+    unittest.addModuleCleanup(cluster.destroy, keep=bool(os.environ.get("FS_KEEP")))
+    cluster.start()
+    cluster.wait_ready()
+    create_table("t")
+    create_table("many", rows=2500, text="x")
+
+
+def create_table(name, rows=0, text=PADDING):
+    columns = [{"name": "k", "type": "int64"}, {"name": "v", "type": "text"}]
+    answer = cluster.ask("POST", "/v1/tables", {"name": name, "columns": columns, "primary_key": ["k"]})
+    assert answer.status == 201, answer.body
+    for first in range(0, rows, 500):
+        operations = [{"op": "put", "table": name, "key": k, "row": {"v": text}} for k in range(first, first + 500)]
+        answer = cluster.ask("POST", "/v1/batch", {"operations": operations}, {"fs-timeout-ms": "50000"})
+        assert answer.status == 200, answer.body
+
+
+def authority():
+    return f"{cluster.path}/ca/nodes.pem"
+
+
+def head(method, path, *lines, version="1.1", token=None):
+    """The request line and headers of a request."""
+    lines = [f"{method} {path} HTTP/{version}", "host: localhost", f"authorization: Bearer {token or cluster.token}", *lines]
+    return ("\r\n".join(lines) + "\r\n\r\n").encode()
+
+
+class Raw:
+    """An HTTP/1.x connection whose requests are written by hand. Python's own client parses the responses."""
+
+    def __init__(self, test, node=1, alpn=("http/1.1",), certificate=None):
+        self.socket = frames.connect(cluster.ports[node - 1], authority(), alpn, certificate)
+        self.socket.settimeout(60)
+        self.reader = self.socket.makefile("rb")
+        test.addCleanup(self.socket.close)
+        test.addCleanup(self.reader.close)
+
+    def send(self, *parts):
+        self.socket.sendall(b"".join(parts))
+        return self
+
+    def response(self, has_body=True):
+        """Returns the status, headers and body of a response that has a length."""
+        status = int(self.reader.readline().split()[1])
+        headers = http.client.parse_headers(self.reader)
+        return status, headers, self.reader.read(int(headers.get("content-length", 0)) if has_body else 0)
+
+
+class Case(unittest.TestCase):
+    def client(self, node=1):
+        connection = http.client.HTTPSConnection(
+            "localhost", cluster.ports[node - 1], context=ssl.create_default_context(cafile=authority()), timeout=60)
+        self.addCleanup(connection.close)
+        return connection
+
+    def request(self, connection, method, path, body=None, headers=None):
+        connection.request(method, path, body, {"authorization": f"Bearer {cluster.token}", **(headers or {})})
+        return connection.getresponse()
+
+    def assert_problem(self, response, status, code):
+        self.assertEqual(
+            (response[0], response[1]["content-type"], json.loads(response[2])["code"]), (status, "application/problem+json", code))
+
+    def nginx(self):
+        """Starts nginx with a plain `proxy_pass` to node 1, which uses HTTP/1.0, and returns its port."""
+        port, directory = free_ports(1)[0], pathlib.Path(cluster.directory, f"nginx-{time.monotonic_ns()}")
+        directory.mkdir()
+        paths = " ".join(f"{kind}_temp_path {directory}/{kind};" for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
+        (directory / "nginx.conf").write_text(f"""
+            daemon off; master_process off; pid {directory}/pid; {"user root;" if os.getuid() == 0 else ""} events {{}}
+            http {{ access_log off; {paths}
+              server {{ listen 127.0.0.1:{port};
+                location / {{ proxy_pass {cluster.url(1, "")}; proxy_ssl_protocols TLSv1.3; }} }} }}""")
+        process = subprocess.Popen(["/usr/sbin/nginx", "-e", directory / "log", "-c", directory / "nginx.conf"])
+        self.addCleanup(process.wait)
+        self.addCleanup(process.terminate)
+        cluster.wait(lambda: socket.create_connection(("127.0.0.1", port)).close() is None, "nginx listens")
+        connection = http.client.HTTPConnection("127.0.0.1", port, timeout=60)
+        self.addCleanup(connection.close)
+        return connection
+
+
+class H1_HTTP1(Case):
+    def test_one_connection_serves_many_requests(self):
+        connection = self.client(cluster.follower("t"))
+        connection.connect()
+        first = connection.sock
+        for method, body, status, content in (
+                ("PUT", '{"v":"a"}', 201, b""), ("GET", None, 200, b'{"k":1,"v":"a"}'), ("HEAD", None, 200, b""),
+                ("PATCH", iter([b'{"v"', b':"b"}']), 200, b""), ("GET", None, 200, b'{"k":1,"v":"b"}'), ("DELETE", None, 204, b"")):
+            response = self.request(connection, method, "/v1/tables/t/rows/1", body)
+            self.assertEqual((response.status, response.read().strip()), (status, content), method)
+        response = self.request(connection, "GET", "/v1/tables/t/rows/1")
+        self.assert_problem((response.status, response.headers, response.read()), 404, "row-not-found")
+        self.assertIs(connection.sock, first)
+
+    def test_pipelined_requests_take_effect_in_order(self):
+        raw, requests = Raw(self), []
+        for number in range(100, 200):
+            requests += [head("PUT", "/v1/tables/t/rows/2", "content-length: 11"), b'{"v":"%d"}' % number,
+                         head("GET", "/healthz"), head("GET", "/v1/tables/t/rows/2")]
+        raw.send(*requests, head("GET", "/healthz", "connection: close"), head("DELETE", "/v1/tables/t/rows/2"))
+        for number in range(100, 200):
+            self.assertIn(raw.response()[0], (200, 201))
+            self.assertEqual(raw.response()[2], b"ok\n")
+            self.assertEqual(json.loads(raw.response()[2])["v"], str(number))
+        self.assertEqual(raw.response()[1]["connection"], "close")
+        self.assertEqual(raw.reader.read(), b"")
+        self.assertEqual(cluster.ask("GET", "/v1/tables/t/rows/2").status, 200)
+
+    def test_identities(self):
+        anonymous = b"GET /v1/tables HTTP/1.1\r\nhost: x\r\n\r\n"
+        raw = Raw(self, alpn=())
+        self.assertEqual(raw.send(head("GET", "/v1/tables")).response()[0], 200)
+        self.assert_problem(raw.send(anonymous).response(), 401, "unauthenticated")
+        self.assert_problem(raw.send(head("GET", "/v1/tables", token="wrong")).response(), 401, "unauthenticated")
+        self.assertEqual(Raw(self, certificate=cluster.make_certificate("alice")[:2]).send(anonymous).response()[0], 200)
+
+    def test_ambiguous_framing_is_rejected_and_nothing_after_it_runs(self):
+        self.assertEqual(cluster.ask("PUT", "/v1/tables/t/rows/3", {"v": "a"}).status, 201)
+        for lines in (["content-length: 5", "transfer-encoding: chunked"], ["content-length: 5", "content-length: 0"],
+                      ["transfer-encoding: gzip"], ["content-length : 5"], ["a: 1", " 2"], ["a: 1\nb: 2"], ["host: other"]):
+            raw = Raw(self).send(head("PUT", "/v1/tables/t/rows/3", *lines), b"0\r\n\r\n", head("DELETE", "/v1/tables/t/rows/3"))
+            self.assert_problem(raw.response(), 400, "invalid-argument")
+            self.assertEqual(raw.reader.read(), b"", lines)
+        self.assertEqual(cluster.ask("GET", "/v1/tables/t/rows/3").status, 200)
+
+    def test_a_client_that_sends_everything_first_still_reads_the_rejection(self):
+        for body, headers in ((b" " * (17 << 20), {}), (iter([b" " * (1 << 20)] * 24), {}), (b"{}", {"x-large": "a" * 100_000})):
+            response = self.request(self.client(), "POST", "/v1/batch", body, headers)
+            self.assert_problem((response.status, response.headers, response.read()), 413, "too-large")
+
+    def test_targets_that_are_not_paths(self):
+        self.assertEqual(Raw(self).send(head("GET", "https://localhost/v1/tables")).response()[0], 200)
+        for method, target in (("GET", "https://localhost"), ("OPTIONS", "*")):
+            self.assert_problem(Raw(self).send(head(method, target)).response(), 404, "not-found")
+
+    def test_grpc_is_told_to_use_http2(self):
+        response = Raw(self).send(head("POST", "/grpc.health.v1.Health/Check", "content-type: application/grpc")).response()
+        self.assert_problem(response, 415, "unsupported-type")
+
+    def test_a_scan_is_streamed_in_chunks(self):
+        connection = self.client()
+        response = self.request(connection, "HEAD", "/v1/tables/many/rows", headers=NDJSON)
+        self.assertEqual((response.status, response.read()), (200, b""))
+        response = self.request(connection, "GET", "/v1/tables/many/rows", headers=NDJSON)
+        self.assertEqual(response.headers["transfer-encoding"], "chunked")
+        self.assertEqual([json.loads(line)["k"] for line in response], list(range(2500)))
+
+    def test_a_limited_scan_ends_with_its_cursor_as_a_trailer(self):
+        path = "/v1/tables/many/rows?limit=1500"
+        raw = Raw(self).send(head("GET", path, "accept: application/x-ndjson", "te: trailers", "connection: te, close"))
+        name, cursor = raw.reader.read().decode().rpartition("\r\n0\r\n")[2].split()
+        self.assertEqual(name, "fs-cursor:")
+        self.assertEqual(cluster.ask("GET", f"/v1/tables/many/rows?limit=1&cursor={cursor}").json["rows"][0]["k"], 1500)
+
+    def test_nginx_passes_requests_scans_and_watches(self):
+        proxy = self.nginx()
+        response = self.request(proxy, "PUT", "/v1/tables/t/rows/4", '{"v":"a"}')
+        self.assertEqual((response.status, response.read()), (201, b""))
+        self.assertEqual(self.request(proxy, "GET", "/v1/tables/many/rows", headers=NDJSON).read().count(b"\n"), 2500)
+        watch = self.request(proxy, "GET", "/v1/shards?watch=true&table=later")
+        self.assertEqual(json.loads(watch.readline())["shards"], [])
+        create_table("later")
+        self.assertTrue(any(line.strip() and json.loads(line)["shards"] for line in watch))
+
+
+class H2_ExpectContinue(Case):
+    BODY = b'{"v":"continued"}'
+    # The method, path, further headers, token and final status of requests that are rejected by their headers.
+    REJECTED = (
+        ("PUT", "/v1/tables/t/rows/5", {}, "wrong", 401), ("PUT", "/v1/nothing", {}, None, 404),
+        ("POST", "/v1/tables/t/rows/5", {}, None, 405), ("PUT", "/v1/tables/t/rows/5", {"fs-timeout-ms": "soon"}, None, 400),
+        ("PUT", "/v1/tables/t/rows/5", {"content-type": "text/csv"}, None, 415),
+        ("PUT", "/v1/tables/t/rows/5", {"content-length": str(17 << 20)}, None, 413))
+    # The router parses the body of the second request.
+    ACCEPTED = (("PUT", "/v1/tables/t/rows/5", BODY), ("POST", "/v1/revocations", b'{"kind":"token","serial":"ab"}'))
+
+    def test_http1(self):
+        for method, path, body in self.ACCEPTED:
+            raw = Raw(self).send(head(method, path, "expect: 100-continue", f"content-length: {len(body)}"))
+            self.assertEqual(raw.response()[0], 100)
+            self.assertEqual(raw.send(body).response()[0] // 100, 2)
+        for method, path, headers, token, status in self.REJECTED:
+            lines = [f"{name}: {value}" for name, value in {"content-length": 17, "expect": "100-continue", **headers}.items()]
+            response = Raw(self).send(head(method, path, *lines, token=token)).response()
+            self.assertEqual((response[0], response[1]["connection"]), (status, "close"))
+
+    def test_http2(self):
+        session = h2.connection.H2Connection(h2.config.H2Configuration(header_encoding="ascii"))
+        session.initiate_connection()
+        connection = frames.connect(cluster.ports[0], authority())
+        self.addCleanup(connection.close)
+
+        def begin(method, path, headers=None, token=None):
+            stream = session.get_next_available_stream_id()
+            session.send_headers(stream, {
+                ":method": method, ":scheme": "https", ":authority": "localhost", ":path": path, "expect": "100-continue",
+                "authorization": f"Bearer {token or cluster.token}", **(headers or {})}.items())
+            return stream
+
+        def next_status():
+            while True:
+                connection.sendall(session.data_to_send())
+                data = connection.recv(1 << 16)
+                self.assertTrue(data, "the connection stays open")
+                for event in session.receive_data(data):
+                    if isinstance(event, (h2.events.InformationalResponseReceived, h2.events.ResponseReceived)):
+                        return int(dict(event.headers)[":status"])
+
+        for method, path, headers, token, status in self.REJECTED:
+            begin(method, path, headers, token)
+            self.assertEqual(next_status(), status)
+        for method, path, body in self.ACCEPTED:
+            stream = begin(method, path)
+            self.assertEqual(next_status(), 100)
+            session.send_data(stream, body, end_stream=True)
+            self.assertEqual(next_status() // 100, 2)
