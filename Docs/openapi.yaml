@@ -69,7 +69,12 @@ components:
       content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}
 
   schemas:
-    Name: {type: string, pattern: "^[a-z_][a-z0-9_]{0,62}$"}
+    Name:
+      type: string
+      description: >-
+        1 to 63 bytes of UTF-8 without NUL, compared byte by byte. A new table cannot be named `.` or `..`, or start with `fs_`.
+      minLength: 1
+      maxLength: 63
     Row:
       type: object
       description: Values by column. decimal, uuid, bytes (base64) and timestamp (RFC 3339) are strings.

@@ -1,5 +1,6 @@
 import Foundation
 import Primitives
+import Tables
 
 /// What a client believes about nodes and the leaders of shards. Pure: time comes in. A wrong belief costs a round trip, never a
 /// wrong answer.
@@ -62,7 +63,7 @@ struct Routes {
   private let configured: Int
   /// Those that the latest map had, and leaders that were named since.
   private var members: Set<Int> = []
-  private var tables: [String: Route] = [:]
+  private var tables: [Name: Route] = [:]
   private var avoidedUntil: [Int: Instant] = [:]
 
   init(_ endpoints: [Endpoint]) {
@@ -96,11 +97,11 @@ struct Routes {
   // MARK: leaders
 
   func shard(of table: String, key: @autoclosure () -> [UInt8]?) -> Int? {
-    guard let route = tables[table] else { return 0 }
+    guard let route = tables[Name(table)] else { return 0 }
     return route.ranges.position(of: key())
   }
 
-  func ranges(of table: String) -> KeyRanges { tables[table]?.ranges ?? KeyRanges() }
+  func ranges(of table: String) -> KeyRanges { tables[Name(table)]?.ranges ?? KeyRanges() }
 
   func way(to table: String, shard: Int? = 0) -> Way {
     guard shard != nil else { return .forwarded }
@@ -109,7 +110,9 @@ struct Routes {
 
   func way(toLeader leader: Int) -> Way { avoidedUntil[leader] == nil ? .leader(leader) : .forwarded }
 
-  private func leader(of table: String, _ shard: Int?) -> Int? { shard.flatMap { tables[table]?.shards[$0].leader } }
+  private func leader(of table: String, _ shard: Int?) -> Int? {
+    shard.flatMap { tables[Name(table)]?.shards[$0].leader }
+  }
 
   /// The shard's leader, if it has been avoided for long enough.
   func leaderToProbe(of table: String, shard: Int? = 0, _ now: Instant) -> Int? {
@@ -122,9 +125,9 @@ struct Routes {
     let named = learn(address)
     if let named { members.insert(named) }
     guard let shard else { return named }
-    if let believed = leader(of: table, shard), believed != named { tables[table]?.isDoubted = true }
-    tables[table]?.shards[shard].leader = named
-    tables[table]?.shards[shard].mendedAt = now
+    if let believed = leader(of: table, shard), believed != named { tables[Name(table)]?.isDoubted = true }
+    tables[Name(table)]?.shards[shard].leader = named
+    tables[Name(table)]?.shards[shard].mendedAt = now
     return named
   }
 
@@ -132,15 +135,15 @@ struct Routes {
 
   /// True when the table's map is to be asked for; it counts as asked for then.
   mutating func beginMap(of table: String, shard: Int? = 0, _ now: Instant) -> Bool {
-    if let route = tables[table], let asked = route.mapAskedAt {
+    if let route = tables[Name(table)], let asked = route.mapAskedAt {
       let isAvoided = shard != nil && way(to: table, shard: shard) == .forwarded
       let lifetime = route.isDoubted ? Self.doubtedMapLifetime : isAvoided ? Self.avoidance : Self.mapLifetime
       guard now >= asked + lifetime else { return false }
     } else if tables.count == Self.tablesMax {
       tables = [:]
     }
-    tables[table, default: Route()].mapAskedAt = now
-    tables[table]?.isDoubted = false
+    tables[Name(table), default: Route()].mapAskedAt = now
+    tables[Name(table)]?.isDoubted = false
     return true
   }
 
@@ -149,7 +152,7 @@ struct Routes {
     var nodes: [String: Int] = [:]
     for node in map.nodes { nodes[node.id] = learn(node.address) }
     members = Set(nodes.values)
-    guard var route = tables[table], let first = map.shards.first else { return }
+    guard var route = tables[Name(table)], let first = map.shards.first else { return }
     route.shards = map.shards.map { told in
       let known = route.shards[route.ranges.position(ofEncoded: Array(told.start))]
       let leader = told.leader.flatMap { nodes[$0] }
@@ -158,9 +161,9 @@ struct Routes {
     }
     if route.id != first.id { (route.id, route.ranges) = (first.id, KeyRanges()) }
     route.ranges.cuts = map.shards.dropFirst().map { Array($0.start) }
-    tables[table] = route
+    tables[Name(table)] = route
   }
 
-  func needsDescription(of table: String) -> Bool { tables[table]?.ranges.needsDescription ?? false }
-  mutating func take(description: [UInt8], of table: String) { tables[table]?.ranges.describe(description) }
+  func needsDescription(of table: String) -> Bool { tables[Name(table)]?.ranges.needsDescription ?? false }
+  mutating func take(description: [UInt8], of table: String) { tables[Name(table)]?.ranges.describe(description) }
 }

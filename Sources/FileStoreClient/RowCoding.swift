@@ -63,12 +63,5 @@ extension Date {
 
 extension String {
   /// For a segment of a path or a value in a query.
-  var percentEncoded: String {
-    utf8.reduce(into: "") { text, byte in
-      switch Unicode.Scalar(byte) {
-      case "a"..."z", "A"..."Z", "0"..."9", "-", "_": text.unicodeScalars.append(Unicode.Scalar(byte))
-      default: text += (byte < 16 ? "%0" : "%") + String(byte, radix: 16, uppercase: true)
-      }
-    }
-  }
+  var percentEncoded: String { URLText.encoded(self) }
 }

@@ -348,7 +348,7 @@ extension Node {
   func created(_ description: TableDescription) -> Reply {
     var reply = Reply(status: 201)
     description.appendJSON(to: &reply.body)
-    reply.location = Array("/v1/tables/\(description.name)".utf8)
+    reply.location = Array(URLText.tablePath(description.name).utf8)
     return reply
   }
 
@@ -367,7 +367,7 @@ extension Node {
     }
     var reply = Reply(status: UInt16(row.status), etag: row.etag)
     if case .created = row, case .put(let path, _, _) = operation {
-      reply.location = Array("/v1/tables/\(path.table)/rows/".utf8) + path.key
+      reply.location = Array((URLText.tablePath(path.table) + "/rows/").utf8) + path.key
     }
     return reply
   }

@@ -61,14 +61,14 @@ import Testing
     check("{}", .invalidArgument)
     check("{\"name\":\"t\",\"columns\":[\(a)]}", .invalidArgument)
     check("{\"name\":\"t\",\"primary_key\":[\"a\"]}", .invalidArgument)
-    for name in ["", "A", "1a", "a-b", "ä", "fs_x", String(repeating: "a", count: 64)] {
+    for name in ["", ".", "..", "a\\u0000", "fs_x", "fs_\u{301}", String(repeating: "ä", count: 32)] {
       check(table(a, name: name), .invalidArgument)
     }
     check(table(""), .invalidArgument)
     check(table("1"), .invalidArgument)
     check(table("{\"name\":\"a\"}"), .invalidArgument, column: "a")
     check(table("{\"type\":\"text\"}"), .invalidArgument)
-    check(table("{\"name\":\"fs_a\",\"type\":\"text\"}"), .invalidArgument)
+    check(table("{\"name\":\"a\\u0000\",\"type\":\"text\"}"), .invalidArgument)
     check(table("{\"name\":\"a\",\"type\":\"string\"}"), .invalidArgument, column: "a")
     check(table("{\"name\":\"a\",\"type\":\"text\",\"unique\":true}"), .invalidArgument, column: "a")
     check(table("{\"name\":\"a\",\"type\":\"text\",\"nullable\":1}"), .invalidArgument, column: "a")

@@ -250,7 +250,7 @@ class A1_Tables(Case):
 
     def test_descriptions_that_make_no_sense(self):
         good = {"name": "y", "columns": [{"name": "k", "type": "text"}], "primary_key": ["k"]}
-        for change in ({"name": "Upper"}, {"name": "fs_x"}, {"name": ""}, {"columns": []}, {"primary_key": []},
+        for change in ({"name": ".."}, {"name": "fs_x"}, {"name": ""}, {"columns": []}, {"primary_key": []},
                        {"primary_key": ["nope"]}, {"columns": [{"name": "k", "type": "text", "nullable": True}]},
                        {"columns": [{"name": "k", "type": "float64"}]}, {"columns": [{"name": "k", "type": "strange"}]},
                        {"columns": [{"name": "k", "type": "text"}, {"name": "k", "type": "text"}]}, {"colour": "red"}):

@@ -150,6 +150,14 @@ class G1_Rows(Case):
             pages = self.rows.Scan(fs.ScanRequest(table="keys", prefix=fs.Key(values=whole.values[:5])))
             self.assertEqual([one for page in pages for one in page.rows], [row(**contents)])
 
+    def test_names_are_compared_by_bytes(self):
+        table, columns = 'Odd "name"/+', {"caf\u00e9": "int64", "cafe\u0301": "text", "a,b c": "bool"}
+        self.tables.Create(described(table, **columns))
+        written = fs.Row(columns={name: value(kind, VALUES[kind][1]) for name, kind in columns.items()})
+        self.rows.Put(fs.WriteRequest(table=table, key=key("k"), row=written))
+        self.assertEqual(nodes[2].rows.Get(get("k", table, columns=list(columns))).row, written)
+        self.tables.Drop(fs.TableName(name=table))
+
     def test_conditions(self):
         first = self.rows.Put(write("c", if_none_match=True, int64=1, text="stays"))
         for condition in ({"if_none_match": True}, {"if_match": 0}, {"if_match": 2**64 - 1}):

@@ -1,5 +1,6 @@
 import Node
 import Primitives
+import Tables
 import Transport
 
 // `GET /v1/shards?watch=true`. Each line is the whole list as this node knows it, so nothing is queued for a client that reads slowly:
@@ -34,7 +35,7 @@ final class ShardWatch {
 
 extension Clients {
   /// By table: made once for all who watch it.
-  private typealias Lines = [String?: (bytes: [UInt8], hash: UInt64)]
+  private typealias Lines = [Name?: (bytes: [UInt8], hash: UInt64)]
 
   func watchShards(
     of table: String?, _ head: RequestHead, _ handle: StreamHandle, _ connection: Connection,
@@ -89,11 +90,12 @@ extension Clients {
     let newline = [UInt8(ascii: "\n")]
     if watch.generation != node.routesGeneration {
       watch.generation = node.routesGeneration
-      if lines[watch.table] == nil {
+      let name = watch.table.map(Name.init)
+      if lines[name] == nil {
         let bytes = node.knownShardsJSON(table: watch.table) + newline
-        lines[watch.table] = (bytes, bytes.withUnsafeBytes { stableHash($0) })
+        lines[name] = (bytes, bytes.withUnsafeBytes { stableHash($0) })
       }
-      if let line = lines[watch.table], line.hash != watch.lineHash {
+      if let line = lines[name], line.hash != watch.lineHash {
         watch.lineHash = line.hash
         return line.bytes
       }

@@ -5,23 +5,23 @@ import Transport
 /// The types of a table's columns, by which the messages `Value`, `Key` and `Row` become JSON and come from it. The number of a field
 /// of `Value` is the raw value of its `ColumnType`.
 struct RowTypes: Equatable {
-  private var columns: [String: ColumnType] = [:]
-  private var key: [String] = []
+  private var columns: [Name: ColumnType] = [:]
+  private var key: [Name] = []
 
   /// For calls that are about no rows.
   init() {}
 
   init(_ table: TableDescription) {
-    for column in table.columns { columns[column.name] = column.type }
-    key = table.primaryKey.compactMap { table.index(ofColumn: $0) }.map { table.columns[$0].name }
+    for column in table.columns { columns[Name(column.name)] = column.type }
+    key = table.primaryKey.compactMap { table.index(ofColumn: $0) }.map { Name(table.columns[$0].name) }
   }
 
   /// Of a description as the node answers it.
   init(described table: JSONPart) {
     for column in table["columns"]?.elements ?? [] {
-      columns[column["name"]?.string ?? ""] = column["type"]?.string.flatMap(ColumnType.init(name:))
+      columns[Name(column["name"]?.string ?? "")] = column["type"]?.string.flatMap(ColumnType.init(name:))
     }
-    key = table["primary_key"]?.elements.compactMap(\.string) ?? []
+    key = table["primary_key"]?.elements.compactMap(\.string).map(Name.init) ?? []
   }
 
   var columnCount: Int { columns.count }
@@ -30,16 +30,16 @@ struct RowTypes: Equatable {
 
   /// Members are sorted: a map has no order, and a write that is repeated with its idempotency key has to be the same bytes.
   func json(row: ProtoMessage) throws(Problem) -> [UInt8] {
-    var values: [String: ProtoMessage] = [:]
+    var values: [Name: ProtoMessage] = [:]
     for bytes in try row.all(1) {
       let entry = try ProtoMessage(bytes, known: 2)
-      values[try entry.string(1)] = try entry.message(2, known: 9).onlyLast
+      values[Name(try entry.string(1))] = try entry.message(2, known: 9).onlyLast
     }
     var (json, count) = (JSONObjectWriter(), 0)
     for (name, value) in values.sorted(by: { $0.key < $1.key }) {
-      let text = try Self.json(value, type(of: name), column: name)
+      let text = try Self.json(value, type(of: name), column: name.text)
       try JSONRequest.count(text, in: &count)
-      json.add(name, json: text)
+      json.add(name.text, json: text)
     }
     return json.finish()
   }
@@ -65,7 +65,8 @@ struct RowTypes: Equatable {
   private func components(_ message: ProtoMessage) throws(Problem) -> [(type: ColumnType, json: [UInt8])] {
     let values = try message.all(1)
     guard !values.isEmpty, values.count <= key.count else {
-      throw Problem(.invalidKey, "A key has the values of \(key.joined(separator: ", ")); \(values.count) were given.")
+      let names = key.map(\.text).joined(separator: ", ")
+      throw Problem(.invalidKey, "A key has the values of \(names); \(values.count) were given.")
     }
     // Roughly: the node knows how long it is when encoded.
     guard values.reduce(0, { $0 + $1.count }) <= JSONRequest.targetBytesMax else {
@@ -74,14 +75,14 @@ struct RowTypes: Equatable {
     return try zip(key, values).map { (name, bytes) throws(Problem) in
       let (value, type) = (try ProtoMessage(bytes, known: 9), try type(of: name))
       guard value.which(1...9) == Int(type.rawValue) else {
-        throw Problem(.invalidKey, "Key column \(name) takes a \(type.name)_value.")
+        throw Problem(.invalidKey, "Key column \(name.text) takes a \(type.name)_value.")
       }
-      return (type, try Self.json(value, type, column: name))
+      return (type, try Self.json(value, type, column: name.text))
     }
   }
 
-  private func type(of column: String) throws(Problem) -> ColumnType {
-    guard let type = columns[column] else { throw Problem(.unknownColumn, "The table has no column \(column).") }
+  private func type(of column: Name) throws(Problem) -> ColumnType {
+    guard let type = columns[column] else { throw Problem(.unknownColumn, "The table has no column \(column.text).") }
     return type
   }
 
@@ -123,7 +124,7 @@ struct RowTypes: Equatable {
   func message(row: JSONPart) throws(Problem) -> ProtoWriter {
     var message = ProtoWriter()
     for (name, json) in row.members {
-      guard let type = columns[name], let value = Self.message(json, type) else { throw .tableReplaced }
+      guard let type = columns[Name(name)], let value = Self.message(json, type) else { throw .tableReplaced }
       var entry = ProtoWriter()
       entry.add(1, name)
       entry.add(2, value)

@@ -8,7 +8,7 @@ extension ShardMachine {
     _ reader: inout ByteReader, _ version: Timestamp, _ store: Store
   ) throws(PrepareFailure) -> Reply {
     guard catalog.isOfSystem, let founders = founders(&reader), var description = description(&reader), reader.isAtEnd,
-      !description.name.hasPrefix("fs_"), description.schema == 1
+      !Name(description.name).isReserved, description.schema == 1
     else { return .malformed }
     if catalog.table(named: description.name) != nil { return .tableExists }
     if catalog.isNameLeaving(Array(description.name.utf8)) { return .tableLeaving }

@@ -152,6 +152,8 @@ private struct Fields {
       kind = Fields.kinds.first { text.elementsEqual($0.name.utf8) }?.kind
       return kind != nil
     case .table:
+      // The value was skipped without validation. Invalid UTF-8 must not be repaired into the name of another table.
+      guard text.allSatisfy({ (0x20..<0x80).contains($0) }) else { return false }
       tableName = String(decoding: text, as: UTF8.self)
       return true
     default: return false

@@ -136,7 +136,7 @@ package struct CommandWriter {
     _ request: BatchRequest, _ json: UnsafeRawBufferPointer, _ catalog: Catalog, last: Table?
   ) throws(Refusal) -> Table {
     let table: Table
-    if let last, last.name == request.table {
+    if let last, Name(last.name) == Name(request.table) {
       table = last
     } else {
       table = try withText(request.table) { (name) throws(Refusal) in try catalog.find(name) }

@@ -102,22 +102,9 @@ extension Table {
   }
 }
 
-/// Whether a byte stands for itself in a path segment, and does not separate components.
-private func isPlain(_ byte: UInt8) -> Bool {
-  switch byte {
-  case 0x30...0x39, 0x41...0x5A, 0x61...0x7A: true
-  case UInt8(ascii: "-"), UInt8(ascii: "."), UInt8(ascii: "_"), UInt8(ascii: "~"), UInt8(ascii: "+"),
-    UInt8(ascii: ":"):
-    true
-  default: false
-  }
-}
-
 private func appendPercentEncoded(_ byte: UInt8, to out: inout [UInt8]) {
-  if isPlain(byte) { return out.append(byte) }
-  out.append(UInt8(ascii: "%"))
-  out.append(hexDigit(byte >> 4) & ~(byte >> 4 > 9 ? 0x20 : 0))
-  out.append(hexDigit(byte) & ~(byte & 15 > 9 ? 0x20 : 0))
+  let isPlain = URLText.isUnreserved(byte) || byte == UInt8(ascii: "+") || byte == UInt8(ascii: ":")
+  if isPlain { out.append(byte) } else { URLText.appendEscape(byte, to: &out) }
 }
 
 func percentDecoded(_ text: UnsafeRawBufferPointer) throws(Mismatch) -> [UInt8] {

@@ -10,7 +10,7 @@ package final class Table: Sendable {
   let variableColumns: [Int]
   /// Column indexes sorted by name.
   private let byName: [Int]
-  /// `"name":` of all columns, one behind the other.
+  /// `"name":` of all columns, concatenated. A label that contains JSON escapes is followed by the unescaped name.
   let labels: [UInt8]
 
   /// The row of nothing but defaults, as far as it is of fixed length: flags, schema, null bits, fixed columns.
@@ -94,9 +94,9 @@ package final class Table: Sendable {
     labels.withBytes { nameOf(index, $0).equals(name) }
   }
 
-  /// The name inside its label: between the quotes.
+  /// The column's name without JSON escapes.
   private func nameOf(_ index: Int, _ labels: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer {
-    labels.part(plans[index].labelStart + 1, plans[index].labelCount - 3)
+    labels.part(Int(plans[index].nameStart), Int(plans[index].nameCount))
   }
 
   func columnName(_ index: Int) -> String { description.columns[index].name }
@@ -122,6 +122,9 @@ struct ColumnPlan: Sendable {
 
   var id: UInt16
   var type: ColumnType
+  /// Length and offset of the unescaped name in `Table.labels`.
+  var nameCount: UInt8
+  var nameStart: UInt32
   var place: Place
   /// The null bit; nil when the column is never null.
   var nullBit: Int?
@@ -166,6 +169,12 @@ private struct LayoutBuilder {
     let labelStart = labels.count
     appendJSONString(column.name, to: &labels)
     labels.append(UInt8(ascii: ":"))
+    let labelCount = labels.count - labelStart
+    var nameStart = labelStart + 1
+    if labelCount > column.name.utf8.count + 3 {
+      nameStart = labels.count
+      labels += column.name.utf8
+    }
     var bit: Int?
     if column.nullable {
       bit = nullBit
@@ -176,8 +185,8 @@ private struct LayoutBuilder {
     if !isKey, !column.nullable { requiredCount += 1 }
     plans.append(
       ColumnPlan(
-        id: column.id, type: column.type, place: place(index, column), nullBit: bit, labelStart: labelStart,
-        labelCount: labels.count - labelStart))
+        id: column.id, type: column.type, nameCount: UInt8(column.name.utf8.count), nameStart: UInt32(nameStart),
+        place: place(index, column), nullBit: bit, labelStart: labelStart, labelCount: labelCount))
   }
 
   private mutating func place(_ index: Int, _ column: Column) -> ColumnPlan.Place {

@@ -65,11 +65,11 @@ extension TableDescription {
 
   /// The invariants, for bytes from elsewhere.
   private func validate() throws(DecodeError) {
-    guard isName(name) else { throw .invalid("a table name that is none") }
+    guard Name(name).tableNameError == nil else { throw .invalid("an invalid table name") }
     var ids: Set<UInt16> = []
-    var names: Set<String> = []
+    var names: Set<Name> = []
     for column in columns {
-      guard isName(column.name), names.insert(column.name).inserted, ids.insert(column.id).inserted,
+      guard Name(column.name).isValid, names.insert(Name(column.name)).inserted, ids.insert(column.id).inserted,
         column.id < nextColumn, column.nullable || column.defaultValue == .null
       else { throw .invalid("a column that cannot be") }
     }

@@ -128,10 +128,9 @@ private struct DescriptionParser {
   }
 
   private func tableName(_ value: JSONValue) throws(Refusal) -> String {
-    guard case .string(let name) = value, isName(name) else {
-      throw invalid("A table's name is a string of 1 to 63 letters a-z, digits and _, and does not begin with a digit.")
-    }
-    guard !name.hasPrefix("fs_") else {
+    guard case .string(let name) = value else { throw invalid("A table name is a string.") }
+    if let error = Name(name).tableNameError { throw invalid(error) }
+    guard !Name(name).isReserved else {
       throw invalid("Names that begin with fs_ are reserved for system tables: choose another name.")
     }
     return name
@@ -151,9 +150,9 @@ private struct DescriptionParser {
       var parser = ColumnParser(position: columns.count)
       columns.append(try parser.parse(element))
     }
-    let sorted = columns.map(\.name).sorted()
+    let sorted = columns.map { Name($0.name) }.sorted()
     for i in 1..<max(sorted.count, 1) where sorted[i] == sorted[i - 1] {
-      throw invalid("Two columns are named \(sorted[i]): rename one.", column: sorted[i])
+      throw invalid("Two columns are named \(sorted[i].text): rename one.", column: sorted[i].text)
     }
     return columns
   }
@@ -168,7 +167,7 @@ private struct DescriptionParser {
   }
 
   private func keyColumn(_ name: String, of columns: [Column]) throws(Refusal) -> UInt16 {
-    guard let column = columns.first(where: { $0.name == name }) else {
+    guard let column = columns.first(where: { Name($0.name) == Name(name) }) else {
       throw Refusal(
         .unknownColumn, "primary_key names \(name), which is not among the columns: add it, or correct the name.",
         column: name)
@@ -224,10 +223,9 @@ private struct ColumnParser {
 
   private mutating func take(_ member: JSONValue.Member) throws(Refusal) {
     switch (member.name, member.value) {
-    case ("name", .string(let text)) where isName(text) && !text.hasPrefix("fs_"): name = text
+    case ("name", .string(let text)) where Name(text).isValid: name = text
     case ("name", _):
-      throw invalid(
-        "needs a name of 1 to 63 letters a-z, digits and _, that begins neither with a digit nor with fs_.")
+      throw invalid("needs a name of 1 to \(TableLimits.nameBytesMax) bytes of UTF-8 without NUL.")
     case ("type", .string(let text)):
       guard let known = ColumnType(name: text) else {
         let all = ColumnType.allCases.map(\.name).joined(separator: ", ")

@@ -25,6 +25,11 @@ package struct Column: Hashable, Sendable {
     self.nullable = nullable
     self.defaultValue = defaultValue
   }
+
+  /// Compares names by their bytes (see `Name`).
+  package static func == (a: Self, b: Self) -> Bool {
+    (a.id, Name(a.name), a.type, a.nullable, a.defaultValue) == (b.id, Name(b.name), b.type, b.nullable, b.defaultValue)
+  }
 }
 
 /// What a table is. Valid by construction: `parse`, `decode` and the system tables are the only ways to make one.
@@ -59,13 +64,12 @@ package struct TableDescription: Hashable, Sendable {
     nextColumn = UInt16(columns.count + 1)
   }
 
-  package func index(ofColumn name: String) -> Int? { columns.firstIndex { $0.name == name } }
   package func index(ofColumn id: UInt16) -> Int? { columns.firstIndex { $0.id == id } }
-}
 
-/// Whether `name` can name a table or a column: `[a-z_][a-z0-9_]{0,62}`.
-func isName(_ name: String) -> Bool {
-  let bytes = Array(name.utf8)
-  guard !bytes.isEmpty, bytes.count <= TableLimits.nameBytesMax, bytes[0] &- 0x30 >= 10 else { return false }
-  return bytes.allSatisfy { ($0 >= 0x61 && $0 <= 0x7A) || $0 == 0x5F || $0 &- 0x30 < 10 }
+  /// Compares names by their bytes (see `Name`).
+  package static func == (a: Self, b: Self) -> Bool {
+    (a.id, Name(a.name), a.schema, a.columns, a.primaryKey) == (b.id, Name(b.name), b.schema, b.columns, b.primaryKey)
+      && (a.nextColumn, a.isHashed, a.shards, a.replicas, a.autoSplits)
+        == (b.nextColumn, b.isHashed, b.shards, b.replicas, b.autoSplits)
+  }
 }

@@ -51,9 +51,8 @@ extension KeyRange {
 
 /// A lookup as one for each shard.
 package struct ScatteredLookup {
-  /// What stands around the keys, and those of each shard.
+  /// The request up to its first key, and the keys of each shard.
   private let head: [UInt8]
-  private let tail: [UInt8]
   private var bodies: [[UInt8]] = []
   /// For each key, which of them has it.
   private var parts: [Int] = []
@@ -61,11 +60,15 @@ package struct ScatteredLookup {
   /// Nil when its keys are of one shard, or it cannot be read.
   package init?(_ json: UnsafeRawBufferPointer, of table: Table, _ catalog: Catalog) {
     var writer = ReadWriter()
-    guard (try? writer.lookup(json: json, catalog: catalog)) != nil, let range = (try? LookupRequest(json))?.keys,
-      let keys = elements(json, range, countMax: .max)
+    guard (try? writer.lookup(json: json, catalog: catalog)) != nil, let request = try? LookupRequest(json),
+      let keys = elements(json, request.keys, countMax: .max)
     else { return nil }
-    // Names have no blanks, and what stands around the keys is repeated for each shard.
-    (head, tail) = (json[..<range.lowerBound].filter { $0 > 0x20 }, json[range.upperBound...].filter { $0 > 0x20 })
+    // The head is repeated for each shard, so it is written again without the white space that the request may have.
+    var members = [JSONValue.Member(name: "table", value: .string(request.table))]
+    if let columns = request.columns {
+      members.append(.init(name: "columns", value: .array(columns.map { .string($0) })))
+    }
+    head = Array(JSONValue.object(members).bytes.dropLast()) + Array(#","keys":["#.utf8)
     var numbers: [ShardID: Int] = [:]
     for key in keys {
       guard let shard = table.place(json: key).map({ catalog.shard(of: table.id, $0) }) else { return nil }
@@ -80,9 +83,7 @@ package struct ScatteredLookup {
 
   package var count: Int { bodies.count }
 
-  package func body(_ part: Int) -> [UInt8] {
-    Array([head, Array("[".utf8), bodies[part], Array("]".utf8), tail].joined())
-  }
+  package func body(_ part: Int) -> [UInt8] { head + bodies[part] + Array("]}".utf8) }
 
   /// One answer of those to its parts, with the rows in the order asked. Nil when they are not such.
   package func gathered(_ answers: [[UInt8]]) -> [UInt8]? {

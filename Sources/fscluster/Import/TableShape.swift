@@ -1,4 +1,5 @@
 import Foundation
+import Tables
 
 /// A table as import and export need to know it: part of the description that the API gives. Everything else in it is the
 /// server's business, so that a newer server's tables can be imported too.
@@ -19,7 +20,7 @@ struct TableShape: Equatable, Codable {
     case primaryKey = "primary_key"
   }
 
-  func column(_ name: String) -> Column? { columns.first { $0.name == name } }
+  func column(_ name: String) -> Column? { columns.first { Name($0.name) == Name(name) } }
 
   static func parse(_ body: [UInt8], source: String) throws(CommandError) -> TableShape {
     do {

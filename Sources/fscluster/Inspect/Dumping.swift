@@ -51,10 +51,11 @@ extension StoppedData {
         (try? ReplicaRecord(decoding: $0.metadata)).map { !$0.isVacant && $0.configuration.isKnown } ?? false
       }.map(\.shard))
     return catalog.servingShards.compactMap { shard in
-      guard !held.contains(shard.id), let name = catalog.table(shard.table)?.name, name == table ?? name else {
+      guard !held.contains(shard.id), let name = catalog.table(shard.table)?.name, Name(name) == Name(table ?? name)
+      else {
         return nil
       }
-      return "shard \(shard.id.rawValue) of table \(name) is not on this node: dump another one too"
+      return "shard \(shard.id.rawValue) of table \(Humane.printable(name)) is not on this node: dump another one too"
     }
   }
 
@@ -124,7 +125,9 @@ private struct RowLines {
   mutating func take(_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer, of shard: ShardID) {
     switch audit.take(key: key, value: value) {
     case .row(let id):
-      guard let table = audit.catalog.table(id), only.map({ $0 == table.name }) ?? !id.isSystem else { return }
+      guard let table = audit.catalog.table(id), only.map({ Name($0) == Name(table.name) }) ?? !id.isSystem else {
+        return
+      }
       let catalog = audit.catalog
       let isOwn = sources.takes(key.dropFirst(StateKey.rowPrefixBytes), from: shard) { catalog.shard($0)?.table == id }
       if isOwn { append(table, key, value) }
@@ -134,7 +137,11 @@ private struct RowLines {
   }
 
   private mutating func append(_ table: Table, _ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) {
-    if only == nil { lines += Array("{\"table\":\"\(table.name)\",\"row\":".utf8) }
+    if only == nil {
+      lines += #"{"table":"#.utf8
+      appendJSONString(table.name, to: &lines)
+      lines += #","row":"#.utf8
+    }
     audit.appendJSON(table, key: key, value: value, to: &lines)
     if only == nil { lines.append(UInt8(ascii: "}")) }
     lines.append(0x0A)

@@ -95,8 +95,16 @@ enum Humane {
     return "\(whole / 3600) h \(whole % 3600 / 60) min"
   }
 
+  /// Replaces control characters with `\xNN`, so that a table name cannot break a line or send commands to the terminal.
+  static func printable(_ text: String) -> String {
+    text.unicodeScalars.map {
+      $0.properties.generalCategory == .control ? String(format: "\\x%02X", $0.value) : String($0)
+    }.joined()
+  }
+
   /// Columns padded to their widest cell, two spaces between; `right` names the columns of numbers.
   static func table(_ rows: [[String]], right: Set<Int> = []) -> [String] {
+    let rows = rows.map { $0.map(printable) }
     let columns = rows.map(\.count).max() ?? 0
     let widths = (0..<columns).map { column in rows.map { $0.count > column ? $0[column].count : 0 }.max() ?? 0 }
     return rows.map { row in
