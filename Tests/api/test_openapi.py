@@ -45,6 +45,7 @@ class O1_OpenAPI(unittest.TestCase):
     def test_each_operation_succeeds_with_its_examples(self):
         self.passes(programs() / "python", HERE / "walk.py", self.bridge.url, self.cluster.token)
 
+    @unittest.skipUnless(os.environ.get("FS_FULL"), "only with --full")
     def test_generated_requests_are_answered_as_described(self):
         report = self.passes(
             programs() / "schemathesis", "--config-file", HERE / "schemathesis.toml", "run", f"{self.bridge.url}/v1/openapi.json",
