@@ -176,7 +176,7 @@ private let table =
     defer { cluster.destroy() }
     cluster.node(1).signal()
     cluster.node(1).signal(SIGINT)
-    #expect(cluster.node(1).waitForEnd(seconds: 5) == .success(0))
+    #expect(cluster.node(1).waitForEnd(seconds: 25) == .success(0))
   }
 }
 

@@ -98,7 +98,7 @@ private struct ServerKeeper: @unchecked Sendable { let server: Server }
 
 /// Waits until `condition` holds, looking every 5 ms. False: it did not within the time.
 @discardableResult
-package func waitUntil(seconds: Double = 30, _ condition: () throws -> Bool) rethrows -> Bool {
+package func waitUntil(seconds: Double = 60, _ condition: () throws -> Bool) rethrows -> Bool {
   let end = Date().addingTimeInterval(seconds)
   while try !condition() {
     guard Date() < end else { return false }

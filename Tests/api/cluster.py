@@ -123,7 +123,7 @@ class Cluster:
         else:
             shutil.rmtree(self.directory)
 
-    def wait_ready(self, *nodes, seconds=30):
+    def wait_ready(self, *nodes, seconds=60):
         for node in nodes or (1, 2, 3):
             try:
                 self.wait(lambda: self.http1(node, "/readyz")[0] == 200, f"n{node} is ready", seconds)
@@ -134,7 +134,7 @@ class Cluster:
         with open(f"{self.path}/n{node}/out") as log:
             return "".join(log.readlines()[-lines:])
 
-    def wait(self, condition, what, seconds=30):
+    def wait(self, condition, what, seconds=60):
         end = time.monotonic() + seconds
         while time.monotonic() < end:
             try:
@@ -329,7 +329,7 @@ class Cluster:
     def wait_settled(self, ask=1, seconds=60):
         self.wait(lambda: self.ask("GET", "/v1/nodes", node=ask).json["change"] is None, "no change is under way", seconds)
 
-    def wait_equal(self, node, seconds=30):
+    def wait_equal(self, node, seconds=60):
         """All replicas have applied the same entries and hold the same state."""
 
         def equal():

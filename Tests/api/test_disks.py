@@ -74,7 +74,7 @@ class Full:
                 continue
             self.assertEqual(answer.status, 200, answer.body)
         before = len(ledger.acknowledged)
-        cluster.wait(lambda: len(ledger.acknowledged) >= before + 20, "writes come back", 60)
+        cluster.wait(lambda: len(ledger.acknowledged) >= before + 20, "writes come back")
         again, refused = self.fill(cluster, 5)
         self.assertIsNone(refused, refused and refused.body)
 
@@ -104,7 +104,7 @@ class B3_Disks(Full, unittest.TestCase):
 
     def has_failed(self, cluster, node, reason):
         """Alive, not ready, and it says why: to probes, in its status, in its log, to whoever asks for something."""
-        cluster.wait(lambda: cluster.metric(node, "filestore_failed") == 1, f"n{node} has failed", 10)
+        cluster.wait(lambda: cluster.metric(node, "filestore_failed") == 1, f"n{node} has failed")
         status, body = cluster.http1(node, "/readyz")
         self.assertEqual(status, 503)
         self.assertIn(reason, body.decode())
@@ -142,7 +142,7 @@ class B3_Disks(Full, unittest.TestCase):
             own.fail()
             # One to which the others have nothing more to say writes nothing, and so finds nothing out: it is not ready.
             for node in NODES:
-                cluster.wait(lambda: cluster.metric(node, "filestore_ready") == 0, f"n{node} is not ready", 10)
+                cluster.wait(lambda: cluster.metric(node, "filestore_ready") == 0, f"n{node} is not ready")
             failed = [node for node in NODES if cluster.metric(node, "filestore_failed") == 1]
             self.assertTrue(failed)
             for node in failed:
@@ -171,7 +171,7 @@ class B3_Disks(Full, unittest.TestCase):
         with Ledger(cluster, NODES) as ledger:
             ledger.wait_for(20)
             for node in full:
-                cluster.wait(lambda: self.has_reserves(own, node), f"n{node} has its reserves", 60)
+                cluster.wait(lambda: self.has_reserves(own, node), f"n{node} has its reserves")
             if away:
                 cluster.kill(away)
             own.fill()
@@ -179,7 +179,7 @@ class B3_Disks(Full, unittest.TestCase):
                 self.refuses_and_comes_back(cluster, ledger, full, 150, "the disk has no room")
             else:
                 self.assertIsNone(self.fill(cluster, 80)[1], "the others go on")
-                cluster.wait(lambda: cluster.metric(1, "filestore_log_full") == 1, "n1 is full", 30)
+                cluster.wait(lambda: cluster.metric(1, "filestore_log_full") == 1, "n1 is full")
                 self.assertNotEqual(cluster.leader(ask=2), 1)
                 ledger.wait_for(20)
             own.empty()
@@ -203,7 +203,7 @@ class B3_Disks(Full, unittest.TestCase):
         with Ledger(cluster, NODES) as ledger:
             ledger.wait_for(50)
         for node in NODES:
-            cluster.wait(lambda: self.has_reserves(own, node), f"n{node} has its reserves", 60)
+            cluster.wait(lambda: self.has_reserves(own, node), f"n{node} has its reserves")
         for node in NODES:
             cluster.stop(node)
         own.fill()
@@ -266,7 +266,7 @@ class B4_DiskLimit(Full, unittest.TestCase):
         cluster = self.make([1])
         with Ledger(cluster, NODES) as ledger:
             self.assertIsNone(self.fill(cluster, 210)[1], "the others go on")
-            cluster.wait(lambda: cluster.metric(1, "filestore_log_full") == 1, "n1 is full", 30)
+            cluster.wait(lambda: cluster.metric(1, "filestore_log_full") == 1, "n1 is full")
             self.stays_below(cluster, 1)
             self.assertNotEqual(cluster.leader(ask=2), 1)
             ledger.wait_for(20)

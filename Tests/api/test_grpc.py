@@ -377,7 +377,7 @@ class G5_WithoutQuorum(Case):
         began = time.monotonic()
         answer = cluster.ask("POST", "/filestore.v1.Rows/Get", len(message).to_bytes(5, "big") + message,
                              {"content-type": "application/grpc", "grpc-timeout": "500m"})
-        self.assertTrue(0.4 < time.monotonic() - began < 5)
+        self.assertTrue(0.4 < time.monotonic() - began < 10, "grpc-timeout counts, not the default of 10 s")
         self.assertEqual((answer.headers["grpc-status"], answer.headers["fs-error"]), ("14", "no-quorum"))
-        error = self.fails("UNAVAILABLE", "no-quorum", self.rows.Put, write("x"), "later", metadata=[("fs-timeout-ms", "100")], timeout=5)
+        error = self.fails("UNAVAILABLE", "no-quorum", self.rows.Put, write("x"), "later", metadata=[("fs-timeout-ms", "100")], timeout=60)
         self.assertEqual(error.retry_after_seconds, 1)

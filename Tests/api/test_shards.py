@@ -132,7 +132,7 @@ class S1_Shards(unittest.TestCase):
         self.split(50)
         self.get(f"{PATH}/0", direct)
         self.cluster.wait(
-            lambda: self.expect(421, "GET", f"{PATH}/80", headers=direct, code="wrong-node").json["leader"] == "n2", "n1 names n2", 5)
+            lambda: self.expect(421, "GET", f"{PATH}/80", headers=direct, code="wrong-node").json["leader"] == "n2", "n1 names n2")
         self.assertEqual(self.get(f"{PATH}/80", direct, node=2), ROWS[20])
 
     def test_fsbench_compares_routed_requests_with_forwarded_ones(self):

@@ -50,11 +50,11 @@ import Testing
     }
     let node = NodeProcess(configuration: "/nowhere/\(UUID().uuidString)", pidFile: path, log: "/dev/null")
     let pid = try node.start(program: script)
-    let end = Monotonic.now() + 5
+    let end = Monotonic.now() + 60
     while node.running() == nil, Monotonic.now() < end { usleep(10_000) }
     #expect(node.running() == pid)
     kill(pid, SIGKILL)
-    #expect(NodeProcess.awaitEnd(pid, seconds: 5))
+    #expect(NodeProcess.awaitEnd(pid, seconds: 60))
     #expect(node.running() == nil)
   }
 }
