@@ -161,7 +161,7 @@ components:
         start: &bound {type: string, description: Base64 of an encoded key or its beginning; empty where the range is open.}
         end: *bound
         leader: &textOrNull {type: [string, "null"]}
-        replicas: {type: array, items: {type: object, required: [node, role], properties: {node: *text, role: {enum: [voter, learner]}}}}
+        replicas: {type: [array, "null"], minItems: 1, items: {type: object, required: [node, role], properties: {node: *text, role: {enum: [voter, learner]}}}}
         epoch: *count
     Job:
       type: object

@@ -8,7 +8,7 @@ struct Steering {
     struct Replica: Decodable { var node: String }
     var id: UInt64
     var leader: String?
-    var replicas: [Replica]
+    var replicas: [Replica]?
   }
 
   struct Job: Decodable {

@@ -24,9 +24,7 @@ extension Node {
         try replica.machine.catalog.find(name).description.appendJSON(to: &reply.body)
         return reply
       case .listShards(let name):
-        var reply = Reply(status: 200)
-        reply.body = shardsJSON(try name.map { (name) throws(Refusal) in try replica.machine.catalog.find(name) })
-        return reply
+        return listShards(of: try name.map { (name) throws(Refusal) in try replica.machine.catalog.find(name) })
       case .listJobs(let query): return jobs(query)
       case .steer(let shard, _):
         return replica.shard == shard && replica.isSavedByMajority

@@ -18,13 +18,27 @@ extension Node {
 
   /// As this node knows them now, without asking anybody: of all tables, or of one, which need not exist.
   package func knownShardsJSON(table name: String?) -> [UInt8] {
-    guard let name else { return shardsJSON(nil) }
+    guard let name else { return shardsJSON(of: system.machine.catalog.userTables) }
     return shardsJSON(of: system.machine.catalog.table(named: name).map { [$0] } ?? [])
   }
 
-  /// Of one table, or of all.
-  func shardsJSON(_ table: Table?) -> [UInt8] {
-    shardsJSON(of: table.map { [$0] } ?? system.machine.catalog.userTables)
+  /// How long after a restart or a new shard a listing waits to learn the replicas of shards that other nodes hold.
+  private static let membersTimeout = Nanoseconds.seconds(3)
+
+  /// Lists the shards of one table, or of all. While their replicas are about to become known, the request is retried.
+  func listShards(of table: Table?) -> Reply {
+    let catalog = system.machine.catalog
+    let listed = table.map { [$0] } ?? catalog.userTables
+    if tables.catalogSeen != catalog.generation || now < tables.replicaAddedAt + Self.membersTimeout {
+      let shards = listed.lazy.filter { !$0.id.isSystem }.flatMap { catalog.shards(of: $0.id) }
+      if shards.contains(where: { !$0.isPending && self.knownMembers(of: $0.id) == nil }) { return .staleRoute }
+    }
+    return Reply(status: 200, body: shardsJSON(of: listed))
+  }
+
+  /// Returns nil if this node holds no replica of the shard and has not heard from its leader since it started.
+  private func knownMembers(of shard: ShardID) -> Configuration? {
+    replica(shard).map(\.members).flatMap { $0.members.isEmpty ? nil : $0 }
   }
 
   private func shardsJSON(of tables: [Table]) -> [UInt8] {
@@ -49,14 +63,17 @@ extension Node {
   }
 
   private func shardJSON(_ shard: ShardID, _ span: ShardSpan, _ table: Table) -> [UInt8] {
-    let members = replica(shard)?.members ?? .unknown
     var json = JSONObjectWriter()
     json.add("id", shard.rawValue)
     json.add("table", table.name)
     json.add("start", ShardSpan.text(span.start))
     json.add("end", ShardSpan.text(span.end))
     json.add("leader", replica(shard)?.leaderName)
-    json.add("replicas", members.members.map { replicaJSON($0, members) })
+    if let members = knownMembers(of: shard) {
+      json.add("replicas", members.members.map { replicaJSON($0, members) })
+    } else {
+      json.add("replicas", String?.none)
+    }
     json.add("epoch", span.epoch)
     return json.finish()
   }

@@ -31,11 +31,14 @@ struct TableWork {
   var closing: Set<ShardID> = []
   /// When one that could not be closed is tried again.
   var closeAgainAt = Instant.zero
+  /// When the node started, or last created a replica.
+  var replicaAddedAt: Instant
 
   /// So far the catalog was known before this start, which may have left some of that for later.
   var catalogCommitted: LogPosition?
 
-  init(_ opened: OpenedShards) {
+  init(_ opened: OpenedShards, now: Instant) {
+    replicaAddedAt = now
     (logs, discards, catalogCommitted) = (opened.logs, opened.leftovers, opened.catalogCommitted)
   }
 }
@@ -73,6 +76,7 @@ extension Node {
   /// Others make theirs as soon as they know of the table, and a group begins with a majority.
   private func begin(_ made: [Replica]) {
     guard !made.isEmpty else { return }
+    tables.replicaAddedAt = now
     if system.isLeader { stepRaft(system, .commitUrgent) }
     for replica in made {
       if firstLeader(of: replica) == settings.me.node, replica.raft.term == .zero { stepRaft(replica, .leaderWanted) }

@@ -145,7 +145,7 @@ package final class Node {
     for replica in opened.replicas { byShard[replica.shard] = .passUnretained(replica) }
     beganWithSnapshot = opened.hadSnapshot
     losses = opened.losses
-    tables = TableWork(opened)
+    tables = TableWork(opened, now: now)
     checkpoint = CheckpointState(now: now)
     scrub = ScrubState(every: settings.scrubEvery, now: now)
     self.now = now

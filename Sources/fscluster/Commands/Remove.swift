@@ -49,11 +49,11 @@ struct Remove: ParsableCommand {
       /// Shards that only a member could take that is away. One that is short of room is not seen here.
       var unplaceable: [UInt64]
     }
-    let shards = try ShardLine.all(cluster).filter { $0.replicas.contains { $0.node == node } }
+    let shards = try ShardLine.all(cluster).filter { $0.mayHaveReplica(on: node) }
     let bytes = shards.compactMap(\.bytes).reduce(0, +)
     let seconds = Double(bytes) / Double(NodeLimits().snapshotBytesPerSecond)
     let stuck = shards.filter { shard in
-      let others = sight.voters.filter { voter in !shard.replicas.contains { $0.node == voter.id } }
+      let others = sight.voters.filter { voter in !shard.mayHaveReplica(on: voter.id) }
       return !others.isEmpty && others.allSatisfy { $0.state != "up" }
     }.map(\.id)
     let plan = Plan(node: node, shards: shards, bytes: bytes, seconds: seconds, unplaceable: stuck)

@@ -5,7 +5,7 @@ struct ShardLine: Encodable {
   /// As in a path; nil in a table's first shard.
   var start: String?
   var leader: String?
-  var replicas: [ShardList.Shard.Replica]
+  var replicas: [ShardList.Shard.Replica]?
   var bytes: UInt64?
   var requestsPerSecond: UInt64?
   var note: String?
@@ -31,13 +31,16 @@ struct ShardLine: Encodable {
     }
   }
 
+  /// True also while the shard's replicas are unknown.
+  func mayHaveReplica(on node: String) -> Bool { replicas?.contains { $0.node == node } ?? true }
+
   static func table(_ shards: [ShardLine]) -> [String] {
     let head = ["shard", "table", "start", "leader", "replicas", "bytes", "requests/s", "note"]
     return Humane.table([head] + shards.map(\.cells), right: [0, 5, 6])
   }
 
   private var cells: [String] {
-    let nodes = replicas.map { $0.role == "voter" ? $0.node : "(\($0.node))" }.joined(separator: ",")
+    let nodes = replicas?.map { $0.role == "voter" ? $0.node : "(\($0.node))" }.joined(separator: ",") ?? "unknown"
     let size = bytes.map(Humane.bytes) ?? "-"
     let load = requestsPerSecond.map { Humane.count(Int(clamping: $0)) } ?? "-"
     return [String(id), table, start ?? "-", leader ?? "-", nodes, size, load, note ?? ""]

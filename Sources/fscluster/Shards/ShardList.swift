@@ -10,7 +10,8 @@ struct ShardList: Decodable {
     /// An encoded key, or its beginning; empty in a table's first shard.
     var start: Data
     var leader: String?
-    var replicas: [Replica]
+    /// Nil while the cluster does not know them.
+    var replicas: [Replica]?
   }
 
   var shards: [Shard]
