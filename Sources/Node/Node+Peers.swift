@@ -216,8 +216,9 @@ extension Node {
       if raft.carriesEntries { noteRoom() }
       if raft.tellsOfLittleRoom { replica.votersRoom.lookAt = .zero }
       stepRaft(replica, .received(raft))
-    case .forward(let shard, let id, let remaining, let operation):
-      receivedForward(shard, id: id, remaining: remaining, operation, from: node)
+    case .forward(let shard, let id, let remaining, let responseBytesMax, let operation):
+      receivedForward(
+        shard, id: id, remaining: remaining, responseBytesMax: Int(responseBytesMax), operation, from: node)
     case .forwardReply(let id, let outcome): receivedForwardReply(id: id, outcome, from: node)
     case .statusRequest(let id): send(.statusReply(id: id, ownStatus()), to: node)
     case .statusReply(let id, let status): receivedStatus(id: id, status, from: node)

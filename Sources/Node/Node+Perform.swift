@@ -6,9 +6,12 @@ import Tables
 
 extension Node {
   /// The answer to a read, from the state as it is now. After a miss hand in the same `partial` again.
-  func perform(_ replica: Replica, _ operation: Operation, _ partial: inout PartialRead) throws(PageMissing) -> Reply {
+  /// `bytesMax` is the request's response limit.
+  func perform(_ replica: Replica, _ operation: Operation, bytesMax: Int, _ partial: inout PartialRead)
+    throws(PageMissing) -> Reply
+  {
     if case .follower(let read) = operation {
-      var reply = try perform(replica, read, &partial)
+      var reply = try perform(replica, read, bytesMax: bytesMax, &partial)
       reply.staleness = staleness(of: replica) ?? replica.freshness.moment.map { now - $0 }
       return reply
     }
@@ -44,7 +47,7 @@ extension Node {
     } catch {
       return Reply(Problem(error, of: operation))
     }
-    return try performEncoded(replica, operation, &partial)
+    return try performEncoded(replica, operation, bytesMax: bytesMax, &partial)
   }
 
   /// Leaves the read in `reads.bytes`.
@@ -86,7 +89,7 @@ extension Node {
   }
 
   private func performEncoded(
-    _ replica: Replica, _ operation: Operation, _ partial: inout PartialRead
+    _ replica: Replica, _ operation: Operation, bytesMax: Int, _ partial: inout PartialRead
   ) throws(PageMissing) -> Reply {
     // It would end where its own span does, and pass over shards.
     if operation.isScan, isForfeit(replica) { return Reply(.forfeit(replica.shard)) }
@@ -97,9 +100,11 @@ extension Node {
     let outcome = try reads.bytes.withBytes { raw throws(PageMissing) in
       try replica.machine.read(
         raw, present: present, store: store, progress: &partial.progress,
-        bytesMax: operation.isStreamed ? min(room, settings.limits.streamPageBytes) : room, into: &partial.body)
+        bytesMax: min(room, bytesMax, operation.isStreamed ? settings.limits.streamPageBytes : .max),
+        rowBytesMax: bytesMax, into: &partial.body)
     }
-    if case .noRoom = outcome { return noRoomForAnswers() }
+    if case .noRoom = outcome { return bytesMax < room ? .lookupTooLarge(for: bytesMax) : noRoomForAnswers() }
+    if case .rowTooLong(let bytes) = outcome { return Reply(responseBytesNeeded: bytes) }
     if case .wrongShard = outcome { return .staleRoute }
     var reply = Reply(status: 200, body: partial.body)
     if let refusal = outcome.refusal(table: operation.table) { return Reply(Problem(refusal, of: operation)) }

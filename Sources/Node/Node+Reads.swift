@@ -11,7 +11,7 @@ extension Node {
     guard !replica.isInBatch else { return false }
     var partial = PartialRead()
     do throws(PageMissing) {
-      let reply = try perform(replica, request.operation, &partial)
+      let reply = try perform(replica, request.operation, bytesMax: request.responseBytesMax, &partial)
       guard !reply.isStaleRoute else { return false }
       statistics.reads += 1
       answer(request.origin, reply)
@@ -82,7 +82,7 @@ extension Node {
     if isOfUnsureMoment(replica, request) { return awaitMoment(handle) }
     var partial = requests.takePartial(of: handle) ?? PartialRead()
     do throws(PageMissing) {
-      let reply = try perform(replica, request.operation, &partial)
+      let reply = try perform(replica, request.operation, bytesMax: request.responseBytesMax, &partial)
       statistics.reads += 1
       finish(handle, reply)
     } catch {

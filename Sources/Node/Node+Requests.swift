@@ -13,7 +13,8 @@ extension Node {
     admit(
       PendingRequest(
         origin: .client(request.id), deadline: deadline, shard: shard(of: request.operation),
-        operation: request.operation, stage: .waitingForLeader, isDirect: request.isDirect))
+        operation: request.operation, stage: .waitingForLeader, isDirect: request.isDirect,
+        responseBytesMax: request.responseBytesMax))
   }
 
   /// The shard that an operation is about, as far as this node knows the tables. Whatever it does not know is for the system's.
@@ -118,10 +119,29 @@ extension Node {
       return requests.setStage(.waitingForLeader, of: handle)
     }
     if request.isDirect { return redirect(handle, request.operation, to: leader) }
+    forward(handle, request, to: leader)
+  }
+
+  private func forward(_ handle: RequestHandle, _ request: PendingRequest, to leader: NodeID) {
+    let bytes = request.operation.byteCount
+    if bytes > settings.limits.smallForwardBytes, !request.origin.isOfNode,
+      !routing.window(to: leader, bytesMax: settings.limits.forwardWindowBytes).acquire(handle, bytes: bytes, requests)
+    {
+      return requests.setStage(.waitingToForward, of: handle)
+    }
     requests.setStage(.forwarded(leader), of: handle)
     statistics.forwarded += 1
-    let remaining = request.deadline - now
-    send(.forward(request.shard, id: handle.rawValue, remaining: remaining, request.operation), to: leader)
+    send(
+      .forward(
+        request.shard, id: handle.rawValue, remaining: request.deadline - now,
+        responseBytesMax: UInt32(clamping: request.responseBytesMax), request.operation), to: leader)
+  }
+
+  /// Routes the large requests for which a forward window has credit again. Called at the end of a turn.
+  func resumeForwards() {
+    for window in routing.forwardWindows {
+      while let handle = window.next(requests) { route(handle) }
+    }
   }
 
   private func runAsLeader(_ replica: Replica, _ handle: RequestHandle, _ request: PendingRequest) {
@@ -210,7 +230,8 @@ extension Node {
   // MARK: - Forwarded here, and forwarded away
 
   func receivedForward(
-    _ shard: ShardID, id: UInt64, remaining: Nanoseconds, _ operation: Operation, from node: NodeID
+    _ shard: ShardID, id: UInt64, remaining: Nanoseconds, responseBytesMax: Int, _ operation: Operation,
+    from node: NodeID
   ) {
     let origin = Origin.peer(node, id: id)
     guard let replica = replica(shard), replica.isLeader || fault != nil || relays(operation, of: node) else {
@@ -222,7 +243,7 @@ extension Node {
     let remaining = min(remaining, settings.limits.deadlineMax)
     var request = PendingRequest(
       origin: origin, deadline: now + remaining, shard: shard, operation: operation, stage: .waitingForLeader)
-    request.isPassedOn = !replica.isLeader
+    (request.isPassedOn, request.responseBytesMax) = (!replica.isLeader, responseBytesMax)
     admit(request)
   }
 

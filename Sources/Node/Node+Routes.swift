@@ -9,6 +9,16 @@ struct Routing {
   var dueAt = Instant.never
   /// By the request that they answer. Only looked up.
   var gatherings: [RequestHandle: Gathering] = [:]
+  /// One for each peer to which a large request has been forwarded.
+  private(set) var forwardWindows: [ForwardWindow] = []
+
+  /// Returns the forward window of a peer, and creates it with a size of `bytesMax` bytes if there is none.
+  mutating func window(to peer: NodeID, bytesMax: Int) -> ForwardWindow {
+    if let window = forwardWindows.first(where: { $0.peer == peer }) { return window }
+    let window = ForwardWindow(peer: peer, bytesMax: bytesMax)
+    forwardWindows.append(window)
+    return window
+  }
 }
 
 /// A read that is answered by others: a lookup by those of its shards, or a follower's read by the leader, as there is no replica here.
@@ -70,12 +80,15 @@ extension Node {
   ) {
     routing.gatherings[handle] = Gathering(lookup, at: now)
     requests.setStage(.gathering(lookup?.count ?? 1), of: handle)
+    // The parts share the response limit, unless it already allows the largest possible response.
+    let bytesMax = request.responseBytesMax
+    let partBytesMax = bytesMax < TableLimits.pageBytesMax ? bytesMax / (lookup?.count ?? 1) : bytesMax
     for number in 0..<(lookup?.count ?? 1) where requests[handle] != nil {
       let part = operation(number)
       admit(
         PendingRequest(
           origin: .part(of: handle, number), deadline: request.deadline, shard: shard(of: part), operation: part,
-          stage: .waitingForLeader))
+          stage: .waitingForLeader, responseBytesMax: partBytesMax))
     }
   }
 
@@ -84,6 +97,9 @@ extension Node {
     guard let gathering = routing.gatherings.removeValue(forKey: handle), let request = requests[handle],
       case .gathering(let left) = request.stage
     else { return }
+    if gathering.lookup != nil, part.responseBytesNeeded != nil {
+      return finish(handle, .lookupTooLarge(for: request.responseBytesMax))
+    }
     var reply = part
     if let age = part.staleness {
       gathering.moment = min(gathering.moment, Instant(nanoseconds: now.nanoseconds - age.rawValue))
@@ -114,6 +130,11 @@ extension Node {
 extension Reply {
   /// Between nodes only.
   static let staleRoute = Reply(Problem(.wrongNode, "The rows are in another shard."))
+
+  /// The reply to a lookup that exceeded its response limit. Its size is unknown, so the next limit is four times as large.
+  static func lookupTooLarge(for responseBytesMax: Int) -> Reply {
+    Reply(responseBytesNeeded: 4 * min(responseBytesMax, TableLimits.pageBytesMax / 4))
+  }
 
   @inline(__always) var isStaleRoute: Bool { status == 421 && problem?.leader == nil }
 }

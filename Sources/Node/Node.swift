@@ -283,6 +283,7 @@ package final class Node {
     if recovery.areTablesUntold { recoverTables() }
     leadSystem()
     if now >= routing.dueAt { routeAgain() }
+    if !routing.forwardWindows.isEmpty { resumeForwards() }
     if !staged.isEmpty { goOnStaging() }
     if system.isLeader { prefetchProposing(attention.touched) }
     forEachTouched {

@@ -125,6 +125,9 @@ package struct NodeLimits: Sendable {
   package var outboxBytesMax = 32 << 20
   /// How long a status answer waits for other nodes.
   package var statusWait = Nanoseconds.milliseconds(700)
+  /// Requests of more than `smallForwardBytes` are forwarded to a peer while less than this many bytes of them are unanswered.
+  package var forwardWindowBytes = 4 << 20
+  package var smallForwardBytes = 4 << 10
   /// How long a forwarded write may go on when its leader was replaced.
   package var forwardGrace = Nanoseconds.seconds(1)
   /// The outcome of a write with an idempotency key is kept at least so long, in at most so many bytes of each shard.

@@ -29,10 +29,11 @@ extension PeerMessage {
   private func encodeBody(into writer: inout ByteWriter) {
     switch self {
     case .raft(let message): message.encode(into: &writer)
-    case .forward(let shard, let id, let remaining, let operation):
+    case .forward(let shard, let id, let remaining, let responseBytesMax, let operation):
       writer.write(shard.rawValue)
       writer.write(id)
       writer.write(remaining.rawValue)
+      writer.write(responseBytesMax)
       operation.encode(into: &writer)
     case .forwardReply(let id, let outcome):
       writer.write(id)
@@ -116,7 +117,9 @@ extension PeerMessage {
       let shard = ShardID(try body.read())
       let id: UInt64 = try body.read()
       let remaining = Nanoseconds(try body.read())
-      return .forward(shard, id: id, remaining: remaining, try Operation(from: &body))
+      let responseBytesMax: UInt32 = try body.read()
+      return .forward(
+        shard, id: id, remaining: remaining, responseBytesMax: responseBytesMax, try Operation(from: &body))
     case .forwardReply:
       let id: UInt64 = try body.read()
       return .forwardReply(id: id, try ForwardOutcome(from: &body))

@@ -8,8 +8,8 @@ import Raft
 package enum PeerMessage: Equatable, Sendable {
   case raft(RaftMessage)
   /// A client's request to a shard that the sender does not lead. `remaining` is what is left of the deadline: clocks of
-  /// two machines are never compared.
-  case forward(ShardID, id: UInt64, remaining: Nanoseconds, Operation)
+  /// two machines are never compared. `responseBytesMax` is that of the `Request`; `.max` means no limit.
+  case forward(ShardID, id: UInt64, remaining: Nanoseconds, responseBytesMax: UInt32 = .max, Operation)
   case forwardReply(id: UInt64, ForwardOutcome)
   case statusRequest(id: UInt64)
   indirect case statusReply(id: UInt64, NodeStatus)

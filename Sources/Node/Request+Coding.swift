@@ -313,8 +313,9 @@ extension Reply {
     // Zero is a moment: that of a table to which nothing was ever written.
     writer.write(snapshot?.rawValue ?? .max)
     writer.writeSized(body)
-    writer.write(UInt8((problem == nil ? 0 : 1) | (isReplayed ? 2 : 0)))
+    writer.write(UInt8((problem == nil ? 0 : 1) | (isReplayed ? 2 : 0) | (responseBytesNeeded == nil ? 0 : 4)))
     problem?.encode(into: &writer)
+    if let responseBytesNeeded { writer.write(UInt32(clamping: responseBytesNeeded)) }
   }
   init(from reader: inout ByteReader) throws(DecodeError) {
     let status: UInt16 = try reader.read()
@@ -326,9 +327,10 @@ extension Reply {
     snapshot = moment == .max ? nil : Timestamp(moment)
     body = try reader.readOwned(limit: PeerLimits.bodyBytesMax)
     let flags: UInt8 = try reader.read()
-    guard flags <= 3 else { throw .invalid("a reply with unknown flags") }
+    guard flags <= 7 else { throw .invalid("a reply with unknown flags") }
     isReplayed = flags & 2 != 0
     problem = flags & 1 != 0 ? try Problem(from: &reader) : nil
+    responseBytesNeeded = flags & 4 != 0 ? Int(try reader.read(UInt32.self)) : nil
   }
 }
 

@@ -147,6 +147,9 @@ package struct Request: Equatable, Sendable {
   package var operation: Operation
   /// Its client routes itself: where it would be forwarded, the answer says who leads.
   package var isDirect: Bool
+  /// The response limit of a get, scan or lookup, in bytes. A scan page ends at about this size. A read that cannot return
+  /// anything within it gets a reply with `responseBytesNeeded`. Single rows are measured by their stored size.
+  package var responseBytesMax = Int.max
   package init(id: RequestID, deadline: Instant, operation: Operation, isDirect: Bool = false) {
     self.isDirect = isDirect
     self.id = id
@@ -170,6 +173,8 @@ package struct Reply: Equatable, Sendable {
   package var staleness: Nanoseconds?
   package var body: [UInt8]
   package var problem: Problem?
+  /// Set if the read exceeded `Request.responseBytesMax`: the limit in bytes to try next.
+  package var responseBytesNeeded: Int?
 
   package init(status: UInt16, etag: Timestamp? = nil, body: [UInt8] = []) {
     self.status = status
@@ -182,5 +187,11 @@ package struct Reply: Equatable, Sendable {
     body = []
     etag = problem.currentETag
     self.problem = problem
+  }
+
+  /// The reply to a read that exceeded its response limit. A caller that cannot retry passes it on as a 429.
+  package init(responseBytesNeeded: Int) {
+    self.init(Problem(.overloaded, "The node has no memory for this response now. Retry the request."))
+    self.responseBytesNeeded = responseBytesNeeded
   }
 }

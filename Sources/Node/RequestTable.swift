@@ -51,6 +51,8 @@ enum RequestStage: Equatable {
   case batched
   /// Its command is in the log of this leader: from here only its result says what became of it.
   case appended(LogIndex)
+  /// A large request waits for credit in the leader's `ForwardWindow`. Nothing was executed.
+  case waitingToForward
   /// Sent to the node that leads.
   case forwarded(NodeID)
   /// Raft hands the leadership over; the new leader answers.
@@ -100,6 +102,8 @@ struct PendingRequest {
   var isResent = false
   /// It is not to be forwarded.
   var isDirect = false
+  /// See `Request.responseBytesMax`.
+  var responseBytesMax = Int.max
 }
 
 /// Names one request for its life: 16 bits of the start's number, 28 bits of how often the slot was used, 20 bits of slot.

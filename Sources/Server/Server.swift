@@ -17,6 +17,7 @@
 // - Boot/: from a configuration to a running server: io_uring, data directory, recovery, certificates.
 // - Files/: the log's segments and the page file.
 // - Connections/: accepted connections, identity, requests, streams of rows.
+// - Admission/: admission control, which shares memory and turns fairly between connections.
 // - HTTP/: paths and headers to operations, replies and problems to answers.
 // - Links/: connections between nodes.
 // - Observability/: log lines, metrics.

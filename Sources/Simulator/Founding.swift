@@ -143,6 +143,7 @@ extension Simulation {
     if traits.appliesSlowly { limits.applyBytesMax = 1 }
     if traits.stagesBatches { limits.partOperations = 1 }
     if traits.hasNarrowWindow { limits.windowBytes = options.seed % 2 == 0 ? 1 : 400 }
+    if options.seed % 3 == 0 { (limits.smallForwardBytes, limits.forwardWindowBytes) = (64, 150) }
     if traits.startsOnPartOfTheLog {
       (limits.recoveredBytesMax, limits.backlogReadBytes) = (Int(options.seed % 2) << 12, 700)
     }

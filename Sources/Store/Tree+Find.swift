@@ -2,6 +2,13 @@
 
 import Primitives
 
+/// The result of a read that accepts values up to a given length.
+package enum BoundedValue {
+  /// The value, valid until the next call to the store.
+  case value(UnsafeRawBufferPointer)
+  case tooLong(bytes: Int)
+}
+
 extension Store {
   /// The value of `key`, or nil. The bytes are valid until the next call that may change or load pages, or reads another
   /// long value. After `prepareRead` of the key it cannot miss before `endWrite`.
@@ -10,6 +17,22 @@ extension Store {
   ) throws(PageMissing) -> UnsafeRawBufferPointer? {
     guard let state = try find(shard) else { preconditionFailure("rows are read from shards that exist") }
     return try get(state.pointee.tree, key)
+  }
+
+  /// Like `get`, but a value of more than `bytesMax` bytes is neither loaded nor copied: only its length is returned.
+  ///
+  /// Throws `PageMissing` if a page has to be loaded first.
+  package func get(
+    _ shard: ShardID, _ key: UnsafeRawBufferPointer, bytesMax: Int
+  ) throws(PageMissing) -> BoundedValue? {
+    guard let state = try find(shard) else { preconditionFailure("rows are read from shards that exist") }
+    guard state.pointee.tree.pointee.height > 0 else { return nil }
+    let leaf = try findLeaf(state.pointee.tree, key)
+    let (index, found) = leaf.find(key)
+    guard found else { return nil }
+    let stored = UnsafeRawBufferPointer(leaf.stored(index))
+    let length = leaf.isOverflow(index) ? OverflowList(checked: stored).valueCount : stored.count
+    return length > bytesMax ? .tooLong(bytes: length) : .value(try value(of: leaf, index))
   }
 
   @inline(__always) func get(

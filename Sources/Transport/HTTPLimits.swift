@@ -43,10 +43,22 @@ package final class BodyBudget {
   package let limitBytes: Int
   @exclusivity(unchecked) package private(set) var usedBytes = 0
 
-  package init(limitBytes: Int) { self.limitBytes = limitBytes }
+  private let reserveBytes: Int
+  private static let smallBodyBytes = 64 << 10
 
-  func take(_ bytes: Int) -> Bool {
-    if usedBytes + bytes > limitBytes { return false }
+  /// All bodies share `limitBytes`. Bodies of at most 64 KiB may use `reserveBytes` more.
+  package init(limitBytes: Int, reserveBytes: Int = 0) {
+    self.limitBytes = limitBytes
+    self.reserveBytes = reserveBytes
+  }
+
+  /// Returns whether `bytes` more bytes of a body whose total length is at least `bodyBytes` fit.
+  func fits(_ bytes: Int, bodyBytes: Int) -> Bool {
+    usedBytes + bytes <= limitBytes + (bodyBytes <= Self.smallBodyBytes ? reserveBytes : 0)
+  }
+
+  func take(_ bytes: Int, bodyBytes: Int) -> Bool {
+    guard fits(bytes, bodyBytes: bodyBytes) else { return false }
     usedBytes += bytes
     return true
   }

@@ -36,14 +36,15 @@ extension ServerSession {
     if length > UInt64(limits.bodyBytesMax) { return refuse(slot, .bodyTooLarge) }
     guard honoursExpect, let expect = RequestView(slot: slot).header(.expect), expect.equalsIgnoringCase("100-continue")
     else { return }
-    if budget.usedBytes + Int(length) > budget.limitBytes { return refuse(slot, .overBudget) }
+    if !budget.fits(Int(length), bodyBytes: Int(length)) { return refuse(slot, .overBudget) }
     events.append(.expectsContinue(slot.pointee.handle))
   }
 
   /// Appends to the request body, or refuses the request if the bytes exceed a limit.
   @inline(__always) func storeBody(_ slot: UnsafeMutablePointer<StreamSlot>, _ bytes: UnsafeRawPointer, _ count: Int) {
     if slot.pointee.body.count + count > limits.bodyBytesMax { return refuse(slot, .bodyTooLarge) }
-    guard budget.take(count) else { return refuse(slot, .overBudget) }
+    let bodyBytes = max(slot.pointee.body.count + count, Int(clamping: slot.pointee.contentLength ?? 0))
+    guard budget.take(count, bodyBytes: bodyBytes) else { return refuse(slot, .overBudget) }
     if slot.pointee.body.count == 0, let length = slot.pointee.contentLength, length <= UInt64(limits.bodyBytesMax) {
       // The announced length is trusted only up to 64 KiB.
       _ = slot.pointee.body.reserve(max(count, min(Int(length), 64 << 10)))

@@ -429,9 +429,13 @@ final class Harness {
   }
 
   /// A request that comes in the same turn as the next one.
-  func begin(_ machine: Machine, _ operation: Operation, timeout: Nanoseconds = .seconds(10)) -> UInt64 {
+  func begin(
+    _ machine: Machine, _ operation: Operation, timeout: Nanoseconds = .seconds(10), responseBytesMax: Int = .max
+  ) -> UInt64 {
     requests += 1
-    tell(machine, .requested(Request(id: RequestID(requests), deadline: now + timeout, operation: operation)))
+    var request = Request(id: RequestID(requests), deadline: now + timeout, operation: operation)
+    request.responseBytesMax = responseBytesMax
+    tell(machine, .requested(request))
     return requests
   }
 

@@ -116,7 +116,7 @@ enum PeerSamples {
   static var all: [PeerMessage] {
     raftBodies.map(raft)
       + operations.map { .forward(ShardID(3), id: 42, remaining: .milliseconds(5), $0) }
-      + replies.map { .forwardReply(id: 42, $0) }
+      + (replies + [.answered(Reply(responseBytesNeeded: 5000))]).map { .forwardReply(id: 42, $0) }
       + [
         .statusRequest(id: 1), .statusReply(id: 1, status),
         .stateHash(ShardID(1), StateHash(index: LogIndex(512), hash: 0xABCD)), .checkpointing(.seconds(5)), .alive,
@@ -219,10 +219,10 @@ private func encoded(_ messages: [PeerMessage]) -> [UInt8] {
   @Test func aForwardAndItsAnswerHaveTheirGoldenBytes() {
     let put = Operation.put(PeerSamples.path, body: Array("{}".utf8), .ifMatch(Timestamp(5)))
     #expect(
-      encoded([.forward(ShardID(3), id: 42, remaining: Nanoseconds(1000), put)])
+      encoded([.forward(ShardID(3), id: 42, remaining: Nanoseconds(1000), responseBytesMax: 4096, put)])
         == [
           2, 0, 0, 0, 0,
-          3, 0, 0, 0, 0, 0, 0, 0, 42, 0, 0, 0, 0, 0, 0, 0, 0xE8, 0x03, 0, 0, 0, 0, 0, 0,
+          3, 0, 0, 0, 0, 0, 0, 0, 42, 0, 0, 0, 0, 0, 0, 0, 0xE8, 0x03, 0, 0, 0, 0, 0, 0, 0, 0x10, 0, 0,
           2, 1, 0x74, 5, 0x61, 0x25, 0x32, 0x46, 0x62, 2, 0x7B, 0x7D, 1, 5, 0, 0, 0, 0, 0, 0, 0,
         ].withLength())
     #expect(
@@ -264,7 +264,7 @@ private func encoded(_ messages: [PeerMessage]) -> [UInt8] {
 
   /// Those of every kind that stand in no other test: any byte that changes changes this.
   @Test func allSamplesHaveTheirGoldenChecksum() {
-    #expect(crc32c(encoded(PeerSamples.all)) == 0x8133_0249)
+    #expect(crc32c(encoded(PeerSamples.all)) == 0xDE7E_DCF5)
   }
 
   @Test func aTruncatedPayloadIsRefusedAtEveryLength() {

@@ -13,11 +13,11 @@ import Testing
 
     init(
       nodes: Int = 3, replicas: Int = 3, retention: Nanoseconds = .zero, more: String = "",
-      adjust: (inout Harness.Room) -> Void = { _ in }
+      limits: NodeLimits = NodeLimits(), adjust: (inout Harness.Room) -> Void = { _ in }
     ) throws {
       var room = Harness.Room(frames: 4096, pagesMax: { _ in 8192 })
       adjust(&room)
-      harness = try Harness(nodes, room: room, retention: retention)
+      harness = try Harness(nodes, limits: limits, room: room, retention: retention)
       _ = try harness.elect()
       harness.pass(.seconds(1))
       let columns = #"[{"name":"k","type":"int64"},{"name":"v","type":"text"}]"#

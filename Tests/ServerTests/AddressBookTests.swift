@@ -37,7 +37,7 @@ import Transport
         PendingRequest(
           connection: .max, slot: 0, kind: .write, isStream: false, stream: StreamHandle(rawValue: 0),
           startedAt: clients.now))
-      clients.ask(Request(id: id, deadline: clients.now + .seconds(30), operation: .setNode(record)), .write)
+      clients.ask(Request(id: id, deadline: clients.now + .seconds(30), operation: .setNode(record)), .write, slot: 0)
     }
 
     func put(_ record: NodeRecord) { records.withLock { $0.append(record) } }

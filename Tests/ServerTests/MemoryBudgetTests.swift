@@ -52,9 +52,10 @@ import Testing
     #expect(settings.limits.outboxBytesMax == 24 << 20 && settings.limits.recoveredBytesMax == 8 << 20)
     #expect(journal.waitingBytesMax == 16 << 20)
     #expect(edge.connectionsMax == 128 && edge.connectionBytesMax == 16 << 20)
-    #expect(edge.bodyBytesMax == 16 << 20 && edge.waitingBytesMax == 16 << 20 && edge.linkBytesMax == 24 << 20)
+    #expect(edge.bodyBytesMax == 16 << 20 && edge.linkBytesMax == 24 << 20)
+    #expect(edge.admission.bufferedBytesMax == 16 << 20 && edge.admission.requestBytes.hard == 24 << 20)
     // The largest request and the largest page that the API has find room in an empty node.
-    #expect(edge.bodyBytesMax >= edge.http2.bodyBytesMax && settings.limits.requestBytesMax >= edge.http2.bodyBytesMax)
+    #expect(edge.bodyBytesMax >= edge.http.bodyBytesMax && settings.limits.requestBytesMax >= edge.http.bodyBytesMax)
     #expect(edge.linkBytesMax >= LinkFrame.payloadBytesMax)
   }
 

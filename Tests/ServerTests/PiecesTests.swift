@@ -12,7 +12,7 @@ import Testing
 
   @Test func aHelloHasItsGoldenBytes() {
     let expected: [UInt8] =
-      [1, 4, 0] + Array(0..<16) + [1, 0, 0, 0, 2, 0, 0, 0]
+      [1, 5, 0] + Array(0..<16) + [1, 0, 0, 0, 2, 0, 0, 0]
       + [3, 0, 0, 0, 0, 0, 0, 0, 4, 0, 0, 0, 0, 0, 0, 0, 5, 0, 0, 0, 0, 0, 0, 0]
     #expect(hello.encoded(to: NodeID(2)) == expected)
   }

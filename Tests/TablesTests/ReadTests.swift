@@ -362,19 +362,6 @@ import Testing
     let range = KeyRange(table, isDescending: true)
     #expect(
       text(ScanCursor(range).encoded(table)) == goldenCursor)
-    for outcome: ReadOutcome in [
-      .row(Timestamp(5)), .rowNotFound, .rows(cursor: nil), .rows(cursor: bytes("abc")), .tableNotFound, .schemaChanged,
-      .snapshotTooOld(horizon: Timestamp(9)), .snapshotInFuture(present: Timestamp(9)),
-      .tooLarge, .malformed,
-    ] {
-      var header = ByteWriter()
-      outcome.encode(into: &header)
-      let back = try decode(header.bytes) { (reader) throws(DecodeError) in try ReadOutcome(from: &reader) }
-      #expect(back == outcome)
-    }
-    var header = ByteWriter()
-    ReadOutcome.rows(cursor: bytes("ab")).encode(into: &header)
-    #expect(hex(header.bytes) == "0103" + "0000000000000000" + "0200" + "6162")
   }
 
   @Test func mutatedReadsNeverTrap() throws {

@@ -1047,21 +1047,25 @@ class B1_Failures(Case):
         self.assertEqual(self.ask("PUT", "/v1/tables/t/rows/a", {"r": 1}).status // 100, 2)
 
     def overload(self, node):
-        """More requests than it keeps waiting: the rest is 429 at once."""
+        """Connections that send more requests than the node keeps get 429 at once, and a light client does not."""
+        before = cluster.metric(node, "filestore_http_overloaded_total")
         load = subprocess.Popen(
             ["h2load", "-c", "150", "-m", "128", "-n", "19200", "-H", f"authorization: Bearer {cluster.token}",
-             "-H", "fs-timeout-ms: 10000", cluster.url(node, "/v1/tables/t/rows/a")], stdout=subprocess.PIPE, text=True)
+             "-H", "fs-timeout-ms: 120000", cluster.url(node, "/v1/tables/t/rows/a")], stdout=subprocess.DEVNULL)
         try:
-            # Not asked before: a request that was taken and ends would leave its place to the next one.
-            cluster.wait(lambda: "filestore_requests_waiting 16384" in str(cluster.http1(node, "/metrics")), "it is full", 9)
-            # The node's own requests have places too, and end sooner: the first ones that come may get those, and keep them.
-            with concurrent.futures.ThreadPoolExecutor(6) as pool:
-                answers = list(pool.map(
-                    lambda _: self.ask("GET", "/v1/tables/t/rows/a", headers={"fs-timeout-ms": "3000"}, node=node), range(6)))
-            self.assertEqual({(one.status, one.code) for one in answers} - {(503, "no-quorum")}, {(429, "overloaded")})
+            cluster.wait(lambda: cluster.metric(node, "filestore_http_overloaded_total") > before, "requests are rejected")
+            self.expect(503, "no-quorum", "GET", "/v1/tables/t/rows/a", headers={"fs-timeout-ms": "200"}, node=node)
+            self.assertLessEqual(cluster.metric(node, "filestore_requests_waiting"), 16384)
+            # A connection's reserved share is 8 requests.
+            connection = frames.Connection(cluster.ports[node - 1], f"{cluster.path}/ca/nodes.pem", cluster.token)
+            connection.send(b"".join(connection.headers(stream, "GET", "/v1/tables/t/rows/a") for stream in range(1, 19, 2)))
+            problem = json.loads(connection.read_until(frames.DATA, 17)[3])
+            connection.close()
+            self.assertEqual((problem["status"], problem["code"], problem["retry"]), (429, "overloaded", "later"))
+            cluster.seen_codes.setdefault("overloaded", (429, "later"))
         finally:
-            output = load.communicate(timeout=60)[0]
-        self.assertIn("19200 done", output)
+            load.kill()
+            load.wait()
 
     def test_leadership_is_not_handed_to_a_node_that_is_away(self):
         leader = cluster.leader()

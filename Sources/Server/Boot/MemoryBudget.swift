@@ -88,7 +88,9 @@ struct MemoryBudget: Equatable {
     limits.connectionsMax = Int(connections)
     limits.connectionBytesMax = Int(connections * Self.connectionBytes)
     limits.bodyBytesMax = Int(bodyBytes)
-    limits.waitingBytesMax = Int(waitingBytes)
+    limits.admission.bufferedBytesMax = Int(waitingBytes)
+    // A heavy writer is rejected here before it fills the log's queue, which would reject all writers of its shard.
+    limits.admission.requestBytes = SharedLimit(soft: Int(logWaitingBytes / 2), hard: Int(requestBytes))
     limits.linkBytesMax = Int(linkBytes)
   }
 
@@ -107,7 +109,9 @@ struct MemoryBudget: Equatable {
         name: "log",
         bytes: entries + Self.journalBytes + disk.logBytesMax / Self.logEntryBytes * Self.logPlaceBytes),
       Part(
-        name: "requests", bytes: bodyBytes + requestBytes + UInt64(NodeLimits().stagedBytesMax) + Self.requestTableBytes
+        name: "requests",
+        bytes: bodyBytes + UInt64(EdgeLimits().smallBodyReserveBytes) + requestBytes
+          + UInt64(NodeLimits().stagedBytesMax) + Self.requestTableBytes
       ),
       Part(name: "answers", bytes: 2 * answerBytes + waitingBytes),
       Part(name: "connections", bytes: connections * Self.connectionBytes),

@@ -56,7 +56,7 @@ extension Clients {
     case .headersTooLarge:
       Problem(.tooLarge, "The headers of a request are at most \(limits.http.headerBytesMax) bytes.")
     case .bodyTooLarge: Problem(.tooLarge, "A request is at most \(limits.http.bodyBytesMax) bytes.")
-    case .overBudget: .edgeOverloaded("as many bytes of requests as it takes at once")
+    case .overBudget: .overloaded("too many request bodies are being received")
     case .malformed(let error): Problem(.invalidArgument, "Malformed HTTP request: \(error).")
     }
   }
@@ -159,7 +159,9 @@ extension Clients {
     _ connection: Connection, _ session: ServerSession
   ) {
     let kind = RequestKind(operation)
-    if let problem = overload(kind, connection) { return answer(problem, to: handle, session) }
+    if let problem = overload(kind, bytes: operation.byteCount, connection) {
+      return answer(problem, to: handle, session)
+    }
     let milliseconds = Router.timeoutMilliseconds(head) ?? Router.timeoutDefault
     session.dropBody(handle)
     let id = pending.insert(
@@ -168,68 +170,44 @@ extension Clients {
         startedAt: startedAt))
     ask(
       Request(id: id, deadline: now + .milliseconds(milliseconds), operation: operation, isDirect: head.route != nil),
-      kind)
+      kind, slot: connection.slot)
   }
 
-  /// Gives a request to the node, a large one only when few of its kind are there.
-  func ask(_ request: Request, _ kind: RequestKind) {
-    guard kind.isLarge else { return inbox.put(.requested(request)) }
-    guard largePending < limits.largeRequestsMax else {
-      largeWaitingBytes += request.operation.byteCount
-      return largeWaiting.append(request)
-    }
-    largePending += 1
-    inbox.put(.requested(request))
+  /// Passes a request that is in the pending table to the node, now or when admission control lets it run.
+  func ask(_ request: Request, _ kind: RequestKind, slot: Int) {
+    if let admitted = admission.submit(request, kind, slot: slot) { inbox.put(.requested(admitted)) }
   }
 
-  private func largeAnswered() {
-    largePending -= 1
-    while largePending < limits.largeRequestsMax, !largeWaiting.isEmpty {
-      let next = largeWaiting.removeFirst()
-      largeWaitingBytes -= next.operation.byteCount
-      // Since it came, others may have left their answers unread.
-      if waitingBytes > limits.waitingBytesMax {
-        refuse(next, .edgeOverloaded("as many unread answers as it keeps"))
+  /// Passes the queued reads that can run now to the node, and drops those that their clients have cancelled.
+  func startQueuedReads() {
+    while let request = admission.next() {
+      if let waiting = pending[request.id],
+        connections[Int(waiting.slot)]?.transport.session?.isOpen(waiting.stream) == true
+      {
+        inbox.put(.requested(request))
       } else {
-        largePending += 1
-        inbox.put(.requested(next))
+        admission.cancel(request.id)
+        _ = pending.remove(request.id)
       }
     }
   }
 
-  /// Those whose time has passed before their turn came.
-  func expireLarge() {
-    guard largeWaiting.contains(where: { $0.deadline <= now }) else { return }
-    let late = largeWaiting.filter { $0.deadline <= now }
-    largeWaiting.removeAll { $0.deadline <= now }
-    largeWaitingBytes -= late.reduce(0) { $0 + $1.operation.byteCount }
-    for request in late { refuse(request, .deadlinePassed(executed: false)) }
-  }
-
-  /// The node never had it.
-  private func refuse(_ request: Request, _ problem: Problem) {
-    guard let waiting = pending.remove(request.id) else { return }
-    respond(Reply(problem), to: waiting)
-  }
-
-  /// Why a request is not taken now.
-  func overload(_ kind: RequestKind, _ connection: Connection) -> Problem? {
-    if pending.count >= limits.requestsMax { return .edgeOverloaded("as many requests as it takes at once") }
-    guard kind == .read || kind == .scan else { return nil }
-    if kind == .scan, largeWaitingBytes > limits.bodyBytesMax {
-      return .edgeOverloaded("as many lookups waiting as it keeps")
+  func expireQueuedReads() {
+    for id in admission.expire(at: now) {
+      if let waiting = pending.remove(id) { respond(Reply(.deadlinePassed(executed: false)), to: waiting) }
     }
-    // Who does not take his answers is refused before everybody is.
-    let isGreedy = connection.waitingBytes > limits.connectionWaitingBytesMax
-    guard waitingBytes > (isGreedy ? limits.waitingBytesMax / 2 : limits.waitingBytesMax) else { return nil }
-    return .edgeOverloaded("as many unread answers as it keeps")
+  }
+
+  /// Returns the error for a request of `bytes` bytes that cannot be accepted now, or nil if it can.
+  func overload(_ kind: RequestKind, bytes: Int = 0, _ connection: Connection) -> Problem? {
+    admission.rejection(kind, bytes: bytes, slot: connection.slot)
   }
 
   // MARK: - Replies
 
   package func reply(_ id: RequestID, _ reply: Reply) {
+    guard admission.complete(id, reply) else { return }
     guard let request = pending.remove(id) else { preconditionFailure("the node answers each request once") }
-    if request.kind.isLarge { largeAnswered() }
     counters.latencies[Int(request.kind.rawValue)].record(now - request.startedAt)
     respond(reply, to: request)
   }
@@ -284,11 +262,5 @@ extension Clients {
       answers.sendText(200, Array("ready\n".utf8), to: handle, of: session)
     case .metrics: answers.sendText(200, metrics(), to: handle, of: session)
     }
-  }
-}
-
-extension Problem {
-  static func edgeOverloaded(_ what: String) -> Problem {
-    Problem(.overloaded, "This node has \(what). Wait as long as retry-after says, then repeat.")
   }
 }

@@ -18,7 +18,7 @@ extension Clients {
     ask(
       Request(
         id: id, deadline: now + stream.timeout, operation: stream.nextRead,
-        isDirect: stream.isDirect && !stream.hasBegun), .scan)
+        isDirect: stream.isDirect && !stream.hasBegun), .scan, slot: connection.slot)
   }
 
   /// The client has read most of what was there.

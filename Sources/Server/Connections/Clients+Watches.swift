@@ -43,7 +43,7 @@ extension Clients {
   ) {
     if let problem = endOfService { return answer(problem, to: handle, session) }
     guard watches.all.count < limits.watchesMax else {
-      return answer(.edgeOverloaded("as many watches as it serves"), to: handle, session)
+      return answer(.overloaded("too many watches are open"), to: handle, session)
     }
     let timeout = Nanoseconds.milliseconds(Router.timeoutMilliseconds(head) ?? Router.timeoutDefault)
     counters.answers[2] += 1

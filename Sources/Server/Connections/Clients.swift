@@ -33,11 +33,7 @@ package final class Clients {
   var pending = PendingTable()
   var rowTypes = RecentRowTypes()
   var watches = ShardWatches()
-  var largePending = 0
-  /// Scans and lookups that wait until fewer are being worked on, in order.
-  var largeWaiting: [Request] = []
-  var largeWaitingBytes = 0
-  var waitingBytes = 0
+  let admission: AdmissionController
   /// What connections hold of memory, when that was last looked at.
   private(set) var heldBytes = 0
   var counters = EdgeCounters()
@@ -74,7 +70,8 @@ package final class Clients {
     self.answers = answers
     self.authenticator = authenticator
     self.arrivals = arrivals
-    bodies = BodyBudget(limitBytes: limits.bodyBytesMax)
+    bodies = BodyBudget(limitBytes: limits.bodyBytesMax, reserveBytes: limits.smallBodyReserveBytes)
+    admission = AdmissionController(limits: limits.admission, connectionsMax: limits.connectionsMax)
   }
 
   var count: Int { connections.count - freeSlots.count }
@@ -150,6 +147,7 @@ package final class Clients {
     let connection = Connection(slot: slot, number: nextNumber, transport: transport, socket: socket, now: now)
     nextNumber += 1
     connections[slot] = connection
+    admission.open(slot: slot)
     socket.receive()
   }
 
@@ -194,7 +192,7 @@ package final class Clients {
     guard !connection.isEnding, !connection.socket.isReceiving else { return }
     // While nothing is being sent the client has closed its window: what opens it again has to be read.
     connection.isPaused =
-      connection.socket.isSending && connection.waitingBytes > limits.connectionWaitingBytesMax
+      connection.socket.isSending && connection.waitingBytes > limits.admission.connectionBufferedBytesMax
       || connection.transport.http1?.isBacklogFull == true
     if !connection.isPaused { connection.socket.receive() }
   }
@@ -237,6 +235,7 @@ package final class Clients {
       flush(connection)
     }
     dirty.removeAll(keepingCapacity: true)
+    if admission.queuedCount > 0 { startQueuedReads() }
   }
 
   private func flush(_ connection: Connection) {
@@ -266,9 +265,10 @@ package final class Clients {
 
   /// For the socket, or for the client to open its window.
   func countWaiting(_ connection: Connection) {
+    guard !connection.isEnding else { return }
     var waiting = connection.transport.session?.waitingBytes ?? 0
     if connection.socket.isSending { waiting += connection.transport.outputBytes }
-    waitingBytes += waiting - connection.waitingBytes
+    admission.setBuffered(waiting, isSocketFull: connection.socket.isSending, slot: connection.slot)
     connection.waitingBytes = waiting
   }
 
@@ -291,7 +291,7 @@ package final class Clients {
       connection.isEnding = true
       connection.transport.inputEnded()
       connection.streams = [:]
-      waitingBytes -= connection.waitingBytes
+      for id in admission.close(slot: connection.slot) { _ = pending.remove(id) }
       connection.waitingBytes = 0
       if let peer = connection.peer { arrivals.ended(peer, connection.number) }
     }
@@ -312,38 +312,37 @@ package final class Clients {
   // MARK: - Deadlines
 
   package var nextDeadline: Instant {
-    count == 0 && !isAcceptPaused ? .never : min(nextSweep, watches.lookAt, wakeUps.next)
+    count == 0 && !isAcceptPaused ? .never : min(nextSweep, watches.lookAt, wakeUps.next, admission.nextDeadline)
   }
 
   /// Serves watches when they are due. Once a second: cuts off whoever takes longer than is allowed.
   package func sweep() {
     if now >= watches.lookAt { serveWatches() }
     if now >= wakeUps.next { wakeUps.takeDue(at: now).forEach(wake) }
+    if now >= admission.nextDeadline { expireQueuedReads() }
     guard now >= nextSweep else { return }
     nextSweep = now + .seconds(1)
     throttle.refill()
     if isAcceptPaused, !isDraining { acceptMore() }
     for case let connection? in connections where !connection.isEnding { check(connection) }
-    expireLarge()
     cutOffGreedy()
     measureHeld()
   }
 
-  /// When more answers wait than may, everybody's reads are refused. So whoever hardly takes any of his makes room, the one with most first.
+  /// While unread responses fill their buffer, no large read can start. Closes the connections that hardly read, largest first.
   private func cutOffGreedy() {
     var slow: [Connection] = []
     for case let connection? in connections where !connection.isEnding && connection.peer == nil {
       let sent = connection.transport.session?.bodyBytesSent ?? 0
       let isSlow =
-        connection.waitingBytes > limits.connectionWaitingBytesMax
+        connection.waitingBytes > limits.admission.connectionBufferedBytesMax
         && sent - connection.bodyBytesSwept < UInt64(connection.waitingBytes / 64)
       connection.slowSweeps = isSlow ? connection.slowSweeps + 1 : 0
       connection.bodyBytesSwept = sent
       if connection.slowSweeps > 2 { slow.append(connection) }
     }
-    guard waitingBytes > limits.waitingBytesMax else { return }
-    for connection in slow.sorted(by: { $0.waitingBytes > $1.waitingBytes }) where waitingBytes > limits.waitingBytesMax
-    {
+    guard admission.isBufferFull else { return }
+    for connection in slow.sorted(by: { $0.waitingBytes > $1.waitingBytes }) where admission.isBufferFull {
       counters.stalled += 1
       say(.warning, "a connection was cut off: its client does not read, and others need the room")
       end(connection)

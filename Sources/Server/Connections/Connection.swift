@@ -119,8 +119,8 @@ enum RequestKind: UInt8, CaseIterable {
     }
   }
 
-  /// Its answer may be large.
-  var isLarge: Bool { self == .scan }
+  /// A get, a scan or a lookup.
+  var isRead: Bool { self == .read || self == .scan }
 
   init(_ operation: Operation) {
     switch operation {
@@ -156,11 +156,19 @@ struct PendingTable {
     return RequestID(UInt64(generations[index]) << 32 | UInt64(index))
   }
 
-  mutating func remove(_ id: RequestID) -> PendingRequest? {
-    let index = Int(id.rawValue & 0xFFFF_FFFF)
-    guard index < slots.count, generations[index] == UInt32(id.rawValue >> 32) else { return nil }
-    generations[index] &+= 1
-    free.append(UInt32(index))
-    return slots[index]
+  subscript(id: RequestID) -> PendingRequest? {
+    id.slot < slots.count && generations[id.slot] == UInt32(id.rawValue >> 32) ? slots[id.slot] : nil
   }
+
+  mutating func remove(_ id: RequestID) -> PendingRequest? {
+    guard let request = self[id] else { return nil }
+    generations[id.slot] &+= 1
+    free.append(UInt32(id.slot))
+    return request
+  }
+}
+
+extension RequestID {
+  /// The request's index in the `PendingTable`.
+  var slot: Int { Int(rawValue & 0xFFFF_FFFF) }
 }

@@ -6,18 +6,13 @@ package struct EdgeLimits: Sendable {
   package var connectionsMax = 1024
   /// What they hold of memory together; beyond, further ones are refused.
   package var connectionBytesMax = 128 << 20
-  /// Requests of clients that wait for the node, all connections together.
-  package var requestsMax = 16_384
-  /// Scans and lookups that the node works on; each may answer with 16 MiB. Others wait for their turn.
-  package var largeRequestsMax = 16
+  package var admission = AdmissionLimits()
   /// Streams of `GET /v1/shards?watch=true`.
   package var watchesMax = 1024
-  /// Answers that wait because their client does not read, all connections together; beyond, reads are refused.
-  package var waitingBytesMax = 64 << 20
-  /// Answers that wait in one connection before it is read from again.
-  package var connectionWaitingBytesMax = 1 << 20
   /// Bodies that are being received.
   package var bodyBytesMax = 64 << 20
+  /// Additional memory that only small bodies may use, so that large uploads cannot lock them out.
+  package var smallBodyReserveBytes = 4 << 20
   /// From accepting a connection until its protocol is known.
   package var handshakeTime = Nanoseconds.seconds(10)
   /// From a request's head to its end.

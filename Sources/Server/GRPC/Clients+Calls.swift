@@ -93,7 +93,7 @@ extension Clients {
       PendingRequest(
         connection: connection.number, slot: Int32(connection.slot), kind: .other, isStream: false, stream: handle,
         startedAt: now))
-    ask(Request(id: id, deadline: deadline, operation: .describeTable(call.table)), .other)
+    ask(Request(id: id, deadline: deadline, operation: .describeTable(call.table)), .other, slot: connection.slot)
   }
 
   // MARK: - Replies
@@ -158,8 +158,8 @@ extension Clients {
     var taken = 0
     while let question = try CallFraming.first(in: UnsafeRawBufferPointer(rebasing: view.body[taken...])) {
       let waiting = answers.write(try Reflection.answer(question), to: handle, of: session)
-      guard waiting <= limits.connectionWaitingBytesMax / 8 else {
-        throw .edgeOverloaded("as many unread answers as it keeps")
+      guard waiting <= limits.admission.connectionBufferedBytesMax / 8 else {
+        throw .overloaded("too many responses have not been read by their clients")
       }
       taken += CallFraming.prefixBytes + question.count
     }

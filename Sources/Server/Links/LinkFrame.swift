@@ -29,7 +29,7 @@ enum LinkFrame {
 /// Who opens or accepts a link, and whom it takes the other side for.
 ///
 ///     offset  size  field (behind the kind)
-///          0     2  version of the peer protocol, 4
+///          0     2  version of the peer protocol, 5
 ///          2    16  cluster id
 ///         18     4  the speaker's node
 ///         22     4  the node it means to speak to
@@ -37,7 +37,7 @@ enum LinkFrame {
 ///         34     8  boot number of the speaker's start
 ///         42     8  nonce of that start
 package struct Hello: Equatable {
-  static let version: UInt16 = 4
+  static let version: UInt16 = 5
 
   var cluster: [UInt8]
   var node: NodeID

@@ -176,7 +176,13 @@ extension Server {
     page.counter("tokens_verified_total", "Signatures of tokens checked.", clients.authenticator.tokensVerified)
     page.gauge("http_requests_pending", "Requests that wait for the node.", UInt64(clients.pending.count))
     page.gauge("connection_bytes", "Memory that connections hold, about.", UInt64(clients.heldBytes))
-    page.gauge("http_waiting_bytes", "Bytes of answers that clients have not taken.", UInt64(clients.waitingBytes))
+    page.gauge(
+      "http_waiting_bytes", "Bytes of answers that clients have not taken.", UInt64(clients.admission.bufferedBytes))
+    page.gauge(
+      "http_reads_queued", "Scans and large reads waiting for their turn.", UInt64(clients.admission.queuedCount))
+    page.counter(
+      "http_reads_deferred_total", "Reads that were queued because their response is large.",
+      clients.admission.deferredReads)
     page.histogram(
       "http_request_seconds", "Time from a request's head to its reply.", by: "kind",
       RequestKind.allCases.map { ($0.name, counters.latencies[Int($0.rawValue)]) })

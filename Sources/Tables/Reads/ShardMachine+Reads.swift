@@ -45,10 +45,11 @@ extension ShardMachine {
   /// Answers one read (`ReadWriter`), appending JSON to `out`. When it throws, load the page and call it again with the
   /// same `progress` and with `out` as it was left. When there is no JSON to give, `out` is as before. `present` is the
   /// version of the last command applied. Of a scan, rows of `bytesMax` bytes at most are printed, and one in any case; a
-  /// lookup of more finds `.noRoom`.
+  /// lookup of more finds `.noRoom`. A row that is stored in more than `rowBytesMax` bytes is not printed: it ends the page
+  /// of a scan, and gives `.rowTooLong` if it is the page's first row or belongs to a get or a lookup.
   package func read(
     _ request: UnsafeRawBufferPointer, present: Timestamp, store: Store, progress: inout ReadProgress,
-    bytesMax: Int = TableLimits.pageBytesMax, into out: inout [UInt8]
+    bytesMax: Int = TableLimits.pageBytesMax, rowBytesMax: Int = .max, into out: inout [UInt8]
   ) throws(PageMissing) -> ReadOutcome {
     let view: ReadView
     do throws(DecodeError) { view = try ReadView(request) } catch { return .malformed }
@@ -60,7 +61,7 @@ extension ShardMachine {
     if isOfAnother || isStale && !endsHere { progress.restart(at: start, view.table, changes, present) }
     progress.epoch = span.epoch
     out.removeLast(out.count - progress.end)
-    let room = PageRoom(bytesMax: min(bytesMax, TableLimits.pageBytesMax), endsHere: endsHere)
+    let room = PageRoom(bytesMax: min(bytesMax, TableLimits.pageBytesMax), rowBytesMax: rowBytesMax, endsHere: endsHere)
     let outcome = try answer(view, present, store, room, &progress, &out)
     if !outcome.isSuccess { out.removeLast(out.count - start) }
     return outcome
@@ -76,7 +77,7 @@ extension ShardMachine {
     guard table.schema == view.schema else { return .schemaChanged }
     guard let read = TableRead(view, table, shard, store) else { return .malformed }
     switch view.kind {
-    case .get: return try read.get(&out)
+    case .get: return try read.get(bytesMax: room.rowBytesMax, &out)
     case .lookup: return try read.lookup(room, &progress, &out)
     case .scan: return try read.scan(in: span, room, &progress, &out)
     }
@@ -114,6 +115,7 @@ extension ShardMachine {
 /// How much of the answer there is room for.
 private struct PageRoom {
   let bytesMax: Int
+  let rowBytesMax: Int
   /// For no more rows than are there.
   let endsHere: Bool
 }
@@ -179,19 +181,28 @@ private struct TableRead {
     columns = indexes
   }
 
-  func get(_ out: inout [UInt8]) throws(PageMissing) -> ReadOutcome {
+  func get(bytesMax: Int, _ out: inout [UInt8]) throws(PageMissing) -> ReadOutcome {
     var reader = reader
     guard let key = sized(&reader), reader.isAtEnd, isKey(key) else { return .malformed }
-    guard let value = try value(key) else { return .rowNotFound }
-    // Mostly enough, so that the answer does not grow step by step.
-    out.reserveCapacity(out.count + table.labels.count + key.count + 2 * value.count)
-    print(key, value, &out)
-    return .row(StoredValue.version(value))
+    switch try value(key, bytesMax: bytesMax) {
+    case nil: return .rowNotFound
+    case .tooLong(let bytes): return .rowTooLong(bytes: bytes)
+    case .value(let value):
+      // Mostly enough, so that the answer does not grow step by step.
+      out.reserveCapacity(out.count + table.labels.count + key.count + 2 * value.count)
+      print(key, value, &out)
+      return .row(StoredValue.version(value))
+    }
   }
 
-  @inline(__always) private func value(_ key: UnsafeRawBufferPointer) throws(PageMissing) -> UnsafeRawBufferPointer? {
-    if let snapshot { return try snapshot.value(key) }
-    return try store.get(shard, key)
+  @inline(__always) private func value(_ key: UnsafeRawBufferPointer, bytesMax: Int) throws(PageMissing)
+    -> BoundedValue?
+  {
+    let latest = try store.get(shard, key, bytesMax: bytesMax)
+    guard let snapshot else { return latest }
+    // The search for an older version starts by copying the latest one.
+    if case .tooLong = latest { return latest }
+    return try snapshot.value(key).map { $0.count > bytesMax ? .tooLong(bytes: $0.count) : .value($0) }
   }
 
   func lookup(
@@ -204,13 +215,17 @@ private struct TableRead {
     for i in 0..<Int(count) {
       guard let key = sized(&reader), isKey(key) else { return .malformed }
       if i < progress.rows { continue }
-      let value: UnsafeRawBufferPointer?
-      do throws(PageMissing) { value = try self.value(key) } catch {
+      let found: BoundedValue?
+      do throws(PageMissing) { found = try value(key, bytesMax: room.rowBytesMax) } catch {
         noteMisses(ahead: reader)
         throw error
       }
       if i > 0 { out.append(UInt8(ascii: ",")) }
-      if let value { print(key, value, &out) } else { append("null", to: &out) }
+      switch found {
+      case nil: append("null", to: &out)
+      case .tooLong(let bytes): return .rowTooLong(bytes: bytes)
+      case .value(let value): print(key, value, &out)
+      }
       if out.count - start > TableLimits.pageBytesMax { return .tooLarge }
       if out.count - start > room.bytesMax { return .noRoom }
       progress.completed(out)
@@ -242,15 +257,14 @@ private struct TableRead {
     let (here, beyond) = range.divided(by: span, table)
     let page = ScanPage(
       table: table, columns: columns, range: here, whole: range, beyond: beyond, asLines: flags & ReadFormat.lines != 0,
-      limit: Int(limit),
-      bytesMax: room.bytesMax)
+      limit: Int(limit), bytesMax: room.bytesMax, rowBytesMax: room.rowBytesMax)
     if room.endsHere { return .rows(cursor: page.end(progress, &out)) }
     if let snapshot {
       let cursor = try SnapshotCursor(
         snapshot, from: here.lower, to: here.upper, keysMax: TableLimits.passedKeysMax)
-      return .rows(cursor: try page.fill(cursor, &progress, &out))
+      return try page.fill(cursor, &progress, &out)
     }
-    return .rows(cursor: try page.fill(try store.cursor(shard), &progress, &out))
+    return try page.fill(try store.cursor(shard), &progress, &out)
   }
 
   private func print(_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer, _ out: inout [UInt8]) {
@@ -286,16 +300,17 @@ private struct ScanPage {
   let asLines: Bool
   let limit: Int
   let bytesMax: Int
+  let rowBytesMax: Int
 
-  /// Appends rows until the range, the limit or the page's bytes are at their end. Returns where to go on.
+  /// Appends rows until the range, the limit or the page's bytes are at their end.
   func fill(
     _ cursor: some RowCursor, _ progress: inout ReadProgress, _ out: inout [UInt8]
-  ) throws(PageMissing) -> [UInt8]? {
+  ) throws(PageMissing) -> ReadOutcome {
     do throws(PageMissing) {
-      let end = try fillRows(cursor, &progress, &out)
-      guard end == nil, cursor.isSpent else { return end }
+      let outcome = try fillRows(cursor, &progress, &out)
+      guard outcome == .rows(cursor: nil), cursor.isSpent else { return outcome }
       if !cursor.passed.isEmpty { progress.last = cursor.passed }
-      return self.end(progress, &out)
+      return .rows(cursor: end(progress, &out))
     } catch {
       if !cursor.passed.isEmpty { progress.last = cursor.passed }
       throw error
@@ -304,14 +319,25 @@ private struct ScanPage {
 
   private func fillRows(
     _ cursor: some RowCursor, _ progress: inout ReadProgress, _ out: inout [UInt8]
-  ) throws(PageMissing) -> [UInt8]? {
+  ) throws(PageMissing) -> ReadOutcome {
     let start = progress.start ?? 0
+    // Bounds the work of a scan that selects small columns of large rows.
+    var storedBytes = 0
     if progress.rows == 0, !asLines { append("{\"rows\":[", to: &out) }
     var isCut = false
     var isOnRow = try seek(cursor, progress)
     while isOnRow, try isInRange(cursor) {
-      if progress.rows < limit { try appendRow(cursor, isFirst: progress.rows == 0, &out) }
-      if progress.rows == limit || (progress.rows > 0 && out.count - start > bytesMax) {
+      isCut = progress.rows == limit || storedBytes > TableLimits.pageBytesMax
+      if isCut { break }
+      let value = try cursor.value()
+      storedBytes += value.count
+      if value.count > rowBytesMax {
+        guard progress.rows > 0 else { return .rowTooLong(bytes: value.count) }
+        isCut = true
+        break
+      }
+      appendRow(try cursor.key(), value, isFirst: progress.rows == 0, &out)
+      if progress.rows > 0 && out.count - start > bytesMax {
         out.removeLast(out.count - progress.end)
         isCut = true
         break
@@ -321,11 +347,11 @@ private struct ScanPage {
       progress.completed(out)
       isOnRow = range.isDescending ? try cursor.previous() : try cursor.next()
     }
-    if isCut { return end(progress, &out) }
-    guard !cursor.isSpent else { return nil }
+    if isCut { return .rows(cursor: end(progress, &out)) }
+    guard !cursor.isSpent else { return .rows(cursor: nil) }
     let token = beyond.map { ScanCursor($0).encoded(table) }
     if !asLines { close(token, &out) }
-    return token
+    return .rows(cursor: token)
   }
 
   /// Ends the page behind the rows that are complete. Returns where to go on.
@@ -349,9 +375,9 @@ private struct ScanPage {
     return range.upper.withBytes { key.order($0) < 0 }
   }
 
-  private func appendRow(_ cursor: some RowCursor, isFirst: Bool, _ out: inout [UInt8]) throws(PageMissing) {
-    let value = try cursor.value()
-    let key = try cursor.key()
+  private func appendRow(
+    _ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer, isFirst: Bool, _ out: inout [UInt8]
+  ) {
     if !isFirst, !asLines { out.append(UInt8(ascii: ",")) }
     table.appendJSON(
       key: key.rest(StateKey.rowPrefixBytes), row: StoredValue.row(value), columns: columns, to: &out)

@@ -33,12 +33,6 @@ extension FuzzTarget {
   private static func answer(_ request: [UInt8], _ shard: Shard) {
     let (outcome, json) = shard.read(request)
     require(outcome.isSuccess || json.isEmpty, "a refused read prints nothing")
-    var writer = ByteWriter()
-    outcome.encode(into: &writer)
-    do throws(DecodeError) {
-      let again = try decode(writer.bytes) { reader throws(DecodeError) in try ReadOutcome(from: &reader) }
-      require(again == outcome, "an outcome is read as it was written")
-    } catch { fatalError("an outcome of ours cannot be read: \(error.message)") }
   }
 
   private static func readSeeds() -> [[UInt8]] {

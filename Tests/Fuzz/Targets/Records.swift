@@ -27,8 +27,7 @@ extension FuzzTarget {
       }
     case 3: isTheSame(bytes) { (bytes) throws(DecodeError) in try rebuilt(bytes) }
     case 4: reply(bytes)
-    case 5: outcome(bytes)
-    case 6: description(bytes)
+    case 5, 6: description(bytes)
     default: isTheSame(bytes) { (bytes) throws(DecodeError) in try hello(bytes) }
     }
   }
@@ -92,16 +91,6 @@ extension FuzzTarget {
     } catch {}
   }
 
-  private static func outcome(_ bytes: [UInt8]) {
-    do throws(DecodeError) {
-      let outcome = try decode(bytes) { reader throws(DecodeError) in try ReadOutcome(from: &reader) }
-      var writer = ByteWriter()
-      outcome.encode(into: &writer)
-      let again = try decode(writer.bytes) { reader throws(DecodeError) in try ReadOutcome(from: &reader) }
-      require(again == outcome, "an outcome is read as it was written")
-    } catch {}
-  }
-
   private static func description(_ bytes: [UInt8]) {
     do throws(DecodeError) {
       let description = try decode(bytes) { reader throws(DecodeError) in try TableDescription(from: &reader) }
@@ -137,12 +126,10 @@ extension FuzzTarget {
     builder.append([])
     let hello = Hello(
       cluster: Array(1...16), node: NodeID(1), to: NodeID(2), incarnation: Incarnation(3), boot: 4, nonce: 5)
-    var outcome = ByteWriter()
-    ReadOutcome.rows(cursor: utf8("abc")).encode(into: &outcome)
     return [
       [0] + record.encoded(), [1] + boots.encoded().dropLast(4), [2] + founders.encoded(),
       [3] + builder.finish(Timestamp(7)),
-      [5] + outcome.bytes, [7] + hello.encoded(to: NodeID(2)).dropFirst(), [8] + peers.nextWrite.bytes.dropLast(4),
+      [7] + hello.encoded(to: NodeID(2)).dropFirst(), [8] + peers.nextWrite.bytes.dropLast(4),
     ] + replies.map { [4] + $0.encoded() } + SystemTables.all.map { [6] + $0.description.encoded() }
   }
 

@@ -1,0 +1,255 @@
+import Node
+import Primitives
+
+/// Decides when the requests of clients reach the node, so that a heavy client cannot hurt the others.
+///
+/// The size of a response is unknown until the read has run, so every read carries a response limit. A read that would
+/// exceed its limit costs the node almost nothing and comes back with the size it needs. It then waits in a fair queue
+/// until that much memory can be reserved, and runs again:
+///
+///     get ──────────────────────► run ──► response
+///     scan, lookup ─► scan queue ─┘ │▲
+///                         too large ▼│ memory reserved
+///                          large read queue
+///
+/// The limit travels with a forwarded read. The reservations made here therefore also bound what a leader produces for
+/// this node in one turn, and how many response bytes are ahead of Raft's messages on the link between the two.
+/// See Docs/Decisions/0041.
+///
+/// **Invariants.** Each submitted request ends exactly once: `complete` returns true for it, or `cancel`, `expire` or
+/// `close` drops it. A small read never waits for a large one. Only the connections that use more than their share of
+/// a limit are rejected before the limit is exhausted.
+final class AdmissionController {
+  /// What one connection uses.
+  private struct Account {
+    /// Incremented when the connection closes, because the slot is reused.
+    var generation = 0
+    var requests = 0
+    var requestBytes = 0
+    var runningScans = 0
+    var bufferedBytes = 0
+    var isSocketFull = false
+  }
+
+  private struct Ticket {
+    enum State { case queued, running, runningScan, runningLargeRead }
+
+    var slot: Int
+    var generation: Int
+    var requestBytes: Int
+    var state: State
+    /// Kept for reads, which may have to run again.
+    var read: Request?
+  }
+
+  private let limits: AdmissionLimits
+  private let connectionsMax: Int
+  /// Indexed by connection slot.
+  private var accounts: ContiguousArray<Account> = []
+  /// Indexed by the slot of the request's ID in the `PendingTable`.
+  private var tickets: ContiguousArray<Ticket?> = []
+  private var scanQueue = FairQueue<RequestID>()
+  private var largeReadQueue = FairQueue<RequestID>()
+  private var requests = 0
+  private var requestBytes = 0
+  private var reads = 0
+  private var runningScans = 0
+  private var largeReadBytes = 0
+  /// Bytes of responses that clients have not read yet.
+  private(set) var bufferedBytes = 0
+  /// When `expire` has to be called next.
+  private(set) var nextDeadline = Instant.never
+  /// How often a read exceeded its response limit and had to run again.
+  private(set) var deferredReads: UInt64 = 0
+
+  /// Queued requests are checked for expiry at most this often, because the check visits all of them.
+  private static let expiryInterval = Nanoseconds.milliseconds(10)
+
+  init(limits: AdmissionLimits, connectionsMax: Int) {
+    self.limits = limits
+    self.connectionsMax = connectionsMax
+  }
+
+  /// The number of requests that wait in a queue.
+  var queuedCount: Int { scanQueue.count + largeReadQueue.count }
+
+  /// True if unread responses take so much memory that no scan or large read can start on any connection.
+  var isBufferFull: Bool { bufferedBytes + largeReadBytes >= limits.bufferedBytesMax / 4 * 3 }
+
+  // MARK: - Connections
+
+  /// Starts accounting for a new connection.
+  func open(slot: Int) {
+    while accounts.count <= slot { accounts.append(Account()) }
+  }
+
+  /// Records how many response bytes a connection has buffered, and whether its socket accepts no more for now.
+  func setBuffered(_ bytes: Int, isSocketFull: Bool, slot: Int) {
+    bufferedBytes += bytes - accounts[slot].bufferedBytes
+    (accounts[slot].bufferedBytes, accounts[slot].isSocketFull) = (bytes, isSocketFull)
+  }
+
+  /// Ends accounting for a connection and returns its queued requests, which will never run.
+  func close(slot: Int) -> [RequestID] {
+    let dropped = accounts[slot].requests > 0 ? dropQueued { $0.slot == slot } : []
+    bufferedBytes -= accounts[slot].bufferedBytes
+    accounts[slot] = Account(generation: accounts[slot].generation + 1)
+    return dropped
+  }
+
+  // MARK: - Requests
+
+  /// Returns the error for a request of `bytes` bytes that cannot be accepted now, or nil if it can.
+  func rejection(_ kind: RequestKind, bytes: Int = 0, slot: Int) -> Problem? {
+    let account = accounts[slot]
+    guard limits.requests.admits(1, held: account.requests, used: requests, connectionsMax: connectionsMax) else {
+      return .overloaded("too many requests are in progress")
+    }
+    if bytes > limits.smallBytes,
+      !limits.requestBytes.admits(bytes, held: account.requestBytes, used: requestBytes, connectionsMax: connectionsMax)
+    {
+      return .overloaded("too many large requests are in progress")
+    }
+    if kind.isRead, bufferedBytes > limits.bufferedBytesMax, account.bufferedBytes > 0 {
+      return .overloaded("too many responses have not been read by their clients")
+    }
+    return nil
+  }
+
+  /// Accepts a request. Returns it, with its response limit, if it can run now; otherwise `next` returns it later.
+  func submit(_ request: Request, _ kind: RequestKind, slot: Int) -> Request? {
+    var request = request
+    let byteCount = request.operation.byteCount
+    let bytes = byteCount > limits.smallBytes ? byteCount : 0
+    requests += 1
+    requestBytes += bytes
+    accounts[slot].requests += 1
+    accounts[slot].requestBytes += bytes
+    if kind.isRead { reads += 1 }
+    if kind == .read { request.responseBytesMax = firstAttemptBytes(slot: slot) }
+    while tickets.count <= request.id.slot { tickets.append(nil) }
+    tickets[request.id.slot] = Ticket(
+      slot: slot, generation: accounts[slot].generation, requestBytes: bytes, state: kind == .scan ? .queued : .running,
+      read: kind.isRead ? request : nil)
+    guard kind == .scan else { return request }
+    if scanQueue.isEmpty, canStartScan(slot: slot) { return startScan(request.id) }
+    scanQueue.append(request.id, cost: 1, slot: slot)
+    nextDeadline = min(nextDeadline, request.deadline)
+    return nil
+  }
+
+  /// Returns the next queued request that can run, or nil if there is none. Call it until it returns nil after each turn.
+  func next() -> Request? {
+    if !scanQueue.isEmpty, let id = scanQueue.popFirst(where: canStartScan) { return startScan(id) }
+    guard !largeReadQueue.isEmpty, largeReadBytes < limits.largeReadWindowBytes,
+      let id = largeReadQueue.popFirst(where: canBuffer), let read = tickets[id.slot]?.read
+    else { return nil }
+    tickets[id.slot]?.state = .runningLargeRead
+    largeReadBytes += read.responseBytesMax
+    return read
+  }
+
+  /// Takes the node's reply. Returns false if the read was queued to run again, in which case the reply is not for the client.
+  func complete(_ id: RequestID, _ reply: Reply) -> Bool {
+    guard let needed = reply.responseBytesNeeded, var ticket = tickets[id.slot], let read = ticket.read,
+      isOpen(ticket)
+    else {
+      cancel(id)
+      return true
+    }
+    stop(ticket)
+    deferredReads += 1
+    // The limit grows with each attempt, so that even a row that keeps growing is returned in the end.
+    let bytes = max(needed, read.responseBytesMax + read.responseBytesMax / 4)
+    ticket.state = .queued
+    ticket.read?.responseBytesMax = bytes
+    tickets[id.slot] = ticket
+    largeReadQueue.append(id, cost: bytes, slot: ticket.slot)
+    nextDeadline = min(nextDeadline, read.deadline)
+    return false
+  }
+
+  /// Ends a request that is in no queue, and releases what it holds.
+  func cancel(_ id: RequestID) {
+    guard let ticket = tickets[id.slot].take() else { preconditionFailure("a request ends exactly once") }
+    stop(ticket)
+    requests -= 1
+    requestBytes -= ticket.requestBytes
+    if ticket.read != nil { reads -= 1 }
+    guard isOpen(ticket) else { return }
+    accounts[ticket.slot].requests -= 1
+    accounts[ticket.slot].requestBytes -= ticket.requestBytes
+  }
+
+  /// Drops and returns the queued requests whose deadline has passed.
+  func expire(at now: Instant) -> [RequestID] {
+    var earliest = Instant.never
+    let expired = dropQueued { ticket in
+      guard let deadline = ticket.read?.deadline, deadline > now else { return true }
+      earliest = min(earliest, deadline)
+      return false
+    }
+    nextDeadline = max(earliest, now + Self.expiryInterval)
+    return expired
+  }
+
+  // MARK: - Scheduling
+
+  private func isOpen(_ ticket: Ticket) -> Bool { accounts[ticket.slot].generation == ticket.generation }
+
+  /// The nth concurrent read gets 1/n of `firstAttemptBytes`, so the sum of all limits grows only logarithmically.
+  private func firstAttemptBytes(slot: Int) -> Int {
+    guard largeReadQueue.isEmpty, canBuffer(slot: slot) else { return limits.smallBytes }
+    return max(limits.smallBytes, limits.firstAttemptBytes / reads)
+  }
+
+  /// Returns whether a large response may be produced for a connection.
+  ///
+  /// A full socket stops the connection at once. Responses that wait for HTTP/2 flow control may belong to a single
+  /// stalled stream, so they stop the connection only when memory is short.
+  private func canBuffer(slot: Int) -> Bool {
+    let account = accounts[slot]
+    guard account.bufferedBytes > limits.connectionBufferedBytesMax else { return !isBufferFull }
+    return !account.isSocketFull && bufferedBytes + largeReadBytes < limits.bufferedBytesMax / 2
+  }
+
+  private func canStartScan(slot: Int) -> Bool {
+    runningScans < (accounts[slot].runningScans == 0 ? 2 : 1) * limits.scansMax && canBuffer(slot: slot)
+  }
+
+  private func startScan(_ id: RequestID) -> Request {
+    guard var ticket = tickets[id.slot], var read = ticket.read else { preconditionFailure("a scan has a ticket") }
+    runningScans += 1
+    accounts[ticket.slot].runningScans += 1
+    let pageBytes = limits.scanPageBytes
+    read.responseBytesMax = max(pageBytes.lowerBound, pageBytes.upperBound / (runningScans + scanQueue.count))
+    (ticket.state, ticket.read) = (.runningScan, read)
+    tickets[id.slot] = ticket
+    return read
+  }
+
+  /// Releases what a request holds only while it runs.
+  private func stop(_ ticket: Ticket) {
+    switch ticket.state {
+    case .queued, .running: break
+    case .runningScan:
+      runningScans -= 1
+      if isOpen(ticket) { accounts[ticket.slot].runningScans -= 1 }
+    case .runningLargeRead: largeReadBytes -= ticket.read?.responseBytesMax ?? 0
+    }
+  }
+
+  private func dropQueued(where matches: (Ticket) -> Bool) -> [RequestID] {
+    func isDropped(_ id: RequestID) -> Bool { tickets[id.slot].map(matches) ?? false }
+    let dropped = scanQueue.removeAll(where: isDropped) + largeReadQueue.removeAll(where: isDropped)
+    for id in dropped { cancel(id) }
+    return dropped
+  }
+}
+
+extension Problem {
+  /// A 429 that names the limit of this node that was reached.
+  static func overloaded(_ reason: String) -> Problem {
+    Problem(.overloaded, "The node is overloaded: \(reason). Retry after the time given in retry-after.")
+  }
+}
