@@ -17,14 +17,29 @@ components:
     table: {name: table, in: path, required: true, schema: &Name {$ref: "#/components/schemas/Name"}, example: packages}
     key:
       name: key
+      in: query
+      required: true
+      description: >-
+        The primary key as JSON text, as in a request body: `"bash"` with its quotes, `17`, or `["eu",17]` for a composite key.
+        A value of any type may also be given as a JSON string.
+      schema: &jsonKey {type: string, minLength: 1, contentMediaType: application/json}
+      example: '"bash"'
+    pathKey:
+      name: key
       in: path
       required: true
       description: >-
-        The primary key. The values of a composite one are percent-encoded each, and joined by commas that are not; bytes are
-        base64url.
+        The value of a single-column primary key. It cannot be empty, `.` or `..`, and a proxy may misread a `/` in it. The values
+        of a composite key are joined by commas that must not be percent-encoded, which generated clients cannot send. For these
+        keys, use /v1/tables/{table}/row.
       schema: &text {type: string}
       example: bash
-    columns: {name: columns, in: query, description: Names joined by commas; all without it., schema: {type: string, minLength: 1}, example: name}
+    columns:
+      name: columns
+      in: query
+      description: The columns to return, by default all. Repeat the parameter, or join the names by commas.
+      schema: {type: array, minItems: 1, items: {type: string, minLength: 1}}
+      example: [name]
     timeout:
       name: fs-timeout-ms
       in: header
@@ -42,6 +57,11 @@ components:
       schema: {type: string, pattern: '^(linearizable|follower|snapshot=([1-9][0-9]{0,19}|"[1-9][0-9]{0,19}"))$', default: linearizable}
     ifMatch: {name: if-match, in: header, description: Only the row with this etag., schema: {type: string, pattern: '^"[^"]*"$'}}
     ifNoneMatch: {name: if-none-match, in: header, description: Only if there is no row. Not with `if-match`., schema: {type: string, enum: ["*"]}}
+    cachedVersions:
+      name: if-none-match
+      in: header
+      description: "`*` or a comma-separated list of etags, which may be weak. The answer is 304 if one matches the row."
+      schema: *text
     idempotencyKey:
       name: idempotency-key
       in: header
@@ -55,7 +75,7 @@ components:
 
   headers:
     etag: {description: The row's version., required: true, schema: {type: string, pattern: '^"[0-9]+"$'}}
-    location: {description: The path of what was created., required: true, schema: *text}
+    location: {description: The path and query of what was created., required: true, schema: *text}
     replayed: {description: This is the answer to an earlier request with the same idempotency key., schema: {type: string, enum: ["true"]}}
     snapshot: {description: The moment that is shown., schema: &digits {type: string, pattern: "^[0-9]+$"}}
     staleness: {description: How old a follower's answer can be., schema: &count {type: integer, format: int64, minimum: 0}}
@@ -268,6 +288,8 @@ paths:
     delete:
       operationId: dropTable
       summary: Drop a table with its rows
+      parameters:
+        - {name: confirm, in: query, required: true, description: The name of the table again., schema: *Name, example: packages}
       responses: {<<: *errors, "204": &done {description: Done.}, "403": *problem, "404": *problem}
 
   /v1/tables/{table}/rows:
@@ -276,9 +298,23 @@ paths:
       operationId: scan
       summary: Rows in the order of their keys
       parameters:
-        - {name: start, in: query, description: "Inclusive. The first values of a key, or all.", schema: *text}
-        - {name: end, in: query, description: Exclusive., schema: *text}
-        - {name: prefix, in: query, description: "Its last value, if text or bytes, may be cut anywhere.", schema: *text}
+        - name: start_key
+          in: query
+          description: 'Inclusive lower bound. A key or its leading values as JSON text: `"m"`, `["eu"]` or `["eu",17]`.'
+          schema: *jsonKey
+        - {name: end_key, in: query, description: "Exclusive upper bound, written like `start_key`.", schema: *jsonKey}
+        - name: prefix_key
+          in: query
+          description: Written like `start_key`. If its last value is text or bytes, it matches every value that starts with it.
+          schema: *jsonKey
+        - name: start
+          in: query
+          description: >-
+            Like `start_key`, but plain text: the value of a single-column key, or the first value of a composite key if it has
+            no comma. `start`, `end` and `prefix` cannot be combined with the parameters that take JSON.
+          schema: *text
+        - {name: end, in: query, description: "Like `end_key`, but plain text. See `start`.", schema: *text}
+        - {name: prefix, in: query, description: "Like `prefix_key`, but plain text. See `start`.", schema: *text}
         - {name: limit, in: query, description: "Of a page: at most 10000, 1000 without it.", schema: {type: integer, minimum: 1}}
         - {name: order, in: query, schema: {type: string, enum: [asc, desc]}}
         - {name: cursor, in: query, description: That of the page before., schema: *text}
@@ -298,9 +334,9 @@ paths:
             application/json: {schema: {type: object, required: [rows], properties: {rows: {type: array, items: *Row}, cursor: *text}}}
             application/x-ndjson: {}
 
-  /v1/tables/{table}/rows/{key}:
+  /v1/tables/{table}/row:
     parameters: [*table, {$ref: "#/components/parameters/key"}, *timeout, *route]
-    put:
+    put: &putRow
       operationId: putRow
       summary: Create or replace a row
       parameters: &write
@@ -313,24 +349,33 @@ paths:
         <<: &writeErrors {<<: *errors, "403": *problem, "404": *problem, "409": *problem, "412": *problem, "415": *problem, "422": *problem}
         "200": &written {description: Written., headers: {etag: &etag {$ref: "#/components/headers/etag"}, fs-replayed: *replayed}}
         "201": {description: Created., headers: {etag: *etag, location: *location, fs-replayed: *replayed}}
-    get:
+    get: &getRow
       operationId: getRow
       summary: Read a row
-      parameters: [*columns, *read]
+      parameters: [*columns, *read, {$ref: "#/components/parameters/cachedVersions"}]
       responses:
         <<: *readErrors
         "200": {description: The row., headers: {etag: *etag, fs-staleness-ms: *staleness}, content: {application/json: {schema: *Row}}}
-    patch:
+        "304": {description: The row has an etag that `if-none-match` lists., headers: {etag: *etag, fs-staleness-ms: *staleness}}
+    patch: &updateRow
       operationId: updateRow
       summary: Change the named columns of a row
       parameters: *write
       requestBody: *row
       responses: {<<: *writeErrors, "200": *written}
-    delete:
+    delete: &deleteRow
       operationId: deleteRow
       summary: Delete a row
       parameters: *write
       responses: {<<: *writeErrors, "204": {description: Deleted., headers: {fs-replayed: *replayed}}}
+
+  /v1/tables/{table}/rows/{key}:
+    description: A shorthand for /v1/tables/{table}/row with simple keys. Programs that handle arbitrary keys should not use it.
+    parameters: [*table, {$ref: "#/components/parameters/pathKey"}, *timeout, *route]
+    put: {<<: *putRow, operationId: putRowByPath, summary: Create or replace a row that has a simple key}
+    get: {<<: *getRow, operationId: getRowByPath, summary: Read a row that has a simple key}
+    patch: {<<: *updateRow, operationId: updateRowByPath, summary: Change the named columns of a row that has a simple key}
+    delete: {<<: *deleteRow, operationId: deleteRowByPath, summary: Delete a row that has a simple key}
 
   /v1/lookup:
     parameters: *common

@@ -98,7 +98,8 @@ struct TableMaker: Sendable {
       for batch in 0..<Self.batches { try post(client, "/v1/batch", Self.batch(name, batch), crew, &tally) }
       let lines = try send(client, Self.scan(name), crew, &tally).map { $0.body.count { $0 == UInt8(ascii: "\n") } }
       tally.expect(lines ?? 400 == Self.batches * Self.batchRows, "\(name) has \(lines ?? 0) rows")
-      let dropped = try send(client, ClientRequest(.delete, "/v1/tables/\(name)", mayRepeat: true), crew, &tally)
+      let dropped = try send(
+        client, ClientRequest(.delete, "/v1/tables/\(name)?confirm=\(name)", mayRepeat: true), crew, &tally)
       tally.expect(dropped?.isSuccess ?? true, "dropping \(name) was answered with \(dropped?.status ?? 0)")
       crew.pause(.milliseconds(500))
     }

@@ -27,4 +27,4 @@ fs PATCH tables/planets/rows/mars -H "if-match: $etag" --json '{"moons":3}' 2>/d
 
 fs GET tables/planets/rows -H 'accept: application/x-ndjson'
 
-fs DELETE tables/planets
+fs DELETE 'tables/planets?confirm=planets'

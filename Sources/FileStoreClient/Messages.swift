@@ -37,7 +37,7 @@ package struct ClientRequest: Sendable {
   package var endpoint: Int?
   /// The table by whose shards the client is to find the leader; nil: any node, which forwards.
   package var table: String?
-  /// Of a batch or a lookup, whose path has no key.
+  /// The key to route by if the path has none: of a batch, a lookup or `…/row?key=`.
   var firstKey: (any FileStoreKey)?
   /// For a write of rows: it carries an idempotency key, so it is sent again whatever `mayRepeat` says.
   package var takesEffectOnce = false

@@ -367,7 +367,7 @@ extension Node {
     }
     var reply = Reply(status: UInt16(row.status), etag: row.etag)
     if case .created = row, case .put(let path, _, _) = operation {
-      reply.location = Array((URLText.tablePath(path.table) + "/rows/").utf8) + path.key
+      reply.location = URLText.rowTarget(table: path.table, pathKey: path.key)
     }
     return reply
   }

@@ -46,6 +46,7 @@ extension ScanQuery {
       var parameters = ScanParameters()
       (parameters.start, parameters.end, parameters.prefix, parameters.limit) = (part(0), part(1), part(2), part(3))
       (parameters.order, parameters.columns, parameters.cursor, parameters.asLines) = (part(4), part(5), part(6), lines)
+      parameters.hasTextBounds = hasTextBounds
       return try body(parameters)
     }
   }

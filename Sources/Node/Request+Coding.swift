@@ -266,6 +266,7 @@ extension ScanQuery {
     writer.writeSized(table)
     for part in [start, end, prefix, limit, order, columns, cursor] { writer.writeOptional(part) }
     writer.write(lines)
+    writer.write(hasTextBounds)
   }
   init(from reader: inout ByteReader) throws(DecodeError) {
     self.init(table: try reader.readText(limit: PeerLimits.textBytesMax))
@@ -277,6 +278,7 @@ extension ScanQuery {
     columns = try reader.readOptionalBytes()
     cursor = try reader.readOptionalBytes()
     lines = try reader.readFlag()
+    hasTextBounds = try reader.readFlag()
   }
 }
 

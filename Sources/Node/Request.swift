@@ -9,7 +9,7 @@ package struct RequestID: Hashable, Sendable {
   package init(_ rawValue: UInt64) { self.rawValue = rawValue }
 }
 
-/// A row as a path names it: the table's name and the percent-encoded key, both as they came.
+/// A row: the name of its table, and its key as a path key (see `URLText`).
 package struct RowPath: Equatable, Sendable {
   package var table: String
   package var key: [UInt8]
@@ -19,7 +19,7 @@ package struct RowPath: Equatable, Sendable {
   }
 }
 
-/// The parameters of a scan as they stand in the URL, still percent-encoded.
+/// The parameters of a scan, not yet checked against the table. `ScanParameters` describes their forms.
 package struct ScanQuery: Equatable, Sendable {
   package var table: String
   package var start: [UInt8]?
@@ -31,6 +31,8 @@ package struct ScanQuery: Equatable, Sendable {
   package var cursor: [UInt8]?
   /// One row a line instead of an object with an array: what a stream of pages is made of.
   package var lines = false
+  /// See `ScanParameters.hasTextBounds`.
+  package var hasTextBounds = false
   package init(table: String) { self.table = table }
 }
 

@@ -26,6 +26,23 @@ import Testing
       ], primaryKey: ["flag", "number", "price", "name", "blob", "time", "id"])
   }
 
+  @Test func keysThatAPathCannotCarryAreAddressed() async throws {
+    try await withCluster { _, client in
+      let name = "Odd + name/\u{E9}"
+      try await client.create(
+        .init(name, columns: [.init("the key", .text), .init("count", .int64)], primaryKey: ["the key"]))
+      let table = client.store.table(name, of: CounterRow.self)
+      let keys = ["", ".", "..", "a/../b", "b", "x,1 +"]
+      for (count, key) in keys.enumerated() { try await table.put(key, CounterRow(count: count)) }
+      #expect(try await table.scan(prefix: "x,1 +").page().rows == [CounterRow(count: 5)])
+      for (count, key) in keys.enumerated() {
+        #expect(try await table.get(key, columns: ["count"])?.row.count == count)
+        #expect(try await table.delete(key))
+      }
+      try await client.store.dropTable(name)
+    }
+  }
+
   @Test func everyTypeComesBackAsValueAndIsFoundAsKey() async throws {
     try await withCluster { _, client in
       try await client.create(Everything.schema)

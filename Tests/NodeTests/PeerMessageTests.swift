@@ -55,6 +55,7 @@ enum PeerSamples {
     query.limit = Array("10".utf8)
     query.cursor = [9, 9]
     query.lines = true
+    query.hasTextBounds = true
     return query
   }
 
@@ -264,7 +265,7 @@ private func encoded(_ messages: [PeerMessage]) -> [UInt8] {
 
   /// Those of every kind that stand in no other test: any byte that changes changes this.
   @Test func allSamplesHaveTheirGoldenChecksum() {
-    #expect(crc32c(encoded(PeerSamples.all)) == 0xDE7E_DCF5)
+    #expect(crc32c(encoded(PeerSamples.all)) == 0x037B_4EDD)
   }
 
   @Test func aTruncatedPayloadIsRefusedAtEveryLength() {

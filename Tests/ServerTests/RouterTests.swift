@@ -24,17 +24,67 @@ import Transport
     #expect(refusal(.get, "/v1/tables/t/rows/a/b") == .notFound)
   }
 
-  @Test func anEmptyKeyIsAKey() {
-    #expect(route(.get, "/v1/tables/t/rows/") == .operation(.get(path("t", ""), columns: nil)))
+  @Test func keysThatNormalizationRemovesAreRejectedInAPath() {
+    for key in ["", ".", "..", "%2E", "%2e%2E", ".%2e"] {
+      for method in [HTTPMethod.get, .put, .patch, .delete] {
+        #expect(refusal(method, "/v1/tables/t/rows/" + key) == .invalidKey, "\(key)")
+      }
+    }
+    for key in ["...", ".a", "a.", ".,", "%252E", "%2"] {
+      #expect(refusal(.get, "/v1/tables/t/rows/" + key) == nil, "\(key)")
+    }
   }
 
-  @Test func aScanTakesItsParametersAsTheyCame() {
+  @Test func aKeyInTheQueryIsJSON() {
+    let keys = [
+      "%22%22": "", "%22..%22": "..", "%22a+b%2B%22": "a%20b%2B", "-7": "-7",
+      "%5B%22x%2Cy%22%2C+1,true%5D": "x%2Cy,1,true",
+    ]
+    for (json, key) in keys {
+      #expect(route(.delete, "/v1/tables/t/row?key=" + json) == .operation(.delete(path("t", key), .none)))
+    }
+    #expect(
+      route(.get, "/v1/tables/t/row?columns=a+b&key=1&columns=c%2Cd")
+        == .operation(.get(path("t", "1"), columns: Array("a b,c%2Cd".utf8))))
+    for query in ["", "?key=", "?key=bash", "?key=null", "?key=[]", "?key=[[1]]", "?key={}", "?key=%22%ff%22"] {
+      #expect(refusal(.delete, "/v1/tables/t/row" + query) == .invalidKey, "\(query)")
+    }
+    for query in ["?key=1&key=2", "?key=1&columns=a", "?key=%2"] {
+      #expect(refusal(.delete, "/v1/tables/t/row" + query) == .invalidArgument, "\(query)")
+    }
+    #expect(refusal(.post, "/v1/tables/t/row?key=1") == .methodNotAllowed)
+  }
+
+  @Test func droppingATableNeedsItsNameAsConfirmation() {
+    #expect(route(.delete, "/v1/tables/a+b%20c?confirm=a%2Bb+c") == .operation(.dropTable("a+b c")))
+    for target in ["t", "t?confirm", "t?confirm=true", "t?confirm=T", "t?confirm=t&x=1", "%C3%A9?confirm=e%CC%81"] {
+      #expect(refusal(.delete, "/v1/tables/" + target) == .invalidArgument, "\(target)")
+    }
+  }
+
+  @Test func entityTagListsUseWeakComparison() {
+    func matches(_ header: String) -> Bool? {
+      Array(header.utf8).withUnsafeBytes { EntityTagList($0)?.matches(Timestamp(12)) }
+    }
+    for header in ["*", #""12""#, #"W/"12""#, #""1", W/"12""#, #", "a,b" ,,"12","#] {
+      #expect(matches(header) == true, "\(header)")
+    }
+    for header in ["", #""1""#, #""012""#, #""1,12""#, #""*""#, #""""#] {
+      #expect(matches(header) == false, "\(header)")
+    }
+    for header in ["12", #""12"#, #"w/"12""#, "W/", #""1" "12""#, #"*, "12""#] {
+      #expect(matches(header) == nil, "\(header)")
+    }
+  }
+
+  @Test func scanParametersAreFormDecoded() {
     var query = ScanQuery(table: "t")
-    query.start = Array("a%2C".utf8)
+    (query.start, query.hasTextBounds) = (Array("a%2C b%2B".utf8), true)
     query.limit = Array("5".utf8)
     query.order = Array("desc".utf8)
-    #expect(route(.get, "/v1/tables/t/rows?start=a%2C&limit=5&order=desc") == .operation(.scan(query)))
+    #expect(route(.get, "/v1/tables/t/rows?start=a%2C+b%2B&limit=%35&%6Frder=desc") == .operation(.scan(query)))
     #expect(refusal(.get, "/v1/tables/t/rows?limit=5&limit=6") == .invalidArgument)
+    #expect(refusal(.get, "/v1/tables/t/rows?start=a&end_key=1") == .invalidArgument)
     #expect(refusal(.get, "/v1/tables/t/rows?first=5") == .invalidArgument)
   }
 
@@ -189,7 +239,7 @@ import Transport
     #expect(refusal(.post, "/v1/batch", [.contentType: "application/x-www-form-urlencode"]) == .unsupportedType)
     #expect(refusal(.get, "/v1/tables/t/rows/a", [:]) == nil)
     #expect(refusal(.get, "/v1/tables/t/rows/a") == nil)
-    #expect(refusal(.delete, "/v1/tables/t", body: "{}") == .invalidArgument)
+    #expect(refusal(.delete, "/v1/tables/t?confirm=t", body: "{}") == .invalidArgument)
   }
 
   @Test func probesNeedNoVersionInTheirPath() {

@@ -78,9 +78,9 @@ class A1_Tables(Case):
         self.assertEqual(self.expect(409, "table-exists", "POST", "/v1/tables", taken, node=2).json["table"], "z")
         self.assertIn("z", [one["name"] for one in self.ask("GET", "/v1/tables", node=2).json["tables"]])
         self.assertEqual(self.ask("GET", "/v1/tables/z", node=3).json["primary_key"], ["k"])
-        self.assertEqual(self.ask("DELETE", "/v1/tables/z", node=2).status, 204)
+        self.assertEqual(self.ask("DELETE", "/v1/tables/z?confirm=z", node=2).status, 204)
         self.expect(404, "table-not-found", "GET", "/v1/tables/z")
-        self.expect(404, "table-not-found", "DELETE", "/v1/tables/z")
+        self.expect(404, "table-not-found", "DELETE", "/v1/tables/z?confirm=z")
 
     def test_each_table_has_a_shard_of_its_own(self):
         table = {"columns": [{"name": "k", "type": "text"}, {"name": "v", "type": "int64"}], "primary_key": ["k"]}
@@ -110,7 +110,7 @@ class A1_Tables(Case):
         self.assertEqual((refused.json["operation"], refused.json["table"]), (1, "two"))
         self.expect(404, "row-not-found", "GET", "/v1/tables/one/rows/b")
         for name in ("one", "two"):
-            self.assertEqual(self.ask("DELETE", f"/v1/tables/{name}").status, 204)
+            self.assertEqual(self.ask("DELETE", f"/v1/tables/{name}?confirm={name}").status, 204)
 
     def test_a_table_that_is_made_anew_is_another_one(self):
         table = {"name": "again", "columns": [{"name": "k", "type": "text"}], "primary_key": ["k"]}
@@ -122,7 +122,7 @@ class A1_Tables(Case):
             answer = self.ask("PUT", "/v1/tables/again/rows/a", {}, node=node % 3 + 1)
             self.assertEqual(answer.status, 201)
             etags.append(int(answer.headers["etag"].strip('"')))
-            self.assertEqual(self.ask("DELETE", "/v1/tables/again", node=node).status, 204)
+            self.assertEqual(self.ask("DELETE", "/v1/tables/again?confirm=again", node=node).status, 204)
             self.expect(404, "table-not-found", "PUT", "/v1/tables/again/rows/a", {}, node=node % 3 + 1)
         self.assertEqual(etags, sorted(set(etags)))
 
@@ -132,7 +132,7 @@ class A1_Tables(Case):
 
         def work(number):
             for step, status in (("POST", 201), ("PUT", 201), ("GET", 200), ("DELETE", 204)):
-                path = f"/v1/tables/m{number}" + ("/rows/a" if step in ("PUT", "GET") else "")
+                path = f"/v1/tables/m{number}" + ("/rows/a" if step in ("PUT", "GET") else f"?confirm=m{number}")
                 body = {"name": f"m{number}", **table} if step == "POST" else {} if step == "PUT" else None
                 answer = self.ask(step, "/v1/tables" if step == "POST" else path, body, node=number % 3 + 1)
                 if answer.status != status:
@@ -175,7 +175,7 @@ class A1_Tables(Case):
             target = f"n{cluster.follower('watched')}"
             self.assertEqual(self.ask("POST", f"/v1/shards/{shard['id']}/leader", {"to": target}).status, 204)
             self.assertIn(target, (one[0]["leader"] for one in lists))
-            self.ask("DELETE", "/v1/tables/watched")
+            self.ask("DELETE", "/v1/tables/watched?confirm=watched")
             self.assertIn([], lists)
             self.ask("POST", "/v1/revocations", {"kind": "token", "serial": "77a7"})
             self.assertEqual(watch.wait(), 0)
@@ -244,7 +244,7 @@ class A1_Tables(Case):
         refused = self.expect(403, "forbidden", "POST", "/v1/batch", {"operations": [
             {"op": "put", "table": "t", "key": "beside", "row": {"r": 1}}, {"op": "delete", "table": "fs_tables", "key": "t"}]})
         self.assertEqual((refused.json["operation"], refused.json["table"], refused.json["retry"]), (1, "fs_tables", "never"))
-        self.expect(403, "forbidden", "DELETE", "/v1/tables/fs_tables")
+        self.expect(403, "forbidden", "DELETE", "/v1/tables/fs_tables?confirm=fs_tables")
         self.assertEqual(self.ask("GET", path).json, row)
         self.expect(404, "row-not-found", "GET", "/v1/tables/t/rows/beside")
 

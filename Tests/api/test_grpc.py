@@ -150,6 +150,14 @@ class G1_Rows(Case):
             pages = self.rows.Scan(fs.ScanRequest(table="keys", prefix=fs.Key(values=whole.values[:5])))
             self.assertEqual([one for page in pages for one in page.rows], [row(**contents)])
 
+    def test_keys_that_a_path_cannot_carry(self):
+        for text in ("", ".", "..", "a+b,c d"):
+            self.rows.Put(write(text, text=text))
+            self.assertEqual(self.rows.Get(get(text, columns=["text"])).row, row(text=text))
+            pages = self.rows.Scan(fs.ScanRequest(table="t", start=key(text), limit=1, columns=["text"]))
+            self.assertEqual([one for page in pages for one in page.rows], [row(text=text)])
+            self.rows.Delete(fs.DeleteRequest(table="t", key=key(text)))
+
     def test_names_are_compared_by_bytes(self):
         table, columns = 'Odd "name"/+', {"caf\u00e9": "int64", "cafe\u0301": "text", "a,b c": "bool"}
         self.tables.Create(described(table, **columns))

@@ -38,7 +38,7 @@ class S1_Shards(unittest.TestCase):
 
     def setUp(self):
         self.expect(201, "POST", "/v1/tables", TABLE)
-        self.addCleanup(self.expect, 204, "DELETE", "/v1/tables/t")
+        self.addCleanup(self.expect, 204, "DELETE", "/v1/tables/t?confirm=t")
         self.expect(200, "POST", "/v1/batch", puts(ROWS))
 
     def tearDown(self):
@@ -246,14 +246,14 @@ class S1_Shards(unittest.TestCase):
 
     def test_import_creates_a_table_that_splits_itself(self):
         self.fscluster("import", "grows", self.file(ROWS), "--create", "--key", "k", "--auto-split")
-        self.addCleanup(self.expect, 204, "DELETE", "/v1/tables/grows")
+        self.addCleanup(self.expect, 204, "DELETE", "/v1/tables/grows?confirm=grows")
         self.assertIs(self.get("/v1/tables/grows")["auto_split"], True)
         self.assertNotIn("auto_split", self.get("/v1/tables/t"))
 
     def test_a_drop_takes_all_shards(self):
         self.split(20, 50)
         ids = set(self.ids())
-        self.expect(204, "DELETE", "/v1/tables/t")
+        self.expect(204, "DELETE", "/v1/tables/t?confirm=t")
         for node in NODES:
             self.expect(404, "GET", f"{PATH}/80", node=node, code="table-not-found")
         self.cluster.wait(lambda: all(ids.isdisjoint(shards) for shards in self.cluster.replicas(1).values()), "the replicas are gone")
@@ -291,7 +291,7 @@ class S1_Shards(unittest.TestCase):
         self.assertEqual(self.ids(), [first])
 
     def test_the_only_replica_is_moved(self):
-        self.expect(204, "DELETE", "/v1/tables/t")
+        self.expect(204, "DELETE", "/v1/tables/t?confirm=t")
         self.expect(201, "POST", "/v1/tables", {**TABLE, "replicas": 1})
         self.expect(200, "POST", "/v1/batch", puts(ROWS))
 

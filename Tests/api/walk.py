@@ -8,7 +8,8 @@ import requests
 import schemathesis
 from schemathesis.specs.openapi import checks
 
-ORDER = """createTable listTables getTable changeTable putRow updateRow getRow scan lookup batch deleteRow keepSnapshot listSnapshots
+ORDER = """createTable listTables getTable changeTable putRow updateRow getRow scan lookup batch deleteRow
+putRowByPath updateRowByPath getRowByPath deleteRowByPath keepSnapshot listSnapshots
 releaseSnapshot transferLeadership listShards splitShard mergeShard moveShard dropTable drainNode listJobs getJob cancelJob listEvents
 getCluster recordNode changeMembers listNodes cancelChange forgetNode revoke enrol getJoin certify enter listJobsWhileJoining
 planRecovery recover injectFaults describeAPI alive ready metrics""".split()
@@ -25,15 +26,17 @@ schema = schemathesis.openapi.from_dict(description)
 schema.validate()
 operations = {
     one["operationId"]: (path, method, one)
-    for path, methods in description["paths"].items() for method, one in methods.items() if method != "parameters"}
+    for path, methods in description["paths"].items() for method, one in methods.items() if method not in ("parameters", "description")}
 assert sorted(operations) == sorted(ORDER), "each operation has its place in the order"
 segments = {"table": "packages", "key": "bash", "shard": 1}
+QUERIES = dict.fromkeys(("putRow", "updateRow", "getRow", "deleteRow"), {"key": '"bash"'}) | {"dropTable": {"confirm": "packages"}}
 
 for name in ORDER:
     path, method, operation = operations[name]
     segments["node"] = "n3" if name == "drainNode" else "n4"
     body = {"body": operation["requestBody"]["content"]["application/json"]["example"]} if "requestBody" in operation else {}
-    case = schema[path][method].Case(path_parameters={key: text for key, text in segments.items() if f"{{{key}}}" in path}, **body)
+    case = schema[path][method].Case(
+        path_parameters={key: text for key, text in segments.items() if f"{{{key}}}" in path}, query=QUERIES.get(name, {}), **body)
     for _ in range(100):
         answer = case.call_and_validate(base_url=url, headers=headers, checks=CHECKS)
         if "retry-after" not in answer.headers:

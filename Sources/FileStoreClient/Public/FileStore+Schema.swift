@@ -58,7 +58,7 @@ extension FileStore {
   }
 
   public func dropTable(_ name: String) async throws(FileStoreError) {
-    _ = try await send("dropTable", ClientRequest(.delete, "/v1/tables/" + name.percentEncoded))
+    _ = try await send("dropTable", ClientRequest(.delete, URLText.dropTarget(name)))
   }
 
   public func schema(of table: String) async throws(FileStoreError) -> Schema {

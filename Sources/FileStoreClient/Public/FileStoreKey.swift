@@ -1,4 +1,5 @@
 import Foundation
+import Tables
 import Transport
 
 /// A primary key: a value of a key column's type, a ``FileStore/Key`` of several, or a type of the application that makes one.
@@ -20,6 +21,9 @@ extension FileStore {
     public var fileStoreKey: Key { self }
 
     var inPath: String { parts.map(\.text.percentEncoded).joined(separator: ",") }
+    var inQuery: String {
+      String(decoding: JSONValue.array(parts.map { .string($0.text) }).bytes, as: UTF8.self).percentEncoded
+    }
     var inBody: AnyValue { parts.count == 1 ? parts[0].value : AnyValue(value: parts.map(\.value)) }
   }
 

@@ -8,8 +8,8 @@ extension FileStore.Table {
     descending: Bool = false, columns: [String]? = nil, pageRows: Int = 1000
   ) -> Scan {
     var path = "\(rowsPath)?limit=\(pageRows)"
-    for (name, key) in [("start", start), ("end", end), ("prefix", prefix)] {
-      if let key { path += "&\(name)=\(key.fileStoreKey.inPath)" }
+    for (name, key) in [("start_key", start), ("end_key", end), ("prefix_key", prefix)] {
+      if let key { path += "&\(name)=\(key.fileStoreKey.inQuery)" }
     }
     if descending { path += "&order=desc" }
     if let columns { path += "&columns=" + Self.list(columns) }

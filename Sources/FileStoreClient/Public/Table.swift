@@ -1,3 +1,5 @@
+import Tables
+
 // Rows, one at a time and by their keys.
 
 extension FileStore {
@@ -38,9 +40,12 @@ extension FileStore.Table {
   public func get(
     _ key: some FileStoreKey, columns: [String]? = nil
   ) async throws(FileStoreError) -> (row: Row, version: FileStore.Version)? {
-    let query = columns.map { "?columns=" + Self.list($0) } ?? ""
+    var request = rowRequest(.get, key)
+    if let columns {
+      request.path += (request.path.utf8.contains(UInt8(ascii: "?")) ? "&" : "?") + "columns=" + Self.list(columns)
+    }
     do throws(FileStoreError) {
-      let response = try await send("get", ClientRequest(.get, path(key) + query))
+      let response = try await send("get", request)
       guard let etag = response.etag else { throw .coding("the answer has no etag") }
       return (try RowCoding.decode(Row.self, response.body), FileStore.Version(etag: etag))
     } catch {
@@ -55,7 +60,7 @@ extension FileStore.Table {
   public func put(
     _ key: some FileStoreKey, _ row: Row, if condition: FileStore.Condition? = nil
   ) async throws(FileStoreError) -> FileStore.Version {
-    let request = ClientRequest(.put, path(key), body: try RowCoding.encode(row))
+    let request = rowRequest(.put, key, body: try RowCoding.encode(row))
     return try await send("put", request, if: condition).writtenVersion()
   }
 
@@ -64,7 +69,7 @@ extension FileStore.Table {
   public func patch(
     _ key: some FileStoreKey, _ changes: FileStore.Changes, if condition: FileStore.Condition? = nil
   ) async throws(FileStoreError) -> FileStore.Version {
-    let request = ClientRequest(.patch, path(key), body: try RowCoding.encode(changes.mapValues(AnyValue.init)))
+    let request = rowRequest(.patch, key, body: try RowCoding.encode(changes.mapValues(AnyValue.init)))
     return try await send("patch", request, if: condition).writtenVersion()
   }
 
@@ -73,7 +78,7 @@ extension FileStore.Table {
   public func delete(
     _ key: some FileStoreKey, if condition: FileStore.Condition? = nil
   ) async throws(FileStoreError) -> Bool {
-    do { _ = try await send("delete", ClientRequest(.delete, path(key)), if: condition) } catch {
+    do { _ = try await send("delete", rowRequest(.delete, key), if: condition) } catch {
       guard error.problem?.code == "row-not-found" else { throw error }
       return false
     }
@@ -83,8 +88,16 @@ extension FileStore.Table {
   // MARK: requests
 
   var rowsPath: String { "/v1/tables/\(name.percentEncoded)/rows" }
-  private func path(_ key: some FileStoreKey) -> String { rowsPath + "/" + key.fileStoreKey.inPath }
   static func list(_ columns: [String]) -> String { columns.map(\.percentEncoded).joined(separator: ",") }
+
+  private func rowRequest(_ method: ClientRequest.Method, _ key: some FileStoreKey, body: [UInt8] = []) -> ClientRequest
+  {
+    let key = key.fileStoreKey
+    let target = URLText.rowTarget(table: name, pathKey: Array(key.inPath.utf8))
+    var request = ClientRequest(method, String(decoding: target, as: UTF8.self), body: body)
+    if target.contains(UInt8(ascii: "?")) { request.firstKey = key }
+    return request
+  }
 
   func send(
     _ operation: String, _ request: ClientRequest, if condition: FileStore.Condition? = nil

@@ -166,8 +166,8 @@ extension Clients {
     session.dropBody(handle)
     let id = pending.insert(
       PendingRequest(
-        connection: connection.number, slot: Int32(connection.slot), kind: kind, isStream: false, stream: handle,
-        startedAt: startedAt))
+        connection: connection.number, slot: Int32(connection.slot), kind: kind, isStream: false,
+        isConditionalRead: kind == .read && head.ifNoneMatch != nil, stream: handle, startedAt: startedAt))
     ask(
       Request(id: id, deadline: now + .milliseconds(milliseconds), operation: operation, isDirect: head.route != nil),
       kind, slot: connection.slot)
@@ -218,6 +218,10 @@ extension Clients {
     else { return }
     if request.isStream {
       pageCame(reply, request.stream, connection, session)
+    } else if request.isConditionalRead {
+      answer(
+        reply.evaluating(ifNoneMatch: session.request(request.stream)?.header(.ifNoneMatch)), to: request.stream,
+        session)
     } else if !connection.hasCalled || !answerCall(reply, request.stream, connection, session) {
       answer(reply, to: request.stream, session)
     }

@@ -101,6 +101,8 @@ struct PendingRequest {
   var slot: Int32
   var kind: RequestKind
   var isStream: Bool
+  /// A read of one row with `if-none-match`.
+  var isConditionalRead = false
   var stream: StreamHandle
   var startedAt: Instant
 }

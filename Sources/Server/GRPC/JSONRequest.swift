@@ -17,7 +17,7 @@ struct JSONRequest {
 
   init(_ call: CallMethod, _ message: ProtoMessage, _ types: RowTypes) throws(Problem) {
     switch call {
-    case .get: target = try Self.rowPath(message, types) + Self.query(Self.columns(message))
+    case .get: target = try Self.rowTarget(message, types, Self.columns(message))
     case .put: try write(.put, message, types)
     case .update: try write(.patch, message, types)
     case .delete: try write(.delete, message, types)
@@ -27,7 +27,7 @@ struct JSONRequest {
     case .createTable: post("/v1/tables", try Self.table(message))
     case .getTable: target = try Self.tablePath(message)
     case .listTables: target = "/v1/tables"
-    case .dropTable: (method, target) = (.delete, try Self.tablePath(message))
+    case .dropTable: (method, target) = (.delete, URLText.dropTarget(try message.string(1)))
     case .status: target = "/v1/cluster"
     case .nodes: target = "/v1/nodes"
     case .shards: target = "/v1/shards" + Self.query(Self.parameter("table", try message.string(1)))
@@ -39,7 +39,7 @@ struct JSONRequest {
     case .events: target = "/v1/events"
     case .getJob: target = "/v1/jobs/\(try message.unsigned(1))"
     case .cancelJob: (method, target) = (.delete, "/v1/jobs/\(try message.unsigned(1))")
-    case .drain: post("/v1/nodes/\(percentEncoded(try message.string(1).utf8))/drain", [])
+    case .drain: post("/v1/nodes/\(URLText.encoded(try message.string(1)))/drain", [])
     }
     guard target.utf8.count <= Self.targetBytesMax else {
       throw Problem(.tooLarge, "Keys, columns and cursor have at most \(Self.targetBytesMax) bytes, percent-encoded.")
@@ -76,7 +76,7 @@ struct JSONRequest {
   private mutating func post(_ path: String, _ json: [UInt8]) { (method, target, body) = (.post, path, json) }
 
   private mutating func write(_ verb: HTTPMethod, _ message: ProtoMessage, _ types: RowTypes) throws(Problem) {
-    (method, target, condition) = (verb, try Self.rowPath(message, types), try Self.condition(message))
+    (method, target, condition) = (verb, try Self.rowTarget(message, types), try Self.condition(message))
     if verb != .delete {
       body = try types.json(row: message.message(3, known: 1))
     } else if message.has(3) {
@@ -92,11 +92,23 @@ struct JSONRequest {
   // MARK: - Targets
 
   private static func tablePath(_ message: ProtoMessage) throws(Problem) -> String {
-    "/v1/tables/" + percentEncoded(try message.string(1).utf8)
+    URLText.tablePath(try message.string(1))
   }
 
-  private static func rowPath(_ message: ProtoMessage, _ types: RowTypes) throws(Problem) -> String {
-    try tablePath(message) + "/rows/" + types.path(key: message.message(2, known: 1))
+  /// No proxy sees this target, so it uses the shorter path form wherever the router accepts that.
+  private static func rowTarget(
+    _ message: ProtoMessage, _ types: RowTypes, _ parameters: [String] = []
+  ) throws(Problem) -> String {
+    let key = try message.message(2, known: 1)
+    let path = try types.path(key: key)
+    guard Array(path.utf8).withUnsafeBytes(URLText.isEmptyOrDotSegment) else {
+      return try tablePath(message) + "/rows/" + path + query(parameters)
+    }
+    return try tablePath(message) + "/row" + query(parameter("key", json: types.json(key: key)) + parameters)
+  }
+
+  private static func parameter(_ name: String, json: [UInt8]) -> [String] {
+    parameter(name, String(decoding: json, as: UTF8.self))
   }
 
   private static func query(_ parameters: [String]) -> String {
@@ -104,19 +116,19 @@ struct JSONRequest {
   }
 
   private static func parameter(_ name: String, _ text: String) -> [String] {
-    text.isEmpty ? [] : ["\(name)=\(percentEncoded(text.utf8))"]
+    text.isEmpty ? [] : ["\(name)=\(URLText.encoded(text))"]
   }
 
   private static func columns(_ message: ProtoMessage) throws(Problem) -> [String] {
-    let names = try message.strings(3).map { percentEncoded($0.utf8) }
+    let names = try message.strings(3).map { URLText.encoded($0) }
     return names.isEmpty ? [] : ["columns=" + names.joined(separator: ",")]
   }
 
   private static func scan(_ message: ProtoMessage, _ types: RowTypes) throws(Problem) -> [String] {
     var parameters = try columns(message) + parameter("cursor", message.string(8, bytesMax: targetBytesMax))
-    for (field, name) in [(2, "start"), (4, "end"), (5, "prefix")] {
+    for (field, name) in [(2, "start_key"), (4, "end_key"), (5, "prefix_key")] {
       let key = try message.message(field, known: 1)
-      if key.has(1) { parameters.append("\(name)=\(try types.path(key: key))") }
+      if key.has(1) { parameters += parameter(name, json: try types.json(key: key)) }
     }
     // A query has 18 digits at most, and no table that many rows.
     if case let limit = try message.unsigned(6), limit > 0 { parameters.append("limit=\(min(limit, 1 << 59))") }

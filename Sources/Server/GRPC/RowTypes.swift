@@ -50,7 +50,7 @@ struct RowTypes: Equatable {
     return key.count == 1 ? values[0] : [UInt8(ascii: "[")] + values.joined(separator: ",".utf8) + "]".utf8
   }
 
-  /// As it stands in a path or a query.
+  /// The key in the path form.
   func path(key message: ProtoMessage) throws(Problem) -> String {
     try components(message).map { type, json in
       json.withUnsafeBytes { text in

@@ -3,7 +3,7 @@ import Primitives
 import Tables
 import Transport
 
-// Headers and parameters: read strictly. What is known and not built is refused as such, what is not known as wrong.
+// Headers: read strictly. What is known and not built is refused as such, what is not known as wrong.
 
 extension Router {
   /// Deadline of a request that names none, and the longest, in milliseconds.
@@ -119,7 +119,7 @@ extension Router {
     case (.some(let tag), nil): return .ifMatch(try version(tag))
     case (nil, .some(let tag)):
       guard tag.equals("*") else {
-        throw Problem(.invalidArgument, "`if-none-match` takes `*` only: the row must not exist.")
+        throw Problem(.invalidArgument, "`if-none-match` on a write takes only `*`: the row must not exist.")
       }
       return .ifNoneMatch
     }
@@ -143,7 +143,17 @@ extension Router {
 
   static func noCondition(_ head: RequestHead) -> Problem? {
     guard head.ifMatch != nil || head.ifNoneMatch != nil else { return nil }
-    return Problem(.invalidArgument, "`if-match` and `if-none-match` belong to PUT, PATCH and DELETE of one row.")
+    return Problem(.invalidArgument, "`if-match` and `if-none-match` apply only to calls about one row.")
+  }
+
+  /// Validates the conditions of a GET or HEAD of a row. `if-none-match` is evaluated when the row has been read.
+  static func checkReadCondition(_ head: RequestHead) -> Problem? {
+    guard head.ifMatch == nil else {
+      return Problem(
+        .invalidArgument, "`if-match` applies only to PUT, PATCH and DELETE. A read takes `if-none-match`.")
+    }
+    guard let value = head.ifNoneMatch, EntityTagList(value) == nil else { return nil }
+    return Problem(.invalidArgument, "`if-none-match` takes `*` or a comma-separated list of etags with their quotes.")
   }
 
   // MARK: - Bodies
@@ -165,101 +175,4 @@ extension Router {
     guard !isJSON else { return nil }
     return Problem(.unsupportedType, "Send JSON with `content-type: application/json`, not `\(type.text)`.")
   }
-
-  // MARK: - Queries
-
-  static func noQuery(_ target: Target) -> Problem? {
-    target.hasQuery ? Problem(.invalidArgument, "This call takes no parameters behind `?`.") : nil
-  }
-
-  static func onlyColumns(_ target: Target) throws(Problem) -> [UInt8]? {
-    var columns: [UInt8]?
-    try eachParameter(target) { (name, value) throws(Problem) in
-      guard name.equals("columns") else { throw unknownParameter(name, "columns") }
-      columns = Array(value)
-    }
-    return columns
-  }
-
-  /// The one table whose shards are asked for (nil: all), and whether their changes are.
-  static func shardsQuery(_ target: Target) throws(Problem) -> (table: String?, watches: Bool) {
-    var query: (table: String?, watches: Bool) = (nil, false)
-    try eachParameter(target) { (name, value) throws(Problem) in
-      if name.equals("watch") {
-        query.watches = value.isEmpty || value.equals("true")
-        guard query.watches || value.equals("false") else {
-          throw Problem(.invalidArgument, "`watch` is `true` or `false`.")
-        }
-        return
-      }
-      guard name.equals("table") else { throw unknownParameter(name, "table and watch") }
-      guard let text = decodedText(value) else { throw .badEncoding }
-      query.table = text
-    }
-    return query
-  }
-
-  static func scanQuery(_ target: Target, table: String) throws(Problem) -> ScanQuery {
-    var query = ScanQuery(table: table)
-    try eachParameter(target) { (name, value) throws(Problem) in
-      if name.equals("start") {
-        query.start = Array(value)
-      } else if name.equals("end") {
-        query.end = Array(value)
-      } else if name.equals("prefix") {
-        query.prefix = Array(value)
-      } else if name.equals("limit") {
-        query.limit = Array(value)
-      } else if name.equals("order") {
-        query.order = Array(value)
-      } else if name.equals("columns") {
-        query.columns = Array(value)
-      } else if name.equals("cursor") {
-        query.cursor = Array(value)
-      } else {
-        throw unknownParameter(name, "start, end, prefix, limit, order, columns and cursor")
-      }
-    }
-    return query
-  }
-
-  /// Each parameter once.
-  private static func eachParameter(
-    _ target: Target, _ body: (UnsafeRawBufferPointer, UnsafeRawBufferPointer) throws(Problem) -> Void
-  ) throws(Problem) {
-    var problem: Problem?
-    var seen: [[UInt8]] = []
-    target.forEachParameter { name, value in
-      do throws(Problem) {
-        let bytes = Array(name)
-        guard !seen.contains(bytes) else {
-          throw Problem(.invalidArgument, "The parameter `\(name.text)` stands there twice.")
-        }
-        seen.append(bytes)
-        try body(name, value)
-        return true
-      } catch {
-        problem = error
-        return false
-      }
-    }
-    if let problem { throw problem }
-  }
-
-  private static func unknownParameter(_ name: UnsafeRawBufferPointer, _ known: String) -> Problem {
-    Problem(.invalidArgument, "There is no parameter `\(name.text)`; this call takes \(known).")
-  }
-
-  /// Rows of a whole stream; nil: all.
-  static func streamLimit(_ query: ScanQuery) throws(Problem) -> UInt64? {
-    guard let text = query.limit else { return nil }
-    guard let rows = text.withUnsafeBytes({ $0.decimal }), rows > 0 else {
-      throw Problem(.invalidArgument, "`limit` is a number of rows, at least 1.")
-    }
-    return rows
-  }
-}
-
-extension Problem {
-  static let badEncoding = Problem(.invalidArgument, "The path or query is not percent-encoded UTF-8.")
 }

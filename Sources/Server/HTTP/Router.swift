@@ -81,9 +81,11 @@ package enum Router {
     case 2: return allTables(head, target)
     case 3: return oneTable(head, target)
     case 4 where target[3].equals("rows"): return rows(head, target)
-    case 5 where target[3].equals("rows"): return row(head, target)
+    case 5 where target[3].equals("rows"): return rowInPath(head, target)
+    case 4 where target[3].equals("row"): return rowInQuery(head, target)
     case 6... where target[3].equals("rows"):
-      return .refused(Problem(.notFound, "A key is one segment of the path: write `/` in a key as %2F."))
+      return .refused(
+        Problem(.notFound, "A key is one segment of the path: write `/` in a key as %2F, or use …/row?key=JSON."))
     default: return unknownPath(head)
     }
   }
@@ -100,7 +102,10 @@ package enum Router {
     guard let name = decodedText(target[2]) else { return .refused(.badEncoding) }
     switch head.method {
     case .get, .head: return asked(head, target, .describeTable(name))
-    case .delete: return asked(head, target, .dropTable(name))
+    case .delete:
+      if let problem = noBody(head) ?? noCondition(head) { return .refused(problem) }
+      do throws(Problem) { try checkConfirmation(target, table: name) } catch { return .refused(error) }
+      return .operation(.dropTable(name))
     case .patch: return notBuilt("Changing a table")
     default: return notAllowed("GET, HEAD, DELETE, PATCH")
     }
@@ -117,29 +122,51 @@ package enum Router {
     } catch { return .refused(error) }
   }
 
-  private static func row(_ head: RequestHead, _ target: Target) -> Route {
+  /// `/v1/tables/{table}/rows/{key}`
+  private static func rowInPath(_ head: RequestHead, _ target: Target) -> Route {
     guard let table = decodedText(target[2]) else { return .refused(.badEncoding) }
+    guard !URLText.isEmptyOrDotSegment(target[4]) else { return .refused(.keyNotInPath) }
     let path = RowPath(table: table, key: Array(target[4]))
     do throws(Problem) {
       switch head.method {
-      case .get, .head:
-        if let problem = noBody(head) ?? noCondition(head) { return .refused(problem) }
-        return .operation(.get(path, columns: try onlyColumns(target)))
-      case .put: return try changed(head, target) { .put(path, body: $0, $1) }
-      case .patch: return try changed(head, target) { .patch(path, body: $0, $1) }
-      case .delete:
-        if let problem = noBody(head) ?? noQuery(target) { return .refused(problem) }
-        return .operation(.delete(path, try condition(head)))
-      default: return notAllowed("GET, HEAD, PUT, PATCH, DELETE")
+      case .get, .head: return try readRow(head, path, columns: try onlyColumns(target))
+      case .put, .patch, .delete:
+        if let problem = noQuery(target) { throw problem }
+        return try writeRow(head, path)
+      default: return notAllowed(rowMethods)
       }
     } catch { return .refused(error) }
   }
 
-  private static func changed(
-    _ head: RequestHead, _ target: Target, _ operation: ([UInt8], Condition) -> Operation
-  ) throws(Problem) -> Route {
-    if let problem = notJSON(head) ?? noQuery(target) { return .refused(problem) }
-    return .operation(operation(Array(head.body), try condition(head)))
+  /// `/v1/tables/{table}/row?key=JSON`
+  @inline(never) private static func rowInQuery(_ head: RequestHead, _ target: Target) -> Route {
+    let isRead = head.method == .get || head.method == .head
+    guard isRead || [.put, .patch, .delete].contains(head.method) else { return notAllowed(rowMethods) }
+    guard let table = decodedText(target[2]) else { return .refused(.badEncoding) }
+    do throws(Problem) {
+      let (key, columns) = try rowQuery(target, takesColumns: isRead)
+      let path = RowPath(table: table, key: key)
+      return isRead ? try readRow(head, path, columns: columns) : try writeRow(head, path)
+    } catch { return .refused(error) }
+  }
+
+  private static let rowMethods = "GET, HEAD, PUT, PATCH, DELETE"
+
+  @inline(__always)
+  private static func readRow(_ head: RequestHead, _ path: RowPath, columns: [UInt8]?) throws(Problem) -> Route {
+    if let problem = noBody(head) ?? checkReadCondition(head) { throw problem }
+    return .operation(.get(path, columns: columns))
+  }
+
+  /// The method is PUT, PATCH or DELETE.
+  @inline(__always) private static func writeRow(_ head: RequestHead, _ path: RowPath) throws(Problem) -> Route {
+    if let problem = head.method == .delete ? noBody(head) : notJSON(head) { throw problem }
+    let condition = try condition(head)
+    switch head.method {
+    case .put: return .operation(.put(path, body: Array(head.body), condition))
+    case .patch: return .operation(.patch(path, body: Array(head.body), condition))
+    default: return .operation(.delete(path, condition))
+    }
   }
 
   // MARK: - The rest of /v1
@@ -225,4 +252,11 @@ package enum Router {
   static func notAllowed(_ methods: String) -> Route {
     .refused(Problem(.methodNotAllowed, "This path takes \(methods)."), allow: methods)
   }
+}
+
+extension Problem {
+  fileprivate static let keyNotInPath = Problem(
+    .invalidKey,
+    "The keys `.` and `..` and the empty key cannot be in a path, because clients and proxies rewrite such paths. "
+      + "Give the key as JSON in the query: …/row?key=%22..%22.")
 }

@@ -1,4 +1,4 @@
-// A request's target taken apart: segments of the path, pairs of the query, percent-decoding. `+` is literal everywhere.
+// A request's target taken apart: segments of the path, pairs of the query, percent-decoding. Form decoding is in Router+Query.swift.
 
 /// The path and the query of a target, not decoded. Borrows the target's bytes.
 struct Target {
@@ -33,7 +33,7 @@ struct Target {
     UnsafeRawBufferPointer(rebasing: bytes[segments[index]])
   }
 
-  /// Calls `body` with each `name=value` of the query, not decoded, until it returns false. Names are plain.
+  /// Calls `body` with each `name=value` of the query, not decoded, until it returns false.
   func forEachParameter(_ body: (UnsafeRawBufferPointer, UnsafeRawBufferPointer) -> Bool) {
     var start = query.lowerBound
     while start < query.upperBound {

@@ -10,7 +10,8 @@ extension Table {
     guard count == keyColumns.count else {
       throw invalidKey(
         "The key of table \(name) has \(keyColumns.count) value\(keyColumns.count == 1 ? "" : "s") (\(keyList)), the "
-          + "path has \(count). Join the values by commas; write a comma inside a value as %2C.")
+          + "request has \(count). In a path, join the values by literal commas; or give them as a JSON array in …/row?key=."
+      )
     }
     try checkKeyLength(out.count - start)
   }
@@ -30,7 +31,7 @@ extension Table {
       guard position < keyColumns.count else {
         throw invalidKey(
           "The key of table \(name) has \(keyColumns.count) value\(keyColumns.count == 1 ? "" : "s") (\(keyList)), more "
-            + "were given. Write a comma inside a value as %2C.")
+            + "were given. Write a comma inside a value as %2C, or give the key as JSON.")
       }
       // What is hashed is whole.
       let isOpen = openEnd && end == path.count && (position > 0 || keyOffset == 0)
@@ -61,7 +62,9 @@ extension Table {
         try appendCell(type, written: text, base64: .url, to: &cell)
       }
     } catch {
-      throw invalidKey("The value of key column \(columnName(index)) \(error.text).", column: columnName(index))
+      let hasSpace = type != .text && text.contains(UInt8(ascii: " "))
+      let hint = hasSpace ? " In a query, + means a space: write it as %2B." : ""
+      throw invalidKey("The value of key column \(columnName(index)) \(error.text).\(hint)", column: columnName(index))
     }
     cell.withBytes { raw in
       if isOpen, type.fixedWidth == nil {
@@ -87,7 +90,7 @@ extension Table {
   /// The names of the key columns, for people.
   var keyList: String { keyColumns.map { columnName($0) }.joined(separator: ", ") }
 
-  /// Appends the key as a path segment: the last part of `location`.
+  /// Appends the key in the path form, as errors show it.
   package func appendPath(key: UnsafeRawBufferPointer, to out: inout [UInt8]) {
     forEachComponent(key) { position, index, component in
       if position > 0 { out.append(UInt8(ascii: ",")) }

@@ -18,11 +18,16 @@ struct KeyRange: Equatable {
   init(_ table: Table, _ parameters: ScanParameters) throws(Refusal) {
     let asked = try KeyRange.isDescending(parameters.order, table)
     self.init(table, isDescending: asked ?? false)
-    if table.keyOffset > 0 { try checkHashed(table, parameters) }
-    if let start = parameters.start { narrow(from: try bound(table, start, openEnd: false)) }
-    if let end = parameters.end { narrow(to: try bound(table, end, openEnd: false)) }
-    if let prefix = parameters.prefix {
-      let beginning = try bound(table, prefix, openEnd: true)
+    func encoded(_ text: UnsafeRawBufferPointer?, openEnd: Bool = false) throws(Refusal) -> [UInt8]? {
+      guard let text else { return nil }
+      return try KeyRange.bound(table, text, isText: parameters.hasTextBounds, openEnd: openEnd)
+    }
+    let (start, end) = (try encoded(parameters.start), try encoded(parameters.end))
+    let prefix = try encoded(parameters.prefix, openEnd: true)
+    if table.keyOffset > 0, start != nil || end != nil { try KeyRange.checkHashed(table, [start, end, prefix]) }
+    if let start { narrow(from: start) }
+    if let end { narrow(to: end) }
+    if let beginning = prefix {
       narrow(from: beginning)
       narrow(to: prefixEnd(beginning))
     }
@@ -45,18 +50,36 @@ struct KeyRange: Equatable {
   }
 
   /// Only rows with the same first value are in order.
-  private func checkHashed(_ table: Table, _ parameters: ScanParameters) throws(Refusal) {
-    let comma = UInt8(ascii: ",")
-    func first(_ text: UnsafeRawBufferPointer?) -> [UInt8]? { text.map { Array($0.prefix { $0 != comma }) } }
-    let firsts = [parameters.start, parameters.end, parameters.prefix].compactMap(first)
-    guard parameters.start != nil || parameters.end != nil, firsts.count < 2 || Set(firsts).count > 1 else { return }
+  private static func checkHashed(_ table: Table, _ bounds: [[UInt8]?]) throws(Refusal) {
+    let firsts = bounds.compactMap { bound in
+      bound?.withBytes { Array(table.component(0, of: $0.rest(StateKey.rowPrefixBytes))) }
+    }
+    guard firsts.count < 2 || Set(firsts).count > 1 else { return }
     throw Refusal(
       .invalidArgument,
       "A table with partition hash is in order only within one value of its first key column: give two of start, end and prefix, "
         + "beginning with that value.", table: table.name)
   }
 
-  private func bound(_ table: Table, _ text: UnsafeRawBufferPointer, openEnd: Bool) throws(Refusal) -> [UInt8] {
+  /// Encodes a bound as a state key or the beginning of one. For `isText`, see `ScanParameters.hasTextBounds`.
+  private static func bound(
+    _ table: Table, _ text: UnsafeRawBufferPointer, isText: Bool, openEnd: Bool
+  ) throws(Refusal) -> [UInt8] {
+    let comma = UInt8(ascii: ",")
+    if isText, table.keyColumns.count == 1, text.contains(comma) {
+      let escaped = Array(text.split(separator: comma, omittingEmptySubsequences: false).joined(separator: "%2C".utf8))
+      return try escaped.withBytes { (value) throws(Refusal) in try bound(table, value, isText: false, openEnd: openEnd)
+      }
+    }
+    // Either guess would silently return the wrong rows to some callers.
+    if isText, table.keyColumns.count > 1,
+      text.indices.contains(where: { URLText.escapedByte(at: $0, in: text) == comma })
+    {
+      throw table.invalidKey(
+        "Table \(table.name) has a composite key (\(table.keyList)), so %2C in start, end or prefix could be a separator or part "
+          + #"of a value. Give a JSON array in start_key, end_key or prefix_key: ["x",1] is two values, and ["x,1"] is one."#
+      )
+    }
     var key = StateKey.rowPrefix(table.id)
     try table.appendComponents(path: text, openEnd: openEnd, to: &key)
     return key

@@ -30,7 +30,7 @@ enum ReadFormat {
   static let present = UInt64.max
 }
 
-/// What a scan asks for. Texts are the values of the query's parameters, still percent-encoded.
+/// What a scan asks for. The bounds are path keys (see `URLText`), and `columns` is percent-encoded.
 package struct ScanParameters {
   package var start: UnsafeRawBufferPointer?
   package var end: UnsafeRawBufferPointer?
@@ -41,6 +41,8 @@ package struct ScanParameters {
   package var cursor: UnsafeRawBufferPointer?
   /// One row a line (NDJSON) and no frame around them.
   package var asLines = false
+  /// The bounds were given as text in a query, where the client's encoder decides whether a comma is written as `%2C`.
+  package var hasTextBounds = false
 
   package init() {}
 }

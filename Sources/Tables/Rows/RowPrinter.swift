@@ -28,15 +28,25 @@ extension Table {
     }
   }
 
-  /// The column indexes that `columns=a,b` names, still percent-encoded.
+  /// The indexes of the columns in `columns=a,b`, which is still percent-encoded.
+  ///
+  /// A literal comma separates names. So does `%2C`, which URL encoders write for a comma, unless the table has a column whose name
+  /// contains it.
   package func projection(_ text: UnsafeRawBufferPointer) throws(Refusal) -> [Int] {
+    let comma = UInt8(ascii: ",")
     var indexes: [Int] = []
-    for name in text.split(separator: UInt8(ascii: ","), omittingEmptySubsequences: false) {
+    for item in text.split(separator: comma, omittingEmptySubsequences: false) {
       let decoded: [UInt8]
       do throws(Mismatch) {
-        decoded = try percentDecoded(UnsafeRawBufferPointer(rebasing: name))
-      } catch { throw Refusal(.invalidArgument, "columns \(error.text).", table: self.name) }
-      indexes.append(try projected(decoded, after: indexes))
+        decoded = try percentDecoded(UnsafeRawBufferPointer(rebasing: item))
+      } catch { throw Refusal(.invalidArgument, "columns \(error.text).", table: name) }
+      if decoded.contains(comma), decoded.withBytes({ column(named: $0, guess: 0) }) == nil {
+        for part in decoded.split(separator: comma, omittingEmptySubsequences: false) {
+          indexes.append(try projected(Array(part), after: indexes))
+        }
+      } else {
+        indexes.append(try projected(decoded, after: indexes))
+      }
     }
     return indexes
   }

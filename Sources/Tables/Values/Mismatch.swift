@@ -28,7 +28,7 @@ enum Mismatch: UInt8, Error {
     case .decimalDigits: "has more than 38 digits, or more than 38 of them behind the point"
     case .notText: "must be a string"
     case .notUTF8: "is not valid UTF-8"
-    case .notBase64: "must be base64 (base64url in a path)"
+    case .notBase64: "must be base64 (in a URL also base64url)"
     case .notTimestamp: "must be an RFC 3339 time with at most six digits of fraction, such as 2025-01-31T12:00:00.5Z"
     case .timestampRange: "is outside of the years 0000 to 9999"
     case .notUUID: "must be a UUID, such as 123e4567-e89b-12d3-a456-426614174000"

@@ -1,6 +1,7 @@
 // The written forms of bytes and uuid: base64 (padded in JSON, base64url in paths) and hexadecimal groups.
 
-/// Which base64: RFC 4648 section 4 with padding, or section 5, where padding may be left out.
+/// Which base64: RFC 4648 section 4 with padding, or section 5, where padding may be left out. Decoding `url` also accepts
+/// the letters of section 4, so that a value from a row can be used as a key.
 enum Base64Alphabet {
   case standard
   case url
@@ -28,8 +29,8 @@ private func base64Value(_ byte: UInt8, _ alphabet: Base64Alphabet) -> UInt8 {
   case 0x41...0x5A: byte - 0x41
   case 0x61...0x7A: byte - 0x61 + 26
   case 0x30...0x39: byte - 0x30 + 52
-  case 0x2B: alphabet == .standard ? 62 : 255
-  case 0x2F: alphabet == .standard ? 63 : 255
+  case 0x2B: 62
+  case 0x2F: 63
   case 0x2D: alphabet == .url ? 62 : 255
   case 0x5F: alphabet == .url ? 63 : 255
   default: 255

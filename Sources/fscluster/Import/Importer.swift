@@ -174,7 +174,7 @@ final class Importer {
   }
 
   private func put(_ row: ImportRow) -> ClientRequest {
-    let path = "/v1/tables/\(settings.table)/rows/" + String(decoding: row.pathKey, as: UTF8.self)
+    let path = String(decoding: URLText.rowTarget(table: settings.table, pathKey: row.pathKey), as: UTF8.self)
     return prepared(ClientRequest(.put, path, body: row.body, mayRepeat: true))
   }
 

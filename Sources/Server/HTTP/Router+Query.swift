@@ -1,0 +1,175 @@
+import Node
+import Tables
+
+// Query strings, decoded as application/x-www-form-urlencoded (Docs/Decisions/0037).
+
+extension Router {
+  static func noQuery(_ target: Target) -> Problem? {
+    target.hasQuery ? Problem(.invalidArgument, "This call takes no parameters behind `?`.") : nil
+  }
+
+  /// The `columns` of `GET …/rows/{key}`, as `ScanQuery.columns` holds them.
+  static func onlyColumns(_ target: Target) throws(Problem) -> [UInt8]? {
+    guard target.hasQuery else { return nil }
+    var columns: [UInt8]?
+    try eachParameter(target) { (name, value) throws(Problem) in
+      guard name == "columns" else { throw unknownParameter(name, "columns") }
+      add(value, to: &columns)
+    }
+    return columns
+  }
+
+  /// The parameters of `…/row`: the key, converted to the path form, and `columns` if `takesColumns`.
+  static func rowQuery(_ target: Target, takesColumns: Bool) throws(Problem) -> (key: [UInt8], columns: [UInt8]?) {
+    var key: [UInt8]?
+    var columns: [UInt8]?
+    try eachParameter(target) { (name, value) throws(Problem) in
+      switch name {
+      case "key": key = try pathKey(json: value, parameter: name)
+      case "columns" where takesColumns: add(value, to: &columns)
+      default: throw unknownParameter(name, takesColumns ? "key and columns" : "key")
+      }
+    }
+    guard let key else {
+      throw Problem(.invalidKey, #"The parameter `key` is missing. Give the key as JSON: key="bash" or key=["eu",17]."#)
+    }
+    return (key, columns)
+  }
+
+  /// Throws unless `confirm` repeats the name of the table.
+  static func checkConfirmation(_ target: Target, table: String) throws(Problem) {
+    var confirmed: String?
+    try eachParameter(target) { (name, value) throws(Problem) in
+      guard name == "confirm" else { throw unknownParameter(name, "confirm") }
+      confirmed = try text(value)
+    }
+    guard confirmed.map(Name.init) != Name(table) else { return }
+    var problem = Problem(
+      .invalidArgument,
+      "Dropping a table must be confirmed with its name: DELETE \(URLText.dropTarget(table)). Nothing was changed. "
+        + "To delete a row whose key is `..`, use DELETE …/row?key=%22..%22.")
+    problem.table = table
+    throw problem
+  }
+
+  /// The one table whose shards are asked for (nil: all), and whether their changes are.
+  static func shardsQuery(_ target: Target) throws(Problem) -> (table: String?, watches: Bool) {
+    var query: (table: String?, watches: Bool) = (nil, false)
+    try eachParameter(target) { (name, value) throws(Problem) in
+      switch name {
+      case "table": query.table = try text(value)
+      case "watch":
+        guard let watches = ["": true, "true": true, "false": false][try text(value)] else {
+          throw Problem(.invalidArgument, "`watch` is `true` or `false`.")
+        }
+        query.watches = watches
+      default: throw unknownParameter(name, "table and watch")
+      }
+    }
+    return query
+  }
+
+  static func scanQuery(_ target: Target, table: String) throws(Problem) -> ScanQuery {
+    var query = ScanQuery(table: table)
+    var hasJSONBounds = false
+    try eachParameter(target) { (name, value) throws(Problem) in
+      func bound() throws(Problem) -> [UInt8] {
+        guard name.hasSuffix("_key") else {
+          query.hasTextBounds = true
+          return replacingPlus(value)
+        }
+        hasJSONBounds = true
+        return try pathKey(json: value, parameter: name)
+      }
+      switch name {
+      case "start", "start_key": query.start = try bound()
+      case "end", "end_key": query.end = try bound()
+      case "prefix", "prefix_key": query.prefix = try bound()
+      case "limit": query.limit = try decoded(value)
+      case "order": query.order = try decoded(value)
+      case "cursor": query.cursor = try decoded(value)
+      case "columns": add(value, to: &query.columns)
+      default:
+        throw unknownParameter(
+          name, "start, end, prefix, start_key, end_key, prefix_key, limit, order, columns and cursor")
+      }
+    }
+    guard !(hasJSONBounds && query.hasTextBounds) else {
+      throw Problem(
+        .invalidArgument, "Use either `start`, `end` and `prefix`, or `start_key`, `end_key` and `prefix_key`.")
+    }
+    return query
+  }
+
+  /// Rows of a whole stream; nil: all.
+  static func streamLimit(_ query: ScanQuery) throws(Problem) -> UInt64? {
+    guard let text = query.limit else { return nil }
+    guard let rows = text.withUnsafeBytes({ $0.decimal }), rows > 0 else {
+      throw Problem(.invalidArgument, "`limit` is a number of rows, at least 1.")
+    }
+    return rows
+  }
+
+  /// Calls `body` with each decoded name and its raw value. Only `columns` may be repeated.
+  private static func eachParameter(
+    _ target: Target, _ body: (String, UnsafeRawBufferPointer) throws(Problem) -> Void
+  ) throws(Problem) {
+    var problem: Problem?
+    var seen: [String] = []
+    target.forEachParameter { rawName, value in
+      do throws(Problem) {
+        let name = try text(rawName)
+        guard !seen.contains(name) else { throw Problem(.invalidArgument, "The parameter `\(name)` is given twice.") }
+        if name != "columns" { seen.append(name) }
+        try body(name, value)
+        return true
+      } catch {
+        problem = error
+        return false
+      }
+    }
+    if let problem { throw problem }
+  }
+
+  private static func unknownParameter(_ name: String, _ known: String) -> Problem {
+    let shown = String(decoding: name.utf8.prefix(128), as: UTF8.self)
+    return Problem(.invalidArgument, "There is no parameter `\(shown)`; this call takes \(known).")
+  }
+
+  // MARK: - Values
+
+  /// The first half of form decoding. Percent escapes stay, for lists in which a literal comma is a separator.
+  private static func replacingPlus(_ value: UnsafeRawBufferPointer) -> [UInt8] {
+    value.map { $0 == UInt8(ascii: "+") ? UInt8(ascii: " ") : $0 }
+  }
+
+  private static func decoded(_ value: UnsafeRawBufferPointer) throws(Problem) -> [UInt8] {
+    guard let bytes = replacingPlus(value).withUnsafeBytes(percentDecoded) else { throw .badEncoding }
+    return bytes
+  }
+
+  private static func text(_ value: UnsafeRawBufferPointer) throws(Problem) -> String {
+    guard let text = replacingPlus(value).withUnsafeBytes(decodedText) else { throw .badEncoding }
+    return text
+  }
+
+  private static func add(_ value: UnsafeRawBufferPointer, to columns: inout [UInt8]?) {
+    var list = columns.take().map { $0 + [UInt8(ascii: ",")] } ?? []
+    list += replacingPlus(value)
+    columns = list
+  }
+
+  private static func pathKey(json value: UnsafeRawBufferPointer, parameter: String) throws(Problem) -> [UInt8] {
+    guard let key = URLText.pathKey(json: try decoded(value)) else {
+      throw Problem(
+        .invalidKey,
+        "`\(parameter)` must be JSON: a string with its quotes, a number, a boolean, or an array of these for a composite key, "
+          + #"such as "bash" or ["eu",17]."#)
+    }
+    return key
+  }
+}
+
+extension Problem {
+  static let badEncoding = Problem(.invalidArgument, "The path or query is not percent-encoded UTF-8.")
+}
