@@ -1,4 +1,5 @@
 import ArgumentParser
+import Tables
 
 /// `fscluster shards [TABLE]`: where the rows are.
 struct Shards: ParsableCommand {
@@ -11,7 +12,7 @@ struct Shards: ParsableCommand {
   @OptionGroup var connection: ConnectionOptions
 
   func run() throws(CommandError) {
-    if let table { try TableShape.checkName(table) }
+    if let table, let error = Name(table).tableNameError { throw .usage(error) }
     let shards = try ShardLine.all(Cluster(connection.clientConfiguration()), of: table)
     if json { return Console.out(Console.json(["shards": shards])) }
     for line in ShardLine.table(shards) { Console.out(line) }

@@ -1,3 +1,5 @@
+import Tables
+
 /// A shard for people: where it is, and what its leader says of it.
 struct ShardLine: Encodable {
   var id: UInt64
@@ -13,15 +15,18 @@ struct ShardLine: Encodable {
   /// Of one table, or of all but the system's.
   static func all(_ cluster: Cluster, of table: String? = nil) throws(CommandError) -> [ShardLine] {
     struct TableList: Decodable { var tables: [TableShape] }
-    let shards = try cluster.decode(ShardList.self, "/v1/shards" + (table.map { "?table=\($0)" } ?? "")).shards
-    let shapes = Dictionary(grouping: try cluster.decode(TableList.self, "/v1/tables").tables, by: \.name)
+    let query = table.map { "?table=" + URLText.encoded($0) } ?? ""
+    let shards = try cluster.decode(ShardList.self, "/v1/shards" + query).shards
+    let shapes = Dictionary(grouping: try cluster.decode(TableList.self, "/v1/tables").tables) { Name($0.name) }
     let replicas = try cluster.decode(NodeList.self, "/v1/nodes").nodes.flatMap(\.replicas)
     let leaders = Dictionary(grouping: replicas.filter { $0.role == "leader" }, by: \.shard)
     return shards.map { shard in
       let report = leaders[shard.id]?.max { $0.term < $1.term }
       // A hash is shown in hex.
       let types =
-        shapes[shard.table]?.first { $0.partition != "hash" }.map { $0.primaryKey.compactMap($0.column).map(\.type) }
+        shapes[Name(shard.table)]?.first { $0.partition != "hash" }.map {
+          $0.primaryKey.compactMap($0.column).map(\.type)
+        }
         ?? []
       return ShardLine(
         id: shard.id, table: shard.table,

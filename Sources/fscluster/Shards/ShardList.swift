@@ -1,5 +1,6 @@
 import FileStoreClient
 import Foundation
+import Tables
 
 /// `GET /v1/shards`: by table, then in the order of keys.
 struct ShardList: Decodable {
@@ -20,8 +21,9 @@ struct ShardList: Decodable {
 extension Cluster {
   func keyRanges(of table: String) throws(CommandError) -> KeyRanges {
     var ranges = KeyRanges()
-    ranges.cuts = try decode(ShardList.self, "/v1/shards?table=\(table)").shards.dropFirst().map { Array($0.start) }
-    if ranges.needsDescription { ranges.describe(try send(ClientRequest(.get, "/v1/tables/\(table)")).body) }
+    let shards = try decode(ShardList.self, "/v1/shards?table=" + URLText.encoded(table)).shards
+    ranges.cuts = shards.dropFirst().map { Array($0.start) }
+    if ranges.needsDescription { ranges.describe(try send(ClientRequest(.get, URLText.tablePath(table))).body) }
     return ranges
   }
 }
