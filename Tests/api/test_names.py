@@ -88,3 +88,22 @@ class N1_Names(unittest.TestCase):
     def test_invalid_names_are_rejected(self):
         for name in ("", ".", "..", "a\0", "fs_x", "fs_\u0301", "\u00e9" * 32):
             self.assertEqual(self.expect(400, "POST", "/v1/tables", description(name)).code, "invalid-argument", name)
+
+    def test_dump_escapes_names_and_selects_a_table_by_bytes(self):
+        for name in TABLES:
+            self.create(name)
+            self.expect(201, "PUT", path(name) + "/rows/k", ROW)
+        # A split finishes only when a majority has written a checkpoint, which is what dump reads.
+        self.fscluster("split", str(self.expect(200, "GET", "/v1/shards").json["shards"][-1]["id"]), "--at", "m")
+        for node in (1, 2, 3):
+            self.cluster.stop(node)
+        self.addCleanup(self.cluster.wait_ready)
+        self.addCleanup(self.cluster.start)
+
+        def dump(node, *arguments):
+            done = subprocess.run([FSCLUSTER, "dump", "--data", f"{self.cluster.path}/n{node}/data", *arguments], capture_output=True)
+            return [json.loads(line) for line in done.stdout.splitlines()]
+
+        node = max((1, 2, 3), key=lambda node: len(dump(node)))
+        self.assertCountEqual(dump(node), [{"table": name, "row": {KEY: "k", **ROW}} for name in TABLES])
+        self.assertEqual(dump(node, "--table", DECOMPOSED), [{KEY: "k", **ROW}])
