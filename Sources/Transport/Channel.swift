@@ -163,7 +163,7 @@ package final class Channel {
     SSL_get0_alpn_selected(session, &name, &count)
     switch String(decoding: UnsafeBufferPointer(start: name, count: Int(count)), as: UTF8.self) {
     case "h2": return .http2
-    case "http/1.1": return .http1
+    case "http/1.1", "http/1.0": return .http1
     case "filestore-peer/1": return .peer
     default: return nil
     }

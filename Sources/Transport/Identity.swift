@@ -4,6 +4,11 @@ import Primitives
 package enum ApplicationProtocol: Sendable, Equatable {
   case http2, http1, peer
 
+  /// The ALPN names that a server accepts, in order of preference.
+  static let accepted: [(name: StaticString, Self)] = [
+    (peer.name, .peer), (http2.name, .http2), (http1.name, .http1), ("http/1.0", .http1),
+  ]
+
   var name: StaticString {
     switch self {
     case .http2: "h2"

@@ -26,8 +26,7 @@ func installProtocolChoice(_ context: OpaquePointer) {
     context,
     { ssl, chosen, chosenCount, offered, offeredCount, _ in
       guard let ssl, let offered, let chosen, let chosenCount else { return SSL_TLSEXT_ERR_ALERT_FATAL }
-      for candidate in [ApplicationProtocol.peer, .http2, .http1] {
-        let name = candidate.name
+      for (name, candidate) in ApplicationProtocol.accepted {
         var at = 0
         while at < Int(offeredCount) {
           let size = Int(offered[at])

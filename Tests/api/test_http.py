@@ -159,6 +159,10 @@ class H1_HTTP1(Case):
             response = self.request(self.client(), "POST", "/v1/batch", body, headers)
             self.assert_problem((response.status, response.headers, response.read()), 413, "too-large")
 
+    def test_http10_is_accepted_by_alpn(self):
+        raw = Raw(self, alpn=("http/1.0",)).send(head("GET", "/v1/tables", version="1.0"))
+        self.assertEqual((raw.response()[0], raw.reader.read()), (200, b""))
+
     def test_targets_that_are_not_paths(self):
         self.assertEqual(Raw(self).send(head("GET", "https://localhost/v1/tables")).response()[0], 200)
         for method, target in (("GET", "https://localhost"), ("OPTIONS", "*")):
