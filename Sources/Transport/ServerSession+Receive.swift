@@ -32,10 +32,16 @@ extension ServerSession {
 
   /// Handles the end of the headers of a request that has a body.
   func awaitBody(_ slot: UnsafeMutablePointer<StreamSlot>, honoursExpect: Bool) {
+    let view = RequestView(slot: slot)
+    var waits = honoursExpect && view.header(.expect)?.equalsIgnoringCase("100-continue") == true
+    // The HTTP client of Java 17 cannot handle a final status in place of 100 Continue, so it is always asked for its body.
+    if waits, view.header(.userAgent)?.starts(with: "Java-http-client/".utf8) == true {
+      submitContinue(slot)
+      waits = false
+    }
     let length = slot.pointee.contentLength ?? 0
     if length > UInt64(limits.bodyBytesMax) { return refuse(slot, .bodyTooLarge) }
-    guard honoursExpect, let expect = RequestView(slot: slot).header(.expect), expect.equalsIgnoringCase("100-continue")
-    else { return }
+    guard waits else { return }
     if !budget.fits(Int(length), bodyBytes: Int(length)) { return refuse(slot, .overBudget) }
     events.append(.expectsContinue(slot.pointee.handle))
   }

@@ -219,6 +219,12 @@ class H2_ExpectContinue(Case):
             response = Raw(self).send(head(method, path, *lines, token=token)).response()
             self.assertEqual((response[0], response[1]["connection"]), (status, "close"))
 
+    def test_java_is_always_asked_for_its_body(self):
+        lines = ("user-agent: Java-http-client/17.0.15", "expect: 100-continue", f"content-length: {len(self.BODY)}")
+        raw = Raw(self).send(head("PUT", "/v1/tables/t/rows/5", *lines, token="wrong"))
+        self.assertEqual(raw.response()[0], 100)
+        self.assert_problem(raw.send(self.BODY).response(), 401, "unauthenticated")
+
     def test_http2(self):
         session = h2.connection.H2Connection(h2.config.H2Configuration(header_encoding="ascii"))
         session.initiate_connection()
