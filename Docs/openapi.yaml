@@ -325,8 +325,8 @@ paths:
         "200":
           description: >-
             A page, perhaps empty, with a cursor when there may be more.
-            With `accept: application/x-ndjson` a stream, a row a line, with the trailers
-            `fs-cursor`, and `fs-error` when it broke off.
+            With `accept: application/x-ndjson` a stream, one row per line, with the trailer
+            `fs-cursor` if there are more rows. A stream that fails after it has begun is aborted.
           headers: &moment
             fs-snapshot: {$ref: "#/components/headers/snapshot"}
             fs-staleness-ms: &staleness {$ref: "#/components/headers/staleness"}

@@ -163,8 +163,8 @@ final class MixedDriver {
   private func check(_ response: ClientResponse?) {
     guard let response else { return }
     tally.expect(
-      response.isSuccess && response.streamError == nil,
-      "a scan was answered with \(response.status), \(response.streamError ?? "")")
+      response.isSuccess,
+      "a scan was answered with \(response.status), \(response.problem?.code ?? "")")
     var last: Substring = ""
     for line in response.body.split(separator: UInt8(ascii: "\n")) {
       guard let row = MixedRows.read(line) else {

@@ -55,7 +55,18 @@ extension ClientResponse {
     location = text(view.header("location"))
     retryAfterSeconds = text(view.header("retry-after")).flatMap(UInt64.init)
     cursor = text(view.trailer("fs-cursor") ?? view.header("fs-cursor"))
-    streamError = text(view.trailer("fs-error"))
+  }
+
+  /// The error of an aborted NDJSON stream, as if the node had responded with it. The rows before the error are dropped.
+  ///
+  /// Nil if the stream does not end with `error: {problem}` (Docs/API.md, section 3).
+  init?(aborted view: ResponseView, endpoint: Int) {
+    let prefix = "error: ".utf8
+    let tail = view.body[(view.body.lastIndex(of: UInt8(ascii: "\n")).map { $0 + 1 } ?? 0)...]
+    guard tail.starts(with: prefix) else { return nil }
+    let problem = Array(tail.dropFirst(prefix.count))
+    guard let status = ClientProblem.status(in: problem) else { return nil }
+    self.init(status: status, body: problem, endpoint: endpoint)
   }
 }
 

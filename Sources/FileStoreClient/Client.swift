@@ -307,8 +307,12 @@ package final class Client {
       guard let response else { preconditionFailure("an answer is there when it is announced") }
       conclude(exchange, .answered(response), now)
     case .failed(let handle, let failure):
+      let cause = connection.http.http2.response(handle).flatMap {
+        ClientResponse(aborted: $0, endpoint: connection.endpoint)
+      }
       connection.http.http2.release(handle)
       guard let exchange = connection.exchanges.removeValue(forKey: handle) else { return }
+      if let cause { return conclude(exchange, .answered(cause), now) }
       let text = "\(routes.endpoints[connection.endpoint]): \(failure)"
       conclude(exchange, failure.isUnprocessed ? .notSent(text) : .lost(text), now)
     case .draining:

@@ -63,8 +63,6 @@ package struct ClientResponse: Sendable {
   package var retryAfterSeconds: UInt64?
   /// Where a streamed scan goes on; nil at its end.
   package var cursor: String?
-  /// Why a streamed scan broke off.
-  package var streamError: String?
   /// The node that answered, by its position in the configuration; those that routing found come behind.
   package var endpoint: Int
   /// An earlier attempt of the same request may have been executed, whatever this answer to the last one says. Only for
@@ -120,6 +118,12 @@ public struct ClientProblem: Equatable, Sendable {
     if case .number(let digits) = members.first(where: { $0.name == "operation" })?.value {
       operation = Int(String(decoding: digits, as: UTF8.self))
     }
+  }
+
+  /// The HTTP status that a problem body names. Nil if the body is not a complete problem.
+  static func status(in body: [UInt8]) -> Int? {
+    guard case .number(let digits) = members(body).first(where: { $0.name == "status" })?.value else { return nil }
+    return Int(String(decoding: digits, as: UTF8.self)).flatMap { $0 >= 400 ? $0 : nil }
   }
 
   /// Another node may serve what this one does not.

@@ -22,6 +22,10 @@ func readResponseBody(
   }
   guard slot.pointee.outSent == slot.pointee.out.count else { return count }
   if slot.pointee.flags.contains(.finished) {
+    if slot.pointee.flags.contains(.aborted) {
+      // This result makes nghttp2 reset the stream with INTERNAL_ERROR, but it would drop the bytes of this call.
+      return count > 0 ? count : Int(NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE.rawValue)
+    }
     endBody(session, slot, flags)
     return count
   }

@@ -52,6 +52,12 @@ extension ServerSession {
     return true
   }
 
+  /// Ends a streamed response with an error that every client sees, after the bytes that were written: by RST_STREAM with
+  /// INTERNAL_ERROR, or by closing the connection without the last chunk. No `.closed` follows.
+  package func abort(_ handle: StreamHandle) {
+    if finish(handle) { slab.find(handle)?.pointee.flags.insert(.aborted) }
+  }
+
   /// Ends a stream at once with an error that the client sees. Unsent output is dropped, and no `.closed` follows.
   package func reset(_ handle: StreamHandle) {
     guard let slot = slab.find(handle) else { return }

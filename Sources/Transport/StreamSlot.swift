@@ -31,6 +31,8 @@ struct StreamSlot: SlabSlot {
     static let unknownFS = Flags(rawValue: 256)
     /// The request arrived over HTTP/1.x.
     static let http1 = Flags(rawValue: 512)
+    /// The response ends with an error once its buffered bytes are sent.
+    static let aborted = Flags(rawValue: 1024)
   }
 
   let index: UInt32

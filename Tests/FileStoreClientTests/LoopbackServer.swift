@@ -19,6 +19,8 @@ final class LoopbackServer: Sendable {
     var status: Int
     var body: String
     var etag: String?
+    /// The body is streamed and then aborted.
+    var isAborted = false
   }
 
   let port: UInt16
@@ -74,7 +76,12 @@ final class LoopbackServer: Sendable {
     guard let answer = answer(request) else { return false }
     head.answer(answer.status)
     if let etag = answer.etag { head.add("etag", etag) }
-    Array(answer.body.utf8).withUnsafeBytes { _ = session.respond(handle, head, body: $0) }
+    Array(answer.body.utf8).withUnsafeBytes { body in
+      guard answer.isAborted else { return _ = session.respond(handle, head, body: body) }
+      session.respondStreaming(handle, head)
+      session.write(handle, body)
+      session.abort(handle)
+    }
     return true
   }
 }

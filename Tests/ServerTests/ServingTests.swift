@@ -131,7 +131,7 @@ private let table =
     let lines = [Header("accept", "application/x-ndjson")]
     let all = try client.ask(.get, "/v1/tables/t/rows", headers: lines)
     let keys = all.text.split(separator: "\n").map(String.init)
-    #expect(keys.count == 2700 && keys == keys.sorted() && all.cursor == nil && all.streamError == nil)
+    #expect(keys.count == 2700 && keys == keys.sorted() && all.cursor == nil && all.isSuccess)
     let part = try client.ask(.get, "/v1/tables/t/rows?limit=1700&start=10100", headers: lines)
     #expect(part.text.split(separator: "\n").count == 1700)
     let cursor = try #require(part.cursor)

@@ -178,7 +178,7 @@ class A1_Tables(Case):
             self.ask("DELETE", "/v1/tables/watched?confirm=watched")
             self.assertIn([], lists)
             self.ask("POST", "/v1/revocations", {"kind": "token", "serial": "77a7"})
-            self.assertEqual(watch.wait(), 0)
+            self.assertEqual(watch.wait(), 92, "curl reports the reset stream")
 
     def test_kept_snapshots(self):
         """What somebody keeps can be read however much is written, by anybody; then it goes."""

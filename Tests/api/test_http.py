@@ -4,6 +4,7 @@ import http.client
 import json
 import os
 import pathlib
+import signal
 import socket
 import ssl
 import subprocess
@@ -15,6 +16,7 @@ import h2.connection
 import h2.events
 
 import frames
+import pypi
 from cluster import Cluster, free_ports
 
 NDJSON = {"accept": "application/x-ndjson"}
@@ -255,3 +257,46 @@ class H2_ExpectContinue(Case):
             self.assertEqual(next_status(), 100)
             session.send_data(stream, body, end_stream=True)
             self.assertEqual(next_status() // 100, 2)
+
+
+class H3_FailedStreams(Case):
+    def test_every_client_sees_an_error_when_the_table_is_dropped(self):
+        create_table("dropped", rows=ROWS)
+        path, headers = "/v1/tables/dropped/rows", {**NDJSON, "fs-timeout-ms": "120000"}
+        command = [pypi.programs() / "python", pathlib.Path(__file__).with_name("read_stream.py"), cluster.url(1, path), authority(),
+                   cluster.token]
+        with subprocess.Popen(
+                command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, env={**os.environ, "no_proxy": "*"}) as clients:
+            self.assertEqual(clients.stdout.readline(), "paused\n")
+            direct = self.request(self.client(), "GET", path, headers=headers)
+            proxied = self.request(self.nginx(), "GET", path, headers=headers)
+            self.assertEqual(cluster.ask("DELETE", "/v1/tables/dropped?confirm=dropped").status, 204)
+            results = json.loads(clients.communicate("\n", timeout=120)[0])
+        self.assertEqual({name: result["error"] for name, result in results.items()}, {
+            "httpx-http2": "RemoteProtocolError", "httpx-http1": "RemoteProtocolError", "requests": "ChunkedEncodingError",
+            "urllib": "IncompleteRead"}, results)
+        self.assertRaises(http.client.IncompleteRead, proxied.read)
+        with self.assertRaises(http.client.IncompleteRead) as raised:
+            direct.read()
+        prefix, _, problem = raised.exception.partial.rpartition(b"\n")[2].partition(b" ")
+        problem = json.loads(problem)
+        self.assertEqual((prefix, problem["code"]), (b"error:", "table-not-found"))
+        self.assertIn("cursor", problem)
+        self.assertIn(problem["request_id"], cluster.log_end(1, lines=1000))
+
+    def test_a_watch_is_aborted_when_its_token_is_revoked(self):
+        serial = os.urandom(16).hex()
+        headers = {"authorization": f"Bearer {cluster.make_token('watcher', serial=serial)}", "fs-timeout-ms": "400"}
+        watches = [self.request(connection, "GET", "/v1/shards?watch=true", headers=headers) for connection in (self.client(), self.nginx())]
+        self.assertEqual(cluster.ask("POST", "/v1/revocations", {"kind": "token", "serial": serial}).status, 204)
+        for watch in watches:
+            self.assertRaises(http.client.IncompleteRead, watch.read)
+
+    def test_an_http10_stream_does_not_look_complete_when_the_node_stops_or_is_killed(self):
+        for number in (signal.SIGTERM, signal.SIGKILL):
+            watch = self.request(self.nginx(), "GET", "/v1/shards?watch=true")
+            self.assertIn("shards", json.loads(watch.readline()))
+            cluster.stop(1, number)
+            cluster.start(1)
+            cluster.wait_ready(1)
+            self.assertRaises(http.client.IncompleteRead, watch.read)

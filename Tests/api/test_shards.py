@@ -98,7 +98,6 @@ class S1_Shards(unittest.TestCase):
 
     def stream(self, query, node):
         answer = self.expect(200, "GET", f"{PATH}?{query}", headers={"accept": "application/x-ndjson"}, node=node)
-        self.assertNotIn("fs-error", answer.trailers)
         return [json.loads(line) for line in answer.body.splitlines()]
 
     def test_every_node_reads_all_shards(self):

@@ -45,7 +45,7 @@ extension Clients {
     }
     if session.request(handle)?.method == .head {
       connection.streams[handle.rawValue] = nil
-      return answers.endLines(cursor: nil, problem: nil, of: handle, in: session)
+      return answers.endLines(cursor: nil, of: handle, in: session)
     }
     if let left = stream.rowsLeft { stream.rowsLeft = left - min(left, lines(in: reply.body)) }
     let waiting = body.withUnsafeBytes { session.write(handle, $0) }
@@ -53,7 +53,7 @@ extension Clients {
     guard let cursor = reply.cursor, stream.rowsLeft != 0 else {
       connection.streams[handle.rawValue] = nil
       if stream.call != nil { return answers.endCall(handle, of: session) }
-      return answers.endLines(cursor: reply.cursor, problem: nil, of: handle, in: session)
+      return answers.endLines(cursor: reply.cursor, of: handle, in: session)
     }
     stream.query.cursor = cursor
     stream.fullSince = now
@@ -68,7 +68,15 @@ extension Clients {
     connection.streams[handle.rawValue] = nil
     guard stream.hasBegun, stream.call == nil else { return answer(problem, to: handle, session) }
     counters.answers[Int(problem.code.status) / 100] += 1
-    answers.endLines(cursor: stream.query.cursor, problem: problem, of: handle, in: session)
+    abortLines(problem, cursor: stream.query.cursor, handle, session)
+  }
+
+  /// Aborts a scan or a watch that has begun. Most clients show only a transport error, so the cause is also logged.
+  func abortLines(_ problem: Problem, cursor: [UInt8]?, _ handle: StreamHandle, _ session: ServerSession) {
+    let id = answers.abortLines(problem, cursor: cursor, of: handle, in: session)
+    say(
+      problem.code == .internalError ? .error : .info, "aborted a stream",
+      ["request_id": "\(id)", "code": "\(problem.code.name)", "detail": "\(problem.detail)"])
   }
 
   private func lines(in body: [UInt8]) -> UInt64 {

@@ -71,7 +71,7 @@ extension Clients {
     }
     let isDue = watch.generation != node.routesGeneration || now - watch.wroteAt >= watch.silenceMax
     if let problem = endOfService ?? (isDue ? identityProblem(view, connection) : nil) {
-      answers.endLines(cursor: nil, problem: problem, of: watch.handle, in: session)
+      abortLines(problem, cursor: nil, watch.handle, session)
       markDirty(connection)
       return false
     }

@@ -91,15 +91,24 @@ package final class Answers {
     session.respondStreaming(handle, head)
   }
 
-  /// Ends a stream of lines; `cursor` says where to go on, `problem` why it broke off.
-  func endLines(cursor: [UInt8]?, problem: Problem?, of handle: StreamHandle, in session: ServerSession) {
+  /// Ends a stream of lines successfully. `cursor` says where a scan that reached its limit continues.
+  func endLines(cursor: [UInt8]?, of handle: StreamHandle, in session: ServerSession) {
     trailers.clear()
     if let cursor { cursor.withUnsafeBytes { trailers.add("fs-cursor", $0) } }
-    if let problem {
-      trailers.add("fs-error", problem.code.name)
-      trailers.add("fs-error-retry", problem.retry.name)
-    }
     session.finish(handle, trailers: trailers)
+  }
+
+  /// Aborts a stream of lines and returns the request id. `cursor` says where a scan can resume.
+  ///
+  /// The cause follows the last line as `error: {problem}`. That text is not JSON and has no newline, so that neither a JSON decoder
+  /// nor a line reader can take it for a row.
+  func abortLines(_ problem: Problem, cursor: [UInt8]?, of handle: StreamHandle, in session: ServerSession) -> String {
+    let id = nextRequestID()
+    let json = problemBody(problem, requestID: id, leaderAddress: address(of: problem.leader), cursor: cursor)
+    let text = Array("error: ".utf8) + json.filter { $0 != UInt8(ascii: "\n") }
+    text.withUnsafeBytes { _ = session.write(handle, $0) }
+    session.abort(handle)
+    return id
   }
 
   func address(of leader: String?) -> String? {

@@ -4,7 +4,9 @@ import Node
 ///
 ///     {"type":"urn:filestore:row-not-found","title":"There is no such row","status":404,"detail":"…","code":"row-not-found",
 ///      "retry":"never","table":"packages","key":"bash","request_id":"n1-5-17"}
-package func problemBody(_ problem: Problem, requestID: String, leaderAddress: String? = nil) -> [UInt8] {
+package func problemBody(_ problem: Problem, requestID: String, leaderAddress: String? = nil, cursor: [UInt8]? = nil)
+  -> [UInt8]
+{
   var json = JSONObjectWriter()
   json.add("type", "urn:filestore:\(problem.code.name)")
   json.add("title", problem.code.title)
@@ -21,6 +23,7 @@ package func problemBody(_ problem: Problem, requestID: String, leaderAddress: S
   if let key = problem.key { json.add("key", key) }
   if let operation = problem.operation { json.add("operation", UInt64(operation)) }
   if let etag = problem.currentETag { json.add("current_etag", etag.description) }
+  if let cursor { json.add("cursor", String(decoding: cursor, as: UTF8.self)) }
   json.add("request_id", requestID)
   return json.finish()
 }

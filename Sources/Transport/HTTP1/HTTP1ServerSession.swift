@@ -185,16 +185,17 @@ package final class HTTP1ServerSession: ServerSession {
 
   private func endResponse(_ current: Exchange, into output: OutputBuffer) {
     let slot = current.slot
-    if current.delimiter == .lastChunk {
+    let isAborted = slot.pointee.flags.contains(.aborted)
+    if current.delimiter == .lastChunk, !isAborted {
       output.append("0\r\n")
       output.appendHTTP1Fields(UnsafeBufferPointer(start: slot.pointee.trailers, count: slot.pointee.trailerCount))
       output.append("\r\n")
     }
-    hasUnterminatedBody = false
+    if !isAborted { hasUnterminatedBody = false }
     exchange = nil
     close(slot, error: 0)
-    if !current.keepsAlive {
-      needsLingeringClose = true
+    if isAborted || !current.keepsAlive {
+      needsLingeringClose = !hasUnterminatedBody
       closeConnection()
     }
   }

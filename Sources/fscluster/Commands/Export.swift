@@ -62,7 +62,6 @@ struct Export: ParsableCommand {
     var cursor: String?
     repeat {
       let response = try cluster.send(pageRequest(cursor, snapshot))
-      if let fault = response.streamError { throw .failed("the scan broke off: \(fault)", next: "Try again.") }
       let lines = response.body.split(separator: 0x0A)
       try output.write(format == .csv ? CSV.lines(lines, description) : response.body)
       rows += lines.count
