@@ -12,6 +12,8 @@ func makeServerSession(_ limits: HTTPLimits) -> OpaquePointer {
   nghttp2_option_new(&option)
   defer { nghttp2_option_del(option) }
   nghttp2_option_set_max_outbound_ack(option, 200)
+  // nghttp2's own limit (33 resets a second) would close the connection. `WorkThrottle` takes its place.
+  nghttp2_option_set_stream_reset_rate_limit(option, 1 << 40, 1 << 30)
   nghttp2_option_set_max_settings(option, 16)
   nghttp2_option_set_no_closed_streams(option, 1)
   nghttp2_option_set_peer_max_concurrent_streams(option, 0)
@@ -75,7 +77,7 @@ private func slot(_ session: OpaquePointer, _ id: Int32) -> UnsafeMutablePointer
 
 extension HTTP2ServerSession {
   fileprivate func skipped() -> Int32 {
-    if !flood.idle.take() { terminate("a client floods with PRIORITY frames") }
+    throttle.charge(perSecond: limits.controlFramesPerSecond, at: now)
     return 0
   }
 
@@ -147,18 +149,18 @@ extension HTTP2ServerSession {
       if hasEnd {
         if let slot = slot(session, frame.pointee.hd.stream_id) { completed(slot) }
       } else if frame.pointee.hd.length == 0 {
-        if !flood.idle.take() { terminate("a client floods with empty frames") }
+        throttle.charge(perSecond: limits.controlFramesPerSecond, at: now)
       } else if let slot = slot(session, frame.pointee.hd.stream_id) {
         partCame(slot)
       }
     case NGHTTP2_RST_STREAM.rawValue:
       counters.resetsReceived += 1
-      if !flood.resets.take() { terminate("a client opens and resets streams without end") }
+      throttle.charge(perSecond: limits.resetsPerSecond, at: now)
     case NGHTTP2_WINDOW_UPDATE.rawValue:
-      if !flood.windowUpdates.take() { terminate("a client floods with window updates") }
+      throttle.charge(perSecond: limits.windowUpdatesPerSecond, at: now)
     case NGHTTP2_PRIORITY.rawValue: break  // counted when it began
     default:
-      if !isAnswer, !flood.idle.take() { terminate("a client floods with control frames") }
+      if !isAnswer { throttle.charge(perSecond: limits.controlFramesPerSecond, at: now) }
     }
     return 0
   }

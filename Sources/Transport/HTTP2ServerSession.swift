@@ -4,14 +4,13 @@ import Primitives
 /// The server side of one HTTP/2 connection (RFC 9113).
 ///
 /// nghttp2 parses and writes the frames, and its callbacks fill the slots of the `ServerSession`. Frames that cost their sender
-/// nothing are limited (`HTTPLimits`); a flood ends the connection by GOAWAY with ENHANCE_YOUR_CALM (CVE-2023-44487 and its kin).
+/// nothing are charged to `throttle` (CVE-2023-44487 and similar floods). Only a client that makes unread output or a header block grow
+/// without bound loses its connection, by GOAWAY with ENHANCE_YOUR_CALM.
 package final class HTTP2ServerSession: ServerSession {
   let session: OpaquePointer
-  @exclusivity(unchecked) var flood: FloodGuard
   @exclusivity(unchecked) var owesGoAway = false
 
   package init(limits: HTTPLimits = HTTPLimits(), budget: BodyBudget) {
-    flood = FloodGuard(limits)
     session = makeServerSession(limits)
     super.init(limits: limits, budget: budget, slotsMax: limits.streamsMax + 16)
     setUserData()
@@ -43,7 +42,6 @@ package final class HTTP2ServerSession: ServerSession {
   package override func receive(_ bytes: UnsafeRawBufferPointer, at now: Instant) {
     guard failure == nil, bytes.count > 0 else { return }
     self.now = now
-    flood.refill(at: now)
     let start = bytes.baseAddress?.assumingMemoryBound(to: UInt8.self)
     let code = nghttp2_session_mem_recv(session, start, bytes.count)
     if code < 0, failure == nil { failure = "HTTP/2: " + String(cString: nghttp2_strerror(Int32(code))) }
@@ -135,7 +133,7 @@ package final class HTTP2ServerSession: ServerSession {
   package var isDrained: Bool { isDraining && !owesGoAway && slab.used == 0 && !wantsOutput }
 
   /// Ends the connection: GOAWAY, all streams closed.
-  package func terminate(_ reason: String, error: nghttp2_error_code = NGHTTP2_ENHANCE_YOUR_CALM) {
+  func terminate(_ reason: String, error: nghttp2_error_code = NGHTTP2_ENHANCE_YOUR_CALM) {
     guard failure == nil else { return }
     failure = reason
     nghttp2_session_terminate_session(session, error.rawValue)

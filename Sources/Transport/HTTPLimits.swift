@@ -19,14 +19,11 @@ package struct HTTPLimits: Sendable, Equatable {
   package var framesWaitingMax = 4000
   /// Streaming answers: `.drained` comes when less than this waits.
   package var streamLowBytes = 64 << 10
-  /// Streams reset by the other side, and frames that cost it nothing (PING, SETTINGS, PRIORITY, empty DATA, …): so many
-  /// at once, so many a second for ever. Beyond: GOAWAY, ENHANCE_YOUR_CALM.
-  package var resetsBurst = 500
-  package var resetsPerSecond = 50
-  package var idleFramesBurst = 2000
-  package var idleFramesPerSecond = 200
-  package var windowUpdatesBurst = 100_000
-  package var windowUpdatesPerSecond = 50_000
+  /// Sustained rates of frames that cause work without a request: stream resets, control frames (PING, SETTINGS, PRIORITY, empty
+  /// DATA) and window updates. A connection that exceeds them is throttled (`WorkThrottle`).
+  package var resetsPerSecond = 2000
+  package var controlFramesPerSecond = 2000
+  package var windowUpdatesPerSecond = 200_000
 
   package init() {}
 
@@ -66,55 +63,5 @@ package final class BodyBudget {
   func give(_ bytes: Int) {
     precondition(bytes <= usedBytes, "no more is given back than was taken")
     usedBytes -= bytes
-  }
-}
-
-/// Counts what the other side does at our cost: a bucket for each kind that refills with time.
-struct FloodGuard {
-  struct Bucket {
-    var level: Int
-    let burst: Int
-    let perSecond: Int
-    var filledAt: Instant = .zero
-
-    init(_ burst: Int, _ perSecond: Int) {
-      level = burst
-      self.burst = burst
-      self.perSecond = perSecond
-    }
-
-    /// False when the bucket is empty.
-    mutating func take() -> Bool {
-      level -= 1
-      return level >= 0
-    }
-
-    mutating func refill(at now: Instant) {
-      if level == burst || filledAt == .zero {
-        filledAt = now
-        return
-      }
-      let (drops, _) = (now - filledAt).rawValue.multipliedReportingOverflow(by: UInt64(perSecond))
-      let whole = Int(clamping: drops / 1_000_000_000)
-      if whole == 0 { return }
-      level = min(burst, max(level, 0) + whole)
-      filledAt = now
-    }
-  }
-
-  var resets: Bucket
-  var idle: Bucket
-  var windowUpdates: Bucket
-
-  init(_ limits: HTTPLimits) {
-    resets = Bucket(limits.resetsBurst, limits.resetsPerSecond)
-    idle = Bucket(limits.idleFramesBurst, limits.idleFramesPerSecond)
-    windowUpdates = Bucket(limits.windowUpdatesBurst, limits.windowUpdatesPerSecond)
-  }
-
-  mutating func refill(at now: Instant) {
-    resets.refill(at: now)
-    idle.refill(at: now)
-    windowUpdates.refill(at: now)
   }
 }

@@ -55,6 +55,8 @@ package class ServerSession {
   @exclusivity(unchecked) package internal(set) final var waitingBytes = 0
   /// Response bytes that have left their streams so far.
   @exclusivity(unchecked) package internal(set) final var bodyBytesSent: UInt64 = 0
+  /// Charged by the session for frames, and by the caller for its own work. The caller pauses reading when it says so.
+  @exclusivity(unchecked) package final var throttle = WorkThrottle()
   /// The path prefix of requests that are answered while they still arrive (HTTP/2 only). Empty if there are none.
   package final var duplexPrefix: [UInt8] = []
 

@@ -43,6 +43,8 @@ import Testing
       return found
     }
 
+    var pausedUntil: Instant? { server.session?.throttle.pausedUntil(at: now) }
+
     var sent: [UInt8] { frames.map(\.kind) }
 
     /// The error code of the GOAWAY that was sent.
@@ -52,29 +54,30 @@ import Testing
     }
   }
 
-  @Test func aClientThatOpensAndResetsStreamsWithoutEndIsSentAway() {
-    var limits = HTTPLimits()
-    limits.resetsBurst = 100
-    let victim = Victim(limits)
-    for i in 0..<101 { victim.feed(request(UInt32(i) * 2 + 1, ends: true) + reset(UInt32(i) * 2 + 1)) }
-    #expect(victim.failure?.contains("resets streams") == true)
-    #expect(victim.goAway == 11)
-    #expect(victim.server.isFinished)
-    #expect(!victim.events.contains { if case .http(.request) = $0 { true } else { false } })
+  @Test func aFloodOfResetsPausesTheConnectionAndStartsNoRequest() {
+    let victim = Victim()
+    for i in 0..<4000 { victim.feed(request(UInt32(i) * 2 + 1, ends: true) + reset(UInt32(i) * 2 + 1)) }
+    #expect(victim.failure == nil && victim.goAway == nil && victim.events == [.opened(.http2)])
+    // Half of the resets were the burst. The other half, and the initial SETTINGS, take their time.
+    let until = victim.now + .microseconds(1_000_500)
+    #expect(victim.pausedUntil == until)
+    victim.now = until
+    #expect(victim.pausedUntil == nil)
   }
 
-  @Test func resetsAtABearableRateAreBorne() {
-    var limits = HTTPLimits()
-    limits.resetsBurst = 100
-    let victim = Victim(limits)
-    for i in 0..<400 {
-      victim.now = victim.now + .milliseconds(25)
-      victim.feed(request(UInt32(i) * 2 + 1, ends: true) + reset(UInt32(i) * 2 + 1))
+  /// Go's client sends a PING along with a reset.
+  @Test func fourHundredCancellationsASecondAreNotThrottled() {
+    let victim = Victim()
+    for i in 0..<4000 {
+      victim.now = victim.now + .microseconds(2500)
+      victim.feed(request(UInt32(i) * 2 + 1, ends: true))
+      victim.feed(reset(UInt32(i) * 2 + 1) + frame(6, 0, 0, [UInt8](repeating: 0, count: 8)))
+      if victim.pausedUntil != nil { break }
     }
-    #expect(victim.failure == nil)
+    #expect(victim.failure == nil && victim.goAway == nil && victim.pausedUntil == nil)
   }
 
-  @Test func floodsOfFramesThatCostNothingEndTheConnection() {
+  @Test func floodsOfControlFramesPauseTheConnection() {
     let floods: [[UInt8]] = [
       frame(6, 0, 0, [UInt8](repeating: 0, count: 8)),  // PING
       frame(4, 0, 0),  // SETTINGS
@@ -84,12 +87,11 @@ import Testing
     ]
     for (i, flood) in floods.enumerated() {
       var limits = HTTPLimits()
-      limits.windowUpdatesBurst = 2000
+      limits.windowUpdatesPerSecond = 2000
       let victim = Victim(limits)
       victim.feed(request(1, ends: false))
-      for _ in 0..<2500 where victim.failure == nil { victim.feed(flood) }
-      #expect(victim.failure != nil, "flood \(i)")
-      #expect(victim.server.isFinished, "flood \(i)")
+      for _ in 0..<2500 { victim.feed(flood) }
+      #expect(victim.failure == nil && victim.pausedUntil != nil, "flood \(i)")
     }
   }
 

@@ -551,25 +551,6 @@ class A4_Connections(Case):
         connection.close()
         self.assertEqual(self.ask("GET", "/v1/tables/t/rows/slow").json["r"], 1)
 
-    def test_floods_end_the_connection(self):
-        flood = {
-            "resets": lambda c, i: c.headers(2 * i + 1, "GET", "/v1/tables", end=False) + frames.frame(
-                frames.RST_STREAM, 0, 2 * i + 1, b"\0\0\0\x08"),
-            "pings": lambda c, i: frames.frame(frames.PING, 0, 0, b"12345678"),
-            "settings": lambda c, i: frames.frame(frames.SETTINGS, 0, 0),
-        }
-        for name, make in flood.items():
-            connection = self.open()
-            with self.subTest(name):
-                try:
-                    for start in range(0, 20_000, 100):
-                        connection.send(*[make(connection, i) for i in range(start, start + 100)])
-                except (ConnectionError, ssl.SSLError, socket.timeout):
-                    continue
-                found = connection.read_until(frames.GOAWAY)
-                self.assertTrue(found is None or found[3][4:8] != b"\0\0\0\0", "it ends with an error")
-            connection.close()
-
     def test_a_frame_that_is_too_large(self):
         connection = self.open()
         connection.send(frames.frame(frames.DATA, 0, 1, b"x" * 20_000))

@@ -1,6 +1,7 @@
-"""The HTTP layer as clients and proxies see it: HTTP/1.1, HTTP/1.0, interim responses and failed streams."""
+"""The HTTP layer as clients and proxies see it: HTTP/1.1, HTTP/1.0, interim responses, failed streams and shared connections."""
 
 import http.client
+import itertools
 import json
 import os
 import pathlib
@@ -17,7 +18,7 @@ import h2.events
 
 import frames
 import pypi
-from cluster import Cluster, free_ports
+from cluster import Cluster, encode, free_ports
 
 NDJSON = {"accept": "application/x-ndjson"}
 # A stream of this many rows is larger than the socket buffers, so the node is still sending it when the client pauses.
@@ -300,3 +301,57 @@ class H3_FailedStreams(Case):
             cluster.start(1)
             cluster.wait_ready(1)
             self.assertRaises(http.client.IncompleteRead, watch.read)
+
+
+class H4_SharedConnections(Case):
+    """A proxy carries many users on one HTTP/2 connection, so one user's behaviour must not close it."""
+
+    def setUp(self):
+        self.connection = frames.Connection(cluster.ports[0], authority(), cluster.token)
+        self.addCleanup(self.connection.close)
+        self.streams = itertools.count(1, 2)
+
+    def get(self, tokens):
+        """Sends one request for each token, all at once, and returns the problem codes."""
+        codes = {}
+        for token in tokens:
+            self.connection.token, stream = token, next(self.streams)
+            self.connection.send(self.connection.headers(stream, "GET", "/v1/tables/t/rows/404"))
+            codes[stream] = None
+        while None in codes.values():
+            found = self.connection.read(60)
+            self.assertTrue(found and found[0] != frames.GOAWAY, "the connection stays open")
+            if found[0] == frames.DATA and found[3]:
+                self.connection.send(frames.frame(frames.WINDOW_UPDATE, 0, 0, len(found[3]).to_bytes(4, "big")))
+                if found[2] in codes:
+                    codes[found[2]] = json.loads(found[3])["code"]
+        return list(codes.values())
+
+    def cancel(self, streams):
+        self.connection.send(*[frames.frame(frames.RST_STREAM, 0, stream, b"\0\0\0\x08") for stream in streams])
+
+    def test_a_repeated_wrong_token_is_checked_once(self):
+        wrong = cluster.make_token("stranger", key=cluster.make_key("stranger.key"))
+        for token in (wrong, cluster.make_token("late", seconds=-3600)):
+            before = cluster.metric(1, "filestore_tokens_verified_total")
+            self.assertEqual(self.get([token] * 100), ["unauthenticated"] * 100)
+            self.assertEqual(cluster.metric(1, "filestore_tokens_verified_total"), before + 1)
+        self.assertEqual(self.get([cluster.token]), ["row-not-found"])
+
+    def test_forged_tokens_are_throttled_while_new_users_are_served(self):
+        signature, began = cluster.token.rpartition(".")[2], time.monotonic()
+        for batch in range(10):
+            forged = [f"fst1.{encode(os.urandom(30))}.{signature}" for _ in range(100)]
+            self.assertEqual(self.get(forged + [cluster.make_token(f"user{batch}")]), ["unauthenticated"] * 100 + ["row-not-found"])
+        self.get([cluster.token])
+        self.assertGreater(time.monotonic() - began, 0.99, "500 checks are the burst, and 500 more take a second")
+
+    def test_cancelled_streams_are_throttled_while_others_are_served(self):
+        began = time.monotonic()
+        for _ in range(40):
+            streams = list(itertools.islice(self.streams, 100))
+            self.connection.send(*[self.connection.headers(stream, "PUT", "/v1/tables/t/rows/6", end=False) for stream in streams])
+            self.cancel(streams)
+        for _ in range(2):
+            self.assertEqual(self.get([cluster.token]), ["row-not-found"])
+        self.assertGreater(time.monotonic() - began, 0.99, "2000 resets are the burst, and 2000 more take a second")

@@ -7,10 +7,12 @@ import Transport
 ///
 /// A token's signature costs 0.1 ms, so what was verified is kept: the last token of each connection beside it (compared byte
 /// for byte), and a bounded number in the process by their digests. Expiry and revocation are asked every time.
+/// Rejected tokens are cached separately, so that repeating one costs no signature check and a flood cannot evict valid ones.
 package final class Authenticator {
   private let verifier: TokenVerifier
   private let node: Node
   private var verified: [[UInt8]: TokenClaims] = [:]
+  private var rejected: [[UInt8]: TokenFailure] = [:]
   private static let verifiedMax = 4096
   package private(set) var tokensVerified: UInt64 = 0
 
@@ -23,7 +25,8 @@ package final class Authenticator {
   struct Remembered {
     fileprivate var token: [UInt8] = []
     fileprivate var claims: TokenClaims?
-    fileprivate(set) var failures = 0
+    /// Set when a signature check was spent on an invalid token. The caller charges the connection and clears it.
+    var hasFailedCheck = false
     init() {}
   }
 
@@ -37,12 +40,11 @@ package final class Authenticator {
       return unauthenticated("`authorization` is not `Bearer` with a token.")
     }
     do throws(TokenFailure) {
-      let claims = try claims(of: token, now: now)
+      let claims = try claims(of: token, &remembered)
       remembered.token = Array(header)
       remembered.claims = claims
       return refusal(of: claims, now: now)
     } catch {
-      remembered.failures += 1
       return unauthenticated("Not accepted: \(error). Get a new one by `fscluster token`.")
     }
   }
@@ -71,14 +73,25 @@ package final class Authenticator {
     return UnsafeRawBufferPointer(rebasing: header[7...])
   }
 
-  private func claims(of token: UnsafeRawBufferPointer, now: UInt64) throws(TokenFailure) -> TokenClaims {
+  private func claims(of token: UnsafeRawBufferPointer, _ remembered: inout Remembered) throws(TokenFailure)
+    -> TokenClaims
+  {
     let digest = Entropy.digest(token)
     if let known = verified[digest] { return known }
+    if let failure = rejected[digest] { throw failure }
     tokensVerified += 1
-    let claims = try verifier.verify(token, now: now)
-    if verified.count >= Self.verifiedMax { verified.removeAll(keepingCapacity: true) }
-    verified[digest] = claims
-    return claims
+    do throws(TokenFailure) {
+      // Expiry is checked for each request, so that neither cache depends on the clock.
+      let claims = try verifier.verify(token, now: 0)
+      if verified.count >= Self.verifiedMax { verified.removeAll(keepingCapacity: true) }
+      verified[digest] = claims
+      return claims
+    } catch {
+      remembered.hasFailedCheck = true
+      if rejected.count >= Self.verifiedMax { rejected.removeAll(keepingCapacity: true) }
+      rejected[digest] = error
+      throw error
+    }
   }
 
   private func refusal(of claims: TokenClaims, now: UInt64) -> Problem? {

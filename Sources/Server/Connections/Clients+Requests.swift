@@ -102,9 +102,6 @@ extension Clients {
     if let problem = identityProblem(view, connection) {
       if serveJoin(problem, view, handle, connection, session) { return false }
       answer(problem, to: handle, session)
-      if connection.remembered.failures > limits.tokenFailuresMax {
-        connection.transport.http2?.terminate("a client sends wrong tokens without end")
-      }
       return false
     }
     connection.isKnown = true
@@ -150,8 +147,13 @@ extension Clients {
   }
 
   func identityProblem(_ view: RequestView, _ connection: Connection) -> Problem? {
-    authenticator.refusal(
+    let problem = authenticator.refusal(
       view.header(.authorization), connection.transport.identity, &connection.remembered, now: wallSeconds)
+    if connection.remembered.hasFailedCheck {
+      connection.remembered.hasFailedCheck = false
+      connection.transport.session?.throttle.charge(perSecond: limits.failedTokenChecksPerSecond, at: now)
+    }
+    return problem
   }
 
   func submit(

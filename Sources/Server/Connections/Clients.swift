@@ -187,13 +187,18 @@ package final class Clients {
     receiveMore(connection)
   }
 
-  /// Reads on, unless so many answers wait that the client should first take them.
+  /// Reads on, unless so many answers wait that the client should first take them, or the connection is throttled.
   private func receiveMore(_ connection: Connection) {
     guard !connection.isEnding, !connection.socket.isReceiving else { return }
     // While nothing is being sent the client has closed its window: what opens it again has to be read.
     connection.isPaused =
       connection.socket.isSending && connection.waitingBytes > limits.admission.connectionBufferedBytesMax
       || connection.transport.http1?.isBacklogFull == true
+    if let until = connection.transport.session?.throttle.pausedUntil(at: now) {
+      if connection.wakesAt == .never { counters.throttled += 1 }
+      connection.isPaused = true
+      wakeUps.add(connection, at: until)
+    }
     if !connection.isPaused { connection.socket.receive() }
   }
 
@@ -247,7 +252,7 @@ package final class Clients {
     if connection.transport.isFinished || isDrained(connection) { return close(connection) }
     // One pipelined request per turn, and none while the client leaves responses unread.
     if connection.transport.http1?.canResumeInput == true, !connection.socket.isSending {
-      wakeUps.add(connection, at: now)
+      wakeUps.add(connection, at: connection.transport.session?.throttle.pausedUntil(at: now) ?? now)
     }
     if connection.isPaused { receiveMore(connection) }
   }
@@ -435,6 +440,7 @@ struct EdgeCounters {
   var handshakesTimedOut: UInt64 = 0
   var uploadsTimedOut: UInt64 = 0
   var stalled: UInt64 = 0
+  var throttled: UInt64 = 0
   var probes: UInt64 = 0
   var overloaded: UInt64 = 0
   /// By cause, in the order of `TLSFailure.Cause.allCases`.

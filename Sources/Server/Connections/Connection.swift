@@ -26,7 +26,7 @@ final class Connection {
   var bodyBytesSwept: UInt64 = 0
   var slowSweeps = 0
   var isDirty = false
-  /// Not read from until answers have left.
+  /// Not read from until answers have left, pipelined requests are served, or its throttle allows it.
   var isPaused = false
   var isEnding = false
   /// Since when input is only discarded, after the last HTTP/1.x response. Nil before that.

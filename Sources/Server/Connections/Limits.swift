@@ -23,8 +23,8 @@ package struct EdgeLimits: Sendable {
   package var idleTime = Nanoseconds.seconds(600)
   /// After the last HTTP/1.x response of a connection: how long the client may stay silent before the socket is closed.
   package var lingerTime = Nanoseconds.seconds(2)
-  /// Tokens that are not accepted, on one connection.
-  package var tokenFailuresMax = 64
+  /// Failed signature checks of tokens, about 0.1 ms each. A connection that exceeds this rate is throttled.
+  package var failedTokenChecksPerSecond = 500
   /// Bytes on their way to another node; beyond, payloads are dropped.
   package var linkBytesMax = 32 << 20
   package var http = HTTPLimits()

@@ -167,6 +167,9 @@ extension Server {
     page.counter(
       "connections_cut_total", "Connections cut off for taking too long.", by: "phase",
       [("handshake", counters.handshakesTimedOut), ("output", counters.stalled)])
+    page.counter(
+      "connections_throttled_total", "Times that reading a connection was paused because of a flood.",
+      counters.throttled)
     page.counter("uploads_cut_total", "Requests that did not end in time.", counters.uploadsTimedOut)
     page.counter(
       "http_responses_total", "Answers by class of status.", by: "class",

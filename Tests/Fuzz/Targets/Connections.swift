@@ -65,7 +65,7 @@ private struct HostileClient {
   init(_ context: TLSContext?, _ budget: BodyBudget, answers: UInt8) {
     var limits = HTTPLimits()
     (limits.streamsMax, limits.headerBytesMax, limits.bodyBytesMax) = (8, 1024, 2048)
-    (limits.resetsBurst, limits.idleFramesBurst, limits.discardBytesMax) = (20, 40, 4096)
+    limits.discardBytesMax = 4096
     connection = ServerConnection(context, scratch: TransportScratch(), limits: limits, budget: budget)
     self.answers = answers
   }
