@@ -68,6 +68,7 @@ let package = Package(
     .systemLibrary(name: "CNuma", pkgConfig: "numa", providers: [.apt(["libnuma-dev"])]),
     .systemLibrary(name: "COpenSSL", pkgConfig: "openssl", providers: [.apt(["libssl-dev"])]),
     .systemLibrary(name: "CNghttp2", pkgConfig: "libnghttp2", providers: [.apt(["libnghttp2-dev"])]),
+    .systemLibrary(name: "CZlib", pkgConfig: "zlib", providers: [.apt(["zlib1g-dev"])]),
     target("Primitives", ["CLinux"]),
 
     // pure
@@ -90,7 +91,8 @@ let package = Package(
     target(
       "Server",
       [
-        "Primitives", "Node", "Placement", "Journal", "Store", "Tables", "Ring", "Transport", "Sealing", deque, yams,
+        "Primitives", "Node", "Placement", "Journal", "Store", "Tables", "Ring", "Transport", "Sealing", "CZlib", deque,
+        yams,
         logging,
       ], hot
     ),

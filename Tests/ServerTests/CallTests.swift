@@ -54,7 +54,6 @@ private func code<T>(_ bytes: [UInt8], _ read: (UnsafeRawBufferPointer) throws -
     let wrong: [[UInt8]] = [[0, 0], [0x0A], [0x0A, 2, 1], [0x0B], [0x0D, 0, 0, 0, 0], [0x0A, 1, 0xFF], [0x10, 1]]
     for bytes in wrong { #expect(code(bytes) { try ProtoMessage($0, known: 1).string(1) } == .invalidArgument) }
     #expect(code([UInt8](repeating: 8, count: 40_000)) { try ProtoMessage($0) } == .tooLarge)
-    #expect(code([1, 0, 0, 0, 0], CallFraming.only) == .notSupported)
     let frames: [[UInt8]] = [[], [2, 0, 0, 0, 0], [0, 255, 255, 255, 255], [0, 0, 0, 0, 0, 0]]
     for bytes in frames { #expect(code(bytes, CallFraming.only) == .invalidArgument) }
   }

@@ -356,7 +356,15 @@ class G3_BadInput(Case):
         raw, good = nodes[1].channel.stream_unary("/filestore.v1.Rows/Get"), get("x").SerializeToString()
         for messages in ([], [good, good], [good[:-1]], [b"\xff" * 11], [b"\x08\x01"], [b"\x0a\x01\xff"], [good + b"\x78\x01"]):
             self.fails("INVALID_ARGUMENT", "invalid-argument", raw, iter(messages))
-        self.fails("UNIMPLEMENTED", "not-supported", self.rows.Put, write("x", text="x" * 5000), compression=grpc.Compression.Gzip)
+
+    def test_compressed_messages(self):
+        text, gzip = "x" * 200_000, grpc.Compression.Gzip
+        self.rows.Put(write("gzip", text=text), compression=gzip)
+        self.assertEqual(self.rows.Get(get("gzip"), compression=gzip).row.columns["text"].text_value, text)
+        with self.assertRaisesRegex(grpc.RpcError, "after decompression"):
+            self.rows.Put(write("gzip", text="x" * (17 << 20)), compression=gzip)
+        self.fails("RESOURCE_EXHAUSTED", "too-large", nodes[1].health.Check, health.HealthCheckRequest(service=text), compression=gzip)
+        self.fails("UNIMPLEMENTED", "not-supported", self.rows.Put, write("gzip", text=text), compression=grpc.Compression.Deflate)
 
 
 class G4_Examples(Case):

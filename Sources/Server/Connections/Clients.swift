@@ -32,6 +32,7 @@ package final class Clients {
   private var wakeUps = WakeUps()
   var pending = PendingTable()
   var rowTypes = RecentRowTypes()
+  var inflater = MessageInflater()
   var watches = ShardWatches()
   let admission: AdmissionController
   /// What connections hold of memory, when that was last looked at.

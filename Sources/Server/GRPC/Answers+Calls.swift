@@ -54,7 +54,7 @@ extension Answers {
   private func beginCallHead() {
     begin(200)
     head.add("content-type", "application/grpc")
-    head.add("grpc-accept-encoding", "identity")
+    head.add("grpc-accept-encoding", "identity,gzip")
   }
 
   private func add(_ whole: Problem, id: String, to block: HeaderBlock) {

@@ -7,6 +7,12 @@ import Transport
 enum CallFraming {
   static let prefixBytes = 5
 
+  /// A message as it was sent, without its prefix.
+  struct Frame {
+    let bytes: UnsafeRawBufferPointer
+    let isCompressed: Bool
+  }
+
   static func isCall(_ view: RequestView) -> Bool { !view.isHTTP1 && hasCallType(view) }
 
   /// True if the request is meant as a gRPC call, over whichever version of HTTP it arrived.
@@ -22,16 +28,16 @@ enum CallFraming {
   }
 
   /// The message with which the bytes begin; nil when not all of it is there.
-  static func first(in body: UnsafeRawBufferPointer) throws(Problem) -> UnsafeRawBufferPointer? {
+  static func first(in body: UnsafeRawBufferPointer) throws(Problem) -> Frame? {
     guard body.count >= prefixBytes else { return nil }
-    guard body[0] != 1 else { throw Problem(.notSupported, "Compressed messages are not supported: turn it off.") }
-    guard body[0] == 0 else { throw .malformed("its first byte is neither 0 nor 1") }
+    guard body[0] <= 1 else { throw .malformed("its first byte is neither 0 nor 1") }
     let end = prefixBytes + Int(UInt32(bigEndian: body.loadUnaligned(fromByteOffset: 1, as: UInt32.self)))
-    return end <= body.count ? UnsafeRawBufferPointer(rebasing: body[prefixBytes..<end]) : nil
+    guard end <= body.count else { return nil }
+    return Frame(bytes: UnsafeRawBufferPointer(rebasing: body[prefixBytes..<end]), isCompressed: body[0] == 1)
   }
 
-  static func only(in body: UnsafeRawBufferPointer) throws(Problem) -> UnsafeRawBufferPointer {
-    guard let message = try first(in: body), prefixBytes + message.count == body.count else {
+  static func only(in body: UnsafeRawBufferPointer) throws(Problem) -> Frame {
+    guard let message = try first(in: body), prefixBytes + message.bytes.count == body.count else {
       throw .malformed("this method takes one whole message")
     }
     return message

@@ -11,7 +11,7 @@ import struct Node.Reply
 //     call ─► identity ─► types of the table ─► JSONRequest ─► dispatch … reply ─► Call.message
 //                          └─ not known here, or the values do not fit: the leader describes it first
 //
-// What it does not do: compression, gRPC-Web, Health.Watch.
+// What it does not do: compressed responses, gRPC-Web, Health.Watch.
 
 extension Clients {
   /// A call has come: all of it, or of reflection some more.
@@ -43,8 +43,27 @@ extension Clients {
   private func begin(
     _ call: Call, _ view: RequestView, _ handle: StreamHandle, _ connection: Connection, _ session: ServerSession
   ) throws(Problem) {
+    try withMessage(CallFraming.only(in: view.body), of: view, bytesMax: limits.http.bodyBytesMax) {
+      (bytes) throws(Problem) in
+      try begin(call, ProtoMessage(bytes, known: call.method.knownFields), view, handle, connection, session)
+    }
+  }
+
+  /// Calls `body` with the bytes of a message. A compressed message is inflated first, to at most `bytesMax` bytes.
+  private func withMessage<Value>(
+    _ frame: CallFraming.Frame, of view: RequestView, bytesMax: Int,
+    _ body: (UnsafeRawBufferPointer) throws(Problem) -> Value
+  ) throws(Problem) -> Value {
+    guard frame.isCompressed else { return try body(frame.bytes) }
+    let bytes = try inflater.inflate(frame, encoding: view.header(.grpcEncoding), bytesMax: bytesMax, at: now)
+    return try bytes.withBytes(body)
+  }
+
+  private func begin(
+    _ call: Call, _ message: ProtoMessage, _ view: RequestView, _ handle: StreamHandle, _ connection: Connection,
+    _ session: ServerSession
+  ) throws(Problem) {
     var call = call
-    let message = try ProtoMessage(CallFraming.only(in: view.body), known: call.method.knownFields)
     let isUnsure = call.method.isAboutRows && !call.awaitsTypes
     if isUnsure {
       call.table = try message.string(1)
@@ -140,7 +159,11 @@ extension Clients {
   /// As `/readyz`, for the node and for each service that is built.
   private func checkHealth(_ view: RequestView, _ handle: StreamHandle, _ session: ServerSession) throws(Problem) {
     counters.probes += 1
-    let service = try ProtoMessage(CallFraming.only(in: view.body)).string(1)
+    // Anyone may call this, so the limit is small.
+    let service = try withMessage(CallFraming.only(in: view.body), of: view, bytesMax: 4096) {
+      (bytes) throws(Problem) in
+      try ProtoMessage(bytes).string(1)
+    }
     guard service.isEmpty || CallMethod.allCases.contains(where: { $0.rawValue.hasPrefix("/\(service)/") }) else {
       throw Problem(.notFound, "No service `\(service)` is served here.")
     }
@@ -157,11 +180,12 @@ extension Clients {
     answers.beginCall(Reply(status: 200), handle, of: session)
     var taken = 0
     while let question = try CallFraming.first(in: UnsafeRawBufferPointer(rebasing: view.body[taken...])) {
-      let waiting = answers.write(try Reflection.answer(question), to: handle, of: session)
+      let answer = try withMessage(question, of: view, bytesMax: Reflection.questionBytesMax, Reflection.answer)
+      let waiting = answers.write(answer, to: handle, of: session)
       guard waiting <= limits.admission.connectionBufferedBytesMax / 8 else {
         throw .overloaded("too many responses have not been read by their clients")
       }
-      taken += CallFraming.prefixBytes + question.count
+      taken += CallFraming.prefixBytes + question.bytes.count
     }
     guard view.isComplete else { return session.consume(handle, taken) }
     guard taken == view.body.count else { throw .malformed("it is cut off") }
