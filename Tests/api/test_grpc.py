@@ -383,7 +383,36 @@ class G4_Examples(Case):
         self.assertEqual((problem["code"], rows), ("condition-failed", [{"name": "earth", "moons": 1}, {"name": "mars", "moons": 2}]))
 
 
-class G5_WithoutQuorum(Case):
+class G5_HealthWatch(Case):
+    def watch(self, client, service=""):
+        call = client.health.Watch(health.HealthCheckRequest(service=service), timeout=120)
+        self.addCleanup(call.cancel)
+        return (health.HealthCheckResponse.ServingStatus.Name(response.status) for response in call)
+
+    def test_a_watch_follows_readiness_until_the_node_stops(self):
+        client = Client(3, None)
+        unknown, statuses = self.watch(client, "other"), self.watch(client, "filestore.v1.Rows")
+        self.assertEqual(next(unknown), "SERVICE_UNKNOWN")
+        self.assertIn("SERVING", statuses)
+        for node in (1, 2):
+            cluster.pause(node)
+            self.addCleanup(cluster.resume, node)
+        self.assertEqual(next(statuses), "NOT_SERVING")
+        cluster.resume(1)
+        cluster.resume(2)
+        self.assertEqual(next(statuses), "SERVING")
+        cluster.stop(3)
+        self.addCleanup(cluster.wait_ready)
+        self.addCleanup(cluster.start, 3)
+        self.assertEqual(next(statuses), "NOT_SERVING")
+        for watch in (unknown, statuses):
+            with self.assertRaises(grpc.RpcError) as raised:
+                list(watch)
+            self.assertEqual(
+                (raised.exception.code().name, dict(raised.exception.trailing_metadata())["fs-error"]), ("UNAVAILABLE", "draining"))
+
+
+class G6_WithoutQuorum(Case):
     def test_the_answer_comes_by_the_deadline(self):
         cluster.kill(2, 3)
         cluster.wait(lambda: nodes[1].health.Check(health.HealthCheckRequest()).status == 2, "n1 is not serving")

@@ -43,7 +43,9 @@ extension Clients {
     case .request(let handle): requested(handle, connection, session)
     case .refused(let handle, let reason): answer(refusal(reason), to: handle, session)
     case .expectsContinue(let handle): answerExpectation(handle, connection, session)
-    case .closed(let handle, _): connection.streams[handle.rawValue] = nil
+    case .closed(let handle, _):
+      connection.streams[handle.rawValue] = nil
+      connection.healthWatches.remove(handle)
     case .part(let handle): called(handle, connection, session)
     case .drained(let handle):
       fetchMore(handle, connection, session)

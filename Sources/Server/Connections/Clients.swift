@@ -97,6 +97,7 @@ package final class Clients {
     serveWatches()
     if isAcceptPaused { listener = nil } else { ring.cancel(Token(.accept).rawValue) }
     for case let connection? in connections {
+      serveHealthWatches(connection)
       connection.transport.session?.drain()
       markDirty(connection)
     }
@@ -391,6 +392,7 @@ package final class Clients {
       return
     }
     if let session = connection.transport.session, session.openStreams > 0 {
+      serveHealthWatches(connection)
       checkStreams(connection, session)
     } else if now - connection.lastReceived > limits.idleTime {
       connection.transport.session?.closeIdle()

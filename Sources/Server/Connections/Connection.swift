@@ -40,6 +40,7 @@ final class Connection {
   /// Calls of gRPC that wait for the node, likewise; and whether there ever was one, which is cheaper to ask.
   var calls: [UInt64: Call] = [:]
   var hasCalled = false
+  var healthWatches = HealthWatches()
 
   // Another node's.
   var peer: NodeID?

@@ -11,7 +11,7 @@ import struct Node.Reply
 //     call ─► identity ─► types of the table ─► JSONRequest ─► dispatch … reply ─► Call.message
 //                          └─ not known here, or the values do not fit: the leader describes it first
 //
-// What it does not do: compressed responses, gRPC-Web, Health.Watch.
+// What it does not do: compressed responses, gRPC-Web.
 
 extension Clients {
   /// A call has come: all of it, or of reflection some more.
@@ -30,6 +30,7 @@ extension Clients {
       let head = RequestHead(view)
       if let problem = Router.checkHeaders(head) { throw problem }
       if view.path.equals("/grpc.health.v1.Health/Check") { return try checkHealth(view, handle, session) }
+      if view.path.equals("/grpc.health.v1.Health/Watch") { return try watchHealth(view, handle, connection, session) }
       if Reflection.isAsked(view.path) { return try reflect(view, handle, connection, session) }
       guard Router.noCondition(head) == nil else {
         throw Problem(.invalidArgument, "A condition is a field of the message, not metadata.")
@@ -156,20 +157,45 @@ extension Clients {
 
   // MARK: - The services of gRPC itself
 
-  /// As `/readyz`, for the node and for each service that is built.
-  private func checkHealth(_ view: RequestView, _ handle: StreamHandle, _ session: ServerSession) throws(Problem) {
+  private var servingStatus: ServingStatus { readiness == nil ? .serving : .notServing }
+
+  /// The service that a health request names, and its status. The node and each of its services are serving when `/readyz` is 200.
+  private func health(_ view: RequestView) throws(Problem) -> (service: String, status: ServingStatus) {
     counters.probes += 1
     // Anyone may call this, so the limit is small.
     let service = try withMessage(CallFraming.only(in: view.body), of: view, bytesMax: 4096) {
       (bytes) throws(Problem) in
       try ProtoMessage(bytes).string(1)
     }
-    guard service.isEmpty || CallMethod.allCases.contains(where: { $0.rawValue.hasPrefix("/\(service)/") }) else {
-      throw Problem(.notFound, "No service `\(service)` is served here.")
-    }
+    let isKnown = service.isEmpty || CallMethod.allCases.contains { $0.rawValue.hasPrefix("/\(service)/") }
+    return (service, isKnown ? servingStatus : .serviceUnknown)
+  }
+
+  private func checkHealth(_ view: RequestView, _ handle: StreamHandle, _ session: ServerSession) throws(Problem) {
+    let (service, status) = try health(view)
+    guard status != .serviceUnknown else { throw Problem(.notFound, "No service `\(service)` is served here.") }
     answers.beginCall(Reply(status: 200), handle, of: session)
-    answers.write(ProtoWriter { $0.add(1, unsigned: readiness == nil ? 1 : 2) }, to: handle, of: session)
+    answers.write(status.message, to: handle, of: session)
     answers.endCall(handle, of: session)
+  }
+
+  private func watchHealth(
+    _ view: RequestView, _ handle: StreamHandle, _ connection: Connection, _ session: ServerSession
+  ) throws(Problem) {
+    let status = try health(view).status
+    session.dropBody(handle)
+    answers.beginCall(Reply(status: 200), handle, of: session)
+    answers.write(status.message, to: handle, of: session)
+    connection.healthWatches.add(handle, sent: status)
+  }
+
+  /// Sends a changed status to the connection's health watches, and ends them if the node is stopping. Called once a second.
+  func serveHealthWatches(_ connection: Connection) {
+    guard !connection.healthWatches.isEmpty, let session = connection.transport.session else { return }
+    let status = servingStatus
+    for handle in connection.healthWatches.update(to: status) { answers.write(status.message, to: handle, of: session) }
+    guard isDraining, let problem = endOfService else { return }
+    for handle in connection.healthWatches.removeAll() { answer(problem, to: handle, session) }
   }
 
   /// Answers the questions that have come whole.
