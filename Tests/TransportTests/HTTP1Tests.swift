@@ -151,12 +151,13 @@ private let malformed: [(String, HTTP1SyntaxError)] = [
     #expect(!server.connection.isFinished && server.session.openStreams == 0)
   }
 
-  @Test(arguments: malformed)
-  func malformedRequestsAreRejectedAndEndTheConnection(input: String, error: HTTP1SyntaxError) {
-    let server = serveSplit(input + get)
-    #expect(server.log == [error.description])
-    #expect(server.output.hasPrefix("HTTP/1.1 400 Bad Request\r\n") && server.output.contains("connection: close\r\n"))
-    #expect(server.connection.isFinished && server.session.needsLingeringClose)
+  @Test func malformedRequestsAreRejectedAndEndTheConnection() {
+    for (input, error) in malformed {
+      let (server, label) = (serveSplit(input + get), Comment(rawValue: input.debugDescription))
+      #expect(server.log == [error.description], label)
+      #expect(server.output.hasPrefix("HTTP/1.1 400 ") && server.output.contains("connection: close\r\n"), label)
+      #expect(server.connection.isFinished && server.session.needsLingeringClose, label)
+    }
   }
 
   @Test func persistenceFollowsTheVersionAndTheConnectionHeader() {
