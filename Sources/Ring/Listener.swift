@@ -60,13 +60,6 @@ package enum Sockets {
     }
   }
 
-  /// Chooses whether closing a socket discards its unsent bytes and sends a TCP reset (SO_LINGER with a timeout of zero).
-  package static func setResetsOnClose(_ descriptor: Int32, _ resets: Bool) {
-    var value = linger(l_onoff: resets ? 1 : 0, l_linger: 0)
-    let result = setsockopt(descriptor, SOL_SOCKET, SO_LINGER, &value, socklen_t(MemoryLayout<linger>.size))
-    precondition(result == 0, "every open socket accepts SO_LINGER")
-  }
-
   /// Sends FIN after the queued bytes, without blocking. An error means that the peer is gone, which the next receive reports.
   package static func shutDownSending(_ descriptor: Int32) { _ = shutdown(descriptor, Int32(SHUT_WR)) }
 

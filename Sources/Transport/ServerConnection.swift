@@ -271,8 +271,7 @@ package final class ServerConnection {
 
   private func closeChannel() {
     closesAfterOutput = true
-    // After a body that only the end of the connection delimits, close_notify would tell the client that the body is complete.
-    guard !isChannelClosed, http1?.hasUnterminatedBody != true else { return }
+    guard !isChannelClosed else { return }
     isChannelClosed = true
     channel.finish(output: output.filling)
   }

@@ -17,7 +17,7 @@ extension ServerSession {
     return submit(slot, head, isComplete: trailers == nil)
   }
 
-  /// Answers piece by piece: `write`, then `finish`.
+  /// Answers piece by piece: `write`, then `finish`. The request must allow it (`RequestView.allowsStreaming`).
   @discardableResult package func respondStreaming(_ handle: StreamHandle, _ head: HeaderBlock) -> Bool {
     guard let slot = slab.find(handle), !slot.pointee.flags.contains(.answered) else { return false }
     slot.pointee.flags.insert(.answered)

@@ -33,6 +33,8 @@ struct StreamSlot: SlabSlot {
     static let http1 = Flags(rawValue: 512)
     /// The response ends with an error once its buffered bytes are sent.
     static let aborted = Flags(rawValue: 1024)
+    /// The request arrived over HTTP/1.0.
+    static let http10 = Flags(rawValue: 2048)
   }
 
   let index: UInt32
@@ -120,6 +122,8 @@ package struct RequestView {
   package var authority: UnsafeRawBufferPointer { slot.pointee.authority.bytes(in: slot.pointee.head) }
   package var body: UnsafeRawBufferPointer { slot.pointee.body.bytes }
   package var startedAt: Instant { slot.pointee.startedAt }
+  /// False for HTTP/1.0, which has no chunks and so cannot tell a complete stream from a truncated one.
+  package var allowsStreaming: Bool { !slot.pointee.flags.contains(.http10) }
   package var isHTTP1: Bool { slot.pointee.flags.contains(.http1) }
 
   /// The value; nil when it did not come. Of a repeated header the first.

@@ -212,14 +212,15 @@ private let malformed: [(String, HTTP1SyntaxError)] = [
     #expect(!server.connection.isFinished)
   }
 
-  @Test(arguments: [true, false]) func anHTTP10StreamIsTerminatedOnlyIfItFinishes(finishes: Bool) {
+  @Test func anAbortedStreamSendsItsDataButNoLastChunk() {
     let server = Server(respondsAutomatically: false)
-    server.feed("GET /a HTTP/1.0\r\nconnection: keep-alive\r\n\r\n".utf8)
+    server.feed((get + get).utf8)
     server.beginStream("abc")
-    if finishes { server.session.finish(server.handle) } else { server.session.reset(server.handle) }
+    _ = Array("de".utf8).withUnsafeBytes { server.session.write(server.handle, $0) }
+    server.session.abort(server.handle)
     server.run()
-    #expect(server.output == "HTTP/1.1 200 OK\r\nconnection: close\r\n\r\nabc" && server.connection.isFinished)
-    #expect(server.session.hasUnterminatedBody == !finishes && server.session.needsLingeringClose == finishes)
+    #expect(server.output.hasSuffix("\r\n\r\n3\r\nabc\r\n2\r\nde\r\n"))
+    #expect(server.log.count == 1 && server.connection.isFinished && server.session.needsLingeringClose)
   }
 
   @Test(arguments: [true, false]) func expectContinueIsAcceptedOrDeclined(accepts: Bool) {

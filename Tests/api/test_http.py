@@ -93,8 +93,8 @@ class Case(unittest.TestCase):
         self.assertEqual(
             (response[0], response[1]["content-type"], json.loads(response[2])["code"]), (status, "application/problem+json", code))
 
-    def nginx(self):
-        """Starts nginx with a plain `proxy_pass` to node 1, which uses HTTP/1.0, and returns its port."""
+    def nginx(self, settings="proxy_http_version 1.1;"):
+        """Starts nginx as a proxy for node 1 and returns a connection to it."""
         port, directory = free_ports(1)[0], pathlib.Path(cluster.directory, f"nginx-{time.monotonic_ns()}")
         directory.mkdir()
         paths = " ".join(f"{kind}_temp_path {directory}/{kind};" for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
@@ -102,7 +102,7 @@ class Case(unittest.TestCase):
             daemon off; master_process off; pid {directory}/pid; {"user root;" if os.getuid() == 0 else ""} events {{}}
             http {{ access_log off; {paths}
               server {{ listen 127.0.0.1:{port};
-                location / {{ proxy_pass {cluster.url(1, "")}; proxy_ssl_protocols TLSv1.3; }} }} }}""")
+                location / {{ proxy_pass {cluster.url(1, "")}; proxy_ssl_protocols TLSv1.3; {settings} }} }} }}""")
         process = subprocess.Popen(["/usr/sbin/nginx", "-e", directory / "log", "-c", directory / "nginx.conf"])
         self.addCleanup(process.wait)
         self.addCleanup(process.terminate)
@@ -190,10 +190,18 @@ class H1_HTTP1(Case):
         self.assertEqual(name, "fs-cursor:")
         self.assertEqual(cluster.ask("GET", f"/v1/tables/many/rows?limit=1&cursor={cursor}").json["rows"][0]["k"], 1500)
 
-    def test_nginx_passes_requests_scans_and_watches(self):
-        proxy = self.nginx()
+    def test_a_default_nginx_passes_requests_and_is_told_how_to_enable_streams(self):
+        proxy = self.nginx(settings="")
         response = self.request(proxy, "PUT", "/v1/tables/t/rows/4", '{"v":"a"}')
         self.assertEqual((response.status, response.read()), (201, b""))
+        self.assertEqual(len(json.load(self.request(proxy, "GET", "/v1/tables/many/rows?limit=3000"))["rows"]), 2500)
+        for path in ("/v1/tables/many/rows", "/v1/shards?watch=true"):
+            response = self.request(proxy, "GET", path, headers=NDJSON)
+            self.assertEqual(response.status, 400)
+            self.assertIn("proxy_http_version 1.1", json.load(response)["detail"])
+
+    def test_nginx_passes_scans_and_watches_over_http11(self):
+        proxy = self.nginx()
         self.assertEqual(self.request(proxy, "GET", "/v1/tables/many/rows", headers=NDJSON).read().count(b"\n"), 2500)
         watch = self.request(proxy, "GET", "/v1/shards?watch=true&table=later")
         self.assertEqual(json.loads(watch.readline())["shards"], [])
@@ -293,7 +301,7 @@ class H3_FailedStreams(Case):
         for watch in watches:
             self.assertRaises(http.client.IncompleteRead, watch.read)
 
-    def test_an_http10_stream_does_not_look_complete_when_the_node_stops_or_is_killed(self):
+    def test_a_proxied_stream_does_not_look_complete_when_the_node_stops_or_is_killed(self):
         for number in (signal.SIGTERM, signal.SIGKILL):
             watch = self.request(self.nginx(), "GET", "/v1/shards?watch=true")
             self.assertIn("shards", json.loads(watch.readline()))

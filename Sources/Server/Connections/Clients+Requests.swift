@@ -124,6 +124,8 @@ extension Clients {
       submit(.once(key, write), head, view.startedAt, handle, connection, session)
     case .operation(let operation):
       submit(operation, head, view.startedAt, handle, connection, session)
+    case .stream where !view.allowsStreaming, .watchShards where !view.allowsStreaming:
+      answer(.streamOverHTTP10, to: handle, session)
     case .stream(let query, let rowsMax, let snapshot):
       if let problem = overload(.scan, connection) { return answer(problem, to: handle, session) }
       let timeout = Nanoseconds.milliseconds(Router.timeoutMilliseconds(head) ?? Router.timeoutDefault)

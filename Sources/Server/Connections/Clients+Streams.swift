@@ -85,3 +85,10 @@ extension Clients {
     return count
   }
 }
+
+extension Problem {
+  static let streamOverHTTP10 = Problem(
+    .invalidArgument,
+    "Streams require HTTP/1.1 or HTTP/2, because HTTP/1.0 cannot signal that a stream failed. "
+      + "In nginx, set `proxy_http_version 1.1`. A scan without `accept: application/x-ndjson` returns pages instead.")
+}

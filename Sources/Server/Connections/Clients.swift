@@ -247,7 +247,6 @@ package final class Clients {
 
   private func flush(_ connection: Connection) {
     guard !connection.isEnding else { return }
-    if connection.transport.http1?.hasUnterminatedBody == true { connection.socket.setResetsOnClose(true) }
     if !connection.socket.isSending, let bytes = connection.transport.takeOutput() { send(bytes, connection) }
     takeEvents(connection)
     countWaiting(connection)
@@ -287,7 +286,6 @@ package final class Clients {
     guard connection.lingersSince == nil else { return }
     connection.lingersSince = now
     connection.lastReceived = now
-    connection.socket.setResetsOnClose(false)
     Sockets.shutDownSending(connection.socket.descriptor)
     receiveMore(connection)
   }

@@ -13,7 +13,6 @@ final class SocketPump {
   private(set) var isSending = false
   var isConnecting = false
   private(set) var isClosing = false
-  private var resetsOnClose = false
   private var buffer: UnsafeMutableRawBufferPointer
   private let bufferBytesMin: Int
   private let bufferBytesMax: Int
@@ -77,13 +76,6 @@ final class SocketPump {
   }
 
   func sent() { isSending = false }
-
-  /// Chooses whether closing the socket sends a TCP reset. The kernel also applies this if the process is killed.
-  func setResetsOnClose(_ resets: Bool) {
-    guard resets != resetsOnClose else { return }
-    resetsOnClose = resets
-    Sockets.setResetsOnClose(descriptor, resets)
-  }
 
   /// Ends what is in flight; it completes soon. True when nothing is, and the socket is closed.
   func close() -> Bool {

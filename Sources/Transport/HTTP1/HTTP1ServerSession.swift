@@ -8,21 +8,18 @@ import Primitives
 /// A request that is refused before its end has been read closes the connection, because the start of the next request is unknown.
 ///
 /// **Invariants.** At most one stream is open. A response that did not finish never looks complete: a chunked body lacks its last
-/// chunk, and for HTTP/1.0 see `hasUnterminatedBody`.
+/// chunk, and no body is delimited by the end of the connection.
 package final class HTTP1ServerSession: ServerSession {
   /// How the client recognizes the end of the response body.
   private enum Delimiter {
     /// By `content-length`, or there is no body.
     case length
     case lastChunk
-    /// By the end of the connection: HTTP/1.0 has no chunks.
-    case close
   }
 
   /// The request that is being received or answered.
   private struct Exchange {
     let slot: UnsafeMutablePointer<StreamSlot>
-    var isHTTP10 = false
     var keepsAlive = false
     /// Nil until the response has begun.
     var delimiter: Delimiter?
@@ -43,9 +40,6 @@ package final class HTTP1ServerSession: ServerSession {
   /// True if the last response is out and the client may still be sending. Closing the socket now could destroy that response with a
   /// TCP reset, so shut down only the sending side and discard input for a while (RFC 9112, section 9.6).
   package private(set) var needsLingeringClose = false
-  /// True if a body that only the end of the connection delimits has begun and is not complete. The connection must then end with a TCP
-  /// reset and without TLS close_notify, since an orderly end would mean success.
-  package private(set) var hasUnterminatedBody = false
 
   package init(limits: HTTPLimits = HTTPLimits(), budget: BodyBudget) {
     parser = HTTP1Parser(headerBytesMax: limits.headerBytesMax)
@@ -124,14 +118,14 @@ package final class HTTP1ServerSession: ServerSession {
     case .requestLine(let line):
       slot.pointee.method = HTTPMethod(start(line.method), line.method.count)
       slot.pointee.path = slot.pointee.keep(start(line.target), line.target.count)
-      exchange?.isHTTP10 = line.isHTTP10
+      if line.isHTTP10 { slot.pointee.flags.insert(.http10) }
     case .header(let name, let value):
       if name.equalsIgnoringCase("host") { slot.pointee.authority = slot.pointee.keep(start(value), value.count) }
       storeHeader(slot, start(name), name.count, start(value), value.count)
     case .headersEnd(let hasBody, let keepsAlive):
       exchange?.keepsAlive = keepsAlive
       // RFC 9110, section 10.1.1: HTTP/1.0 has no interim responses.
-      if hasBody { awaitBody(slot, honoursExpect: exchange?.isHTTP10 == false) }
+      if hasBody { awaitBody(slot, honoursExpect: !slot.pointee.flags.contains(.http10)) }
     case .body(let bytes): storeBody(slot, start(bytes), bytes.count)
     case .requestEnd: completed(slot)
     }
@@ -146,18 +140,17 @@ package final class HTTP1ServerSession: ServerSession {
   override func submitHead(_ slot: UnsafeMutablePointer<StreamSlot>, _ head: HeaderBlock, isComplete: Bool) -> Bool {
     guard var current = exchange else { preconditionFailure("an open stream has an exchange") }
     let hasLength = isComplete || slot.pointee.method == .head || !head.allowsBody
-    current.delimiter = hasLength ? .length : current.isHTTP10 ? .close : .lastChunk
-    if isDraining || current.delimiter == .close || !slot.pointee.flags.contains(.complete) {
-      current.keepsAlive = false
-    }
+    let isHTTP10 = slot.pointee.flags.contains(.http10)
+    precondition(hasLength || !isHTTP10, "a response to HTTP/1.0 is not streamed")
+    current.delimiter = hasLength ? .length : .lastChunk
+    if isDraining || !slot.pointee.flags.contains(.complete) { current.keepsAlive = false }
     exchange = current
-    hasUnterminatedBody = current.delimiter == .close
 
     heads.appendHTTP1Head(head)
     if current.delimiter == .lastChunk { heads.append("transfer-encoding: chunked\r\n") }
     if !current.keepsAlive {
       heads.append("connection: close\r\n")
-    } else if current.isHTTP10 {
+    } else if isHTTP10 {
       heads.append("connection: keep-alive\r\n")
     }
     heads.append("\r\n")
@@ -191,11 +184,10 @@ package final class HTTP1ServerSession: ServerSession {
       output.appendHTTP1Fields(UnsafeBufferPointer(start: slot.pointee.trailers, count: slot.pointee.trailerCount))
       output.append("\r\n")
     }
-    if !isAborted { hasUnterminatedBody = false }
     exchange = nil
     close(slot, error: 0)
     if isAborted || !current.keepsAlive {
-      needsLingeringClose = !hasUnterminatedBody
+      needsLingeringClose = true
       closeConnection()
     }
   }

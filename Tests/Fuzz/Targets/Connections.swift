@@ -134,7 +134,7 @@ private struct HostileClient {
     answers = answers >> 1 | answers << 7
     switch answers & 7 {
     case 0: respond(handle, session, status: 200)
-    case 1: stream(handle, session)
+    case 1 where view.allowsStreaming: stream(handle, session)
     case 2:
       session.reset(handle)
       open.remove(handle)
