@@ -266,6 +266,10 @@ package final class ServerConnection {
   /// Ends it in order: close_notify behind what is there.
   package func finish() {
     flush()
+    if let http1 {
+      http1.abortStream()
+      produce(http1)
+    }
     closeChannel()
   }
 

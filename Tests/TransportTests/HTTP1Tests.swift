@@ -219,8 +219,18 @@ private let malformed: [(String, HTTP1SyntaxError)] = [
     _ = Array("de".utf8).withUnsafeBytes { server.session.write(server.handle, $0) }
     server.session.abort(server.handle)
     server.run()
-    #expect(server.output.hasSuffix("\r\n\r\n3\r\nabc\r\n2\r\nde\r\n"))
+    #expect(server.output.hasSuffix("\r\n\r\n3\r\nabc\r\n2\r\nde\r\n1\r\n"))
     #expect(server.log.count == 1 && server.connection.isFinished && server.session.needsLingeringClose)
+  }
+
+  @Test(arguments: [true, false]) func aStreamThatIsResetOrShutDownEndsInsideAChunk(isReset: Bool) {
+    let server = Server(respondsAutomatically: false)
+    server.feed(get.utf8)
+    server.beginStream("abc")
+    _ = [UInt8](repeating: 65, count: 100).withUnsafeBytes { server.session.write(server.handle, $0) }
+    if isReset { server.session.reset(server.handle) } else { server.connection.finish() }
+    server.run()
+    #expect(server.output.hasSuffix("\r\n1\r\n") && server.connection.isFinished && server.session.waitingBytes == 0)
   }
 
   @Test(arguments: [true, false]) func expectContinueIsAcceptedOrDeclined(accepts: Bool) {

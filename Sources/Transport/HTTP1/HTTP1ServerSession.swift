@@ -179,7 +179,10 @@ package final class HTTP1ServerSession: ServerSession {
   private func endResponse(_ current: Exchange, into output: OutputBuffer) {
     let slot = current.slot
     let isAborted = slot.pointee.flags.contains(.aborted)
-    if current.delimiter == .lastChunk, !isAborted {
+    if current.delimiter == .lastChunk, isAborted {
+      // End inside a chunk: when Python's urllib iterates over lines, it takes an end between chunks for the end of the body.
+      output.append("1\r\n")
+    } else if current.delimiter == .lastChunk {
       output.append("0\r\n")
       output.appendHTTP1Fields(UnsafeBufferPointer(start: slot.pointee.trailers, count: slot.pointee.trailerCount))
       output.append("\r\n")
@@ -210,9 +213,18 @@ package final class HTTP1ServerSession: ServerSession {
   package override func closeIdle() { closeConnection() }
 
   override func submitReset(_ slot: UnsafeMutablePointer<StreamSlot>, _ reason: ResetReason) {
+    if exchange?.delimiter == .lastChunk { return abortStream() }
     exchange = nil
     close(slot, error: Self.cancelCode)
     closeConnection()
+  }
+
+  /// Drops the unsent part of a chunked response, if one is in progress, and makes the next `produce` end it as failed.
+  func abortStream() {
+    guard let current = exchange, current.delimiter == .lastChunk else { return }
+    waitingBytes -= current.slot.pointee.out.count - current.slot.pointee.outSent
+    current.slot.pointee.out.count = current.slot.pointee.outSent
+    current.slot.pointee.flags.insert([.finished, .aborted])
   }
 
   override func detach(_ slot: UnsafeMutablePointer<StreamSlot>) { exchange = nil }
