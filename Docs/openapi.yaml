@@ -461,6 +461,16 @@ paths:
 
   /v1/snapshots/{snapshot}:
     parameters: [{name: snapshot, in: path, required: true, schema: *version}, *timeout, *route]
+    patch:
+      operationId: renewSnapshot
+      summary: Set a new expiry time for a snapshot
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {type: object, additionalProperties: false, properties: {keep: {type: string, description: 1s to 168h from now., default: 1h}}}
+            example: {keep: 1m}
+      responses: {<<: *orderErrors, "204": *done}
     delete:
       operationId: releaseSnapshot
       summary: Keep a snapshot no longer

@@ -95,6 +95,7 @@ extension Node {
       try commands.revoke(Revocation(kind, spelled: serial))
     case .setNode(let record): try commands.setNode(record)
     case .pinSnapshot(let owner, let milliseconds): try commands.pin(owner: owner, milliseconds: milliseconds)
+    case .renewSnapshot(let snapshot, let milliseconds): try commands.renew(snapshot, milliseconds: milliseconds)
     case .releaseSnapshot(let snapshot): commands.release(snapshot)
     case .removeNode(let node):
       guard var record = knownRecord(of: node) else { throw Refusal(.conflict, "The address book has no \(node).") }
@@ -327,7 +328,8 @@ extension Node {
       return reply
     case .batchFailed(let position, let row): return reply(row, to: operation, position: position)
     case .tableCreated(let description): return created(description)
-    case .tableDropped, .tableRemoved, .revoked, .nodeSet, .released, .closed, .held: return Reply(status: 204)
+    case .tableDropped, .tableRemoved, .revoked, .nodeSet, .renewed, .released, .closed, .held:
+      return Reply(status: 204)
     case .pinned(let pin): return pinned(pin)
     case .pinNotFound: return Reply(.snapshotNotKept)
     case .tooManyPins:

@@ -72,6 +72,10 @@ extension Operation {
     case .releaseSnapshot(let snapshot):
       writer.write(UInt8(19))
       writer.write(snapshot.rawValue)
+    case .renewSnapshot(let snapshot, let milliseconds):
+      writer.write(UInt8(29))
+      writer.write(snapshot.rawValue)
+      writer.write(milliseconds)
     case .listSnapshots: writer.write(UInt8(20))
     case .presentVersion: writer.write(UInt8(21))
     case .takeTimestamps(let count):
@@ -148,6 +152,7 @@ extension Operation {
       guard let time = UInt32(exactly: milliseconds) else { throw .invalid("a time over its limit") }
       self = .pinSnapshot(owner: owner, milliseconds: time)
     case 19: self = .releaseSnapshot(Timestamp(try reader.read()))
+    case 29: self = .renewSnapshot(Timestamp(try reader.read()), milliseconds: try reader.read())
     case 20: self = .listSnapshots
     case 21: self = .presentVersion
     case 22:

@@ -72,6 +72,8 @@ package enum Operation: Equatable, Sendable {
   indirect case join(token: String, JoinStep)
   /// Keeps the present for reads of the past, for so many milliseconds.
   case pinSnapshot(owner: String, milliseconds: UInt32)
+  /// Makes a pinned snapshot expire `milliseconds` from now.
+  case renewSnapshot(Timestamp, milliseconds: UInt32)
   case releaseSnapshot(Timestamp)
   case listSnapshots
   /// What a table's shard is asked by the system's.

@@ -69,6 +69,7 @@ enum PeerSamples {
     .changeMembers(.nodes(add: [NodeID(4), NodeID(500)], remove: [NodeID(3)])),
     .setNode(NodeRecord(node: NodeID(4), incarnation: Incarnation(.max), address: "n4:1")),
     .setNode(NodeRecord(node: NodeID(0), incarnation: Incarnation(0), address: "", isRemoved: true)),
+    .renewSnapshot(Timestamp(7), milliseconds: .max),
     .pinSnapshot(owner: "ada", milliseconds: .max), .releaseSnapshot(Timestamp(.max)), .listSnapshots, .presentVersion,
   ]
 

@@ -180,7 +180,7 @@ import Testing
       .tableLeaving, .closed, .held, .replayed(.row(.created(v))), .keyMismatch, .superseded, .tooManyKeys,
       .expired(isFinished: true), .expired(isFinished: false),
       .advanced(isFinished: false), .advanced(isFinished: true),
-      .malformed, .nodeSet, .tooManyNodes, .released, .pinNotFound, .tooManyPins,
+      .malformed, .nodeSet, .tooManyNodes, .renewed, .released, .pinNotFound, .tooManyPins,
       .pinned(SnapshotPin(version: v, owner: "ada", since: 0, until: .max)),
     ]
     for reply in replies {

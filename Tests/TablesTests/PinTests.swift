@@ -63,6 +63,29 @@ import Testing
     shard.checkInvariants()
   }
 
+  @Test func renewalMovesTheExpiryOfOnePin() throws {
+    var shard = Shard()
+    let table = try shard.create(simple)
+    _ = try shard.put(table, "a", "{\"v\":\"1\"}")
+    var renewed = try pin(&shard, 1000)
+    _ = try pin(&shard, 1000)
+    _ = try shard.put(table, "a", "{\"v\":\"2\"}")
+    let version = renewed.version
+    func renew() throws -> Reply {
+      try shard.apply { (writer) throws(Refusal) in try writer.renew(version, milliseconds: 500) }
+    }
+    settle(&shard, 900)
+    #expect(try renew() == .renewed)
+    settle(&shard, 499)
+    renewed.until += 400
+    #expect(shard.machine.catalog.pins == [renewed])
+    #expect(try shard.get(table, "a", at: version.rawValue).json.contains("\"1\""))
+    shard.checkInvariants()
+    settle(&shard, 1)
+    #expect(try renew() == .pinNotFound)
+    #expect(shard.machine.catalog.pins.isEmpty)
+  }
+
   @Test func thereIsALimitOnPins() throws {
     var shard = Shard()
     var pins: [SnapshotPin] = []

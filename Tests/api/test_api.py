@@ -198,7 +198,13 @@ class A1_Tables(Case):
         mine = next(one for one in found["snapshots"] if one["snapshot"] == number)
         self.assertTrue(80 < mine["expires_in_seconds"] <= 90 and mine["age_seconds"] < 10, mine)
         self.assertGreaterEqual(found["kept_versions"], 2)
+        for node in (1, 2, 3):
+            self.assertEqual(self.ask("PATCH", f"/v1/snapshots/{number}", {"keep": f"{node}h"}, node=node).status, 204)
+            left = self.ask("GET", "/v1/snapshots").json["snapshots"][-1]["expires_in_seconds"]
+            self.assertEqual(round(left / 3600), node)
+        self.expect(400, "invalid-argument", "PATCH", f"/v1/snapshots/{number}", {"keep": "169h"})
         self.assertEqual(self.ask("DELETE", f"/v1/snapshots/{number}", node=2).status, 204)
+        self.expect(404, "not-found", "PATCH", f"/v1/snapshots/{number}", {"keep": "1m"})
         self.expect(404, "not-found", "DELETE", f"/v1/snapshots/{number}")
         for body in ({"keep": "0s"}, {"keep": "169h"}, {"keep": "soon"}, {"for": "1h"}):
             self.expect(400, "invalid-argument", "POST", "/v1/snapshots", body)

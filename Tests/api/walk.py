@@ -9,7 +9,7 @@ import schemathesis
 from schemathesis.specs.openapi import checks
 
 ORDER = """createTable listTables getTable changeTable putRow updateRow getRow scan lookup batch deleteRow
-putRowByPath updateRowByPath getRowByPath deleteRowByPath keepSnapshot listSnapshots
+putRowByPath updateRowByPath getRowByPath deleteRowByPath keepSnapshot listSnapshots renewSnapshot
 releaseSnapshot transferLeadership listShards splitShard mergeShard moveShard dropTable drainNode listJobs getJob cancelJob listEvents
 getCluster recordNode changeMembers listNodes cancelChange forgetNode revoke enrol getJoin certify enter listJobsWhileJoining
 planRecovery recover injectFaults describeAPI alive ready metrics""".split()

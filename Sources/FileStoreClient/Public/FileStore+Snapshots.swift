@@ -21,6 +21,14 @@ extension FileStore {
     return Snapshot(number: number)
   }
 
+  /// Makes a pinned snapshot expire after `time` (whole seconds, up to a week), counted from now. A long reader pins a snapshot
+  /// for a short time and renews it, so that a crash does not leave it pinned. Throws `not-found` if it has already expired.
+  public func renew(_ snapshot: Snapshot, for time: Duration) async throws(FileStoreError) {
+    let body = try RowCoding.encode(["keep": "\(time.components.seconds)s"])
+    let request = ClientRequest(.patch, "/v1/snapshots/\(snapshot.number)", body: body, mayRepeat: true)
+    _ = try await send("renewSnapshot", request)
+  }
+
   /// Does nothing when it is not kept any more.
   public func release(_ snapshot: Snapshot) async throws(FileStoreError) {
     let request = ClientRequest(.delete, "/v1/snapshots/\(snapshot.number)", mayRepeat: true)

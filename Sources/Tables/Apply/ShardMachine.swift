@@ -135,6 +135,7 @@ package final class ShardMachine {
     case .setNode: return try setNode(&reader, version, store)
     case .join: return try join(&reader, version, store)
     case .pin: return try pin(&reader, version, store)
+    case .renew: return try renew(&reader, version, store)
     case .release: return try release(&reader, version, store)
     }
   }

@@ -5,7 +5,7 @@ import Primitives
 //     format     1        1
 //     kind       1        1 operation, 2 batch, 3 create table, 4 drop table, 5 remove table, 6 revoke, 7 advance, 8 set node,
 //                         9 pin, 10 release, 11 close, 12 hold, 13 once, 14 expire, 15 job, 16 reshape, 17 join,
-//                         18 stage part, 19 check part, 20 conclude batch, 21 write part
+//                         18 stage part, 19 check part, 20 conclude batch, 21 write part, 22 renew
 //
 //     operation:          one operation
 //     batch:     2, …     count, so many operations
@@ -18,6 +18,7 @@ import Primitives
 //     set node:  4, 8, 1, …  node, incarnation, state (1 member, 2 removed), sized address
 //     pin:       4, …     milliseconds that this moment is kept, sized owner
 //     release:   8        the pinned moment
+//     renew:     8, 4     the pinned snapshot, milliseconds from now until it expires
 //     close:              nothing
 //     hold:      4        milliseconds that all versions are kept from here on
 //     once:      16, 8, 4, 8, …  name, sequence, milliseconds that the outcome is kept, bytes that all records may have; a whole
@@ -66,6 +67,7 @@ enum CommandKind: UInt8 {
   case checkPart = 19
   case concludeBatch = 20
   case writePart = 21
+  case renew = 22
 }
 
 package enum OperationKind: UInt8, Sendable, CaseIterable {

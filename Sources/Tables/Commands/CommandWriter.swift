@@ -349,6 +349,16 @@ package struct CommandWriter {
     bytes.appendLittleEndian(snapshot.rawValue)
   }
 
+  /// Makes a pinned snapshot expire `milliseconds` after the command is applied. Throws `invalid-argument` beyond 168 hours.
+  package mutating func renew(_ snapshot: Timestamp, milliseconds: UInt32) throws(Refusal) {
+    guard (1...TableLimits.pinMillisecondsMax).contains(milliseconds) else {
+      throw Refusal(.invalidArgument, "A snapshot is kept for 1 second to 168 hours.")
+    }
+    begin(.renew)
+    bytes.appendLittleEndian(snapshot.rawValue)
+    bytes.appendLittleEndian(milliseconds)
+  }
+
   private mutating func begin(_ kind: CommandKind) {
     bytes.removeAll(keepingCapacity: bytes.capacity <= 4 * TableLimits.partBytesMax)
     bytes.append(CommandFormat.version)

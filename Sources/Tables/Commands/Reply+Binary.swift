@@ -92,6 +92,7 @@ extension Reply {
       writer.write(15 as UInt8)
       for number in [pin.version.rawValue, pin.since, pin.until] { writer.write(number) }
       writer.writeSized(pin.owner)
+    case .renewed: writer.write(37 as UInt8)
     case .released: writer.write(16 as UInt8)
     case .pinNotFound: writer.write(17 as UInt8)
     case .tooManyPins: writer.write(18 as UInt8)
@@ -171,6 +172,7 @@ extension Reply {
     case 34: self = .partStaged
     case 35: self = .partApplied
     case 36: self = .notStaged
+    case 37: self = .renewed
     default: throw .invalid("an unknown reply")
     }
   }

@@ -123,6 +123,7 @@ package enum Reply: Hashable, Sendable {
   case nodeSet
   case tooManyNodes
   case pinned(SnapshotPin)
+  case renewed
   case released
   case pinNotFound
   case tooManyPins
@@ -157,7 +158,8 @@ package enum Reply: Hashable, Sendable {
     switch self {
     case .row(let outcome): outcome.refusal(table: table)
     case .batchFailed(let operation, let outcome): outcome.refusal(table: table, operation: operation)
-    case .batch, .tableCreated, .tableDropped, .tableRemoved, .revoked, .advanced, .nodeSet, .pinned, .released,
+    case .batch, .tableCreated, .tableDropped, .tableRemoved, .revoked, .advanced, .nodeSet, .pinned, .renewed,
+      .released,
       .closed, .held, .expired, .reshaped, .cutWanted, .jobSet, .partStaged, .partApplied:
       nil
     case .notStaged:

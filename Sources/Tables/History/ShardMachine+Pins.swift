@@ -29,6 +29,18 @@ extension ShardMachine {
     } catch { return nil }
   }
 
+  /// Sets a new expiry time, counted from now. The snapshot's version, owner and age stay the same.
+  func renew(_ reader: inout ByteReader, _ version: Timestamp, _ store: Store) throws(PrepareFailure) -> Reply {
+    guard let snapshot = number(&reader, as: UInt64.self), let keep = number(&reader, as: UInt32.self), reader.isAtEnd,
+      (1...TableLimits.pinMillisecondsMax).contains(keep)
+    else { return .malformed }
+    guard var pin = catalog.pin(Timestamp(snapshot)) else { return .pinNotFound }
+    pin.until = room.staging.history.clock + UInt64(keep)
+    try stagePut(SystemTables.snapshots, pin.key, pin.row, version, store)
+    room.staging.catalogChanges.append(.pinned(pin))
+    return .renewed
+  }
+
   func release(_ reader: inout ByteReader, _ version: Timestamp, _ store: Store) throws(PrepareFailure) -> Reply {
     guard let number = number(&reader, as: UInt64.self), reader.isAtEnd else { return .malformed }
     guard let pin = catalog.pin(Timestamp(number)) else { return .pinNotFound }

@@ -264,9 +264,9 @@ package struct Catalog: Sendable {
     parts.joins.append(join)
   }
 
-  /// Newer than all that there are.
+  /// Replaces the pin of the same version. Any other pin must be newer than all existing ones.
   mutating func add(_ pin: SnapshotPin) {
-    pins.append(pin)
+    if let index = pins.firstIndex(where: { $0.version == pin.version }) { pins[index] = pin } else { pins.append(pin) }
     generation += 1
   }
 

@@ -95,6 +95,7 @@ extension FuzzTarget {
       .batch(body: utf8(#"{"operations":[{"op":"delete","table":"pairs","key":"k2"}]}"#)),
       .createTable(body: utf8(#"{"name":"x","columns":[{"name":"k","type":"int64"}],"primary_key":["k"]}"#)),
       .listTables, .describeTable("pairs"), .dropTable("pairs"), .revoke(kind: .certificate, serial: "ab"),
+      .renewSnapshot(Timestamp(7), milliseconds: 9),
       .pinSnapshot(owner: "ada", milliseconds: 9), .releaseSnapshot(Timestamp(7)), .listSnapshots,
       .setNode(NodeRecord(node: NodeID(4), incarnation: Incarnation(68), address: "n4:7100")),
       .transferLeadership(ShardID(1), to: NodeID(2)), .removeNode(NodeID(2)),
