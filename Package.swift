@@ -184,10 +184,8 @@ if isFuzzing {
     // What fscluster parses, without the program around it.
     .target(
       name: "fscluster", dependencies: ["Tables", "Primitives"],
-      sources: [
-        "Import/CSV.swift", "Import/ImportRow.swift", "Import/RecordReader.swift", "Import/TableShape.swift",
-        "Shared/CommandError.swift",
-      ], swiftSettings: strict),
+      sources: ["Import/Parsing", "Import/TableShape.swift", "Shared/CommandError.swift"],
+      swiftSettings: strict),
     .executableTarget(
       name: "Fuzz",
       dependencies: [

@@ -22,7 +22,8 @@ package struct KeyRanges: Sendable {
     return position(ofEncoded: key)
   }
 
-  func position(ofEncoded key: [UInt8]) -> Int {
+  /// The position of the shard that holds an encoded key.
+  package func position(ofEncoded key: [UInt8]) -> Int {
     var (low, high) = (0, cuts.count)
     while low < high {
       let middle = (low + high) / 2
@@ -35,6 +36,7 @@ package struct KeyRanges: Sendable {
 extension ClientRequest {
   /// The key by which it is routed, as in a path; nil for scans.
   var pathKey: [UInt8]? {
+    if let routingKey { return routingKey }
     if let firstKey { return Array(firstKey.fileStoreKey.inPath.utf8) }
     // /v1/tables/{table}/rows/{key}
     let segments = path.utf8.prefix { $0 != UInt8(ascii: "?") }.split(

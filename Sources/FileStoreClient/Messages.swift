@@ -39,6 +39,8 @@ package struct ClientRequest: Sendable {
   package var table: String?
   /// The key to route by if the path has none: of a batch, a lookup or `…/row?key=`.
   var firstKey: (any FileStoreKey)?
+  /// Replaces `firstKey` for callers that already have the key in its path form.
+  package var routingKey: [UInt8]?
   /// For a write of rows: it carries an idempotency key, so it is sent again whatever `mayRepeat` says.
   package var takesEffectOnce = false
 

@@ -70,6 +70,9 @@ import Testing
       let (table, one) = (client.counters, CounterRow(count: 1))
       try await table.batch((1...3).map { .put($0, one) })
       let snapshot = try await client.store.keepSnapshot(for: .seconds(3600))
+      try await client.store.renew(snapshot, for: .seconds(7200))
+      let unknown = await failure { try await client.store.renew(.init(number: 1), for: .seconds(60)) }
+      #expect(unknown?.problem?.code == "not-found")
       try await table.batch([.delete(1), .put(2, CounterRow(count: 2)), .put(4, one)])
 
       let past = table.at(snapshot).withTimeout(.seconds(900))

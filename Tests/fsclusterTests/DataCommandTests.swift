@@ -54,19 +54,19 @@ import Testing
     let rejects = cluster.directory + "/rejects"
     let mixed = try run(
       Import.self, ["t", file, "--create", "--schema", schema, "--rejects", rejects, "--json"] + here)
-    #expect(mixed.error?.message == "2 lines left out" && mixed.error?.outcome == .failed)
+    #expect(mixed.error?.message == "2 rows rejected" && mixed.error?.outcome == .failed)
     #expect(mixed.text.contains("\"acknowledged\":2") && mixed.text.contains("\"rejected\":2"))
     #expect(try lines(rejects) == ["nonsense", #"{"id":2,"v":"x"}"#])
     let same = try run(Import.self, ["t", rejects, "--rejects", rejects] + here)
     #expect(same.error?.outcome == .usage && same.error?.message.contains("same file") == true)
     #expect(try lines(rejects).count == 2, "the file that was corrected is still there")
     let resumed = try run(Import.self, ["t", file, "--resume"] + here)
-    #expect(resumed.error?.message == "2 lines left out" && resumed.text.contains("2 before"), "\(resumed)")
+    #expect(resumed.error?.message == "2 rows rejected" && resumed.text.contains("2 before"), "\(resumed)")
     #expect(try run(Import.self, ["other", file, "--resume"] + here).error?.outcome == .usage)
     let wrong = try run(Import.self, ["x", file, "--create", "--schema", schema] + here)
     #expect(wrong.error?.message.contains("describes another table") == true)
     #expect(try run(Import.self, ["t", "/nowhere"] + here).error?.outcome == .usage)
-    #expect(try run(Import.self, ["Not a table", file] + here).error?.outcome == .usage)
+    #expect(try run(Import.self, ["..", file] + here).error?.outcome == .usage)
     #expect(throws: (any Error).self) { try Import.parse(["t", "-", "--resume"]) }
   }
 

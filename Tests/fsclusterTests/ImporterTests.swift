@@ -10,7 +10,7 @@ import Testing
 private final class FakeCluster: ImportClient {
   private var random: SeededRandom
   private var open: [(request: ClientRequest, completion: (Result<ClientResponse, ClientError>) -> Void)] = []
-  /// Bodies by key, as they stand in the path or in the batch.
+  /// Bodies by key, as they appear in the batch.
   private(set) var rows: [String: String] = [:]
   private(set) var inFlightMax = 0
   /// Answers with `unauthenticated` from this request on.
@@ -32,16 +32,7 @@ private final class FakeCluster: ImportClient {
     let (request, completion) = open.remove(at: Int(random.below(UInt64(open.count))))
     answered += 1
     if answered > failsAfter { return completion(.success(problem(401, "unauthenticated"))) }
-    completion(.success(request.method == .put ? put(request) : batch(request)))
-  }
-
-  private func put(_ request: ClientRequest) -> ClientResponse {
-    let body = String(decoding: request.body, as: UTF8.self)
-    if body.contains("bad") { return problem(400, "type-mismatch") }
-    rows[request.path.split(separator: "/").last.map(String.init) ?? ""] = body
-    var response = ClientResponse(status: 201)
-    response.etag = "\"\(answered)\""
-    return response
+    completion(.success(batch(request)))
   }
 
   private func batch(_ request: ClientRequest) -> ClientResponse {
@@ -74,10 +65,6 @@ private final class FakeCluster: ImportClient {
 }
 
 @Suite struct ImporterTests {
-  private let table = TableShape(
-    name: "t", columns: [.init(name: "id", type: "int64"), .init(name: "v", type: "text", nullable: true)],
-    primaryKey: ["id"])
-
   private struct Outcome {
     var cluster: FakeCluster
     var summary: ImportSummary
@@ -97,16 +84,18 @@ private final class FakeCluster: ImportClient {
         unlink(acked)
         unlink(rejects)
       }
-      let source = try ImportSource(path: path, format: nil)
+      let dialect = try Dialect(.ndjson)
+      let source = try ImportSource(path: path, dialect: dialect, hasHeader: false)
+      let parser = try RowParser(
+        table: makeTable("id:int64", "v:text?"), dialect: dialect, header: nil, options: .init())
       let cluster = FakeCluster(seed: seed)
       cluster.failsAfter = failsAfter
       cluster.cut = cut
       let outputs = try ImportOutputs(
-        rejects: rejects, acked: acked, header: nil, statePath: nil, state: nil, append: false)
+        rejects: rejects, acked: acked, header: nil, statePath: nil, state: nil, isResumed: false)
       let importer = Importer(
-        client: cluster, settings: ImportSettings(table: "t", writers: writers, batch: batch, fileBytes: source.size),
-        parser: try RowParser(table: table, header: nil), reader: source.reader, start: source.place, outputs: outputs,
-        summary: ImportSummary(table: "t"), askForRanges: { ranges })
+        client: cluster, settings: ImportSettings(writers: writers, batch: batch), source: source, parser: parser,
+        outputs: outputs, summary: ImportSummary(table: "t"), fetchRanges: { ranges })
       var failure: CommandError?
       do throws(CommandError) { try importer.run() } catch { failure = error }
       func read(_ path: String) throws -> [String] {
@@ -139,16 +128,16 @@ private final class FakeCluster: ImportClient {
     #expect(outcome.summary.rejected == 5)
     #expect(outcome.summary.acknowledged == 16)
     #expect(
-      Set(outcome.rejected) == Set(lines.enumerated().filter { $0.offset % 5 == 4 || $0.offset == 20 }.map(\.element)))
+      outcome.rejected == lines.enumerated().filter { $0.offset % 5 == 4 || $0.offset == 20 }.map(\.element))
   }
 
   @Test(arguments: 1...20) func rowsOfOneKeyTakeEffectInTheFilesOrder(seed: Int) throws {
-    let lines = (1...60).map { #"{"id":\#($0 % 3),"v":"\#($0)"}"# }
+    let lines = (1...300).map { #"{"id":\#($0 % 3),"v":"\#($0)"}"# }
     for batch in [1, 4] {
       let outcome = try run(lines, batch: batch, seed: UInt64(seed))
-      #expect(outcome.summary.acknowledged == 60)
+      #expect(outcome.summary.acknowledged == 300)
       let last = outcome.cluster.rows.mapValues { $0.split(separator: "\"").dropLast().last.map(String.init) ?? "" }
-      #expect(last == ["0": "60", "1": "58", "2": "59"])
+      #expect(last == ["0": "300", "1": "298", "2": "299"])
     }
   }
 
@@ -157,17 +146,16 @@ private final class FakeCluster: ImportClient {
     let outcome = try run(lines, batch: 8, seed: UInt64(seed), cut: 5)
     #expect(outcome.error == nil)
     #expect(outcome.acked.count == 110)
-    #expect(Set(outcome.cluster.rows.values) == Set(lines.suffix(11)))
+    #expect(Set(outcome.cluster.rows.values) == Set((100...110).map { #"{"v":"\#($0)"}"# }))
   }
 
   @Test func onceTheShardsAreKnownNoBatchCrossesThem() throws {
     var ranges = KeyRanges()
     ranges.cuts = [[0x80, 0, 0, 0, 0, 0, 0, 50]]
-    ranges.describe(Array(Console.json(table).utf8))
     let lines = (1...100).map { #"{"id":\#($0 * 37 % 101)}"# }
     let outcome = try run(lines, writers: 1, batch: 10, cut: 50, ranges: ranges)
     #expect(outcome.cluster.rows.count == 100)
-    #expect(outcome.cluster.crossings == 1)
+    #expect(outcome.cluster.crossings == 0)
   }
 
   @Test func aRefusalThatConcernsEveryRowEndsTheImport() throws {

@@ -30,6 +30,49 @@ package struct JSONPart {
   /// Digits, with quotes or without.
   package var unsigned: UInt64? { UInt64(string ?? String(decoding: text, as: UTF8.self)) }
 
+  /// Calls `body` with the unescaped UTF-8 name and the value of each member, without allocating for plain names. Names and string
+  /// values are validated; other values are only delimited. Returns an `invalid-json` error if the text is not one object.
+  package func forEachMember<Failure: Error>(
+    _ body: (UnsafeRawBufferPointer, JSONPart) throws(Failure) -> Void
+  ) throws(Failure) -> Refusal? {
+    var scanner = JSONScanner(text)
+    guard scanner.take(UInt8(ascii: "{")) else { return scanner.fault(.notObject).refusal }
+    var first = true
+    while true {
+      let name: JSONString
+      let range: Range<Int>
+      do throws(JSONFault) {
+        guard try scanner.another(first: &first, close: UInt8(ascii: "}")) else {
+          try scanner.expectEnd()
+          return nil
+        }
+        name = try scanner.string()
+        try scanner.expect(UInt8(ascii: ":"))
+        range = try scanner.skipLightly()
+      } catch { return error.refusal }
+      let value = JSONPart(text.part(range.lowerBound, range.count))
+      if name.hasEscapes {
+        var unescaped: [UInt8] = []
+        scanner.unescape(name, to: &unescaped)
+        try unescaped.withBytes { (name) throws(Failure) in try body(name, value) }
+      } else {
+        try body(scanner.slice(name), value)
+      }
+    }
+  }
+
+  /// Calls `body` with the unescaped UTF-8 of a string, or with the text of any other value.
+  package func withContent<Result, Failure: Error>(
+    _ body: (UnsafeRawBufferPointer) throws(Failure) -> Result
+  ) throws(Failure) -> Result {
+    var scanner = JSONScanner(text)
+    guard scanner.peek() == UInt8(ascii: "\""), let string = try? scanner.string() else { return try body(text) }
+    guard string.hasEscapes else { return try body(scanner.slice(string)) }
+    var unescaped: [UInt8] = []
+    scanner.unescape(string, to: &unescaped)
+    return try unescaped.withBytes(body)
+  }
+
   private func children(isObject: Bool) throws(JSONFault) -> [(name: String, value: JSONPart)] {
     var scanner = JSONScanner(text)
     var children: [(name: String, value: JSONPart)] = []

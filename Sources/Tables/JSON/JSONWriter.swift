@@ -33,6 +33,13 @@ package func appendJSONString(_ text: String, to out: inout [UInt8]) {
   copy.withUTF8 { appendJSONString(UnsafeRawBufferPointer($0), to: &out) }
 }
 
+/// Appends `bytes` as a JSON string. Returns false, and appends nothing, if they are not valid UTF-8.
+package func appendJSONString(validating bytes: UnsafeRawBufferPointer, to out: inout [UInt8]) -> Bool {
+  guard isUTF8(bytes) else { return false }
+  appendJSONString(bytes, to: &out)
+  return true
+}
+
 private func appendEscaped(_ byte: UInt8, to out: inout [UInt8]) {
   out.append(UInt8(ascii: "\\"))
   switch byte {

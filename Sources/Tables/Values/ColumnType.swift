@@ -41,5 +41,5 @@ package enum ColumnType: UInt8, Sendable, CaseIterable {
   }
 
   /// Whether a primary key may hold it: json has no order, and equality of float64 surprises.
-  var canBeKey: Bool { self != .json && self != .float64 }
+  package var canBeKey: Bool { self != .json && self != .float64 }
 }

@@ -4,6 +4,13 @@ package struct Moment: Hashable, Comparable, Sendable {
   package let microseconds: Int64
 
   package init(microseconds: Int64) { self.microseconds = microseconds }
+
+  /// Midnight UTC of a proleptic Gregorian date; nil if the month or the day does not exist.
+  package init?(year: Int, month: Int, day: Int) {
+    guard (1...12).contains(month), (1...Moment.daysInMonth(year: year, month: month)).contains(day) else { return nil }
+    microseconds = Moment.days(year: year, month: month, day: day) * 86_400_000_000
+  }
+
   package static func < (a: Moment, b: Moment) -> Bool { a.microseconds < b.microseconds }
 
   static let earliest = Moment(microseconds: days(year: 0, month: 1, day: 1) * 86_400_000_000)

@@ -63,10 +63,10 @@ func appendDecodedBase64(
 
 private let hexDigits = Array("0123456789abcdef".utf8)
 
-func hexDigit(_ value: UInt8) -> UInt8 { hexDigits[Int(value & 15)] }
+package func hexDigit(_ value: UInt8) -> UInt8 { hexDigits[Int(value & 15)] }
 
 /// The value of a hexadecimal digit; nil for any other byte.
-func hexValue(_ byte: UInt8) -> UInt8? {
+package func hexValue(_ byte: UInt8) -> UInt8? {
   switch byte {
   case 0x30...0x39: byte - 0x30
   case 0x41...0x46: byte - 0x41 + 10

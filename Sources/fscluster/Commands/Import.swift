@@ -3,30 +3,39 @@ import FileStoreClient
 import Foundation
 import Tables
 
-/// `fscluster import TABLE FILE|-`: rows of a file into a table.
+/// `fscluster import TABLE FILE|-`: loads the rows of a file into a table.
 struct Import: ParsableCommand {
   static let configuration = CommandConfiguration(
-    abstract: "Import the rows of a CSV or NDJSON file into a table.",
+    abstract: "Import rows from CSV, JSON, or an export of PostgreSQL, SQLite or MySQL.",
     discussion: """
-      Existing rows of the same keys are replaced. A line that is no row of the table is named with its reason and left \
-      out; the rest is imported and the exit code is 1. An interrupted import is continued by --resume: how far it came \
-      stands in FILE.fsimport.
+      A row replaces an existing row with the same key. A row that is malformed, or that the table cannot hold exactly, is \
+      rejected and reported with its line; the other rows are imported, and the exit code is 1. --resume continues an \
+      interrupted import from the position saved in FILE.fsimport. See Docs/Import-export.md.
       """)
 
   @Argument(help: "The table.") var table: String
   @Argument(help: "The file; - reads standard input.") var file: String
-  @Option(help: "csv or ndjson; otherwise the file's name tells (.csv), or it is ndjson.")
-  var format: RecordReader.Format?
-  @Flag(help: "Create the table if it does not exist, from --schema or from the first rows.") var create = false
+  @Option(help: "The file's format. By default csv for *.csv and *.tsv, json for *.json, and otherwise ndjson.")
+  var format: FileFormat?
+  @OptionGroup var fields: FieldOptions
+  @Flag(
+    inversion: .prefixedNo, help: "Whether the first line is a header. By default it is, unless --columns is given.")
+  var header: Bool?
+  @Option(help: ArgumentHelp("The names of the file's fields, separated by commas.", valueName: "names"))
+  var columns: String?
+  @Option(help: ArgumentHelp("The zone of times without one: UTC, +05:30 or Europe/Berlin.", valueName: "zone"))
+  var timeZone: String?
+  @Option(help: "The encoding of values for bytes columns.") var bytes: BytesEncoding?
+  @Flag(help: "Round numbers, truncate times and drop leading zeros where a column requires it.") var lossy = false
+  @Flag(help: "Create the table if it does not exist, from --schema or from all rows of the file.") var create = false
   @Option(help: ArgumentHelp("With --create: key columns, separated by commas.", valueName: "columns")) var key: String?
   @Option(help: ArgumentHelp("With --create: a file with the table's description.", valueName: "file"))
   var schema: String?
   @Flag(help: "With --create: the cluster splits the table by size and load.") var autoSplit = false
   @Option(help: ArgumentHelp("Requests in flight.", valueName: "number")) var writers = 16
-  @Option(help: ArgumentHelp("Rows in a request; fewer where they are in several shards.", valueName: "number"))
-  var batch = 1
+  @Option(help: ArgumentHelp("The most rows in one request.", valueName: "number")) var batch = 1000
   @Flag(help: "Continue an interrupted import of the same file.") var resume = false
-  @Option(help: ArgumentHelp("Write lines that were left out to this file.", valueName: "file")) var rejects: String?
+  @Option(help: ArgumentHelp("Write rejected rows to this file.", valueName: "file")) var rejects: String?
   @Option(help: ArgumentHelp("Write each acknowledged key with its line to this file.", valueName: "file"))
   var acked: String?
   @Flag(help: "Print the result as JSON.") var json = false
@@ -40,69 +49,95 @@ struct Import: ParsableCommand {
     if !create, key != nil || schema != nil { throw ValidationError("--key and --schema belong to --create.") }
     if autoSplit, !create { throw ValidationError("--auto-split belongs to --create.") }
     if key != nil, schema != nil { throw ValidationError("--schema names the key; leave --key out.") }
+    if !fileFormat.isDelimited, header != nil || columns != nil {
+      throw ValidationError("--header, --no-header and --columns do not apply to \(fileFormat.rawValue).")
+    }
   }
 
-  func run() throws(CommandError) {
-    try TableShape.checkName(table)
-    try ImportOutputs.check([file] + [rejects, acked].compactMap { $0 })
-    let cluster = try Cluster(connection.clientConfiguration())
-    var source = try ImportSource(path: file, format: format)
-    let earlier = try resume ? source.earlierState(table: table) : nil
-    if let earlier, earlier.complete { return try finish(ImportSummary(complete: earlier)) }
-    let description = try describe(cluster, &source)
-    let header = try source.readHeader()
-    let parser = try RowParser(table: description, header: header?.names)
-    if let earlier { try source.seek(to: earlier.place) }
+  private var fileFormat: FileFormat { format ?? FileFormat(fileName: file) }
+  private var hasHeader: Bool { fileFormat.isDelimited && header ?? (columns == nil) }
 
-    var summary = ImportSummary(table: table)
-    summary.acknowledgedBefore = earlier?.acknowledged ?? 0
-    summary.rejected = earlier?.rejected ?? 0
+  func run() throws(CommandError) {
+    if let error = Name(table).tableNameError { throw .usage(error) }
+    try ImportOutputs.check([file] + [rejects, acked].compactMap { $0 })
+    let dialect = try Dialect(fileFormat, fileName: file, delimiter: fields.delimiter, null: fields.null)
+    var options = ConversionOptions(bytes: bytes, isLossy: lossy)
+    if let timeZone { options.timeZone = try SourceTimeZone(timeZone) }
+    let names = try columns.map { (list) throws(CommandError) in try ColumnNames(list: list, option: "--columns") }
+    let cluster = try Cluster(connection.clientConfiguration())
+    let source = try ImportSource(path: file, dialect: dialect, hasHeader: hasHeader, columns: names)
+    let state = source.identity.map {
+      ImportState(table: table, file: $0, options: readingOptions, position: source.reader.position)
+    }
+    guard state != nil || !resume else { throw .usage("--resume needs a regular file") }
+    let statePath = state.map { _ in ImportState.path(for: file) }
+    var earlier = resume ? try state?.earlier(at: ImportState.path(for: file)) : nil
+
+    var target = try fetchTable(cluster)
+    if target == nil, create {
+      try createTable(cluster, from: source, options: options)
+      // What an earlier run imported is gone with its table.
+      (target, earlier) = (try fetchTable(cluster), nil)
+    }
+    guard let target else {
+      throw .usage("there is no table `\(table)`", next: "Add --create --key COLUMN to create it from the file.")
+    }
+    if let earlier, earlier.complete { return try finish(ImportSummary(table: table, earlier: earlier)) }
+    if fileFormat.isDelimited, source.columns == nil {
+      source.columns = ColumnNames(target.description.columns.map(\.name))
+    }
+    let parser = try RowParser(table: target, dialect: dialect, header: source.columns, options: options)
+    if let earlier { try source.reader.seek(to: earlier.position) }
     let outputs = try ImportOutputs(
-      rejects: rejects, acked: acked, header: header?.bytes, statePath: source.statePath,
-      state: source.initialState(table: table), append: earlier != nil)
-    let settings = ImportSettings(table: table, writers: writers, batch: batch, fileBytes: source.size)
+      rejects: rejects, acked: acked, header: source.headerBytes, statePath: statePath, state: earlier ?? state,
+      isResumed: earlier != nil)
     let importer = Importer(
-      client: cluster.client, settings: settings, parser: parser, reader: source.reader, start: source.place,
-      outputs: outputs, summary: summary, askForRanges: { try? cluster.keyRanges(of: table) })
-    do throws(CommandError) { try importer.run() } catch { throw interrupted(error, importer.summary, source) }
+      client: cluster.client,
+      settings: ImportSettings(writers: writers, batch: batch, fileBytes: source.identity?.bytes),
+      source: source, parser: parser, outputs: outputs, summary: ImportSummary(table: table, earlier: earlier),
+      fetchRanges: { try? cluster.keyRanges(of: table) })
+    do throws(CommandError) { try importer.run() } catch {
+      throw interrupted(error, importer.summary, canResume: state != nil)
+    }
     try finish(importer.summary)
   }
 
-  private func interrupted(_ error: CommandError, _ summary: ImportSummary, _ source: ImportSource) -> CommandError {
+  /// The options that decide which rows and values a file has, as they are spelled on the command line.
+  private var readingOptions: String {
+    let values = [
+      ("format", fileFormat.rawValue), ("delimiter", fields.delimiter), ("null", fields.null), ("columns", columns),
+      ("time-zone", timeZone), ("bytes", bytes?.rawValue),
+    ]
+    let flags = (header.map { [$0 ? "--header" : "--no-header"] } ?? []) + (lossy ? ["--lossy"] : [])
+    return (values.compactMap { name, value in value.map { "--\(name) '\($0)'" } } + flags).joined(separator: " ")
+  }
+
+  private func interrupted(_ error: CommandError, _ summary: ImportSummary, canResume: Bool) -> CommandError {
     var error = error
     error.message = "after \(Humane.count(summary.acknowledged, "row")): \(error.message)"
-    if source.statePath != nil {
-      let advice = "What is acknowledged is kept; continue with --resume."
+    if canResume {
+      let advice = "Acknowledged rows are kept; continue with --resume."
       error.next = error.next.map { "\($0) \(advice)" } ?? advice
     }
     return error
   }
 
-  /// The table's description; with `--create` it is made first.
-  private func describe(_ cluster: Cluster, _ source: inout ImportSource) throws(CommandError) -> TableShape {
-    let path = "/v1/tables/\(table)"
-    if create { try createTable(cluster, &source) }
-    let response = try cluster.answer(ClientRequest(.get, path))
+  /// Nil if the table does not exist.
+  private func fetchTable(_ cluster: Cluster) throws(CommandError) -> Table? {
+    let response = try cluster.answer(ClientRequest(.get, URLText.tablePath(table)))
     if let problem = response.problem {
       guard problem.code == "table-not-found" else { throw Cluster.error(problem) }
-      throw .usage("there is no table `\(table)`", next: "Add --create --key COLUMN to make it from the first rows.")
+      return nil
     }
-    return try TableShape.parse(response.body, source: "the answer to GET \(path)")
+    do throws(Refusal) { return Table(try TableDescription.parse(response.body)) } catch {
+      throw .usage("cannot import into `\(table)`: \(error.detail)")
+    }
   }
 
-  private func createTable(_ cluster: Cluster, _ source: inout ImportSource) throws(CommandError) {
-    if try cluster.answer(ClientRequest(.get, "/v1/tables/\(table)")).isSuccess { return }
-    var body: [UInt8]
-    if let schema {
-      guard let bytes = FileManager.default.contents(atPath: schema) else { throw .usage("\(schema) cannot be read") }
-      guard try TableShape.parse(Array(bytes), source: schema).name == table else {
-        throw .usage("\(schema) describes another table than `\(table)`", next: "Change its name or the command's.")
-      }
-      body = Array(bytes)
-    } else {
-      let names = (key ?? "").split(separator: ",").map(String.init)
-      body = Array(Console.json(try source.inferDescription(table: table, key: names)).utf8)
-    }
+  private func createTable(_ cluster: Cluster, from source: ImportSource, options: ConversionOptions)
+    throws(CommandError)
+  {
+    var body = if let schema { try readSchema(schema) } else { try inferSchema(from: source, options: options) }
     if autoSplit, case .object(let members)? = try? JSONValue.parse(body) {
       body =
         JSONValue.object(members.filter { $0.name != "auto_split" } + [.init(name: "auto_split", value: .bool(true))])
@@ -115,38 +150,47 @@ struct Import: ParsableCommand {
     }
   }
 
-  private func finish(_ summary: ImportSummary) throws(CommandError) {
-    if json {
-      Console.out(Console.json(summary))
-    } else {
-      Console.out(summary.line)
+  private func readSchema(_ path: String) throws(CommandError) -> [UInt8] {
+    guard let bytes = FileManager.default.contents(atPath: path) else { throw .usage("cannot read \(path)") }
+    guard try Name(TableShape.parse(Array(bytes), source: path).name) == Name(table) else {
+      throw .usage("\(path) describes another table than `\(table)`", next: "Change its name or the command's.")
     }
+    return Array(bytes)
+  }
+
+  /// Prints the schema, and returns it as the body of `POST /v1/tables`.
+  private func inferSchema(from source: ImportSource, options: ConversionOptions) throws(CommandError) -> [UInt8] {
+    guard source.columns != nil || !fileFormat.isDelimited else {
+      throw .usage("the file has no header to create a table from", next: "Name its fields with --columns.")
+    }
+    let keyNames = try ColumnNames(list: key ?? "", option: "--key")
+    let (columns, key) = try source.inferSchema(options: options).schema(key: keyNames)
+    let rows = columns.map { [$0.name, $0.type.name, $0.isKey ? "key" : "nullable", $0.note.map { "(\($0))" } ?? ""] }
+    Console.note((["Inferred schema of \(table):"] + Humane.table(rows)).joined(separator: "\n  "))
+    let shape = TableShape(
+      name: table, columns: columns.map { .init(name: $0.name, type: $0.type.name, nullable: !$0.isKey) },
+      primaryKey: key)
+    return Array(Console.json(shape).utf8)
+  }
+
+  private func finish(_ summary: ImportSummary) throws(CommandError) {
+    Console.out(json ? Console.json(summary) : summary.line)
     guard summary.rejected > 0 else { return }
-    let place = rejects.map { "They stand in \($0): correct them there and import that file." }
     throw .failed(
-      "\(Humane.count(summary.rejected, "line")) left out",
-      next: place ?? "Correct them and import the file again; --rejects FILE collects them.")
+      "\(Humane.count(summary.rejected, "row")) rejected",
+      next: rejects.map { "They are in \($0): correct them there and import that file." }
+        ?? "Correct them and import the file again; --rejects FILE collects them.")
   }
 }
 
-extension RecordReader.Format: ExpressibleByArgument {}
-
-extension ImportSummary {
-  init(table: String) {
-    self.init(table: table, acknowledged: 0)
-  }
-
-  /// Of an import that an earlier run finished.
-  init(complete state: ImportState) {
-    self.init(table: state.table, rejected: state.rejected, acknowledgedBefore: state.acknowledged)
-  }
-
-  var line: String {
-    let rate = seconds > 0 ? Int(Double(acknowledged) / seconds) : 0
-    var text = "\(table): \(Humane.count(acknowledged, "row")) acknowledged in \(Humane.seconds(seconds))"
-    text += " (\(Humane.count(rate)) rows/s)"
-    if acknowledgedBefore > 0 { text += ", \(Humane.count(acknowledgedBefore)) before" }
-    if rejected > 0 { text += ", \(Humane.count(rejected, "line")) left out" }
-    return text
-  }
+/// The options for delimited files that import and export share.
+struct FieldOptions: ParsableArguments {
+  @Option(help: ArgumentHelp("The field separator: one character, or `tab`.", valueName: "character"))
+  var delimiter: String?
+  @Option(
+    help: ArgumentHelp("The unquoted text that means null. For CSV, an empty field by default.", valueName: "text"))
+  var null: String?
 }
+
+extension FileFormat: ExpressibleByArgument {}
+extension BytesEncoding: ExpressibleByArgument {}

@@ -1,53 +1,23 @@
 import Foundation
 import Tables
 
-/// The files that an import writes beside its work: rejected lines, acknowledged keys, how far it came.
+/// The files that an import writes: rejected rows, acknowledged keys, and the state for `--resume`.
 struct ImportOutputs {
-  /// A file that grows by whole lines, written once a turn.
-  private struct Lines {
-    let path: String
-    let descriptor: Int32
-    var buffer: [UInt8] = []
-
-    /// Appends to the file when `append`, replaces it otherwise.
-    init(_ path: String, append: Bool) throws(CommandError) {
-      self.path = path
-      descriptor = open(path, O_WRONLY | O_CREAT | O_CLOEXEC | (append ? O_APPEND : O_TRUNC), 0o644)
-      guard descriptor >= 0 else {
-        throw .usage("\(path) cannot be written: \(String(cString: strerror(errno)))")
-      }
-    }
-
-    /// False when the disk does not take it.
-    mutating func flush() -> Bool {
-      var done = 0
-      while done < buffer.count {
-        let count = buffer.withUnsafeBytes { bytes in
-          bytes.baseAddress.map { Glibc.write(descriptor, $0 + done, bytes.count - done) } ?? 0
-        }
-        if count < 0, errno == EINTR { continue }
-        guard count > 0 else { return false }
-        done += count
-      }
-      buffer.removeAll(keepingCapacity: true)
-      return true
-    }
-  }
-
-  private var rejects: Lines?
-  private var acked: Lines?
-  private let statePath: String?
+  private let rejects: OutputFile?
+  private let acked: OutputFile?
+  private var statePath: String?
+  /// Nil for a pipe.
   private var state: ImportState?
-  private var recorded = Monotonic.now()
-  /// The first file that could not be written.
-  private(set) var failure: CommandError?
+  private var savedAt = Monotonic.now()
 
-  /// Each of them is another file: an output that is the input, too, would empty it before it is read.
+  /// Throws if two of the paths are the same file: an output that is also the input would be emptied before it is read.
   static func check(_ paths: [String]) throws(CommandError) {
     var seen: [(path: String, device: dev_t, inode: ino_t)] = []
-    for path in paths where path != "-" {
+    for path in paths {
       var status = stat()
-      guard stat(path, &status) == 0, status.st_mode & S_IFMT == S_IFREG else { continue }
+      guard (path == "-" ? fstat(0, &status) : stat(path, &status)) == 0, status.st_mode & S_IFMT == S_IFREG else {
+        continue
+      }
       if let same = seen.first(where: { $0.device == status.st_dev && $0.inode == status.st_ino }) {
         throw .usage("\(path) and \(same.path) are the same file", next: "Name another file for each output.")
       }
@@ -55,58 +25,68 @@ struct ImportOutputs {
     }
   }
 
-  /// `state` is what an interrupted import is continued by; nil for a pipe.
+  /// `header` starts the file of rejected rows, so that it can be imported with the same options.
   init(
-    rejects: String?, acked: String?, header: [UInt8]?, statePath: String?, state: ImportState?, append: Bool
+    rejects: String?, acked: String?, header: [UInt8]?, statePath: String?, state: ImportState?, isResumed: Bool
   ) throws(CommandError) {
+    let flags = O_APPEND | (isResumed ? 0 : O_TRUNC)
+    self.rejects = try rejects.map { (path) throws(CommandError) in try OutputFile(path, flags: flags) }
+    self.acked = try acked.map { (path) throws(CommandError) in try OutputFile(path, flags: flags) }
     self.statePath = statePath
     self.state = state
-    if let rejects {
-      var lines = try Lines(rejects, append: append)
-      if let header, !append { lines.buffer.append(contentsOf: header + [0x0A]) }
-      self.rejects = lines
+    // The state of an earlier import must not outlive the start of a new one.
+    if let statePath, !isResumed { unlink(statePath) }
+    guard let file = self.rejects else { return }
+    // Rows that were rejected after the saved position will be rejected again.
+    if let size = state?.rejectsBytes, size < file.size ?? 0, ftruncate(file.descriptor, off_t(size)) != 0 {
+      throw file.lastError
     }
-    if let acked { self.acked = try Lines(acked, append: append) }
+    if let header, file.size ?? 0 == 0 { try file.write(header + [ASCII.lineFeed]) }
+    self.state?.rejectsBytes = file.size
   }
 
-  /// The line as it came, so that the file can be corrected and imported itself.
-  mutating func reject(_ source: [UInt8]) {
-    rejects?.buffer.append(contentsOf: source + [0x0A])
-  }
+  var recordsRejects: Bool { rejects != nil }
 
-  /// `{"key":"bash","line":17,"etag":"123"}`
-  mutating func acknowledge(key: [UInt8], line: Int, etag: String?) {
-    guard acked != nil else { return }
-    let version = etag.map {
-      $0.hasPrefix("\"") && $0.hasSuffix("\"") && $0.count > 1 ? String($0.dropFirst().dropLast()) : $0
+  /// Writes `{"key":"bash","line":17,"etag":"123"}` for each row of an acknowledged batch.
+  func acknowledge(_ rows: ArraySlice<Int>, of chunk: ImportChunk, response: [UInt8]) throws(CommandError) {
+    guard let acked else { return }
+    // All rows of a batch get the same etag.
+    let etag = response.withBytes { JSONPart($0)["results"]?.elements.first?["etag"].map { Array($0.text) } }
+    var lines: [UInt8] = []
+    for index in rows {
+      lines += #"{"key":"#.utf8
+      lines += chunk.operations[chunk.rows[index].parsed.keyJSON]
+      lines += #","line":\#(chunk.rows[index].line),"etag":"#.utf8
+      lines += (etag ?? Array("null".utf8)) + "}\n".utf8
     }
-    var text = Array("{\"key\":".utf8) + key + Array(",\"line\":\(line),\"etag\":".utf8)
-    if let version { appendJSONString(version, to: &text) } else { text += Array("null".utf8) }
-    acked?.buffer.append(contentsOf: text + Array("}\n".utf8))
+    try acked.write(lines)
   }
 
-  mutating func flush() {
-    if acked?.flush() == false { fail(acked?.path) }
-    if rejects?.flush() == false { fail(rejects?.path) }
-  }
-
-  private mutating func fail(_ path: String?) {
-    let reason = String(cString: strerror(errno))
-    if failure == nil { failure = .failed("\(path ?? "a file") cannot be written: \(reason)") }
-  }
-
-  /// Records how far the import came, about once a second and at its end. A complete import without rejects leaves no state.
-  mutating func record(_ place: PrefixTracker.Place, _ summary: ImportSummary, complete: Bool, force: Bool) {
-    guard let statePath, var state, force || Monotonic.now() - recorded >= 1 else { return }
-    recorded = Monotonic.now()
-    if complete, summary.rejected == 0 {
-      unlink(statePath)
-      return
+  /// Records a finished chunk. Chunks must come in the file's order.
+  mutating func commit(_ chunk: ImportChunk) throws(CommandError) {
+    if let rejects, !chunk.rejections.isEmpty {
+      try rejects.write(chunk.rejections.flatMap { chunk.sources[$0.source] + [ASCII.lineFeed] })
+      state?.rejectsBytes = rejects.size
     }
-    state.place = place
-    state.acknowledged = summary.acknowledgedBefore + summary.acknowledged
-    state.rejected = summary.rejected
-    state.complete = complete
-    do throws(CommandError) { try state.write(statePath) } catch { if failure == nil { failure = error } }
+    state?.position = chunk.end
+    state?.acknowledged += chunk.recordCount - chunk.rejections.count
+    state?.rejected += chunk.rejections.count
+    if Monotonic.now() - savedAt >= 1 { save() }
+  }
+
+  /// A complete import without rejected rows leaves no state behind.
+  mutating func finish(isComplete: Bool) {
+    state?.complete = isComplete
+    if let statePath, isComplete, state?.rejected == 0 { unlink(statePath) } else { save() }
+  }
+
+  /// A directory that is not writable must not prevent the import of a file in it.
+  private mutating func save() {
+    guard let path = statePath, let state else { return }
+    savedAt = Monotonic.now()
+    do { try state.write(path) } catch {
+      Console.note("warning: \(error.message); --resume will not be able to skip imported rows")
+      statePath = nil
+    }
   }
 }

@@ -1,94 +1,74 @@
 import Foundation
-import Tables
 
-/// The file that is imported: opened, looked into, and read from the right place.
-struct ImportSource {
-  /// Nil for standard input.
-  let path: String?
-  /// Bytes; nil for a pipe.
-  let size: UInt64?
-  private let format: RecordReader.Format
+/// The input of an import: an open file or pipe, positioned after its header.
+final class ImportSource {
+  /// Identifies the contents of a regular file.
+  struct Identity: Equatable, Codable {
+    var bytes: UInt64
+    var modifiedSeconds: Int
+    var modifiedNanoseconds: Int
+  }
+
+  /// Nil for a pipe and for standard input, which cannot be read twice.
+  let identity: Identity?
+  var reader: RecordReader
+  /// The header line as it is in the file.
+  private(set) var headerBytes: [UInt8]?
+  /// The names of the fields of a delimited file.
+  var columns: ColumnNames? { didSet { reader.fieldCount = columns?.count } }
+
   private let descriptor: Int32
-  private(set) var reader: RecordReader
-  private(set) var place = PrefixTracker.Place(offset: 0, line: 1)
 
-  init(path name: String, format: RecordReader.Format?) throws(CommandError) {
-    let isPipe = name == "-"
-    path = isPipe ? nil : name
-    self.format = format ?? (name.lowercased().hasSuffix(".csv") ? .csv : .ndjson)
-    descriptor = isPipe ? 0 : open(name, O_RDONLY | O_CLOEXEC)
-    guard descriptor >= 0 else { throw .usage("\(name) cannot be read: \(String(cString: strerror(errno)))") }
+  /// Opens `path`, or standard input for `-`. `columns` take the place of the names in the header.
+  init(path: String, dialect: Dialect, hasHeader: Bool, columns: ColumnNames? = nil) throws(CommandError) {
+    descriptor = path == "-" ? dup(0) : open(path, O_RDONLY | O_CLOEXEC)
     var status = stat()
-    let isFile = fstat(descriptor, &status) == 0 && status.st_mode & S_IFMT == S_IFREG
-    guard isFile || status.st_mode & S_IFMT != S_IFDIR else { throw .usage("\(name) is a directory") }
-    size = isFile && !isPipe ? UInt64(status.st_size) : nil
-    reader = RecordReader(descriptor: descriptor, format: self.format)
-  }
-
-  /// A regular file can be read again.
-  var statePath: String? { size == nil ? nil : path.map(ImportState.path) }
-
-  // MARK: interrupted imports
-
-  func initialState(table: String) -> ImportState? {
-    guard let size else { return nil }
-    let count = Int(min(size, UInt64(ImportState.headBytesMax)))
-    return ImportState(
-      table: table, place: place, acknowledged: 0, rejected: 0, complete: false, head: hashHead(count), headBytes: count
-    )
-  }
-
-  private func hashHead(_ count: Int) -> UInt64 {
-    var head = [UInt8](repeating: 0, count: count)
-    let got = head.withUnsafeMutableBytes { pread(descriptor, $0.baseAddress, $0.count, 0) }
-    return ImportState.headHash(Array(head.prefix(max(got, 0))))
-  }
-
-  /// What an earlier import of this file recorded; nil: there is nothing to continue, the import begins at the start.
-  func earlierState(table: String) throws(CommandError) -> ImportState? {
-    guard let statePath, let size else { throw .usage("only a file can be continued with --resume") }
-    guard let state = try ImportState.read(statePath) else { return nil }
-    guard state.table == table else {
-      throw .usage("\(statePath) belongs to an import into `\(state.table)`", next: "Remove it to begin anew.")
+    guard descriptor >= 0, fstat(descriptor, &status) == 0 else {
+      throw .usage("cannot read \(path): \(String(cString: strerror(errno)))")
     }
-    guard state.place.offset <= size, state.headBytes <= size, state.head == hashHead(state.headBytes) else {
-      throw .usage("the file has changed since it was imported", next: "Remove \(statePath) to begin anew.")
+    guard status.st_mode & S_IFMT != S_IFDIR else { throw .usage("\(path) is a directory") }
+    identity =
+      path == "-" || status.st_mode & S_IFMT != S_IFREG
+      ? nil
+      : Identity(
+        bytes: UInt64(status.st_size), modifiedSeconds: status.st_mtim.tv_sec,
+        modifiedNanoseconds: status.st_mtim.tv_nsec)
+    reader = try RecordReader(descriptor: descriptor, dialect: dialect)
+    self.columns = columns
+    if hasHeader {
+      var record = SourceRecord()
+      guard try reader.read(into: &record) == .record else {
+        throw .usage("the input is empty", next: "Its first line must name the columns.")
+      }
+      headerBytes = record.bytes
+      if columns == nil { self.columns = try ColumnNames(header: record) }
     }
-    return state
+    reader.fieldCount = self.columns?.count
   }
 
-  mutating func seek(to place: PrefixTracker.Place) throws(CommandError) {
-    guard lseek(descriptor, off_t(place.offset), SEEK_SET) >= 0 else { throw .usage("the input cannot be read again") }
-    self.place = place
-    reader = RecordReader(descriptor: descriptor, format: format, offset: place.offset, line: place.line)
-  }
+  deinit { close(descriptor) }
 
-  // MARK: the beginning of the file
-
-  /// The names of the columns of a CSV file; nil for NDJSON. Afterwards the reader stands at the first row.
-  mutating func readHeader() throws(CommandError) -> (names: [String], bytes: [UInt8])? {
-    guard format == .csv else { return nil }
-    guard let record = try reader.next() else { throw .usage("the file is empty", next: "CSV begins with a header.") }
-    place = .init(offset: record.end, line: reader.line)
-    return (try CSV.header(record), record.bytes)
-  }
-
-  /// Looks at the first rows; reading starts anew afterwards.
-  mutating func inferDescription(table: String, key: [String]) throws(CommandError) -> TableShape {
-    guard size != nil else {
-      throw .usage("the columns of a pipe cannot be looked at first", next: "Describe the table with --schema FILE.")
+  /// Reads all rows, and returns to the first one.
+  func inferSchema(options: ConversionOptions) throws(CommandError) -> SchemaInference {
+    guard let identity else {
+      throw .usage(
+        "cannot infer a schema from a pipe, because that reads the input twice",
+        next: "Import from a file, or describe the table with --schema FILE.")
     }
-    var inference = ColumnInference()
-    let header = try readHeader()
-    for _ in 0..<ColumnInference.rowsMax {
-      guard let record = try reader.next() else { break }
-      if let header {
-        if let fields = try? CSV.parse(record.bytes) { inference.add(header: header.names, fields: fields) }
-      } else if case .object(let members)? = try? JSONValue.parse(record.bytes) {
-        inference.add(members)
+    let start = reader.position
+    var inference = SchemaInference(format: reader.dialect.format, header: columns, options: options)
+    var progress = Progress(title: "inferring the schema", unit: "rows")
+    defer { progress.clear() }
+    var record = SourceRecord()
+    var count = 0
+    while try reader.read(into: &record) == .record {
+      try inference.add(record)
+      count += 1
+      if count % 4096 == 0 {
+        progress.update(count: count, share: Double(reader.position.offset) / Double(identity.bytes))
       }
     }
-    try seek(to: .init(offset: 0, line: 1))
-    return try inference.description(table: table, key: key)
+    try reader.seek(to: start)
+    return inference
   }
 }

@@ -1,42 +1,47 @@
 import Foundation
-import Primitives
+import Tables
 
-/// `FILE.fsimport`: how far an import came. Replaced whole, about once a second and at the end.
+/// The contents of `FILE.fsimport`: how far an import got. The file is replaced about once a second and when the import ends.
 struct ImportState: Equatable, Codable {
   var table: String
-  /// Everything before it is acknowledged or was rejected.
-  var place: PrefixTracker.Place
-  var acknowledged: Int
-  var rejected: Int
-  /// The whole file is done; what is left is to correct the rejected lines.
-  var complete: Bool
-  /// A hash of the file's first bytes and how many they are, to notice another file of the same name.
-  var head: UInt64
-  var headBytes: Int
-
-  static let headBytesMax = 64 << 10
+  var file: ImportSource.Identity
+  /// The options that affect how the file is read. A resumed import must use the same ones.
+  var options: String
+  /// Every row before this position is acknowledged or rejected. The counts cover exactly those rows.
+  var position: FilePosition
+  var acknowledged = 0
+  var rejected = 0
+  /// The size of the `--rejects` file at `position`.
+  var rejectsBytes: UInt64?
+  /// The whole file was read, and some rows were rejected.
+  var complete = false
 
   static func path(for file: String) -> String { file + ".fsimport" }
 
-  /// Nil when there is none.
-  static func read(_ path: String) throws(CommandError) -> ImportState? {
+  /// The state that an earlier run of the same import left at `path`; nil if there is none. Throws if it is of another import.
+  func earlier(at path: String) throws(CommandError) -> ImportState? {
     guard let bytes = FileManager.default.contents(atPath: path) else { return nil }
-    do {
-      let decoder = JSONDecoder()
-      decoder.keyDecodingStrategy = .convertFromSnakeCase
-      return try decoder.decode(ImportState.self, from: bytes)
-    } catch {
-      throw .usage("\(path) cannot be read: \(error)", next: "Remove it to import the file from its beginning.")
+    let advice = "Run without --resume to import the file from its beginning."
+    let decoder = JSONDecoder()
+    decoder.keyDecodingStrategy = .convertFromSnakeCase
+    guard let earlier = try? decoder.decode(ImportState.self, from: bytes) else {
+      throw .usage("\(path) is not the state of an import", next: advice)
     }
+    guard Name(earlier.table) == Name(table) else {
+      throw .usage("\(path) belongs to an import into `\(earlier.table)`", next: advice)
+    }
+    guard earlier.file == file else { throw .usage("the file has changed since the import began", next: advice) }
+    guard earlier.options == options else {
+      throw .usage("the import began with other options: \(earlier.options)", next: "Use the same options. " + advice)
+    }
+    return earlier
   }
 
   func write(_ path: String) throws(CommandError) {
     do {
-      try Data(Console.json(self).utf8 + [0x0A]).write(to: URL(fileURLWithPath: path), options: .atomic)
+      try Data(Console.json(self).utf8 + [ASCII.lineFeed]).write(to: URL(fileURLWithPath: path), options: .atomic)
     } catch {
-      throw .failed("\(path) cannot be written: \(error.localizedDescription)")
+      throw .failed("cannot write \(path): \(error.localizedDescription)")
     }
   }
-
-  static func headHash(_ bytes: [UInt8]) -> UInt64 { bytes.withUnsafeBytes { stableHash($0) } }
 }

@@ -1,22 +1,9 @@
 import FileStoreClient
 import Foundation
+import Primitives
 import Tables
 
-/// What an import came to.
-struct ImportSummary: Codable, Equatable {
-  var table: String
-  /// Rows acknowledged by this run.
-  var acknowledged = 0
-  /// Lines that are no rows of this table.
-  var rejected = 0
-  /// Of earlier runs, with `--resume`.
-  var acknowledgedBefore = 0
-  var seconds = 0.0
-  /// Between two acknowledgements: what a failover looks like from here.
-  var longestPauseSeconds = 0.0
-}
-
-/// What an import needs of a client; tests put a server of their own in its place.
+/// What an import needs from a client. Tests substitute a fake server.
 protocol ImportClient: AnyObject {
   func submit(_ request: ClientRequest, _ completion: @escaping (Result<ClientResponse, ClientError>) -> Void)
   func turn() throws(ClientError)
@@ -24,268 +11,279 @@ protocol ImportClient: AnyObject {
 
 extension Client: ImportClient {}
 
-/// Sends the rows of a file, up to `writers` requests at a time, and keeps account of what is acknowledged.
+/// Sends the rows of a file in batches, and accounts for every one of them.
 ///
-/// **How it works.** One thread: it reads records, parses them, submits requests; their completions come from the same
-/// loop. A unit is one row (a PUT) or several (a batch). A row that the server refuses is rejected with its line; an error
-/// that time may mend is retried by the client; anything else ends the import, which `--resume` continues. Once a batch was
-/// refused as `cross-shard`, the table's shards are asked for, and each batch goes in parts, one for each shard.
+/// **How it works.** One thread reads the file in chunks, sorts each chunk by key, divides it into queues that each belong to one
+/// shard, and keeps up to `writers` batches in flight. A batch that the server rejects changes nothing, so it is sent again: without
+/// its bad row, smaller, or regrouped after a split. The client retries transient errors; any other error ends the import. Finished
+/// chunks are committed in the file's order, which
+/// reports their rejected rows and advances the position for `--resume`.
 ///
-/// **Invariants.** A row counts as acknowledged, and appears in the file of acknowledged rows, only after the server's
-/// answer of success. Two rows of the same key are never in flight together: they take effect in the file's order.
+/// **Invariants.** A row counts as acknowledged only after the server's successful response. Rows with the same key take effect in
+/// the file's order: within a chunk they share a queue, a chunk waits for earlier chunks that have one of its keys, and each batch
+/// has an idempotency key, so that a delayed duplicate cannot overwrite a later row.
 final class Importer {
   private static let rangesIntervalSeconds = 0.25
+  /// A chunk fills this many batches, or one for each shard if that is more, unless it reaches `chunkBytesMax` first.
+  private static let chunkBatchesMin = 32
+  private static let chunkBytesMax = 8 << 20
+  /// These bound the chunks that are in memory.
+  private static let windowChunksMax = 16
+  private static let windowBytesMax = 64 << 20
+  private static let hiddenRowWarningsMax = 10
+
+  private(set) var summary: ImportSummary
 
   private let client: any ImportClient
   private let settings: ImportSettings
-  private let parser: RowParser
-  private var reader: RecordReader
-  private var tracker: PrefixTracker
+  private let source: ImportSource
+  private var parser: RowParser
   private var outputs: ImportOutputs
   private var progress: Progress
 
-  private(set) var summary: ImportSummary
+  /// Uncommitted chunks, in the file's order.
+  private var chunks: [ImportChunk] = []
+  private var nextChunk = 0
+  /// For the hash of each key in `chunks`, the last chunk that has it. A collision only makes a chunk wait.
+  private var lastChunkByKey: [UInt64: Int] = [:]
+  private var record = SourceRecord()
+  private var hiddenRowWarnings = 0
   private var inFlight = 0
-  /// With those of `parts`.
-  private var keysInFlight: Set<[UInt8]> = []
-  /// Rows that come before what is still unread: the rest of a refused batch, or one whose key was in flight.
-  private var waiting: [Numbered] = []
-  /// Batches that were divided, the next part last. They go before all other rows.
-  private var parts: [[Numbered]] = []
-  private let askForRanges: () -> KeyRanges?
-  private var ranges = KeyRanges()
-  private var rangesAskedAt = -Double.infinity
-  private var areRangesStale = false
   private var isAtEnd = false
+  /// Ends the import once the rows before it are imported.
+  private var readFailure: CommandError?
+  /// Ends the import as soon as no request is in flight.
   private var failure: CommandError?
-  /// When the last acknowledgement came; at first, when the first request was sent.
-  private var heardAt: Double?
+  private var waitingSince = 0.0
 
-  private struct Numbered {
-    var number: Int
-    var row: ImportRow
-  }
+  private let fetchRanges: () -> KeyRanges?
+  private var ranges = KeyRanges()
+  private var rangesVersion = 0
+  private var rangesFetchedAt = -Double.infinity
+  private var areRangesStale = true
 
+  /// `fetchRanges` returns the table's current shard boundaries, or nil if they are unavailable.
   init(
-    client: any ImportClient, settings: ImportSettings, parser: RowParser, reader: RecordReader,
-    start: PrefixTracker.Place,
-    outputs: ImportOutputs, summary: ImportSummary, askForRanges: @escaping () -> KeyRanges? = { nil }
+    client: any ImportClient, settings: ImportSettings, source: ImportSource, parser: RowParser, outputs: ImportOutputs,
+    summary: ImportSummary, fetchRanges: @escaping () -> KeyRanges?
   ) {
-    self.askForRanges = askForRanges
     self.client = client
     self.settings = settings
+    self.source = source
     self.parser = parser
-    self.reader = reader
     self.outputs = outputs
     self.summary = summary
-    tracker = PrefixTracker(from: start)
-    progress = Progress(title: "importing \(settings.table)", unit: "rows")
+    self.fetchRanges = fetchRanges
+    progress = Progress(title: "importing \(parser.table.name)", unit: "rows")
   }
 
-  /// Imports to the end of the file, or until something happens that concerns every row.
+  /// Imports to the end of the file, or until an error occurs that is not about a single row.
   func run() throws(CommandError) {
     while true {
-      maybeRenewRanges()
-      fill()
+      refreshRanges()
+      repeat {
+        commitFinishedChunks()
+        sendBatches()
+      } while readChunk()
       if inFlight == 0 { break }
-      do throws(ClientError) { try client.turn() } catch { failure = .failed("\(error)") }
-      report(final: false)
-      if failure != nil, inFlight == 0 { break }
+      do throws(ClientError) { try client.turn() } catch { fail(.failed("\(error)")) }
     }
-    report(final: true)
+    if let readFailure { fail(readFailure) }
+    progress.clear()
+    summary.seconds = progress.elapsed
+    outputs.finish(isComplete: failure == nil)
     if let failure { throw failure }
+    precondition(
+      summary.read == summary.acknowledgedBefore + summary.acknowledged + summary.rejected,
+      "every row is acknowledged or rejected")
   }
 
-  // MARK: sending
+  // MARK: Reading
 
-  private func fill() {
-    while inFlight < settings.writers, failure == nil {
-      let unit = parts.popLast() ?? nextUnit()
-      guard !unit.isEmpty else { return }
-      parts += byShard(unit).reversed()
-      send(parts.removeLast())
+  /// Returns false if the window is full or there is nothing to read.
+  private func readChunk() -> Bool {
+    guard !isAtEnd, failure == nil, inFlight < settings.writers, chunks.count < Self.windowChunksMax,
+      chunks.reduce(0, { $0 + $1.operations.count + $1.sources.count }) < Self.windowBytesMax
+    else { return false }
+    let chunk = ImportChunk(number: nextChunk, start: source.reader.position)
+    let rowsMax = settings.batch * max(ranges.cuts.count + 1, Self.chunkBatchesMin)
+    while chunk.recordCount < rowsMax, max(chunk.operations.count, chunk.sources.count) < Self.chunkBytesMax,
+      readRecord(mayBlock: inFlight == 0 && chunk.recordCount == 0)
+    {
+      add(to: chunk)
     }
+    for notice in parser.notices { warn(notice) }
+    parser.notices = []
+    guard chunk.recordCount > 0 else { return false }
+    chunk.end = source.reader.position
+    chunk.unfinished = chunk.rows.count
+    if !chunk.rows.isEmpty { chunk.idle = [.init(rows: chunk.sortedRows())] }
+    chunks.append(chunk)
+    nextChunk += 1
+    summary.read += chunk.recordCount
+    return true
   }
 
-  private func maybeRenewRanges() {
-    guard areRangesStale, Monotonic.now() >= rangesAskedAt + Self.rangesIntervalSeconds else { return }
-    ranges = askForRanges() ?? ranges
-    (areRangesStale, rangesAskedAt) = (false, Monotonic.now())
-  }
-
-  private func byShard(_ unit: [Numbered]) -> [[Numbered]] {
-    guard !ranges.cuts.isEmpty, unit.count > 1 else { return [unit] }
-    return Dictionary(grouping: unit) { ranges.position(of: $0.row.pathKey) }.values.sorted {
-      $0[0].number < $1[0].number
-    }
-  }
-
-  /// The rows of the next request; empty when there are none, or when the next one has to wait for its key.
-  private func nextUnit() -> [Numbered] {
-    var unit: [Numbered] = []
-    var bytes = 0
-    while unit.count < settings.batch, let next = nextRow() {
-      let size = next.row.body.count + next.row.jsonKey.count + 64
-      let isFull = !unit.isEmpty && bytes + size > ImportSettings.batchBytesMax
-      if isFull || keysInFlight.contains(next.row.pathKey) {
-        waiting.insert(next, at: 0)
-        break
-      }
-      keysInFlight.insert(next.row.pathKey)
-      bytes += size
-      unit.append(next)
-    }
-    return unit
-  }
-
-  private func nextRow() -> Numbered? {
-    if !waiting.isEmpty { return waiting.removeFirst() }
-    while !isAtEnd, failure == nil, tracker.waiting < settings.windowRows {
-      do throws(CommandError) {
-        guard let record = try reader.next() else {
-          isAtEnd = true
-          return nil
-        }
-        let number = tracker.begin(behind: .init(offset: record.end, line: reader.line))
-        if let row = parse(record, number: number) { return Numbered(number: number, row: row) }
-      } catch { failure = error }
-    }
-    return nil
-  }
-
-  private func parse(_ record: SourceRecord, number: Int) -> ImportRow? {
-    do throws(RowFault) {
-      return try parser.parse(record)
+  private func readRecord(mayBlock: Bool) -> Bool {
+    do throws(CommandError) {
+      let result = try source.reader.read(into: &record, mayBlock: mayBlock)
+      isAtEnd = result == .end
+      return result == .record
     } catch {
-      reject(number, line: record.line, source: record.bytes, reason: error.text)
-      return nil
+      (readFailure, isAtEnd) = (error, true)
+      return false
     }
   }
 
-  private func send(_ unit: [Numbered]) {
+  private func add(to chunk: ImportChunk) {
+    chunk.recordCount += 1
+    let start = chunk.sources.count
+    if outputs.recordsRejects { appendSource(to: &chunk.sources) }
+    let source = start..<chunk.sources.count
+    if record.mayHideRows { warnOfHiddenRows() }
+    do throws(RowError) {
+      let parsed = try parser.parse(record, operations: &chunk.operations, keys: &chunk.keys)
+      let hash = chunk.keys.withBytes { stableHash($0.slice(parsed.key)) }
+      if let earlier = lastChunkByKey.updateValue(chunk.number, forKey: hash), earlier != chunk.number {
+        chunk.predecessor = max(earlier, chunk.predecessor ?? earlier)
+      }
+      chunk.rows.append(
+        .init(parsed: parsed, line: record.line, lineCount: record.lineCount, source: source, keyHash: hash))
+      summary.lossyValues += parsed.lossyValues
+    } catch {
+      chunk.rejections.append(
+        .init(line: record.line, lineCount: record.lineCount, source: source, reason: error.message))
+    }
+  }
+
+  /// A rejected element of a JSON array becomes one line of NDJSON.
+  private func appendSource(to sources: inout [UInt8]) {
+    guard record.lineCount > 1, !source.reader.dialect.format.isDelimited else { return sources += record.bytes }
+    sources += record.bytes.map { $0 == ASCII.lineFeed ? ASCII.space : $0 }
+  }
+
+  private func warnOfHiddenRows() {
+    hiddenRowWarnings += 1
+    guard hiddenRowWarnings <= Self.hiddenRowWarningsMax else { return }
+    warn(
+      "lines \(record.line)-\(record.line + record.lineCount - 1) are one row because a quoted field spans them, but each looks "
+        + "like a row; check for stray quotes"
+        + (hiddenRowWarnings == Self.hiddenRowWarningsMax ? " (further cases are not reported)" : ""))
+  }
+
+  // MARK: Sending
+
+  private func refreshRanges() {
+    guard areRangesStale, Monotonic.now() >= rangesFetchedAt + Self.rangesIntervalSeconds else { return }
+    areRangesStale = false
+    if let current = fetchRanges() { (ranges, rangesVersion) = (current, rangesVersion + 1) }
+    rangesFetchedAt = Monotonic.now()
+  }
+
+  private func sendBatches() {
+    guard failure == nil, let oldest = chunks.first?.number else { return }
+    for chunk in chunks where chunk.predecessor ?? -1 < oldest {
+      while inFlight < settings.writers, let queue = chunk.idle.popLast() {
+        if queue.rangesVersion == rangesVersion {
+          send(queue, of: chunk)
+        } else {
+          chunk.idle += chunk.partition(queue, by: ranges, version: rangesVersion, rowsMax: settings.batch).reversed()
+        }
+      }
+    }
+  }
+
+  private func send(_ queue: ImportChunk.Queue, of chunk: ImportChunk) {
+    let (body, count) = chunk.batch(from: queue, rowsMax: settings.batch)
+    var request = ClientRequest(.post, "/v1/batch", body: body)
+    request.headers = [Header("content-type", "application/json")]
+    request.timeoutMilliseconds = ImportSettings.timeoutMilliseconds
+    request.takesEffectOnce = true
+    request.table = parser.table.name
+    var path: [UInt8] = []
+    let firstKey = chunk.rows[queue.rows[queue.rows.startIndex]].parsed.key
+    chunk.keys.withBytes { parser.table.appendPath(key: $0.slice(firstKey), to: &path) }
+    request.routingKey = path
+    if inFlight == 0 { waitingSince = Monotonic.now() }
     inFlight += 1
-    if heardAt == nil { heardAt = Monotonic.now() }
-    let request = unit.count == 1 ? put(unit[0].row) : batch(unit)
     client.submit(request) { [self] result in
       inFlight -= 1
-      for one in unit { keysInFlight.remove(one.row.pathKey) }
-      finish(unit, result)
+      var rest = queue
+      do throws(CommandError) { try handle(result, count: count, queue: &rest, chunk: chunk) } catch { fail(error) }
+      if !rest.rows.isEmpty { chunk.idle.append(rest) }
     }
   }
 
-  private func put(_ row: ImportRow) -> ClientRequest {
-    let path = String(decoding: URLText.rowTarget(table: settings.table, pathKey: row.pathKey), as: UTF8.self)
-    return prepared(ClientRequest(.put, path, body: row.body, mayRepeat: true))
-  }
+  // MARK: Responses
 
-  private func batch(_ unit: [Numbered]) -> ClientRequest {
-    var body: [UInt8] = Array("{\"operations\":[".utf8)
-    for (position, one) in unit.enumerated() {
-      if position > 0 { body.append(UInt8(ascii: ",")) }
-      body.append(contentsOf: "{\"op\":\"put\",\"table\":\"\(settings.table)\",\"key\":".utf8)
-      body.append(contentsOf: one.row.jsonKey)
-      body.append(contentsOf: ",\"row\":".utf8)
-      body.append(contentsOf: one.row.body)
-      body.append(UInt8(ascii: "}"))
+  /// Handles the response to a batch of the first `count` rows of `queue`, and removes the rows that are finished.
+  private func handle(
+    _ result: Result<ClientResponse, ClientError>, count: Int, queue: inout ImportChunk.Queue, chunk: ImportChunk
+  ) throws(CommandError) {
+    let response = try result.mapError { CommandError.failed("\($0)") }.get()
+    guard let problem = response.problem else {
+      let rows = queue.rows.prefix(count)
+      queue.rows.removeFirst(count)
+      return try acknowledge(rows, of: chunk, response: response.body)
     }
-    body.append(contentsOf: "]}".utf8)
-    return prepared(ClientRequest(.post, "/v1/batch", body: body, mayRepeat: true))
-  }
-
-  private func prepared(_ request: ClientRequest) -> ClientRequest {
-    var request = request
-    request.headers = [Header("content-type", "application/json")]
-    request.timeoutMilliseconds = settings.patienceMilliseconds
-    return request
-  }
-
-  // MARK: answers
-
-  private func finish(_ unit: [Numbered], _ result: Result<ClientResponse, ClientError>) {
-    switch result {
-    case .success(let response):
-      if let problem = response.problem {
-        refuse(unit, problem)
-      } else {
-        acknowledge(unit, response)
-      }
-    case .failure(let error):
-      fail(.failed("\(error)"))
+    let culprit = count == 1 ? 0 : problem.operation.flatMap { (0..<count).contains($0) ? $0 : nil }
+    switch problem.code {
+    case "cross-shard" where count > 1:
+      areRangesStale = true
+      // The rows before the culprit are in one shard, so the queue makes progress even with stale boundaries.
+      queue.batchRowsMax = max(culprit ?? 1, 1)
+    case "too-large" where count > 1: queue.batchRowsMax = count / 2
+    case "too-large", "invalid-json", "invalid-key", "invalid-row", "unknown-column", "type-mismatch":
+      guard let culprit else { return queue.batchRowsMax = count / 2 }
+      chunk.reject(row: queue.rows.remove(at: queue.rows.startIndex + culprit), reason: problem.detail)
+    default: throw .failed("the server rejected a batch: \(problem.detail) (\(problem.code))")
     }
   }
 
-  private func acknowledge(_ unit: [Numbered], _ response: ClientResponse) {
-    notePause()
-    let etags = unit.count == 1 ? [response.etag] : BatchAnswer.etags(response.body)
-    for (position, one) in unit.enumerated() {
-      let etag = position < etags.count ? etags[position] : nil
-      outputs.acknowledge(key: one.row.jsonKey, line: one.row.line, etag: etag)
-      summary.acknowledged += 1
-      tracker.finish(one.number)
-    }
-  }
-
-  private func notePause() {
+  private func acknowledge(_ rows: ArraySlice<Int>, of chunk: ImportChunk, response: [UInt8]) throws(CommandError) {
     let now = Monotonic.now()
-    if let heardAt { summary.longestPauseSeconds = max(summary.longestPauseSeconds, now - heardAt) }
-    heardAt = now
-  }
-
-  /// The server refused: the row, when it can be told which one; otherwise each of the batch by itself.
-  private func refuse(_ unit: [Numbered], _ problem: ClientProblem) {
-    if problem.code == "cross-shard", unit.count > 1 { return divide(unit, at: problem.operation ?? 1) }
-    guard problem.isAboutRow else {
-      return fail(CommandError.failed("the server refused: \(problem.detail) (\(problem.code))"))
+    summary.longestPauseSeconds = max(summary.longestPauseSeconds, now - waitingSince)
+    waitingSince = now
+    chunk.unfinished -= rows.count
+    summary.acknowledged += rows.count
+    response.withBytes { body in
+      for result in JSONPart(body)["results"]?.elements ?? [] {
+        _ = result.forEachMember { name, value in
+          if name.spells("status"), value.text.spells("200") { summary.replaced += 1 }
+        }
+      }
     }
-    if unit.count == 1 {
-      return reject(unit[0].number, line: unit[0].row.line, source: unit[0].row.source, reason: problem.detail)
+    try outputs.acknowledge(rows, of: chunk, response: response)
+  }
+
+  // MARK: Accounting
+
+  private func commitFinishedChunks() {
+    while let chunk = chunks.first, chunk.unfinished == 0 {
+      chunk.rejections.sort { $0.line < $1.line }
+      do throws(CommandError) { try outputs.commit(chunk) } catch { return fail(error) }
+      chunks.removeFirst()
+      for row in chunk.rows {
+        if let later = lastChunkByKey.removeValue(forKey: row.keyHash), later != chunk.number {
+          lastChunkByKey[row.keyHash] = later
+        }
+      }
+      if !chunk.rejections.isEmpty {
+        progress.clear()
+        Console.note(chunk.rejections.map(\.message).joined(separator: "\n"))
+      }
+      summary.rejected += chunk.rejections.count
+      progress.update(
+        count: summary.acknowledged, share: settings.fileBytes.map { Double(chunk.end.offset) / Double(max($0, 1)) })
     }
-    guard let bad = problem.operation, unit.indices.contains(bad) else {
-      return sendAgain(unit.map { [$0] })
-    }
-    reject(unit[bad].number, line: unit[bad].row.line, source: unit[bad].row.source, reason: problem.detail)
-    var rest = unit
-    rest.remove(at: bad)
-    waiting.insert(contentsOf: rest, at: 0)
   }
 
-  /// The rows before `stranger` are of one shard. The rest is halved, lest it be sent again for each of its rows while the ranges are stale.
-  private func divide(_ unit: [Numbered], at stranger: Int) {
-    areRangesStale = true
-    let cut = min(max(stranger, 1), unit.count - 1)
-    let middle = (cut + unit.count) / 2
-    sendAgain([Array(unit[..<cut]), Array(unit[cut..<middle]), Array(unit[middle...])])
-  }
-
-  private func sendAgain(_ units: [[Numbered]]) {
-    for one in units.joined() { keysInFlight.insert(one.row.pathKey) }
-    parts += units.reversed().filter { !$0.isEmpty }
-  }
-
-  private func reject(_ number: Int, line: Int, source: [UInt8], reason: String) {
+  private func warn(_ message: String) {
     progress.clear()
-    Console.note("line \(line): \(reason)")
-    outputs.reject(source)
-    summary.rejected += 1
-    tracker.finish(number)
+    Console.note("warning: " + message)
   }
 
   private func fail(_ error: CommandError) {
     if failure == nil { failure = error }
-  }
-
-  // MARK: account
-
-  private func report(final: Bool) {
-    let share = settings.fileBytes.map { $0 == 0 ? 1 : Double(tracker.done.offset) / Double($0) }
-    outputs.flush()
-    if final {
-      progress.clear()
-    } else {
-      progress.update(count: summary.acknowledged, share: share)
-    }
-    summary.seconds = progress.elapsed
-    outputs.record(tracker.done, summary, complete: isAtEnd && tracker.waiting == 0, force: final)
-    if let error = outputs.failure { fail(error) }
   }
 }

@@ -29,13 +29,4 @@ struct TableShape: Equatable, Codable {
       throw .usage("\(source) is no description of a table: \(error)", next: "Docs/API.md shows one.")
     }
   }
-
-  /// Names are checked here too, because they stand in paths.
-  static func checkName(_ name: String) throws(CommandError) {
-    let isLetter: (UInt8) -> Bool = { $0 == UInt8(ascii: "_") || (0x61...0x7A).contains($0) }
-    let first = name.utf8.first.map(isLetter) ?? false
-    guard first, name.utf8.allSatisfy({ isLetter($0) || (0x30...0x39).contains($0) }), name.utf8.count <= 63 else {
-      throw .usage("`\(name)` is no name of a table", next: "Use lower-case letters, digits and _, at most 63.")
-    }
-  }
 }

@@ -1,4 +1,5 @@
 import Foundation
+import Tables
 
 /// The bound of a shard, written as a key in a path. `Table.appendPath` takes whole keys only, and a bound may end anywhere. From a
 /// decimal on, or from a value of fixed width that is cut short, the encoding (Docs/Formats-tables.md) is shown in hex.
@@ -22,10 +23,9 @@ enum BoundText {
     case "uuid" where rest.count >= 16: return [4, 2, 2, 2, 6].map { hex(take($0, &rest)) }.joined(separator: "-")
     case "text", "bytes":
       let bytes = takeEscaped(&rest)
-      let value = type == "text" ? String(decoding: bytes, as: UTF8.self) : Data(bytes).base64EncodedString()
-      var path: [UInt8] = []
-      try? KeyPath.append(.string(value), of: .init(name: "", type: type), to: &path)
-      return String(decoding: path, as: UTF8.self)
+      if type == "text" { return URLText.encoded(String(decoding: bytes, as: UTF8.self)) }
+      let base64 = Data(bytes).base64EncodedString()
+      return String(base64.compactMap { $0 == "+" ? "-" : $0 == "/" ? "_" : $0 == "=" ? nil : $0 })
     default: return nil
     }
   }

@@ -23,7 +23,6 @@ extension Cluster {
     var ranges = KeyRanges()
     let shards = try decode(ShardList.self, "/v1/shards?table=" + URLText.encoded(table)).shards
     ranges.cuts = shards.dropFirst().map { Array($0.start) }
-    if ranges.needsDescription { ranges.describe(try send(ClientRequest(.get, URLText.tablePath(table))).body) }
     return ranges
   }
 }

@@ -5,104 +5,105 @@ import Glibc
 @testable import fscluster
 
 extension FuzzTarget {
-  /// Files for `fscluster import`: a line `csv` or `ndjson`, then the file.
+  /// Files for `fscluster import`: a line with the name of a format, then the file.
   static let importedFile = FuzzTarget(
     "imported-file", memory: MemoryBound(base: 8 << 20, perInputByte: 512)
   ) { input in
     var input = input
-    let format: RecordReader.Format = input.line() == utf8("csv") ? .csv : .ndjson
-    let file = FileInMemory(input.rest())
-    let records = file.records(format, offset: 0, line: 1)
-    checkPlaces(records, file, format)
-    checkRows(records, format)
+    let format = FileFormat(rawValue: String(decoding: input.line(), as: UTF8.self)) ?? .ndjson
+    guard let dialect = try? Dialect(format) else { fatalError("every format has default options") }
+    let file = FileInMemory(input.rest(), dialect)
+    let records = file.records(from: nil)
+    checkPositions(records, file)
+    checkRows(records.map(\.record), dialect)
   }
 
-  /// Records stand in the file where they say, and an import that goes on behind one finds the others.
-  private static func checkPlaces(_ records: [SourceRecord], _ file: FileInMemory, _ format: RecordReader.Format) {
+  /// Records follow each other, have the right line numbers, and are found again by an import that resumes after one of them.
+  private static func checkPositions(_ records: [(record: SourceRecord, end: FilePosition)], _ file: FileInMemory) {
     var last: UInt64 = 0
-    for (number, record) in records.enumerated() {
-      require(record.end > last && record.end <= UInt64(file.bytes.count), "records follow each other in the file")
-      let end = Int(record.end)
-      let stands = (0...2).contains { ending in
-        let start = end - ending - record.bytes.count
-        return start >= 0 && file.bytes[start..<end - ending].elementsEqual(record.bytes)
+    for (number, (record, end)) in records.enumerated() {
+      require(end.offset > last && end.offset <= UInt64(file.bytes.count), "records follow each other in the file")
+      let isInFile = (0...2).contains { ending in
+        let start = Int(end.offset) - ending - record.bytes.count
+        return start >= 0 && file.bytes[start..<Int(end.offset) - ending].elementsEqual(record.bytes)
       }
-      require(stands, "a record is what stands in the file, but for its line end")
-      last = record.end
+      require(isInFile, "a record is the file's text without its line break")
+      last = end.offset
       guard number == records.count / 2 else { continue }
-      let rest = file.records(format, offset: record.end, line: file.line(at: end))
-      require(rest == Array(records[(number + 1)...]), "an import goes on where it was")
+      require(end.line == 1 + file.bytes[..<Int(end.offset)].count { $0 == 10 }, "lines are counted exactly")
+      require(
+        file.records(from: end).map(\.record) == records[(number + 1)...].map(\.record),
+        "a resumed import reads the same records")
     }
   }
 
-  private static let shape = TableShape(
-    name: "t",
-    columns: [
-      .init(name: "k", type: "text"), .init(name: "n", type: "int64"), .init(name: "b", type: "bool", nullable: true),
-      .init(name: "j", type: "json", nullable: true), .init(name: "y", type: "bytes", nullable: true),
-    ], primaryKey: ["k", "n"])
+  private static let description = """
+    {"name":"t","primary_key":["k","n"],"columns":[{"name":"k","type":"text"},{"name":"n","type":"int64"},
+    {"name":"b","type":"bool","nullable":true},{"name":"j","type":"json","nullable":true},
+    {"name":"y","type":"bytes","nullable":true},{"name":"f","type":"float64","nullable":true},
+    {"name":"d","type":"decimal","nullable":true},{"name":"t","type":"timestamp","nullable":true},
+    {"name":"u","type":"uuid","nullable":true}]}
+    """
 
-  private static func checkRows(_ records: [SourceRecord], _ format: RecordReader.Format) {
+  private static func checkRows(_ records: [SourceRecord], _ dialect: Dialect) {
+    guard let table = (try? TableDescription.parse(utf8(description))).map({ Table($0) }) else {
+      fatalError("the description is valid")
+    }
     var rows = records[...]
     do throws(CommandError) {
-      var header: [String]?
-      if format == .csv {
+      var header: ColumnNames?
+      if dialect.format.isDelimited {
         guard let first = rows.popFirst() else { return }
-        header = try CSV.header(first)
+        header = try ColumnNames(header: first)
       }
-      let parser = try RowParser(table: shape, header: header)
-      for record in rows { check(record, parser, format) }
-    } catch { require(!error.message.isEmpty, "a refusal says what is wrong") }
+      var inference = SchemaInference(format: dialect.format, header: header, options: .init())
+      for record in rows { try inference.add(record) }
+      var parser = try RowParser(table: table, dialect: dialect, header: header, options: .init())
+      for record in rows { check(record, &parser) }
+    } catch { require(!error.message.isEmpty, "an error says what is wrong") }
   }
 
-  private static func check(_ record: SourceRecord, _ parser: RowParser, _ format: RecordReader.Format) {
-    if format == .csv { checkCSV(record.bytes) }
-    do throws(RowFault) {
-      let row = try parser.parse(record)
-      checkJSON(row.body)
-      checkJSON(row.jsonKey)
-      require(!row.pathKey.contains { $0 <= 0x20 || $0 >= 0x7F }, "a path is printable")
-    } catch { require(!error.text.isEmpty, "a refusal says what is wrong") }
-  }
-
-  /// Fields are read as they were written.
-  private static func checkCSV(_ record: [UInt8]) {
-    guard let fields = try? CSV.parse(record) else { return }
-    let texts = fields.map { $0.bytes.isEmpty && !$0.isQuoted ? nil : $0.text }
-    guard !fields.contains(where: { $0.text == nil }) else { return }
-    var line: [UInt8] = []
-    for (number, text) in texts.enumerated() {
-      if number > 0 { line.append(44) }
-      CSV.append(text, to: &line)
+  /// The server accepts every row that the parser accepts.
+  private static func check(_ record: SourceRecord, _ parser: inout RowParser) {
+    var (operation, key) = ([UInt8](), [UInt8]())
+    do throws(RowError) {
+      _ = try parser.parse(record, operations: &operation, keys: &key)
+    } catch { return require(!error.message.isEmpty && operation.isEmpty, "a rejected row leaves only a message") }
+    operation.withBytes { bytes in
+      guard let row = JSONPart(bytes)["row"]?.text else { fatalError("an operation has a row") }
+      var encoder = RowEncoder()
+      do throws(Refusal) {
+        try encoder.appendRow(parser.table, json: row, part: 0..<row.count, key: 0..<key.count, to: &key)
+      } catch { require(error.code == .tooLarge, "the server accepts a parsed row") }
     }
-    let again = (try? CSV.parse(line)) ?? []
-    require(
-      again.map { $0.bytes.isEmpty && !$0.isQuoted ? nil : $0.text } == texts, "fields are read as they were written")
   }
 }
 
-/// A file that a descriptor can be had of.
+/// A file with a descriptor.
 private final class FileInMemory {
   let bytes: [UInt8]
+  private let dialect: Dialect
   private let descriptor: Int32
 
-  init(_ bytes: [UInt8]) {
+  init(_ bytes: [UInt8], _ dialect: Dialect) {
     self.bytes = bytes
+    self.dialect = dialect
     descriptor = memfd_create("import", 0)
     require(write(descriptor, bytes, bytes.count) == bytes.count, "a file in memory takes bytes")
   }
 
   deinit { close(descriptor) }
 
-  func records(_ format: RecordReader.Format, offset: UInt64, line: Int) -> [SourceRecord] {
-    lseek(descriptor, off_t(offset), SEEK_SET)
-    var reader = RecordReader(descriptor: descriptor, format: format, offset: offset, line: line)
-    var records: [SourceRecord] = []
+  func records(from start: FilePosition?) -> [(record: SourceRecord, end: FilePosition)] {
+    lseek(descriptor, 0, SEEK_SET)
+    var records: [(record: SourceRecord, end: FilePosition)] = []
     do throws(CommandError) {
-      while let record = try reader.next() { records.append(record) }
-    } catch { fatalError("a file in memory is read: \(error)") }
+      var reader = try RecordReader(descriptor: descriptor, dialect: dialect, readBytes: 4096)
+      reader.fieldCount = 3
+      if let start { try reader.seek(to: start) }
+      var record = SourceRecord()
+      while try reader.read(into: &record) == .record { records.append((record, reader.position)) }
+    } catch { require(!dialect.format.isDelimited, "only a broken JSON array ends the reading") }
     return records
   }
-
-  func line(at offset: Int) -> Int { 1 + bytes[..<offset].count { $0 == 10 } }
 }

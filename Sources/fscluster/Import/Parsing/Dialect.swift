@@ -1,0 +1,97 @@
+/// The file formats that `fscluster import` reads (Docs/Import-export.md).
+enum FileFormat: String, CaseIterable {
+  case csv, ndjson
+  /// An array of objects, or NDJSON.
+  case json
+  /// SQLite's `.mode json`: an array of objects whose values have SQLite's storage classes.
+  case sqliteJSON = "sqlite-json"
+  /// The text format of PostgreSQL's `COPY`.
+  case postgresText = "postgres-text"
+  /// `SELECT … INTO OUTFILE` with default options.
+  case mysql
+  /// `SELECT … INTO OUTFILE … FIELDS TERMINATED BY ',' OPTIONALLY ENCLOSED BY '"'`.
+  case mysqlCSV = "mysql-csv"
+  /// The output of `mysql --batch`.
+  case mysqlBatch = "mysql-batch"
+
+  /// The format that a file name suggests.
+  init(fileName: String) {
+    let name = fileName.lowercased()
+    self = name.hasSuffix(".csv") || name.hasSuffix(".tsv") ? .csv : name.hasSuffix(".json") ? .json : .ndjson
+  }
+
+  var isDelimited: Bool { self != .ndjson && self != .json && self != .sqliteJSON }
+  var isMySQL: Bool { self == .mysql || self == .mysqlCSV || self == .mysqlBatch }
+}
+
+/// How a file separates, quotes and escapes its values.
+struct Dialect: Equatable {
+  let format: FileFormat
+  let delimiter: UInt8
+  /// An unquoted field that is spelled exactly like this is null.
+  let nullMarker: [UInt8]
+  /// Whether the user chose the null marker.
+  let hasExplicitNull: Bool
+
+  /// Nil options take the format's defaults. Throws a usage error for options that would make a file ambiguous.
+  init(
+    _ format: FileFormat, fileName: String = "", delimiter: String? = nil, null: String? = nil
+  ) throws(CommandError) {
+    guard format.isDelimited || delimiter == nil && null == nil else {
+      throw .usage("--delimiter and --null do not apply to \(format.rawValue)", next: "For CSV, add --format csv.")
+    }
+    let usesCommas = format == .mysqlCSV || format == .csv && !fileName.lowercased().hasSuffix(".tsv")
+    let spelled = delimiter ?? (usesCommas ? "," : "tab")
+    let bytes = spelled == "tab" || spelled == "\\t" ? [ASCII.tab] : Array(spelled.utf8)
+    let reserved = [ASCII.quote, ASCII.lineFeed, ASCII.carriageReturn]
+    guard bytes.count == 1, !reserved.contains(bytes[0]), bytes[0] != ASCII.backslash else {
+      throw .usage("--delimiter must be `tab` or one ASCII character other than a quote, a backslash or a line break")
+    }
+    self.format = format
+    self.delimiter = bytes[0]
+    nullMarker = Array((null ?? (format == .csv ? "" : format == .mysqlBatch ? "NULL" : "\\N")).utf8)
+    hasExplicitNull = null != nil
+    guard !nullMarker.contains(where: (reserved + bytes).contains) else {
+      throw .usage("--null must not contain the delimiter, a quote or a line break")
+    }
+  }
+
+  var hasQuotes: Bool { format == .csv || format == .mysqlCSV }
+  var hasBackslashEscapes: Bool { format == .postgresText || format.isMySQL }
+  /// MySQL does not escape carriage returns, so one at the end of a line is data.
+  var acceptsCRLF: Bool { !format.isMySQL }
+}
+
+/// The bytes that have a meaning in the file formats.
+enum ASCII {
+  static let tab: UInt8 = 0x09
+  static let lineFeed: UInt8 = 0x0A
+  static let carriageReturn: UInt8 = 0x0D
+  static let space: UInt8 = 0x20
+  static let quote: UInt8 = 0x22
+  static let comma: UInt8 = 0x2C
+  static let zero: UInt8 = 0x30
+  static let backslash: UInt8 = 0x5C
+
+  static func isDigit(_ byte: UInt8) -> Bool { byte &- zero < 10 }
+  static func isWhitespace(_ byte: UInt8) -> Bool {
+    byte == space || byte == tab || byte == lineFeed || byte == carriageReturn
+  }
+}
+
+/// Bytes that are borrowed for the duration of a call.
+typealias Bytes = UnsafeRawBufferPointer
+
+extension UnsafeRawBufferPointer {
+  func slice(_ range: Range<Int>) -> Bytes { Bytes(rebasing: self[range]) }
+
+  func spells(_ text: StaticString) -> Bool {
+    count == text.utf8CodeUnitCount && elementsEqual(Bytes(start: text.utf8Start, count: count))
+  }
+
+  /// The beginning of the bytes in backticks, on one line, for a message.
+  var excerpt: String {
+    let visible = prefix(48).map { $0 < ASCII.space || $0 == 0x7F ? UInt8(ascii: "?") : $0 }
+    return "`" + String(decoding: visible, as: UTF8.self) + (count > 48 ? "…`" : "`")
+  }
+}
