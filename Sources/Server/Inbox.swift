@@ -8,7 +8,7 @@ package final class Inbox {
 
   package var isEmpty: Bool { events.isEmpty }
 
-  func put(_ event: NodeEvent) { events.append(event) }
+  func put(_ event: consuming NodeEvent) { events.append(event) }
 
   /// All events in the order in which they came.
   package func take(into other: inout [NodeEvent]) {

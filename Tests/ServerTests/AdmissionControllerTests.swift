@@ -38,8 +38,8 @@ import Testing
   @discardableResult
   private func submit(_ operation: Operation, slot: Int, seconds: UInt64 = 10) -> Request? {
     lastID += 1
-    let request = Request(id: RequestID(lastID), deadline: .zero + .seconds(seconds), operation: operation)
-    return controller.submit(request, RequestKind(operation), slot: slot)
+    var request = Request(id: RequestID(lastID), deadline: .zero + .seconds(seconds), operation: operation)
+    return controller.submit(&request, RequestKind(operation), slot: slot) ? request : nil
   }
 
   /// Submits gets that turn out to need 1 MiB each.
@@ -47,11 +47,10 @@ import Testing
   private func queueLargeReads(_ count: Int, slot: Int, seconds: UInt64 = 10) -> [RequestID] {
     let ids = (0..<count).compactMap { _ in submit(Self.get, slot: slot, seconds: seconds) }
     return ids.filter { request in
-      !controller.complete(request.id, request.responseBytesMax < 1 << 20 ? Reply(responseBytesNeeded: 1 << 20) : ok)
+      !controller.complete(request.id, responseBytesNeeded: request.responseBytesMax < 1 << 20 ? 1 << 20 : nil)
     }.map(\.id)
   }
 
-  private let ok = Reply(status: 200)
   private func started() -> [Request] { Array(AnyIterator { self.controller.next() }) }
 
   @Test func largeReadsRunAWindowAtATimeWhileSmallOnesPass() throws {
@@ -60,7 +59,7 @@ import Testing
     #expect(running.count == 2)
     for slot in [0, 1] { #expect(submit(Self.get, slot: slot)?.responseBytesMax == limits.smallBytes) }
     let other = queueLargeReads(1, slot: 1)
-    #expect(controller.complete(running[0].id, ok))
+    #expect(controller.complete(running[0].id, responseBytesNeeded: nil))
     #expect(started().map(\.id) == other)
   }
 
@@ -110,7 +109,7 @@ import Testing
     let running = try #require(submit(Self.get, slot: 0))
     #expect(controller.close(slot: 0) == late)
     // The slot's next connection does not inherit the read.
-    #expect(controller.complete(running.id, Reply(responseBytesNeeded: 1 << 20)) && controller.queuedCount == 0)
+    #expect(controller.complete(running.id, responseBytesNeeded: 1 << 20) && controller.queuedCount == 0)
     #expect(submit(Self.get, slot: 0)?.responseBytesMax == limits.firstAttemptBytes)
   }
 }

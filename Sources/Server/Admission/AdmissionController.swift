@@ -31,15 +31,15 @@ final class AdmissionController {
     var isSocketFull = false
   }
 
+  /// What one request holds. It has no references, so that it is cheap to copy.
   private struct Ticket {
     enum State { case queued, running, runningScan, runningLargeRead }
 
     var slot: Int
     var generation: Int
     var requestBytes: Int
+    var isRead: Bool
     var state: State
-    /// Kept for reads, which may have to run again.
-    var read: Request?
   }
 
   private let limits: AdmissionLimits
@@ -48,6 +48,8 @@ final class AdmissionController {
   private var accounts: ContiguousArray<Account> = []
   /// Indexed by the slot of the request's ID in the `PendingTable`.
   private var tickets: ContiguousArray<Ticket?> = []
+  /// The reads among those requests, with the same index. They are saved because they may have to run again.
+  private var savedReads: ContiguousArray<Request?> = []
   private var scanQueue = FairQueue<RequestID>()
   private var largeReadQueue = FairQueue<RequestID>()
   private var requests = 0
@@ -91,7 +93,7 @@ final class AdmissionController {
 
   /// Ends accounting for a connection and returns its queued requests, which will never run.
   func close(slot: Int) -> [RequestID] {
-    let dropped = accounts[slot].requests > 0 ? dropQueued { $0.slot == slot } : []
+    let dropped = accounts[slot].requests > 0 ? dropQueued { tickets[$0.slot]?.slot == slot } : []
     bufferedBytes -= accounts[slot].bufferedBytes
     accounts[slot] = Account(generation: accounts[slot].generation + 1)
     return dropped
@@ -116,66 +118,81 @@ final class AdmissionController {
     return nil
   }
 
-  /// Accepts a request. Returns it, with its response limit, if it can run now; otherwise `next` returns it later.
-  func submit(_ request: Request, _ kind: RequestKind, slot: Int) -> Request? {
-    var request = request
-    let byteCount = request.operation.byteCount
+  /// Accepts a request. If it can run now, sets its response limit and returns true; otherwise `next` returns it later.
+  func submit(_ request: inout Request, _ kind: RequestKind, slot: Int) -> Bool {
+    let index = request.id.slot
+    let byteCount = kind == .read ? 0 : request.operation.byteCount
     let bytes = byteCount > limits.smallBytes ? byteCount : 0
     requests += 1
     requestBytes += bytes
     accounts[slot].requests += 1
     accounts[slot].requestBytes += bytes
-    if kind.isRead { reads += 1 }
+    while tickets.count <= index {
+      tickets.append(nil)
+      savedReads.append(nil)
+    }
+    tickets[index] = Ticket(
+      slot: slot, generation: accounts[slot].generation, requestBytes: bytes, isRead: kind.isRead,
+      state: kind == .scan ? .queued : .running)
+    guard kind.isRead else { return true }
+    reads += 1
     if kind == .read { request.responseBytesMax = firstAttemptBytes(slot: slot) }
-    while tickets.count <= request.id.slot { tickets.append(nil) }
-    tickets[request.id.slot] = Ticket(
-      slot: slot, generation: accounts[slot].generation, requestBytes: bytes, state: kind == .scan ? .queued : .running,
-      read: kind.isRead ? request : nil)
-    guard kind == .scan else { return request }
-    if scanQueue.isEmpty, canStartScan(slot: slot) { return startScan(request.id) }
-    scanQueue.append(request.id, cost: 1, slot: slot)
-    nextDeadline = min(nextDeadline, request.deadline)
-    return nil
+    savedReads[index] = request
+    return kind == .read || submitScan(&request, slot: slot)
+  }
+
+  private func submitScan(_ request: inout Request, slot: Int) -> Bool {
+    guard scanQueue.isEmpty, canStartScan(slot: slot) else {
+      scanQueue.append(request.id, cost: 1, slot: slot)
+      nextDeadline = min(nextDeadline, request.deadline)
+      return false
+    }
+    request = startScan(request.id)
+    return true
   }
 
   /// Returns the next queued request that can run, or nil if there is none. Call it until it returns nil after each turn.
   func next() -> Request? {
     if !scanQueue.isEmpty, let id = scanQueue.popFirst(where: canStartScan) { return startScan(id) }
     guard !largeReadQueue.isEmpty, largeReadBytes < limits.largeReadWindowBytes,
-      let id = largeReadQueue.popFirst(where: canBuffer), let read = tickets[id.slot]?.read
+      let id = largeReadQueue.popFirst(where: canBuffer), let read = savedReads[id.slot]
     else { return nil }
     tickets[id.slot]?.state = .runningLargeRead
     largeReadBytes += read.responseBytesMax
     return read
   }
 
-  /// Takes the node's reply. Returns false if the read was queued to run again, in which case the reply is not for the client.
-  func complete(_ id: RequestID, _ reply: Reply) -> Bool {
-    guard let needed = reply.responseBytesNeeded, var ticket = tickets[id.slot], let read = ticket.read,
-      isOpen(ticket)
-    else {
-      cancel(id)
-      return true
-    }
-    stop(ticket)
+  /// Takes the node's reply, of which only `responseBytesNeeded` matters. Returns false if the read was queued to run
+  /// again, in which case the reply is not for the client.
+  func complete(_ id: RequestID, responseBytesNeeded: Int?) -> Bool {
+    if let responseBytesNeeded, requeue(id, bytes: responseBytesNeeded) { return false }
+    cancel(id)
+    return true
+  }
+
+  @inline(never) private func requeue(_ id: RequestID, bytes needed: Int) -> Bool {
+    guard let ticket = tickets[id.slot], let read = savedReads[id.slot], isOpen(ticket) else { return false }
+    stop(id, ticket)
     deferredReads += 1
     // The limit grows with each attempt, so that even a row that keeps growing is returned in the end.
     let bytes = max(needed, read.responseBytesMax + read.responseBytesMax / 4)
-    ticket.state = .queued
-    ticket.read?.responseBytesMax = bytes
-    tickets[id.slot] = ticket
+    tickets[id.slot]?.state = .queued
+    savedReads[id.slot]?.responseBytesMax = bytes
     largeReadQueue.append(id, cost: bytes, slot: ticket.slot)
     nextDeadline = min(nextDeadline, read.deadline)
-    return false
+    return true
   }
 
   /// Ends a request that is in no queue, and releases what it holds.
   func cancel(_ id: RequestID) {
     guard let ticket = tickets[id.slot].take() else { preconditionFailure("a request ends exactly once") }
-    stop(ticket)
+    if ticket.state != .running { stop(id, ticket) }
     requests -= 1
     requestBytes -= ticket.requestBytes
-    if ticket.read != nil { reads -= 1 }
+    if ticket.isRead {
+      reads -= 1
+      savedReads[id.slot] = nil
+    }
     guard isOpen(ticket) else { return }
     accounts[ticket.slot].requests -= 1
     accounts[ticket.slot].requestBytes -= ticket.requestBytes
@@ -184,8 +201,8 @@ final class AdmissionController {
   /// Drops and returns the queued requests whose deadline has passed.
   func expire(at now: Instant) -> [RequestID] {
     var earliest = Instant.never
-    let expired = dropQueued { ticket in
-      guard let deadline = ticket.read?.deadline, deadline > now else { return true }
+    let expired = dropQueued { id in
+      guard let deadline = savedReads[id.slot]?.deadline, deadline > now else { return true }
       earliest = min(earliest, deadline)
       return false
     }
@@ -218,29 +235,30 @@ final class AdmissionController {
   }
 
   private func startScan(_ id: RequestID) -> Request {
-    guard var ticket = tickets[id.slot], var read = ticket.read else { preconditionFailure("a scan has a ticket") }
+    guard let ticket = tickets[id.slot], var read = savedReads[id.slot] else {
+      preconditionFailure("a scan has a ticket")
+    }
     runningScans += 1
     accounts[ticket.slot].runningScans += 1
     let pageBytes = limits.scanPageBytes
     read.responseBytesMax = max(pageBytes.lowerBound, pageBytes.upperBound / (runningScans + scanQueue.count))
-    (ticket.state, ticket.read) = (.runningScan, read)
-    tickets[id.slot] = ticket
+    tickets[id.slot]?.state = .runningScan
+    savedReads[id.slot] = read
     return read
   }
 
   /// Releases what a request holds only while it runs.
-  private func stop(_ ticket: Ticket) {
+  private func stop(_ id: RequestID, _ ticket: Ticket) {
     switch ticket.state {
     case .queued, .running: break
     case .runningScan:
       runningScans -= 1
       if isOpen(ticket) { accounts[ticket.slot].runningScans -= 1 }
-    case .runningLargeRead: largeReadBytes -= ticket.read?.responseBytesMax ?? 0
+    case .runningLargeRead: largeReadBytes -= savedReads[id.slot]?.responseBytesMax ?? 0
     }
   }
 
-  private func dropQueued(where matches: (Ticket) -> Bool) -> [RequestID] {
-    func isDropped(_ id: RequestID) -> Bool { tickets[id.slot].map(matches) ?? false }
+  private func dropQueued(where isDropped: (RequestID) -> Bool) -> [RequestID] {
     let dropped = scanQueue.removeAll(where: isDropped) + largeReadQueue.removeAll(where: isDropped)
     for id in dropped { cancel(id) }
     return dropped

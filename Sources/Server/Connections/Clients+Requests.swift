@@ -165,7 +165,7 @@ extension Clients {
     _ connection: Connection, _ session: ServerSession
   ) {
     let kind = RequestKind(operation)
-    if let problem = overload(kind, bytes: operation.byteCount, connection) {
+    if let problem = overload(kind, bytes: kind == .read ? 0 : operation.byteCount, connection) {
       return answer(problem, to: handle, session)
     }
     let milliseconds = Router.timeoutMilliseconds(head) ?? Router.timeoutDefault
@@ -180,8 +180,8 @@ extension Clients {
   }
 
   /// Passes a request that is in the pending table to the node, now or when admission control lets it run.
-  func ask(_ request: Request, _ kind: RequestKind, slot: Int) {
-    if let admitted = admission.submit(request, kind, slot: slot) { inbox.put(.requested(admitted)) }
+  func ask(_ request: consuming Request, _ kind: RequestKind, slot: Int) {
+    if admission.submit(&request, kind, slot: slot) { inbox.put(.requested(request)) }
   }
 
   /// Passes the queued reads that can run now to the node, and drops those that their clients have cancelled.
@@ -212,7 +212,7 @@ extension Clients {
   // MARK: - Replies
 
   package func reply(_ id: RequestID, _ reply: Reply) {
-    guard admission.complete(id, reply) else { return }
+    guard admission.complete(id, responseBytesNeeded: reply.responseBytesNeeded) else { return }
     guard let request = pending.remove(id) else { preconditionFailure("the node answers each request once") }
     counters.latencies[Int(request.kind.rawValue)].record(now - request.startedAt)
     respond(reply, to: request)
