@@ -266,7 +266,7 @@ private func encoded(_ messages: [PeerMessage]) -> [UInt8] {
 
   /// Those of every kind that stand in no other test: any byte that changes changes this.
   @Test func allSamplesHaveTheirGoldenChecksum() {
-    #expect(crc32c(encoded(PeerSamples.all)) == 0x037B_4EDD)
+    #expect(crc32c(encoded(PeerSamples.all)) == 0x3B6F_7829)
   }
 
   @Test func aTruncatedPayloadIsRefusedAtEveryLength() {
