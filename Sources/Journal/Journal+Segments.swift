@@ -168,10 +168,19 @@ extension Journal {
     }
   }
 
+  /// Whether the older of the two checkpoints found at startup may need records that recovery did not index. Recovery
+  /// sees only the newer one. The first checkpoint after startup overwrites the older one.
+  private var isNeededByOlderCheckpoint: Bool {
+    guard !hasCheckpointed else { return false }
+    #if PLANTED_BUGS
+      if PlantedBug.droppedLogFreedEarly.isPlanted { return segments.live.contains(where: \.isDamaged) }
+    #endif
+    return hasDroppedShards || segments.live.contains(where: \.isDamaged)
+  }
+
   private var canFreeOldest: Bool {
     guard segments.count > 1, let oldest = segments.oldest else { return false }
-    // What nobody lacks by the newest checkpoint may lack by the one before.
-    if !hasCheckpointed, segments.live.contains(where: \.isDamaged) { return false }
+    if isNeededByOlderCheckpoint { return false }
     let isInsideEntry = cursor.isInsideEntry && cursor.startUse == oldest.use
     return oldest.blockers == 0 && oldest.durableEnd == oldest.end && !isInsideEntry
   }

@@ -110,6 +110,8 @@ package final class Journal {
 
   /// Since the start a checkpoint has ended.
   var hasCheckpointed = false
+  /// Recovery skipped the log of a dropped shard, so nothing counts that log's entries as blocking their segments.
+  let hasDroppedShards: Bool
 
   // Where things stand.
   var shards: ShardTable
@@ -146,6 +148,7 @@ package final class Journal {
     durableOldest = recovered.oldestUse
     recent = recovered.recent
     shards = recovered.shardTable
+    hasDroppedShards = recovered.hasDroppedShards
     segments = recovered.segments
     segments.hasChanged = false
     files = recovered.files

@@ -382,7 +382,8 @@ struct Replay {
     return RecoveredJournal(
       shards: recoveredShards(), accepted: last ?? StartPayload(sequence: 0, checksum: 0, use: 0),
       oldestUse: oldestUse, nextUse: max(newestUse, survey.segments.map(\.use).max() ?? 0) + 1, blockCount: blockCount,
-      recordCount: recordCount, bytesReplayed: bytesReplayed, tornTail: tornTail, losses: losses, shardTable: shards,
+      recordCount: recordCount, bytesReplayed: bytesReplayed, tornTail: tornTail, losses: losses,
+      hasDroppedShards: shards.logs.contains(where: \.isForgotten), shardTable: shards,
       segments: segments,
       files: pool, recent: recent)
   }

@@ -117,6 +117,8 @@ package struct RecoveredJournal {
   /// Blocks that are lost, and were done without.
   package var losses: [JournalDamage]
 
+  /// The log holds entries of a shard that the checkpoint does not have. The previous checkpoint may still need them.
+  var hasDroppedShards: Bool
   var shardTable: ShardTable
   var segments: SegmentTable
   var files: FilePool

@@ -55,6 +55,8 @@
     case spanIgnored = "span-ignored"
     /// A merge leaves the outcomes of writes behind.
     case mergeForgetsKeys = "merge-forgets-keys"
+    /// After a restart, the log of a dropped or merged shard is freed although the older superblock still needs it.
+    case droppedLogFreedEarly = "dropped-log-freed-early"
 
     /// The bug of this process. Set once, before anything runs.
     nonisolated(unsafe) package static var planted: PlantedBug?

@@ -60,6 +60,31 @@ import Testing
     #expect(found.shards.map(\.shard) == [ShardID(1)])
   }
 
+  /// The newer checkpoint lacks group 2, for example after a merge, but the older one still needs its last entry.
+  @Test func aDroppedLogIsRetainedForTheOlderCheckpointAfterARestart() throws {
+    let harness = try world()
+    for (shard, index): (UInt64, UInt64) in [(1, 12), (2, 3)] {
+      harness.checkpoint(shard, index, hardState: hardState(1))
+      harness.hold(shard, index)
+    }
+    harness.append(2, [entry(4, 1)])
+    fill(harness, 1, 13...24)
+    let newer = [ShardCheckpoint(shard: ShardID(1), appliedIndex: LogIndex(24), hardState: hardState(1))]
+    let older = newer + [ShardCheckpoint(shard: ShardID(2), appliedIndex: LogIndex(3), hardState: hardState(1))]
+
+    let recovered = try recover(harness, newer)
+    harness.boot += 1
+    harness.journal = Journal(
+      recovered: recovered, identity: Harness.identity(harness.boot), settings: harness.settings)
+    harness.hold(1, 24)
+    fill(harness, 1, 25...26)
+    #expect(try recover(harness, older).shards.last?.entries.map(\.index.rawValue) == [4])
+    #expect(harness.journal.statistics.segmentsFreed == 0)
+
+    harness.checkpoint(1, 26, hardState: hardState(1))
+    #expect(harness.journal.statistics.segmentsFreed > 0, "the first checkpoint replaces the older one")
+  }
+
   /// Not to be mistaken for it: a group that no checkpoint has yet keeps all of its log.
   @Test func aNewGroupIsFound() throws {
     let harness = try world()
