@@ -120,61 +120,18 @@ extension StoppedData {
         Self.pagesFile, pagesBytes, "the file ends here, epoch \(superblock.epoch.rawValue) has \(needed) bytes")
     }
     var source = StoppedPages(data: self)
-    var audits: [ShardID: StateAudit] = [:]
-    var wrong: [String] = []
-    var entries = 0
-    // The system's shard comes first, and says what the others have. A snapshot of it brings its own.
-    func audit(_ shard: ShardID) -> StateAudit {
-      let isOfSystem = shard == Node.systemShard || shard == Node.systemShard.incoming
-      return isOfSystem ? StateAudit() : StateAudit(audits[Node.systemShard]?.catalog ?? Catalog())
-    }
-    let report = verifyStore(&source, superblock) { shard, key, value in
-      entries += 1
-      if audits[shard] == nil { audits[shard] = audit(shard) }
-      value.withUnsafeBytes { value in
-        if case .wrong(let text)? = audits[shard]?.take(key: key, value: value) {
-          if wrong.count < 1000 { wrong.append("shard \(shard.rawValue), key \(Self.hexadecimal(key)): \(text)") }
-        }
-      }
-    }
+    let audit = CheckpointAudit(&source, superblock)
     result.epochs.append(superblock.epoch.rawValue)
-    result.pages += report.pages
-    result.entries += entries
-    for finding in report.findings { result.find(Self.pagesFile, finding.page.fileOffset, finding.description) }
-    for text in wrong { result.find(Self.pagesFile, nil, text) }
-    return report.shards.compactMap { shard in
-      verifyShard(shard, audits[shard.shard] ?? StateAudit(), superblock, isWhole: report.isSound, &result)
+    result.pages += audit.pages.pages
+    result.entries += audit.entries
+    for finding in audit.pages.findings { result.find(Self.pagesFile, finding.page.fileOffset, finding.description) }
+    for text in audit.problems { result.find(Self.pagesFile, nil, text) }
+    let me = Member(node: superblock.identity.node, incarnation: superblock.identity.incarnation)
+    for (shard, record) in audit.records {
+      guard let note = standing(of: me, in: record.configuration) else { continue }
+      result.notes.append("epoch \(superblock.epoch.rawValue), shard \(shard.rawValue): \(note)")
     }
-  }
-
-  private static func hexadecimal(_ key: UnsafeRawBufferPointer) -> String {
-    key.prefix(32).map { String(UInt16($0) + 256, radix: 16).dropFirst() }.joined() + (key.count > 32 ? "…" : "")
-  }
-
-  /// The record of a shard against what its tree holds, and against whose directory this is.
-  private func verifyShard(
-    _ shard: VerifyReport.Shard, _ audit: StateAudit, _ superblock: Superblock, isWhole: Bool,
-    _ result: inout Verification
-  ) -> ShardCheckpoint? {
-    // A snapshot that is not all here: nothing says yet what it is to be.
-    if shard.shard.isIncoming, shard.metadata.isEmpty { return nil }
-    let place = "epoch \(superblock.epoch.rawValue), shard \(shard.shard.rawValue)"
-    do throws(DecodeError) {
-      let record = try ReplicaRecord(decoding: shard.metadata)
-      // A split may have begun to fill a vacant one.
-      if isWhole, !record.isVacant {
-        for text in audit.differences(from: record.totals) { result.find(Self.pagesFile, nil, "\(place): \(text)") }
-      }
-      let identity = superblock.identity
-      let me = Member(node: identity.node, incarnation: identity.incarnation)
-      if let note = standing(of: me, in: record.configuration) { result.notes.append("\(place): \(note)") }
-      if shard.shard.isIncoming { return nil }
-      return ShardCheckpoint(
-        shard: shard.shard, appliedIndex: record.appliedIndex, hardState: record.hardState)
-    } catch {
-      result.find(Self.pagesFile, nil, "\(place): its record: \(error.message)")
-      return nil
-    }
+    return audit.logStarts
   }
 
   /// What this directory is to the shard, if it is no member of it.
