@@ -85,8 +85,8 @@ extension Journal {
   var reserveWanted: UInt64? {
     guard case .ready = files.spare, files.extra == nil, settings.segmentsReserved > 0 else { return nil }
     if settings.hasStartFiles, files.count(of: settings.startBytes) == 0 { return settings.startBytes }
-    let whole = files.count(of: settings.segmentBytes) + segments.live.count { $0.bytes == settings.segmentBytes }
-    return whole < settings.segmentsReserved && fileCountInCap < settings.segmentsMax ? settings.segmentBytes : nil
+    let isShort = fullSizeSegments < settings.segmentsReserved
+    return isShort && fileCountInCap < settings.segmentsMax ? settings.segmentBytes : nil
   }
 
   /// The one that lies ready for the next start comes on top of the cap: a log at its cap would make and remove it for ever.
@@ -118,6 +118,19 @@ extension Journal {
     while fileCountInCap > settings.segmentsMax, let file = files.takeSurplus(forStart: startBytes) {
       effects.add(.remove(file: file.file))
     }
+  }
+
+  /// Deletes recycled segment files beyond `segmentsReserved`. Call it when the log has been idle for a while: the files
+  /// have to be created again when writes resume.
+  package func removeUnusedSegments(into effects: inout JournalEffects) {
+    guard phase == .open else { return }
+    while fullSizeSegments > settings.segmentsReserved, let file = files.takeFree(of: settings.segmentBytes) {
+      effects.add(.remove(file: file.file))
+    }
+  }
+
+  private var fullSizeSegments: Int {
+    files.count(of: settings.segmentBytes) + segments.live.count { $0.bytes == settings.segmentBytes }
   }
 
   func handleSegmentReady(_ file: UInt32) {

@@ -1,3 +1,4 @@
+import Journal
 import Primitives
 import Store
 
@@ -35,6 +36,21 @@ extension Node {
     } catch {
       // It is one of the store's own pages. Else the order is given again, and leads here.
       if case .missing(let missing) = error, missing.page == page { fail(text) }
+    }
+  }
+
+  /// Runs the compactor, which is due, and performs its effect.
+  func compact() {
+    let effect = compactor.step(
+      store, at: now, logBytes: journal.statistics.bytesWritten, shards: { replicas.map(\.shard) },
+      isReadable: { replica($0)?.hasLostState == false })
+    room.mayHaveChanged = true
+    switch effect {
+    case .checkpoint: scrub.checkpointsToBegin = max(1, scrub.checkpointsToBegin)
+    case .load(let page, let shard): load(page, for: shard.map(PageUser.shard) ?? .store)
+    case .removeUnusedSegments: journal.removeUnusedSegments(into: &journalEffects)
+    case .finishedPass(let moves): if moves > 0 { effects.notices.append(.compacted(moves: moves)) }
+    case nil: break
     }
   }
 

@@ -105,6 +105,7 @@ package final class Node {
   var drainReported = false
   var room = RoomState()
   var reclaim = ReclaimState.goesOn
+  var compactor: Compactor
   /// When the next rows of a snapshot may be sent: they are paced, those of all shards together.
   var snapshotRowsAt = Instant.zero
   var catchingUp = CatchingUp()
@@ -147,6 +148,7 @@ package final class Node {
     losses = opened.losses
     tables = TableWork(opened, now: now)
     checkpoint = CheckpointState(now: now)
+    compactor = Compactor(settings.limits.compaction, now: now)
     scrub = ScrubState(every: settings.scrubEvery, now: now)
     self.now = now
     applyRoom = settings.limits.applyBytesMax
@@ -226,8 +228,8 @@ package final class Node {
 
   /// What is done at intervals waits for the turn of a heartbeat: waking up is most of what an idle node costs.
   private var choresDeadline: Instant {
-    let due = min(reporting.dueAt, system.isLeader ? jobs.dueAt : .never)
-    return due > now && jobs.progress.isEmpty ? due + settings.raft.restingInterval : due
+    let due = min(reporting.dueAt, system.isLeader ? jobs.dueAt : .never, compactor.dueAt)
+    return due > now && jobs.progress.isEmpty && !compactor.isMovingPages ? due + settings.raft.restingInterval : due
   }
 
   /// Whether `/readyz` says yes: there is a leader, and nothing failed.
@@ -296,6 +298,7 @@ package final class Node {
     askForTimestamps()
     sendReportsWhenDue()
     reclaimPages()
+    if now >= compactor.dueAt, isOpen { compact() }
     forEachTouched {
       if $0.isVacant || $0.place.isElsewhere || $0.vacancyAt != .never { tendVacancy($0) }
       askForState($0)

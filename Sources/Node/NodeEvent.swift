@@ -75,6 +75,8 @@ package enum Notice: Equatable, Sendable {
   case removed(ShardID, LogIndex)
   /// Its rows are given up here, since others have them.
   case vacated(ShardID)
+  /// Compaction has moved this many tree paths and overflow pages away from the end of the page file.
+  case compacted(moves: Int)
   /// A split has given the new shard its rows here.
   case split(ShardID, into: ShardID)
   /// A job has begun or has another state, in words.

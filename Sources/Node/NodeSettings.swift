@@ -99,6 +99,7 @@ package struct NodeLimits: Sendable {
   package var diskBytesMax: UInt64?
   /// A page file that could not grow for want of room on the disk is tried again after so long.
   package var growAgainAfter = Nanoseconds.seconds(1)
+  package var compaction = CompactionSettings()
   /// Scrubbing reads no faster than this, however late it is, with so many reads in flight, and not while so many pages are
   /// being loaded.
   package var scrubBytesPerSecondMax: UInt64 = 16 << 20

@@ -416,6 +416,7 @@ package final class Server {
       log.error(
         "a copy of a shard's state is damaged: the leader is asked for another",
         metadata: ["shard": "\(shard)", "damage": "\(text)"])
+    case .compacted(let moves): log.info("compacted the page file", metadata: ["moves": "\(moves)"])
     case .vacated(let shard):
       log.info("the shard's rows are given up here: others have them", metadata: ["shard": "\(shard)"])
     case .split(let shard, let new): log.info("the shard is split", metadata: ["shard": "\(shard)", "new": "\(new)"])

@@ -43,7 +43,7 @@ extension Store {
   }
 
   /// A shard may have been joined to another and dropped, or taken another's place: its pages live on there.
-  private func isThere(_ shard: ShardID?) throws(PrepareFailure) -> Bool {
+  func isThere(_ shard: ShardID?) throws(PrepareFailure) -> Bool {
     guard let shard else { return true }
     return try missing { () throws(PageMissing) in try shardExists(shard) }
   }
@@ -85,15 +85,20 @@ extension Store {
     guard found, let part = part(of: leaf, index, expected.page) else { return .elsewhere }
     pin(piece)
     try reserve(1, keepsFree: limits.deleteHeadroomPages)
-    let dirty = makeWayDirty(tree, shard, key, downTo: 0)
+    moveOverflowPage(piece, part: part, ofRecord: index, in: makeWayDirty(tree, shard, key, downTo: 0))
+    return .rewritten
+  }
+
+  /// Copies a pinned overflow page to the lowest free page and frees the original. The leaf must be dirty.
+  func moveOverflowPage(_ piece: Page, part: Int, ofRecord index: Int, in dirty: Page) {
+    let old = OverflowList(checked: UnsafeRawBufferPointer(dirty.stored(index))).pointer(part)
     let new = newPage(.overflow, level: 0)
     new.payloadCount = piece.payloadCount
     new.content.copyMemory(from: piece.content, byteCount: Page.contentCount)
     guard let list = dirty.stored(index).baseAddress else { preconditionFailure("a list has bytes") }
     PagePointer(page: new.id, checksum: checksum(new), birth: epoch)
       .store(to: list + 4 + part * PagePointer.byteCount)
-    free(expected.pointer)
-    return .rewritten
+    free(old)
   }
 
   private func part(of leaf: Page, _ index: Int, _ page: PageID) -> Int? {
@@ -102,7 +107,7 @@ extension Store {
     return (0..<list.pageCount).first { list.pointer($0).page == page }
   }
 
-  private func preparedTree(_ shard: ShardID?) throws(PrepareFailure) -> UnsafeMutablePointer<Tree> {
+  func preparedTree(_ shard: ShardID?) throws(PrepareFailure) -> UnsafeMutablePointer<Tree> {
     guard let shard else { return directory }
     return try openTree(shard)
   }
@@ -124,7 +129,7 @@ extension Store {
   }
 
   /// Copies the pages on the way to `key` that are not dirty, down to this level; returns the last one.
-  private func makeWayDirty(
+  func makeWayDirty(
     _ tree: UnsafeMutablePointer<Tree>, _ shard: ShardID?, _ key: [UInt8], downTo lowest: UInt8
   ) -> Page {
     if let shard { touch(preparedShard(shard)) }

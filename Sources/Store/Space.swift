@@ -111,6 +111,16 @@ extension Space {
     return UInt32(hint * 64 + (~busy[hint]).trailingZeroBitCount)
   }
 
+  /// Whether `take` would return a page number below `end`.
+  mutating func hasFreePage(below end: UInt32) -> Bool { freeCount > 0 && lowestFree() < end }
+
+  /// Whether the newest trees use a page with the number `start` or higher.
+  func hasLivePage(from start: UInt32) -> Bool {
+    let first = Int(start / 64)
+    guard first < wordCount else { return false }
+    return live[first] >> UInt64(start % 64) != 0 || (first + 1..<wordCount).contains { live[$0] != 0 }
+  }
+
   /// Pages that can be taken before the file has `pagesMax` pages.
   func available(pagesMax: UInt32) -> Int { freeCount + Int(pagesMax) - Int(pageCount) }
 
