@@ -23,6 +23,7 @@ package struct SimulationCounters: Sendable {
 enum InterestingState: Int, CaseIterable {
   case crashInCheckpoint, tornWrite, checkpointInEntry, applyWaits, applyGoesOn, entryInParts, startOnPartOfTheLog
   case leaderDeposed, logCutOff, logReadBack, segmentReused, followerHeldBack
+  case olderSuperblockOpened, pageFileCompacted
   case nodeFailed, cleanStop, duplicate, heldBack, batchStaged
   case followerRead, answerReplayed, doubtResolved, redirected
   case snapshotRead, snapshotTooOld, keptRead, keptGivenUp
@@ -48,6 +49,8 @@ enum InterestingState: Int, CaseIterable {
 
   var name: String {
     switch self {
+    case .olderSuperblockOpened: "start from the older superblock"
+    case .pageFileCompacted: "page file compacted"
     case .shardSplit: "shard split"
     case .shardsMerged: "shards merged"
     case .shardMoved: "replicas moved"

@@ -33,8 +33,11 @@ final class DiskFiles: LaneFiles {
   private let disk: VirtualDisk
   let files: [JournalFile]
   let pagesBytes: UInt64
+  /// A page that reads as zeros.
+  private let hiddenPage: PageID?
 
-  init(_ disk: VirtualDisk) {
+  init(_ disk: VirtualDisk, hiding hiddenPage: PageID? = nil) {
+    self.hiddenPage = hiddenPage
     self.disk = disk
     pagesBytes = UInt64(disk.size(Machine.pagesName))
     files = disk.allNames.compactMap { name in
@@ -49,6 +52,7 @@ final class DiskFiles: LaneFiles {
 
   func readPages(offset: UInt64, into target: UnsafeMutableRawBufferPointer) throws(JournalReadError) {
     try copy(disk.view(Machine.pagesName, offset: offset, count: target.count), into: target)
+    if offset == hiddenPage?.fileOffset { target.initializeMemory(as: UInt8.self, repeating: 0) }
   }
 
   private func copy(_ bytes: ArraySlice<UInt8>, into target: UnsafeMutableRawBufferPointer) throws(JournalReadError) {
@@ -67,6 +71,7 @@ extension Simulation {
       Machine.pagesName, formatLane(identity: identity, founders: isFounder ? cluster.founders : .unknown))
     machine.disk.install(Simulation.bootsName, Boots(directory: identity.directory).encoded())
     machine.disk.create(Machine.peersName, bytes: PeerMemory.fileBytes)
+    machine.hasDamagedDisk = false
   }
 
   /// Starts a process on what its disk holds. That it opens is one of the promises checked.
@@ -74,18 +79,12 @@ extension Simulation {
     machine.life += 1
     do {
       let files = DiskFiles(machine.disk)
-      let identity = try readIdentity(files)
-      var boots = try Boots(decoding: machine.disk.read(Simulation.bootsName, offset: 0, count: 1 << 20))
-      let start = boots.begin(nonce: random.next(), peers: machine.peerMemory)
-      machine.node = try Node.open(
-        settings(machine), identity: identity, start: start, files: files,
-        storeLimits: storeLimits(),
-        journalSettings: journalSettings(), now: machine.clock(now))
-      boots.noteFound(machine.node?.durableSequence ?? 0)
+      let (node, identity, boots, boot) = try open(machine, files)
+      machine.node = node
       machine.disk.install(Simulation.bootsName, boots.encoded())
       machine.boots = boots
       if machine.node?.beganWithSnapshot == true { counters.count(.startWithSnapshot) }
-      try find(machine, identity, start.boot, files)
+      try find(machine, identity, boot, files)
       observe(machine)
       keepOrRestoreLog(machine)
     } catch OpenRefusal.outdated where machine.original != nil {
@@ -102,6 +101,20 @@ extension Simulation {
     machine.turnsSinceWalk = 0
     scheduleTurn(machine)
     openLinks(of: machine)
+  }
+
+  /// Opens a node on the given files without changing the machine. The caller stores `boots` if it runs the node.
+  func open(
+    _ machine: Machine, _ files: DiskFiles
+  ) throws -> (node: Node, identity: StoreIdentity, boots: Boots, boot: Boots.Boot) {
+    let identity = try readIdentity(files)
+    var boots = try Boots(decoding: machine.disk.read(Simulation.bootsName, offset: 0, count: 1 << 20))
+    let start = boots.begin(nonce: random.next(), peers: machine.peerMemory)
+    let node = try Node.open(
+      settings(machine), identity: identity, start: start, files: files, storeLimits: storeLimits(),
+      journalSettings: journalSettings(), now: machine.clock(now))
+    boots.noteFound(node.durableSequence)
+    return (node, identity, boots, start.boot)
   }
 
   /// Once its start block is durable, a start is remembered.
@@ -148,6 +161,8 @@ extension Simulation {
       (limits.recoveredBytesMax, limits.backlogReadBytes) = (Int(options.seed % 2) << 12, 700)
     }
     limits.logKeptBytesMax = traits.logBytesMax / 2
+    // In the other seeds, checkpoints stay as rare as the traits say.
+    if options.seed % 5 < 2 { (limits.compaction.interval, limits.compaction.pagesMin) = (.milliseconds(300), 8) }
     if traits.isLogShort {
       (limits.logKeptBytesMax, limits.snapshotBytesPerSecond) = (0, 200_000 << (options.seed % 6))
       if options.seed % 5 < 2 { limits.snapshotPartBytes = 2 << 10 }

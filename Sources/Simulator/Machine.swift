@@ -50,6 +50,8 @@ final class Machine {
   /// Writes of the log that are durable, the last ones, and the one that rotted since.
   var logWrites: [DurableLogWrite] = []
   var logRot: [DiskDamage]?
+  /// A fault has permanently damaged a page or a log block since the disk was formatted.
+  var hasDamagedDisk = false
   /// When the process ended, shards waited for a state in place of a damaged one.
   var lacksStates = false
   /// This machine's clock runs so much faster or slower than the world, in millionths.

@@ -150,6 +150,7 @@ extension Simulation {
     if torn { counters.count(.tornWrite) }
     machine.inFlight.removeAll()
     undoRot(machine)
+    verifySuperblocks(of: machine)
     rotLog(machine)
     closeLinks(to: machine)
     for shard in trackers.keys { note(.crashed(machine.tracked), of: shard) }

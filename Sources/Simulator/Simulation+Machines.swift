@@ -81,6 +81,7 @@ extension Simulation {
         record?.isFirst == false && record?.founders.contains { $0.node == machine.id } == true
           ? .splitMissed : .stateRestored)
     case .job(let id, _): jobChanged(id, at: machine)
+    case .compacted: counters.count(.pageFileCompacted)
     case .vacated: counters.count(.rowsVacated)
     case .salvage(_, .fits): counters.count(.stateSalvaged)
     case .salvage(_, .fitsAfterReplay): counters.count(.stateReplayed)

@@ -98,6 +98,7 @@ extension Simulation {
     guard machine.logRot != nil else { return }
     guard machine.node?.losses.isEmpty == false else { return _ = restoreLog(machine) }
     counters.count(.logLost)
+    machine.hasDamagedDisk = true
     machine.logRot = nil
     story.tell(now, "\(machine.id) does without part of its log, at \(machine.node?.lostLogs ?? 0) shards")
   }
@@ -141,6 +142,7 @@ extension Simulation {
     let damage = machine.disk.damage(Machine.pagesName, start..<start + Store.pageBytes, &random)
     let passes = machine.node?.statistics.scrubPasses ?? 0
     machine.rots.append(Rot(page: page, damage: damage, image: image(machine, page), passes: passes, shard: shard))
+    if shard != nil { machine.hasDamagedDisk = true }
     story.tell(now, "\(machine.id) \(page) rots\(shard.map { ", of shard \($0)" } ?? "")")
     if let index = Fault.names.firstIndex(of: Fault.rotName) { counters.faults[index] += 1 }
   }
