@@ -27,10 +27,13 @@ extension Simulation {
     case .grow(let bytes): complete(.checkpointWrite(.grow(bytes)), of: machine)
     case .shrink(let bytes): complete(.checkpointWrite(.shrink(bytes)), of: machine)
     case .writePage(let page, let offset):
-      complete(.checkpointWrite(.page(page, offset: offset, bytes: [UInt8](node.bytes(of: page)))), of: machine)
+      let bytes = [UInt8](node.bytes(of: page))
+      story.feed(bytes, at: offset)
+      complete(.checkpointWrite(.page(page, offset: offset, bytes: bytes)), of: machine)
     case .sync: complete(.checkpointWrite(.sync), of: machine)
     case .writeSuperblock(let page, let offset):
       let bytes = [UInt8](node.bytes(of: page))
+      story.feed(bytes, at: offset)
       machine.inFlight.append((Machine.pagesName, offset, bytes, UInt64.max))
       complete(.checkpointWrite(.superblock(offset: offset, bytes: bytes)), of: machine)
     case .awaitRoom, .awaitLog, .finished, .failed:

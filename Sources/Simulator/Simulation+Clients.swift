@@ -70,6 +70,8 @@ extension Simulation {
     guard let request = underWay.first(where: { $0.number == number }) else { return }
     underWay.removeAll { $0.number == number }
     story.feed(now.nanoseconds, number << 16 | UInt64(reply.status))
+    story.feed(reply.body, at: reply.etag?.rawValue ?? 0)
+    if let problem = reply.problem { story.feed(Array(problem.detail.utf8), at: UInt64(problem.code.rawValue)) }
     let answer = ClientReply(number: number, client: request.client, reply: reply, answeredAt: machine.turnBeganAt)
     if reply.problem?.code == .overloaded { counters.count(.overloaded) }
     queue.add(.replyArrives(answer), at: now + .microseconds(30 + random.below(200)))

@@ -5,6 +5,7 @@ import Primitives
 
 extension Simulation {
   func send(_ payload: [UInt8], from machine: Machine, to: Int) {
+    story.feed(payload, at: UInt64(machine.index << 8 | to))
     let times = network.arrivals(from: machine.index, to: to, at: now, &random)
     if times.count > 1 { counters.count(.duplicate) }
     for time in times {

@@ -119,6 +119,7 @@ extension Simulation {
     for read in effects.pageReads { orderPageRead(read, of: machine) }
     for read in effects.scrubReads { complete(.scrubRead(read), of: machine) }
     if let write = effects.peerMemory {
+      story.feed(write.bytes, at: write.offset)
       machine.inFlight.append((Machine.peersName, write.offset, write.bytes, UInt64.max - 1))
       complete(.peersWritten(write), of: machine)
     }
@@ -148,6 +149,7 @@ extension Simulation {
     switch order {
     case .write(let write):
       let bytes = [UInt8](node.bytes(of: write))
+      story.feed(bytes, at: UInt64(write.file) << 40 | write.offset)
       machine.inFlight.append((Machine.logName(write.file), write.offset, bytes, write.id))
       logWriteOrdered(machine)
       complete(.logWritten(id: write.id, file: write.file, offset: write.offset, bytes: bytes), of: machine)

@@ -15,6 +15,11 @@ struct Story {
     hash = foldedMultiply(hash ^ a &+ 0x9e37_79b9_7f4a_7c15, b ^ 0x8bb8_4b93_962e_acc9)
   }
 
+  /// Adds the bytes to the hash, with a number that says where they go, such as a file offset or a node.
+  mutating func feed(_ bytes: [UInt8], at place: UInt64) {
+    feed(bytes.withUnsafeBytes { stableHash($0, seed: UInt64($0.count)) }, place)
+  }
+
   mutating func tell(_ time: Instant, _ text: @autoclosure () -> String) {
     guard isTold else { return }
     lines.append("\(time) \(text())")
