@@ -6,11 +6,23 @@
 // Events are facts (a payload came, a log write is durable, a request arrived), effects are orders (send, write,
 // reply). Production and the simulator run exactly this; what differs is who performs the effects.
 //
+// # Components
+//
+// `Node` builds the components, passes each event to one of them, and fixes the order of a turn. A component owns its
+// state and holds only components below it. Calls in the other direction go through `NodeHooks`
+// (Docs/Decisions/0042-node-components.md).
+//
+//     Dispatch                      picks the component for a request or a peer message
+//     Cluster, Repair, Storage      background work
+//     Replication, Reads, MVCC      the data path
+//     Routing, Peers                waiting requests, links
+//     Core                          the lane, its replicas, page reads, free space
+//
 // # Shards
 //
 // The first shard is the system's: the catalog, which says what tables there are. Each table begins with a shard of its own, and has
-// more as it is split (Node+Tables.swift). Every node knows of every shard; its members have the rows (Node+Vacancy.swift). Leaders tell all nodes how
-// their shards are (Node+Reports.swift), and the leader of the system's has them moved, split and merged (Node+Jobs.swift).
+// more as it is split (ShardLifecycle.swift). Every node knows of every shard; its members have the rows (Vacancy.swift). Leaders tell all nodes how
+// their shards are (ShardReporter.swift), and the leader of the system's has them moved, split and merged (JobRunner.swift).
 //
 // # The life of a write
 //
@@ -54,323 +66,503 @@ import Store
 import Tables
 
 package final class Node {
-  package let settings: NodeSettings
-  /// The number of this start.
-  let boot: UInt64
-  let store: Store
-  let journal: Journal
-  /// In the order in which they were made.
-  private(set) var replicas: [Replica]
-  /// The same, which `replicas` keeps alive: here one is found without touching its memory.
-  private(set) var byShard = ShardMap<Unmanaged<Replica>>()
-  /// The first of them, which has the catalog.
-  let system: Replica
-  var attention = Attention()
-  var tables: TableWork
-  var jobs = JobWork()
-  var reporting = Reporting()
-  var routing = Routing()
-  var oracle = TimestampOracle()
-  var stamping = Stamping()
-  var staged = StagedWrites()
-  var signs = SignsOfLife()
-  var requests: RequestTable
-  var wheel: DeadlineWheel
-  /// Who the nodes are and where, as far as this one has applied the log.
-  package internal(set) var nodeDirectory: NodeDirectory
-  /// Rises whenever `knownShardsJSON` may have other tables, leaders, replicas or nodes.
-  package internal(set) var routesGeneration: UInt64 = 1
-  /// Those of the directory but for this one, in order of node; and those that were of it.
-  var peers: [Peer]
-  var formerPeers: [Peer] = []
-  var admission: Admission
-  var recovery = Recovery()
-  var pages = PageWaits()
-  var readStalls = ReadStalls()
-  var checkpoint: CheckpointState
-  var statusRounds: [StatusRound] = []
-  var statusSequence: UInt64 = 0
-  var fault: NodeFault?
-  /// The log's start block is durable: this start of the node is on record.
-  package internal(set) var isOpen = false
+  // The components, from the lowest layer to the highest.
+  let lane: Lane
+  let replicaSet: ReplicaSet
+  let pageLoader: PageLoader
+  let spaceBudget: SpaceBudget
+  let activity: ShardActivity
+  let peerSet: PeerSet
+  let fencing: DiskFencing
+  let liveness: Liveness
+  let renderer: ReplyRenderer
+  let router: RequestRouter
+  let raftDriver: RaftDriver
+  let leadership: LeadershipTransfer
+  let timestamps: TimestampClient
+  let readPath: ReadPath
+  let proposer: Proposer
+  let writePath: WritePath
+  let applier: Applier
+  let historyGC: HistoryGC
+  let catchUpPacer: CatchUpPacer
+  let snapshotSender: SnapshotSender
+  let checkpointer: Checkpointer
+  let diskMonitor: DiskMonitor
+  let spaceManager: SpaceManager
+  let installer: SnapshotInstaller
+  let salvager: Salvager
+  let snapshotReceiver: SnapshotReceiver
+  let repair: ReplicaRepair
+  let consistencyChecker: ConsistencyChecker
+  let scrubber: Scrubber
+  let placementAdvisor: PlacementAdvisor
+  let jobRunner: JobRunner
+  let lifecycle: ShardLifecycle
+  let tableDropper: TableDropper
+  let reporter: ShardReporter
+  let membership: Membership
+  let quorumRecovery: QuorumRecovery
+  let statusCollector: StatusCollector
+  let requestDispatcher: RequestDispatcher
+  let peerDispatcher: PeerDispatcher
+
   /// The start put a snapshot in a state's place: no checkpoint holds that yet.
   package let beganWithSnapshot: Bool
   /// Blocks of the log that this start did without.
   package let losses: [JournalDamage]
-  /// After `.closeRequested`: everything is durable and sealed, but for what found no room in a full log.
-  package internal(set) var isClosed = false
-  /// Asked to close: nothing new goes into the log, so Raft hears nothing more.
-  var isClosing = false
-  var isDraining = false
-  var drainReported = false
-  var room = RoomState()
-  var reclaim = ReclaimState.goesOn
-  /// When the next rows of a snapshot may be sent: they are paced, those of all shards together.
-  var snapshotRowsAt = Instant.zero
-  var catchingUp = CatchingUp()
-  var scrub: ScrubState
-  /// Commands of some entry are being applied.
-  var isApplying = false
-  /// How much of `NodeLimits.applyBytesMax` this turn has left.
-  var applyRoom: Int
-  var memory = MemoryStatus()
-  /// Of the answers of this turn.
-  var answerBytes = 0
-  /// The last shortage that was written to the log.
-  var shortageTold: Shortage?
-  package internal(set) var statistics = NodeStatistics()
 
-  /// Time never goes back inside the node, whatever the driver says.
-  var now: Instant
-  /// What the processor's memory was asked for, of the entry that is being applied.
-  let lookahead = Lookahead()
-  /// Reused from step to step: empty in between.
-  var raftEffects = RaftEffects()
-  var coming: [(shard: ShardID, replica: Unmanaged<Replica>)] = []
-  var commands = CommandWriter()
-  var reads = ReadWriter()
-  var journalEffects = JournalEffects()
-  var spareJournalEffects = JournalEffects()
-  var effects = NodeEffects()
-
-  init(settings: NodeSettings, start: NumberedStart, store: Store, journal: Journal, opened: OpenedShards, now: Instant)
-  {
-    self.settings = settings
-    boot = start.boot.number
-    admission = Admission(start, foundSequence: journal.watermark)
-    self.store = store
-    self.journal = journal
-    replicas = opened.replicas
-    system = opened.replicas[0]
-    for replica in opened.replicas { byShard[replica.shard] = .passUnretained(replica) }
-    beganWithSnapshot = opened.hadSnapshot
-    losses = opened.losses
-    tables = TableWork(opened, now: now)
-    checkpoint = CheckpointState(now: now)
-    scrub = ScrubState(every: settings.scrubEvery, now: now)
-    self.now = now
-    applyRoom = settings.limits.applyBytesMax
-    // A node that got an empty directory counts its boots from 1 again, and may still be answered what it asked before.
-    requests = RequestTable(
-      countMax: settings.limits.requestsMax, bytesMax: settings.limits.requestBytesMax,
-      boot: boot ^ settings.me.incarnation.rawValue & 0xFFFF)
-    wheel = DeadlineWheel(now: now)
-    nodeDirectory = NodeDirectory(settings, system.machine.catalog)
-    peers = nodeDirectory.addresses.map { Peer(node: $0.node) }.filter { $0.node != settings.me.node }
-    attention.lostStates = replicas.count { $0.isDamaged }
-    for replica in replicas { touch(replica) }
-    // Of those that the next checkpoint does not hold anew, both superblocks say the same from then on.
-    attention.checkpointed = replicas.filter { $0.checkpointed != nil }
-  }
-
-  func replica(_ shard: ShardID) -> Replica? { byShard[shard]?.takeUnretainedValue() }
-
-  func add(_ replica: Replica) {
-    if replica.isDamaged { attention.lostStates += 1 }
-    if !canGetLog(of: replica) { fail("the log of shard \(replica.shard.rawValue) is damaged, and nobody else has it") }
-    replicas.append(replica)
-    byShard[replica.shard] = .passUnretained(replica)
-    touch(replica)
-  }
-
-  func remove(_ replica: Replica) {
-    replicas.removeAll { $0 === replica }
-    byShard[replica.shard] = nil
+  init(_ opened: OpenedLane, start: NumberedStart, now: Instant) {
+    beganWithSnapshot = opened.shards.hadSnapshot
+    losses = opened.shards.losses
+    lane = Lane(opened, boot: start.boot.number, now: now)
+    replicaSet = ReplicaSet(lane: lane, replicas: opened.shards.replicas)
+    pageLoader = PageLoader(lane: lane)
+    spaceBudget = SpaceBudget(lane: lane, replicaSet: replicaSet)
+    activity = ShardActivity(lane: lane)
+    peerSet = PeerSet(lane: lane, boot: start.boot)
+    fencing = DiskFencing(lane: lane, peerSet: peerSet, start: start)
+    liveness = Liveness(lane: lane, peerSet: peerSet)
+    renderer = ReplyRenderer(lane: lane, replicaSet: replicaSet, peerSet: peerSet)
+    router = RequestRouter(lane: lane, replicaSet: replicaSet, peerSet: peerSet, renderer: renderer)
+    raftDriver = RaftDriver(
+      lane: lane, replicaSet: replicaSet, spaceBudget: spaceBudget, peerSet: peerSet,
+      catalogCommitted: opened.shards.catalogCommitted)
+    leadership = LeadershipTransfer(
+      lane: lane, replicaSet: replicaSet, spaceBudget: spaceBudget, peerSet: peerSet, router: router,
+      raftDriver: raftDriver)
+    timestamps = TimestampClient(lane: lane, replicaSet: replicaSet, router: router)
+    readPath = ReadPath(
+      lane: lane, replicaSet: replicaSet, pageLoader: pageLoader, activity: activity, renderer: renderer,
+      router: router, raftDriver: raftDriver, timestamps: timestamps)
+    proposer = Proposer(
+      lane: lane, replicaSet: replicaSet, spaceBudget: spaceBudget, activity: activity, renderer: renderer,
+      router: router, raftDriver: raftDriver, timestamps: timestamps)
+    writePath = WritePath(
+      lane: lane, replicaSet: replicaSet, activity: activity, renderer: renderer, router: router, readPath: readPath,
+      proposer: proposer)
+    applier = Applier(
+      lane: lane, replicaSet: replicaSet, pageLoader: pageLoader, spaceBudget: spaceBudget, raftDriver: raftDriver,
+      readPath: readPath)
+    historyGC = HistoryGC(
+      lane: lane, spaceBudget: spaceBudget, router: router, timestamps: timestamps, readPath: readPath,
+      proposer: proposer)
+    catchUpPacer = CatchUpPacer(lane: lane, spaceBudget: spaceBudget, raftDriver: raftDriver)
+    snapshotSender = SnapshotSender(
+      lane: lane, pageLoader: pageLoader, spaceBudget: spaceBudget, peerSet: peerSet, applier: applier)
+    checkpointer = Checkpointer(
+      lane: lane, replicaSet: replicaSet, pageLoader: pageLoader, spaceBudget: spaceBudget, peerSet: peerSet,
+      raftDriver: raftDriver, applier: applier, snapshotSender: snapshotSender)
+    diskMonitor = DiskMonitor(lane: lane, replicaSet: replicaSet, pageLoader: pageLoader, leadership: leadership)
+    spaceManager = SpaceManager(
+      lane: lane, replicaSet: replicaSet, pageLoader: pageLoader, spaceBudget: spaceBudget, raftDriver: raftDriver,
+      leadership: leadership, applier: applier, checkpointer: checkpointer, diskMonitor: diskMonitor,
+      discards: opened.shards.leftovers)
+    installer = SnapshotInstaller(
+      lane: lane, replicaSet: replicaSet, pageLoader: pageLoader, spaceBudget: spaceBudget, peerSet: peerSet,
+      router: router, raftDriver: raftDriver, readPath: readPath, applier: applier, checkpointer: checkpointer)
+    salvager = Salvager(
+      lane: lane, replicaSet: replicaSet, pageLoader: pageLoader, spaceBudget: spaceBudget, peerSet: peerSet,
+      raftDriver: raftDriver, proposer: proposer, snapshotSender: snapshotSender, installer: installer)
+    snapshotReceiver = SnapshotReceiver(
+      lane: lane, replicaSet: replicaSet, pageLoader: pageLoader, spaceBudget: spaceBudget, peerSet: peerSet,
+      raftDriver: raftDriver, applier: applier, spaceManager: spaceManager, installer: installer, salvager: salvager)
+    repair = ReplicaRepair(
+      lane: lane, replicaSet: replicaSet, pageLoader: pageLoader, spaceBudget: spaceBudget, peerSet: peerSet,
+      router: router, raftDriver: raftDriver, leadership: leadership, snapshotSender: snapshotSender,
+      spaceManager: spaceManager, installer: installer, salvager: salvager)
+    consistencyChecker = ConsistencyChecker(lane: lane, peerSet: peerSet, repair: repair)
+    scrubber = Scrubber(
+      lane: lane, replicaSet: replicaSet, pageLoader: pageLoader, spaceBudget: spaceBudget, applier: applier,
+      snapshotSender: snapshotSender, checkpointer: checkpointer, repair: repair)
+    placementAdvisor = PlacementAdvisor(
+      lane: lane, replicaSet: replicaSet, spaceBudget: spaceBudget, peerSet: peerSet, router: router,
+      leadership: leadership)
+    jobRunner = JobRunner(
+      lane: lane, replicaSet: replicaSet, spaceBudget: spaceBudget, peerSet: peerSet, router: router,
+      raftDriver: raftDriver, leadership: leadership, timestamps: timestamps, proposer: proposer,
+      placementAdvisor: placementAdvisor)
+    lifecycle = ShardLifecycle(
+      lane: lane, replicaSet: replicaSet, pageLoader: pageLoader, router: router, raftDriver: raftDriver,
+      applier: applier, snapshotSender: snapshotSender, checkpointer: checkpointer, spaceManager: spaceManager,
+      repair: repair, jobRunner: jobRunner, logs: opened.shards.logs)
+    tableDropper = TableDropper(lane: lane, renderer: renderer, router: router, proposer: proposer)
+    reporter = ShardReporter(
+      lane: lane, replicaSet: replicaSet, pageLoader: pageLoader, spaceBudget: spaceBudget, activity: activity,
+      peerSet: peerSet, router: router, leadership: leadership, lifecycle: lifecycle)
+    membership = Membership(
+      lane: lane, replicaSet: replicaSet, activity: activity, peerSet: peerSet, router: router, raftDriver: raftDriver,
+      leadership: leadership, proposer: proposer, placementAdvisor: placementAdvisor)
+    quorumRecovery = QuorumRecovery(
+      lane: lane, replicaSet: replicaSet, peerSet: peerSet, raftDriver: raftDriver, lifecycle: lifecycle)
+    statusCollector = StatusCollector(
+      lane: lane, replicaSet: replicaSet, spaceBudget: spaceBudget, peerSet: peerSet, router: router,
+      scrubber: scrubber, placementAdvisor: placementAdvisor, jobRunner: jobRunner, quorumRecovery: quorumRecovery)
+    requestDispatcher = RequestDispatcher(
+      lane: lane, router: router, leadership: leadership, readPath: readPath, proposer: proposer, writePath: writePath,
+      historyGC: historyGC, placementAdvisor: placementAdvisor, jobRunner: jobRunner, membership: membership,
+      statusCollector: statusCollector)
+    peerDispatcher = PeerDispatcher(
+      lane: lane, replicaSet: replicaSet, activity: activity, peerSet: peerSet, fencing: fencing, router: router,
+      raftDriver: raftDriver, timestamps: timestamps, snapshotSender: snapshotSender, checkpointer: checkpointer,
+      salvager: salvager, snapshotReceiver: snapshotReceiver, consistencyChecker: consistencyChecker,
+      lifecycle: lifecycle, reporter: reporter, quorumRecovery: quorumRecovery, statusCollector: statusCollector)
+    lane.connect(self)
   }
 
   /// Takes one event. Effects are appended to `output`; performing them is the driver's, after `.turnEnded`.
   package func step(_ event: NodeEvent, at time: Instant, into output: inout NodeEffects) {
-    now = max(now, time)
-    swap(&effects, &output)
+    lane.advance(to: time)
+    swap(&lane.effects, &output)
     dispatch(event)
-    swap(&effects, &output)
+    swap(&lane.effects, &output)
   }
 
   private func dispatch(_ event: NodeEvent) {
     switch event {
     case .tick: tick()
-    case .received(let node, let payload): received(payload, from: node)
-    case .linkOpened(let node): linkOpened(node)
-    case .linkClosed(let node): linkClosed(node)
-    case .leftBehind(let node, let generation): leftBehind(by: node, in: generation)
-    case .requested(let request): accept(request)
-    case .journal(let event): journalStep(event)
-    case .checkpoint(let event): checkpointStep(event)
-    case .pageReadFailed(let read, let errno): pageReadFailed(read, errno)
-    case .scrubReadFailed(let read, let errno): scrubReadFailed(read, errno)
-    case .peerMemoryWritten(let isDurable): peersRemembered(isDurable: isDurable)
-    case .drainRequested: drain()
+    case .received(let node, let payload): peerDispatcher.received(payload, from: node)
+    case .linkOpened(let node): peerDispatcher.linkOpened(node)
+    case .linkClosed(let node): peerDispatcher.linkClosed(node)
+    case .leftBehind(let node, let generation): quorumRecovery.leftBehind(by: node, in: generation)
+    case .requested(let request): router.accept(request)
+    case .journal(let event): raftDriver.journalStep(event)
+    case .checkpoint(let event): checkpointer.checkpointStep(event)
+    case .pageReadFailed(let read, let errno): repair.pageReadFailed(read, errno)
+    case .scrubReadFailed(let read, let errno): scrubber.scrubReadFailed(read, errno)
+    case .peerMemoryWritten(let isDurable): fencing.peersRemembered(isDurable: isDurable)
+    case .drainRequested: leadership.drain()
     case .closeRequested: close()
-    case .memoryMeasured(let status): memory = status
-    case .fileSystemMeasured(let bytes): reporting.fileSystemFreeBytes = bytes
+    case .memoryMeasured(let status): statusCollector.noteMemory(status)
+    case .fileSystemMeasured(let bytes): spaceBudget.noteFileSystem(freeBytes: bytes)
     case .turnEnded: endTurn()
     }
   }
 
   /// Those of the turn that goes on.
-  package var touchedReplicas: Int { fault == nil ? attention.touched.count : 0 }
+  package var touchedReplicas: Int { lane.fault == nil ? replicaSet.attention.touched.count : 0 }
 
   /// The earliest moment at which a `.tick` has something to do.
   package var nextDeadline: Instant {
-    if fault != nil { return wheel.nextDeadline }
-    var earliest = min(journal.nextDeadline, wheel.nextDeadline, checkpoint.growAgainAt)
-    if isOpen, !isClosing {
-      earliest = min(earliest, checkpoint.paceAt, scrub.nextAt, attention.nextDeadline)
-      earliest = min(min(earliest, routing.dueAt), min(choresDeadline, catchingUp.turnDueAt))
-      if !peers.isEmpty { earliest = min(earliest, signs.dueAt, admission.nextDeadline) }
+    if lane.fault != nil { return router.wheel.nextDeadline }
+    var earliest = min(lane.journal.nextDeadline, router.wheel.nextDeadline, checkpointer.checkpoint.growAgainAt)
+    if lane.isOpen, !lane.isClosing {
+      earliest = min(earliest, checkpointer.checkpoint.paceAt, scrubber.scrub.nextAt, replicaSet.attention.nextDeadline)
+      earliest = min(min(earliest, router.routing.dueAt), min(choresDeadline, catchUpPacer.catchingUp.turnDueAt))
+      if !peerSet.peers.isEmpty { earliest = min(earliest, liveness.signs.dueAt, fencing.admission.nextDeadline) }
     }
-    earliest = min(earliest, hasMoreToReclaim ? now : applyDeadline)
-    for round in statusRounds { earliest = min(earliest, round.deadline) }
+    earliest = min(earliest, spaceManager.hasMoreToReclaim ? lane.now : applier.applyDeadline)
+    for round in statusCollector.statusRounds { earliest = min(earliest, round.deadline) }
+    return earliest
+  }
+
+  private func nextDeadline(_ replica: Replica) -> Instant {
+    var earliest = min(
+      replica.raft.nextDeadline, snapshotSender.snapshotSendingDeadline(replica),
+      snapshotReceiver.snapshotReceivingDeadline(replica),
+      replica.membership.membersAt, replica.membership.vacancyAt)
+    if replica.hasLostState { earliest = min(earliest, replica.lost?.askAt ?? .never) }
+    if replica.history.advanceAt < earliest, replica.isLeader, historyGC.isHistoryAging(replica) {
+      earliest = replica.history.advanceAt
+    }
+    if replica.hasKeysToExpire { earliest = min(earliest, replica.proposals.expiry.deadline) }
+    if proposer.isLetThrough(replica) { earliest = min(earliest, lane.now) }
     return earliest
   }
 
   /// What is done at intervals waits for the turn of a heartbeat: waking up is most of what an idle node costs.
   private var choresDeadline: Instant {
-    let due = min(reporting.dueAt, system.isLeader ? jobs.dueAt : .never)
-    return due > now && jobs.progress.isEmpty ? due + settings.raft.restingInterval : due
+    let due = min(reporter.reporting.dueAt, lane.system.isLeader ? jobRunner.jobs.dueAt : .never)
+    return due > lane.now && jobRunner.jobs.progress.isEmpty ? due + lane.settings.raft.restingInterval : due
   }
 
   /// Whether `/readyz` says yes: there is a leader, and nothing failed.
-  package var isReady: Bool { fault == nil && !isDraining && system.leader != nil }
-  package var failure: NodeFault? { fault }
+  package var isReady: Bool { lane.fault == nil && !lane.isDraining && lane.system.leader != nil }
+  package var failure: NodeFault? { lane.fault }
 
   private func tick() {
-    expireRequests()
-    expireStatusRounds()
-    guard fault == nil else { return }
-    if now >= journal.nextDeadline { journalStep(.tick) }
-    growWhenDue()
-    scrubWhenDue()
-    applyOn()
-    guard isOpen, !isClosing else { return }
-    giveSignsOfLife()
-    while let replica = attention.takeDue(at: now) {
+    router.expireRequests(isStaging: proposer.isStaging)
+    statusCollector.expireStatusRounds()
+    guard lane.fault == nil else { return }
+    if lane.now >= lane.journal.nextDeadline { raftDriver.journalStep(.tick) }
+    checkpointer.growWhenDue()
+    scrubber.scrubWhenDue()
+    applier.applyOn()
+    guard lane.isOpen, !lane.isClosing else { return }
+    if liveness.giveSignsOfLife(hasRequests: router.requests.count > 0) { timestamps.findWayToOracle() }
+    while let replica = replicaSet.takeDue() {
       // Mostly something has happened to it since, and its deadline has moved away.
       let due = nextDeadline(replica)
-      guard due <= now else {
-        attention.schedule(replica, at: due)
+      guard due <= lane.now else {
+        replicaSet.schedule(replica, at: due)
         continue
       }
-      touch(replica)
-      if now >= replica.raft.nextDeadline { stepRaft(replica, .tick) }
+      replicaSet.touch(replica)
+      if lane.now >= replica.raft.nextDeadline { raftDriver.stepRaft(replica, .tick) }
     }
   }
 
   private func endTurn() {
-    if fault == nil {
-      followCatalog()
-      if !isClosing { work() }
-      forEachTouched {
-        tellCommitted($0)
-        tellLogHeld($0)
+    if lane.fault == nil {
+      peerDispatcher.followCatalog()
+      if !lane.isClosing { work() }
+      replicaSet.forEachTouched {
+        raftDriver.tellCommitted($0)
+        spaceManager.tellLogHeld($0)
       }
-      lookAtLogs()
-      journal.flush(at: now, into: &journalEffects)
-      takeJournalResults()
-      lookAtRoom()
-      tellShortage()
+      spaceManager.lookAtLogs()
+      raftDriver.flushJournal()
+      spaceManager.lookAtRoom()
+      spaceManager.tellShortage()
       settleTouched()
     }
-    applyRoom = settings.limits.applyBytesMax
-    answerBytes = 0
-    rememberPeers()
-    reportDrained()
-    sendOutboxes()
+    applier.resetBudget()
+    router.resetAnswerBytes()
+    fencing.rememberPeers()
+    leadership.reportDrained()
+    peerSet.sendOutboxes()
   }
 
   private func work() {
-    followTables()
-    if recovery.areTablesUntold { recoverTables() }
+    lifecycle.followTables()
+    if quorumRecovery.recovery.areTablesUntold { quorumRecovery.recoverTables() }
     leadSystem()
-    if now >= routing.dueAt { routeAgain() }
-    if !routing.forwardWindows.isEmpty { resumeForwards() }
-    if !staged.isEmpty { goOnStaging() }
-    if system.isLeader { prefetchProposing(attention.touched) }
-    forEachTouched {
-      proposeWithinWindow($0)
-      proposeAdvance($0)
-      if $0.hasKeysToExpire { proposeExpiry($0) }
-      if $0.membersAt != .never { followMove($0) }
+    if lane.now >= router.routing.dueAt { router.routeAgain() }
+    if !router.routing.forwardWindows.isEmpty { router.resumeForwards() }
+    if !proposer.staged.isEmpty { proposer.goOnStaging() }
+    if lane.system.isLeader { replicaSet.prefetchProposing(replicaSet.attention.touched) }
+    replicaSet.forEachTouched {
+      proposer.proposeWithinWindow($0)
+      historyGC.proposeAdvance($0)
+      if $0.hasKeysToExpire { proposer.proposeExpiry($0) }
+      if $0.membership.membersAt != .never { membership.followMove($0) }
     }
-    if now >= catchingUp.turnDueAt { allowCatchingUp() }
-    askForTimestamps()
-    sendReportsWhenDue()
-    reclaimPages()
-    forEachTouched {
-      if $0.isVacant || $0.place.isElsewhere || $0.vacancyAt != .never { tendVacancy($0) }
-      askForState($0)
-      receiveSnapshot($0)
-      sendSnapshots($0)
+    if lane.now >= catchUpPacer.catchingUp.turnDueAt { catchUpPacer.allowCatchingUp() }
+    timestamps.askForTimestamps()
+    reporter.sendReportsWhenDue()
+    spaceManager.reclaimPages()
+    replicaSet.forEachTouched {
+      if $0.isVacant || $0.place.isElsewhere || $0.membership.vacancyAt != .never { lifecycle.tendVacancy($0) }
+      repair.askForState($0)
+      snapshotReceiver.receiveSnapshot($0)
+      snapshotSender.sendSnapshots($0)
     }
-    beginCheckpointWhenDue()
-    paceCheckpoint()
+    checkpointer.beginCheckpointWhenDue()
+    checkpointer.paceCheckpoint()
   }
 
-  /// The node can no longer know what its disk holds: it stops speaking, and every request learns what may have
-  /// happened to it.
-  func fail(_ text: String) {
-    guard fault == nil else { return }
-    fault = NodeFault(text)
-    effects.failed = fault
-    for handle in requests.handles(where: { _ in true }) { finishAfterFault(handle, text) }
-    for index in peers.indices { peers[index].outbox.clear() }
+  /// Ends the turn for those to whom something happened.
+  private func settleTouched() {
+    for replica in replicaSet.attention.touched {
+      guard replicaSet.settle(replica) else { continue }
+      catchUpPacer.noteCatchingUp(replica)
+      replicaSet.schedule(replica, at: nextDeadline(replica))
+    }
+    replicaSet.finishTurn()
   }
 
-  private func finishAfterFault(_ handle: RequestHandle, _ text: String) {
-    guard let request = requests[handle] else { return }
-    let executed = request.stage.mayHaveExecuted(write: request.operation.isWrite)
-    finish(handle, Reply(executed ? .outcomeUnknown("The node failed: \(text).") : .failed(text)))
+  /// Makes durable what waits, and seals the log. Nothing may be appended behind that: requests that still wait learn
+  /// what may have happened to them, and the node is deaf from here on.
+  private func close() {
+    guard !lane.isClosing else { return }
+    lane.beginClosing()
+    router.finishAllAtClose()
+    fencing.writeSoon()
+    raftDriver.journalStep(.shutdown)
+  }
+
+  /// At the end of each turn.
+  private func leadSystem() {
+    guard lane.system.isLeader else {
+      tableDropper.forgetClosing()
+      return
+    }
+    historyGC.giveUpKeptWhenShort(lane.system)
+    historyGC.renewTimestamps()
+    if lane.now >= jobRunner.jobs.dueAt { jobRunner.runJobs() }
+    tableDropper.closeDroppedShards()
   }
 
   /// Cheap enough for every turn, except for the walk through the logs. Without that, of the replicas of the turn that has ended.
   package func checkInvariants(walkingLog: Bool = true) {
-    for replica in walkingLog ? replicas : attention.settled {
+    lane.checkInvariants()
+    replicaSet.checkInvariants(visitingAll: walkingLog)
+    pageLoader.checkInvariants()
+    spaceBudget.checkInvariants()
+    activity.checkInvariants()
+    peerSet.checkInvariants()
+    fencing.checkInvariants()
+    liveness.checkInvariants()
+    router.checkInvariants()
+    raftDriver.checkInvariants()
+    leadership.checkInvariants()
+    timestamps.checkInvariants()
+    readPath.checkInvariants()
+    proposer.checkInvariants()
+    applier.checkInvariants()
+    catchUpPacer.checkInvariants()
+    checkpointer.checkInvariants()
+    diskMonitor.checkInvariants()
+    spaceManager.checkInvariants()
+    scrubber.checkInvariants()
+    placementAdvisor.checkInvariants()
+    jobRunner.checkInvariants()
+    lifecycle.checkInvariants()
+    tableDropper.checkInvariants()
+    reporter.checkInvariants()
+    quorumRecovery.checkInvariants()
+    statusCollector.checkInvariants()
+    for replica in walkingLog ? replicaSet.replicas : replicaSet.attention.settled {
       replica.raft.checkInvariants(walkingLog: walkingLog)
-      precondition(replica.appliedIndex <= replica.raft.commitIndex, "only committed entries are applied")
-      precondition(replica.batch.count == replica.batchHandles.count, "every command of the batch has its handle")
+      readPath.checkInvariants(of: replica)
+      proposer.checkInvariants(of: replica)
+      applier.checkInvariants(of: replica)
+      historyGC.checkInvariants(of: replica)
+      snapshotSender.checkInvariants(of: replica)
+      checkpointer.checkInvariants(of: replica)
+      installer.checkInvariants(of: replica)
+      salvager.checkInvariants(of: replica)
+      snapshotReceiver.checkInvariants(of: replica)
+      repair.checkInvariants(of: replica)
+      consistencyChecker.checkInvariants(of: replica)
+      lifecycle.checkInvariants(of: replica)
+      membership.checkInvariants(of: replica)
     }
   }
 }
 
-/// Counters that only grow, for `/metrics`.
-package struct NodeStatistics: Sendable {
-  package var requests: UInt64 = 0
-  package var replies: UInt64 = 0
-  package var forwarded: UInt64 = 0
-  package var redirected: UInt64 = 0
-  /// Requests that came to a shard that did not have their rows any more, or not yet.
-  package var staleRoutes: UInt64 = 0
-  /// Commands of clients, and those that the leader itself proposes in the background.
-  package var commandsApplied: UInt64 = 0
-  package var ownCommandsApplied: UInt64 = 0
-  /// Answered from the record of their idempotency key.
-  package var writesReplayed: UInt64 = 0
-  package var entriesApplied: UInt64 = 0
-  package var reads: UInt64 = 0
-  package var readRounds: UInt64 = 0
-  package var overloaded: UInt64 = 0
-  /// Times that writes of a shard began to wait for room in its window.
-  package var writesHeldBack: UInt64 = 0
-  /// Batches that went into the log in parts.
-  package var batchesStaged: UInt64 = 0
-  package var deadlinesMissed: UInt64 = 0
-  package var leaderChanges: UInt64 = 0
-  package var checkpoints: UInt64 = 0
-  package var pageMisses: UInt64 = 0
-  package var payloadsUndecodable: UInt64 = 0
-  /// Of the entries of snapshots.
-  package var snapshotBytesSent: UInt64 = 0
-  package var snapshotBytesReceived: UInt64 = 0
-  package var snapshotsInstalled: UInt64 = 0
-  package var snapshotsRefused: UInt64 = 0
-  /// Of shards, for a page that could not be had.
-  package var statesLost: UInt64 = 0
-  package var scrubbedPages: UInt64 = 0
-  /// Of pages and of the log.
-  package var scrubbedBytes: UInt64 = 0
-  /// Pages that need not be read, as they are to be written anew.
-  package var scrubSkippedPages: UInt64 = 0
-  package var scrubPasses: UInt64 = 0
-  package var scrubDamage: UInt64 = 0
-  package var scrubRewritten: UInt64 = 0
+// MARK: - Upward calls
+
+extension Node: NodeHooks {
+  func failed(_ text: String) {
+    router.finishAllAfterFault(text)
+    peerSet.clearOutboxes()
+  }
+
+  func peerFellSilent(_ node: NodeID) { raftDriver.tellGroups(of: node) { .silent($0) } }
+
+  func serveAtOnce(_ replica: Replica, _ request: PendingRequest) -> Bool { readPath.serveAtOnce(replica, request) }
+
+  func dispatch(_ replica: Replica, _ handle: RequestHandle, _ request: PendingRequest) {
+    requestDispatcher.runHere(replica, handle, request)
+  }
+
+  func internalReply(_ origin: Origin, _ reply: Reply) {
+    switch origin {
+    case .freshness(let shard, let asked):
+      replicaSet.replica(shard).map { readPath.toldHowFresh($0, reply, asked: asked) }
+    case .timestamps:
+      guard let grant = timestamps.toldTimestamps(reply) else { return }
+      let last = proposer.proposeGranted(grant)
+      for handle in grant.reads { readPath.readMoment(handle, through: last) }
+    case .closing(let shard): tableDropper.shardClosed(shard, reply)
+    case .job(let id, let term): jobRunner.jobAnswered(id, term, reply)
+    case .whole(let handle): historyGC.partAnswered(handle, reply)
+    case .client, .peer, .part: preconditionFailure("the router delivers these replies itself")
+    }
+  }
+
+  func readIndexDecided(_ replica: Replica, _ handle: RequestHandle, at index: LogIndex?) {
+    if let index { readPath.readReady(replica, handle, at: index) } else { readPath.readRefused(replica, handle) }
+  }
+
+  func entriesCommitted(_ replica: Replica) { applier.applyCommitted(replica) }
+
+  func takeToReplay(_ entries: [Entry], _ order: LoadOrder, _ replica: Replica) -> Bool {
+    salvager.takeToReplay(entries, order, replica)
+  }
+
+  func persistedOfGone(_ shard: ShardID, _ id: PersistID) { checkpointer.persistedOfGone(shard, id) }
+
+  func journalDrained() { checkpointer.answerCheckpointWait() }
+
+  func writeConfirmed(_ replica: Replica, _ handle: RequestHandle, _ request: PendingRequest) {
+    requestDispatcher.writeConfirmed(replica, handle, request)
+  }
+
+  func listJobs(_ query: JobQuery) -> Reply { statusCollector.jobs(query) }
+
+  func encodeCatalogChange(_ replica: Replica, _ operation: Operation, _ catalog: Catalog) throws(Refusal) {
+    try requestDispatcher.encodeCatalogChange(replica, operation, catalog)
+  }
+
+  func ownCommandsRejected() { tableDropper.forgetClosing() }
+
+  func commandApplied(_ replica: Replica, _ handle: RequestHandle?, _ outcome: Tables.Reply) {
+    guard let handle else { return ownApplied(replica, outcome) }
+    if case .jobSet(let id) = outcome { return requestDispatcher.jobApplied(id, handle) }
+    writePath.commandApplied(handle, outcome)
+  }
+
+  func configurationApplied(_ replica: Replica, _ entry: Entry) {
+    lane.routesGeneration += 1
+    activity.noteChanged(replica)
+    if replica === lane.system { jobRunner.runSoon() }
+    // Splits that wait for the catalog to know their shard may wait no more.
+    if replica === lane.system, Generation(of: entry.term) > lane.appliedGeneration { replicaSet.forgetCatalog() }
+    if !replica.proposals.appended.isEmpty { membership.membersChanged(replica, entry) }
+  }
+
+  func stateHashDue(_ replica: Replica) { consistencyChecker.noteStateHash(replica) }
+
+  func applySplit(_ parent: Replica, _ command: UnsafeRawBufferPointer, _ version: Timestamp) throws(PrepareFailure)
+    -> Bool
+  {
+    try lifecycle.applySplit(parent, command, version)
+  }
+
+  func roleChanged(_ replica: Replica, _ change: RaftEffects.Change) {
+    switch change {
+    case .becameLeader(let term):
+      lane.statistics.leaderChanges += 1
+      lane.effects.notices.append(.becameLeader(replica.shard, term))
+      raftDriver.tellWhoIsAway(replica)
+      if replica === lane.system {
+        jobRunner.restart()
+        placementAdvisor.restart()
+        timestamps.restartCensus()
+      }
+      activity.noteChanged(replica)
+      activity.noteBusy(replica)
+      router.tableLed(replica)
+      router.routeWaiting(replica)
+    case .leaderKnown(let leader, let term):
+      lane.routesGeneration += 1
+      lane.effects.notices.append(.leaderChanged(replica.shard, leader?.node, term))
+      if leader != nil { router.tableLed(replica) }
+      if let leader {
+        router.leaderChanged(replica, to: leader.node)
+      } else if replica.isNobody {
+        router.nobodyIsKnown(replica)
+      }
+    case .steppedDown(let term):
+      lane.effects.notices.append(.steppedDown(replica.shard, term))
+      lostLeadership(replica)
+    case .transferAbandoned(let target): leadership.transferAbandoned(replica, target)
+    case .removed(let index): membership.removed(replica, at: index)
+    }
+  }
+
+  /// Everything appended may or may not become committed by another leader; everything else was not executed.
+  private func lostLeadership(_ replica: Replica) {
+    proposer.abandonAppended(replica, "The leader lost its leadership after it had appended the request.")
+    proposer.forgetPatchedPages(of: replica)
+    if replica === lane.system { tableDropper.lostSystem() }
+    replica.forgetClock()
+    replica.forgetClosing()
+    proposer.rerouteBatched(of: replica)
+    router.rerouteStuck(at: replica)
+  }
+
+  /// A command of the node's own was applied.
+  private func ownApplied(_ replica: Replica, _ outcome: Tables.Reply) {
+    switch outcome {
+    case .advanced(let isFinished): historyGC.advanceApplied(replica, isFinished: isFinished)
+    case .expired(let isFinished): replica.proposals.expiry.isUnfinished = !isFinished
+    case .tableRemoved(let table): tableDropper.tableRemoved(table)
+    case .jobSet(let id): jobRunner.jobChanged(id)
+    case .tableNotFound: tableDropper.forgetClosing()
+    default: break
+    }
+  }
 }

@@ -75,7 +75,7 @@ package struct NodeLimits: Sendable {
   package var answerBytesMax = 256 << 20
   /// Bytes of one page of a stream: its reader asks for the next when it has taken most of it.
   package var streamPageBytes = 1 << 20
-  /// What one turn applies: bytes of commands, and `Node.commandCost` for each. About 2 ms, so that heartbeats, votes and requests
+  /// What one turn applies: bytes of commands, and `Applier.commandCost` for each. About 2 ms, so that heartbeats, votes and requests
   /// go on while much is to be applied. A command is applied whole, one in any case.
   package var applyBytesMax = 2 << 20
   /// Entries behind the checkpoint that a start keeps in memory, the newest ones, in bytes. The others are read again when they

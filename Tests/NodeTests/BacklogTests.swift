@@ -32,7 +32,7 @@ import Testing
     world.isolated = [1]
     try world.restart(0)
     world.pass(.seconds(1))
-    #expect(world.machines[0].node.replica(Harness.rows)?.members.voters.count == 3)
+    #expect(world.machines[0].node.replicaSet.replica(Harness.rows)?.members.voters.count == 3)
   }
 
   @Test func aTurnAppliesItsShareAndTheNextOneGoesOn() throws {
@@ -103,7 +103,7 @@ import Testing
     node.holdsReads = true
     _ = try world.elect()
     // The table's creation is read back first.
-    while node.node.replica(Harness.rows) == nil { world.completeReads(node) }
+    while node.node.replicaSet.replica(Harness.rows) == nil { world.completeReads(node) }
     _ = try world.elect()
     #expect(node.node.rows.appliedIndex == .zero && node.reads.count == Backlog.partsMax)
     for _ in 0..<40 where !node.reads.isEmpty {
@@ -158,7 +158,7 @@ import Testing
     for key in 0..<5 { world.request(old, put(key), timeout: .milliseconds(100)) }
     let last = old.node.rows.raft.lastIndex
     try world.restart(index)
-    #expect(old.node.replica(Harness.rows)?.raft.lastIndex == last)
+    #expect(old.node.replicaSet.replica(Harness.rows)?.raft.lastIndex == last)
     let leader = try world.elect()
     for key in 10..<13 { #expect(world.reply(world.request(leader, put(key)))?.status == 201) }
     world.isolated = []

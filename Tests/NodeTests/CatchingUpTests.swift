@@ -44,7 +44,7 @@ import Testing
     #expect((35...41).contains(before - lag(away, behind: leader)))
     #expect(world.machines.filter(\.node.onlyCatchesUp).map(\.identity.node) == [away.identity.node])
     world.pass(.seconds(10))
-    #expect(away.node.rows.totals == leader.node.rows.totals && leader.node.catchingUp.turnDueAt == .never)
+    #expect(away.node.rows.totals == leader.node.rows.totals && leader.node.catchUpPacer.catchingUp.turnDueAt == .never)
     #expect(!away.node.onlyCatchesUp)
   }
 
@@ -123,7 +123,7 @@ import Testing
     let before = back.node.rows.appliedIndex.rawValue
     world.pass(.milliseconds(500))
     #expect((15...26).contains(back.node.rows.appliedIndex.rawValue - before))
-    #expect(back.node.applyDeadline > world.now && back.node.hasMoreToApply)
+    #expect(back.node.applier.applyDeadline > world.now && back.node.hasMoreToApply)
     world.pass(.seconds(10))
     #expect(back.node.rows.totals == leader.node.rows.totals)
   }
@@ -133,6 +133,7 @@ import Testing
     #expect(back.node.isReplayPaced(back.node.rows))
     leader.node.stepRaft(leader.node.rows, .transferRequested(back.node.settings.me))
     world.settle()
-    #expect(back.node.rows.appliedIndex < back.node.rows.recoveredIndex && back.node.applyDeadline == world.now)
+    #expect(
+      back.node.rows.appliedIndex < back.node.rows.apply.recoveredIndex && back.node.applier.applyDeadline == world.now)
   }
 }

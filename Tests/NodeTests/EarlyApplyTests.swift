@@ -24,7 +24,7 @@ import Testing
     try world.restart(0)
     // Each row takes two pages of its own.
     let pages = 2 * Int(node.node.rows.appliedIndex.rawValue)
-    #expect(abs(pages - node.node.store.dirtyPagesMax) < 10, "\(pages) of \(node.node.store.dirtyPagesMax)")
+    #expect(abs(pages - node.node.lane.store.dirtyPagesMax) < 10, "\(pages) of \(node.node.lane.store.dirtyPagesMax)")
     #expect(node.node.rows.appliedIndex.rawValue > 50 && node.node.rows.appliedIndex.rawValue + 50 < last.rawValue)
     _ = try world.elect()
     world.pass(.seconds(30))

@@ -82,7 +82,7 @@ import Testing
     let waiting = PendingRequest(
       origin: .client(RequestID(99)), deadline: world.now + .seconds(60), shard: ShardID(1), operation: read,
       stage: .waitingForPage(PageID(7)))
-    #expect(leader.node.requests.insert(waiting) != nil)
+    #expect(leader.node.router.enqueue(waiting) != nil)
     world.isolated = [leader.identity.node.rawValue]
     world.pass(.seconds(2))
     #expect(!leader.node.rows.isLeader && world.reply(99) == nil)

@@ -63,14 +63,14 @@ import Testing
       let done = (checkpoints: node.checkpoints, pages: node.pagesWritten)
       try fill(world, node)
       let pages = node.pagesWritten - done.pages + frozen(node)
-      #expect(node.node.checkpoint.paceAt == world.now + .milliseconds(5))
-      #expect(node.node.nextDeadline <= node.node.checkpoint.paceAt, "the loop wakes for it")
+      #expect(node.node.checkpointer.checkpoint.paceAt == world.now + .milliseconds(5))
+      #expect(node.node.nextDeadline <= node.node.checkpointer.checkpoint.paceAt, "the loop wakes for it")
       world.pass(.milliseconds(500 * length))
       #expect(node.checkpoints == done.checkpoints)
       #expect(abs(2 * (node.pagesWritten - done.pages) - pages) < pages / 10)
       world.pass(.milliseconds(500 * length + 1_000))
       #expect(node.checkpoints == done.checkpoints + 1)
-      #expect(node.node.checkpoint.paceAt == .never, "nothing is left to do")
+      #expect(node.node.checkpointer.checkpoint.paceAt == .never, "nothing is left to do")
     }
   }
 

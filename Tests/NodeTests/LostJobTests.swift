@@ -55,7 +55,7 @@ import Testing
   @Test func aSplitIsPassedOverAlsoWhenAnotherTableHasTheNumberOfItsShard() throws {
     let cluster = try Cluster()
     try cluster.run(.split(Harness.rows, at: "10"))
-    #expect(cluster.world.harness.machines[cluster.survivor].node.rows.applyStall == .catalog)
+    #expect(cluster.world.harness.machines[cluster.survivor].node.rows.apply.applyStall == .catalog)
     // The new shard reports a later term than a new table begins with.
     try cluster.world.ask(.transferLeadership(ShardID(101), to: cluster.lost[1]), at: Int(cluster.lost[0].rawValue) - 1)
     cluster.world.harness.pass(.seconds(1))
@@ -67,7 +67,7 @@ import Testing
     func catalog() -> Catalog { cluster.world.harness.machines[cluster.survivor].node.catalog }
     #expect(catalog().table(named: "u")?.id.shard == ShardID(101))
     cluster.world.harness.pass(.seconds(1))
-    let report = cluster.world.harness.machines[cluster.survivor].node.replica(ShardID(101))?.place.report
+    let report = cluster.world.harness.machines[cluster.survivor].node.replicaSet.replica(ShardID(101))?.place.report
     #expect(report?.configuration.voters.count == 1, "what was reported of the lost shard 101 is forgotten")
     try cluster.world.harness.restart(cluster.survivor)
     cluster.world.harness.pass(.seconds(3))
@@ -97,11 +97,11 @@ import Testing
     let survivor = cluster.world.harness.machines[cluster.survivor]
     try cluster.run(.split(shard, at: "20"))
     try cluster.run(.move(shard, from: cluster.lost[0], to: survivor.identity.node))
-    #expect(survivor.node.replica(shard)?.isVacant == true)
+    #expect(survivor.node.replicaSet.replica(shard)?.isVacant == true)
     if comes {
       cluster.world.harness.tampers = nil
       cluster.world.harness.pass(.seconds(2))
-      #expect(survivor.node.replica(shard)?.machine.totals.rows == 10)
+      #expect(survivor.node.replicaSet.replica(shard)?.machine.totals.rows == 10)
     } else {
       #expect(try cluster.recover().contains(#""id":101,"table":"t","kept_through":"0""#))
     }

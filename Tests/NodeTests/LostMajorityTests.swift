@@ -119,7 +119,7 @@ import struct Tables.NodeRecord
     world.tampers = { $0 == NodeID(4) ? try Harness.dropping(from: $1) { $0.shard == Harness.rows } : $1 }
     try ask(world, all[0], .changeMembers(.nodes(add: [NodeID(4)], remove: [all[2].identity.node])))
     world.pass(.seconds(3))
-    try #require(all[2].node.system.raft.removedAt != nil && new.node.rows.raft.lastIndex == .zero)
+    try #require(all[2].node.lane.system.raft.removedAt != nil && new.node.rows.raft.lastIndex == .zero)
     lose(all[..<2], world)
     world.tampers = nil
     try recover(world)
@@ -132,18 +132,18 @@ import struct Tables.NodeRecord
     let new = [try join(world, by: old[0]), try join(world, 5, by: old[0])]
     let lost = areNewLost ? new : Array(old[1...])
     world.tampers = { [unowned world] _, payload in
-      guard world.isolated.isEmpty, !old[0].node.system.raft.configuration.outgoing.isEmpty else { return payload }
+      guard world.isolated.isEmpty, !old[0].node.lane.system.raft.configuration.outgoing.isEmpty else { return payload }
       world.isolated = Set(lost.map(\.identity.node.rawValue))
       return try Harness.dropping(from: payload) { _ in true }
     }
     try ask(
       world, old[0], .changeMembers(.nodes(add: new.map(\.identity.node), remove: old[1...].map(\.identity.node))))
     world.pass(.seconds(3))
-    try #require(!old[0].node.system.raft.configuration.outgoing.isEmpty)
+    try #require(!old[0].node.lane.system.raft.configuration.outgoing.isEmpty)
     #expect(try ask(world, old[0], .changeMembers(.cancel)).problem?.code == .noQuorum)
     try recover(world)
     world.pass(.seconds(3))
-    let configuration = old[0].node.system.raft.configuration
+    let configuration = old[0].node.lane.system.raft.configuration
     #expect(configuration.isSettled && configuration.members.allSatisfy { !world.isolated.contains($0.node.rawValue) })
     #expect(try ask(world, old[0], Harness.put(2)).status == 200)
   }

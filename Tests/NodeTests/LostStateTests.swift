@@ -36,7 +36,7 @@ import struct Foundation.Data
   /// Turns a bit over in a leaf, and takes all out of memory. What reads all rows meets it.
   private func rot(_ machine: Harness.Machine) throws {
     for page in 2..<machine.node.storeStatistics.pages where machine.node.isCleanInMemory(PageID(UInt32(page))) {
-      machine.node.store.evict(PageID(UInt32(page)))
+      machine.node.lane.store.evict(PageID(UInt32(page)))
     }
     for count in 0..<200 {
       guard let (shard, page) = machine.node.pageOnDiskOnly(after: count), shard == Harness.rows else { continue }
@@ -129,7 +129,7 @@ import struct Foundation.Data
     let mark = Array(text.utf8)
     for number in 2..<machine.node.storeStatistics.pages {
       let page = PageID(UInt32(number))
-      if machine.node.isCleanInMemory(page) { machine.node.store.evict(page) }
+      if machine.node.isCleanInMemory(page) { machine.node.lane.store.evict(page) }
       let start = Int(page.fileOffset)
       if Data(machine.files.pages[start..<start + Store.pageBytes]).range(of: Data(mark)) != nil {
         machine.files.pages[start + 9000] ^= 16
@@ -144,7 +144,7 @@ import struct Foundation.Data
       let body = "{\"v\":\"mark-\(row)-\(String(repeating: "m", count: row % 100 == 20 ? valueBytes : 1000))\"}"
       world.request(try world.leader(), .put(path(row), body: Array(body.utf8), .none))
     }
-    for machine in world.machines { machine.node.scrub.checkpointsToBegin = 2 }
+    for machine in world.machines { machine.node.checkpointer.requestCheckpoints(2) }
     world.pass(.seconds(3))
     return world
   }
@@ -171,14 +171,14 @@ import struct Foundation.Data
     let node = try makeWorld(1).machines[0].node
     let before = node.rows.totals
     func leaf(from start: [UInt8]) throws -> SalvagedRange {
-      try node.store.salvage(Harness.rows, from: start, before: nil, damaged: [])
+      try node.lane.store.salvage(Harness.rows, from: start, before: nil, damaged: [])
     }
     let first = try leaf(from: [0])
     let second = try leaf(from: try #require(first.end))
-    try RangeAdoption(from: [0], rows: [], before: second.end).carryOut(on: node.rows.machine, node.store)
+    try RangeAdoption(from: [0], rows: [], before: second.end).carryOut(on: node.rows.machine, node.lane.store)
     #expect((1..<before.rows).contains(node.rows.totals.rows))
     let rows = try #require(first.rows) + #require(second.rows)
-    try RangeAdoption(from: [0], rows: rows, before: second.end).carryOut(on: node.rows.machine, node.store)
+    try RangeAdoption(from: [0], rows: rows, before: second.end).carryOut(on: node.rows.machine, node.lane.store)
     #expect(node.rows.totals == before)
   }
 

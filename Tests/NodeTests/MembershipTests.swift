@@ -111,7 +111,7 @@ import Testing
     #expect(try change(world, remove: [number]).status == 202)
     world.pass(.seconds(1))
     #expect(gone.notices.contains { if case .removed = $0 { true } else { false } })
-    #expect(leader.node.system.machine.catalog.node(gone.identity.node) == record(gone, address: "n\(number)"))
+    #expect(leader.node.lane.system.machine.catalog.node(gone.identity.node) == record(gone, address: "n\(number)"))
     #expect(world.reply(world.request(leader, .removeNode(gone.identity.node)))?.status == 204)
     #expect(world.reply(world.request(leader, .removeNode(NodeID(9))))?.status == 404)
     world.pass(.seconds(2))
@@ -128,12 +128,12 @@ import Testing
     let (old, new) = (try world.leader(), try world.join(UInt32(count + 1)))
     try met(world, new)
     world.tampers = { node, payload in
-      let isCutOff = !isInformed && node == old.identity.node && old.node.system.raft.removedAt != nil
+      let isCutOff = !isInformed && node == old.identity.node && old.node.lane.system.raft.removedAt != nil
       return try Harness.dropping(from: payload) { $0.shard == Harness.rows ? node == new.identity.node : isCutOff }
     }
     #expect(try change(world, add: [UInt32(count + 1)], remove: [old.identity.node.rawValue]).status == 202)
     world.pass(.seconds(3))
-    #expect(old.node.system.isNobody != isInformed && old.node.rows.isLeader == (count == 1))
+    #expect(old.node.lane.system.isNobody != isInformed && old.node.rows.isLeader == (count == 1))
     let leader = try #require(world.machines.first { $0.node.rows.isLeader })
     #expect(world.reply(world.request(leader, Harness.put(2)))?.status == 200)
   }
@@ -199,12 +199,12 @@ import Testing
     #expect(try change(world, add: [4]).status == 202)
     #expect(try change(world, remove: [1]).detail.contains("DELETE /v1/members/change"))
     world.pass(.seconds(1))
-    let configuration = leader.node.system.raft.configuration
+    let configuration = leader.node.lane.system.raft.configuration
     #expect(configuration.membership(of: NodeID(4)) == .joining && configuration.changeJSON() != nil)
     #expect(world.reply(world.request(leader, .changeMembers(.cancel)))?.status == 202)
     #expect(world.reply(world.request(leader, .changeMembers(.cancel)))?.status == 409)
-    #expect(voters(leader) == [1, 2, 3] && leader.node.system.raft.configuration.learners.isEmpty)
-    #expect(leader.node.system.raft.configuration.changeJSON() == nil)
+    #expect(voters(leader) == [1, 2, 3] && leader.node.lane.system.raft.configuration.learners.isEmpty)
+    #expect(leader.node.lane.system.raft.configuration.changeJSON() == nil)
   }
 
   private func createTable(_ name: String) -> Operation {
@@ -254,7 +254,7 @@ import Testing
     }
     world.settle()
     #expect(rivals.map { world.reply($0)?.status } == [204, 409, 409])
-    for machine in world.machines { machine.node.scrub.checkpointsToBegin = 2 }
+    for machine in world.machines { machine.node.checkpointer.requestCheckpoints(2) }
     world.pass(.seconds(3))
     for index in world.machines.indices { try world.restart(index) }
     #expect(code(enrol("a", at: "n4")) == nil && code(enrol("a", at: "n7", key: "other")) == .forbidden)

@@ -95,7 +95,7 @@ import Testing
     let applied = other.node.rows.appliedIndex
     // No request brings it back; an older catalog can, after a lost majority.
     try leader.node.commands.setNode(record(number, "elsewhere:1"))
-    leader.node.batchOwn(leader.node.system)
+    leader.node.batchOwn(leader.node.lane.system)
     world.pass(.milliseconds(200))
     #expect(!leader.node.isLinkOpen(other.identity.node), "until the driver says so")
     for (machine, peer) in [(leader, other), (other, leader)] {
@@ -115,7 +115,7 @@ import Testing
     try set(record(9, "h9:1"), world, by: leader)
     world.tell(leader, .linkOpened(NodeID(9)))
     #expect(leader.node.isLinkOpen(NodeID(9)))
-    #expect(leader.node.peers.map(\.node) == [NodeID(9)])
+    #expect(leader.node.peerSet.peers.map(\.node) == [NodeID(9)])
   }
 
   /// From the log alone, and from a checkpoint.
@@ -133,7 +133,7 @@ import Testing
     try world.restart(0)
     _ = try world.elect()
     #expect(addresses(world.machines[0]) == ["n1=n1", "n2=h2:1"])
-    #expect(world.machines[0].node.peers.map(\.node) == [NodeID(2)])
+    #expect(world.machines[0].node.peerSet.peers.map(\.node) == [NodeID(2)])
   }
 
   /// A node is removed with its directory of data, and its number for good.

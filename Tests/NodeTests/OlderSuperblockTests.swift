@@ -100,7 +100,7 @@ import Testing
     world.request(node, Harness.createTable)
     for value in 0..<2000 { world.request(node, Harness.put(value)) }
     world.pass(.seconds(2))
-    #expect(!node.node.journal.isFull && node.node.journal.segmentCount <= 4)
+    #expect(!node.node.lane.journal.isFull && node.node.lane.journal.segmentCount <= 4)
     #expect(world.reply(world.request(node, Harness.put(5000)))?.status == 200)
   }
 }

@@ -4,7 +4,7 @@ import Tables
 
 extension Node {
   /// The replica of the first table; of the system's shard as long as there is none.
-  var rows: Replica { replica(Harness.rows) ?? system }
+  var rows: Replica { replicaSet.replica(Harness.rows) ?? lane.system }
 }
 
 extension Replica { var totals: ShardTotals { machine.totals } }

@@ -106,7 +106,7 @@ import Testing
     four.world.harness.tampers = { _, payload in
       try Harness.dropping(from: payload) { message in
         guard message.shard == Node.systemShard, case .append(let append) = message.body else { return false }
-        return !append.entries.isEmpty && leader.system.raft.configuration.membership(of: leaving) == nil
+        return !append.entries.isEmpty && leader.lane.system.raft.configuration.membership(of: leaving) == nil
       }
     }
     #expect(try four.remove(leaving) == nil)
@@ -129,14 +129,14 @@ import Testing
     #expect(try four.remove(four.holders[2]) == nil)
     harness.pass(.seconds(2))
     try four.ask(.transferLeadership(Node.systemShard, to: four.holders[1]))
-    if isDamaged { leaving.node.loseState(of: leaving.node.system, "a test says so") }
+    if isDamaged { leaving.node.loseState(of: leaving.node.lane.system, "a test says so") }
     let record = NodeRecord(node: NodeID(5), incarnation: Incarnation(85), address: "n5")
     #expect(try four.ask(.setNode(record)).problem == nil)
     harness.pass(.seconds(2))
     #expect(leaving.node.catalog.node(NodeID(5)) == record)
     harness.tampers = nil
     harness.pass(.seconds(5))
-    #expect(!four.voters.contains(four.holders[2]) && leaving.node.system.isNobody)
+    #expect(!four.voters.contains(four.holders[2]) && leaving.node.lane.system.isNobody)
   }
 
   @Test(arguments: [false, true]) func aCopyIsGivenUpWhenTheLatestLeaderKnowsNothingOfItsMove(isLatest: Bool) throws {

@@ -39,7 +39,7 @@ import Testing
   /// A page of the newest trees whose content is in memory, and as it is on the disk: one of the last read, so a leaf.
   private func leaf(_ node: Harness.Machine) throws -> PageID {
     let pages = node.scrubs.compactMap { if case .page(let read) = $0.read { read.page } else { nil } }
-    return try #require(pages.last { node.node.store.isCleanInMemory($0) })
+    return try #require(pages.last { node.node.lane.store.isCleanInMemory($0) })
   }
 
   private func rot(_ node: Harness.Machine, _ page: PageID) { node.files.pages[Int(page.fileOffset) + 12_345] ^= 8 }
@@ -180,7 +180,7 @@ import Testing
     world.pass(.seconds(11))
     let page = try leaf(node)
     rot(node, page)
-    node.node.store.evict(page)
+    node.node.lane.store.evict(page)
     world.pass(.seconds(22))
     #expect(damages(node) == [.mending, .fatal])
     let failure = try #require(node.node.failure?.text)

@@ -137,7 +137,7 @@ import Testing
     for machine in world.machines { machine.isDiskFull = true }
     let (written, problem) = try fill(world, rows: 2000) { Harness.put($0) }
     #expect(problem?.code == .diskFull && problem?.detail.contains("no room") == true)
-    #expect(node.node.journal.shortage == .disk, "who is away for a moment finds what it lacks")
+    #expect(node.node.lane.journal.shortage == .disk, "who is away for a moment finds what it lacks")
     #expect(node.notices.contains(.shortage(.disk)))
     #expect(text(world.reply(world.request(node, Harness.get))).contains("\"v\""))
     let delete = Operation.delete(RowPath(table: "t", key: Array("a".utf8)), .none)
@@ -147,7 +147,7 @@ import Testing
     #expect(text(world.reply(status)).contains("\(node.identity.node): the disk has no room"))
     world.pass(.seconds(5))
     #expect(try fill(world, rows: 2000, from: written) { Harness.put($0) }.problem == nil)
-    #expect(node.node.journal.fileCount <= 5)
+    #expect(node.node.lane.journal.fileCount <= 5)
     world.isolated = []
     world.pass(.seconds(3))
     #expect(node.node.shortage == nil)
@@ -189,7 +189,7 @@ import Testing
     world.request(node, Harness.createTable)
     node.isDiskFull = true
     #expect(try fill(world, rows: 1500) { Harness.put($0) }.problem == nil)
-    #expect(node.checkpoints > 0 && node.node.journal.fileCount <= 5)
+    #expect(node.checkpoints > 0 && node.node.lane.journal.fileCount <= 5)
     try world.restart(0)
     #expect(text(world.reply(world.request(try world.elect(), Harness.get))).contains("\"v\":1499"))
   }
@@ -257,7 +257,7 @@ import Testing
     if full.count == 1 {
       #expect(problem == nil, "the others go on")
       let stuck = world.machines[Int(full.first!) - 1]
-      #expect(!stuck.node.rows.isLeader && stuck.node.shortage != nil && stuck.node.rows.applyStall == .room)
+      #expect(!stuck.node.rows.isLeader && stuck.node.shortage != nil && stuck.node.rows.apply.applyStall == .room)
       let checkpoints = stuck.checkpoints
       world.pass(.seconds(20))
       #expect(stuck.checkpoints <= checkpoints + 2, "what gives nothing back is not tried again and again")
@@ -326,8 +326,8 @@ import Testing
     for machine in world.machines {
       let node = machine.node
       #expect(
-        node.shortage == nil && node.replica(Harness.rows) == nil,
-        "\(node.store.room) \(node.rows.totals.rows) rows")
+        node.shortage == nil && node.replicaSet.replica(Harness.rows) == nil,
+        "\(node.lane.store.room) \(node.rows.totals.rows) rows")
     }
     #expect(world.reply(world.request(try world.leader(), Self.createWide))?.status == 201)
     allAreEqual(world)
@@ -360,7 +360,7 @@ import Testing
     for row in 0..<40 { world.request(node, Self.wide(row)) }
     world.pass(.seconds(2))
     #expect(node.shrinks > 0 && node.files.pages.count < largest * 3 / 5)
-    #expect(node.node.store.statistics.filePages * Store.pageBytes == node.files.pages.count)
+    #expect(node.node.lane.store.statistics.filePages * Store.pageBytes == node.files.pages.count)
     try world.restart(0)
     let again = try world.elect()
     for row in [0, 39] {

@@ -42,7 +42,7 @@ import Testing
     try put(world, 0..<rows)
     let missing = away.node.rows.raft.lastIndex.next
     for machine in world.machines where machine !== away {
-      try #require(machine.node.journal.firstIndex(of: Harness.rows) > missing)
+      try #require(machine.node.lane.journal.firstIndex(of: Harness.rows) > missing)
     }
     return away
   }
@@ -70,9 +70,9 @@ import Testing
     try expectEqual(world)
     // The place that the old state took is free again, and nothing is held back for the snapshot.
     world.pass(.seconds(5))
-    #expect(try away.node.store.shards() == [Node.systemShard, Harness.rows])
-    #expect(world.machines.allSatisfy { $0.node.store.heldBytes == 0 })
-    for machine in world.machines { machine.node.store.checkInvariants() }
+    #expect(try away.node.lane.store.shards() == [Node.systemShard, Harness.rows])
+    #expect(world.machines.allSatisfy { $0.node.lane.store.heldBytes == 0 })
+    for machine in world.machines { machine.node.lane.store.checkInvariants() }
   }
 
   /// Its catalog counts its own changes, here as many as the one before: what was made of that one is made anew.
@@ -101,7 +101,7 @@ import Testing
     try #require(try leaveBehind(world) === away)
     world.isolated = []
     world.pass(.seconds(3))
-    #expect(away.node.system.installed == 1 && away.node.catalogGeneration == generation)
+    #expect(away.node.lane.system.installed == 1 && away.node.catalogGeneration == generation)
     #expect(address(away) == "new:1" && address(leader) == "new:1")
   }
 
@@ -174,7 +174,7 @@ import Testing
     world.pass(.seconds(12))
     #expect(installed(away) == 1 && away.node.statistics.snapshotsRefused == 1)
     try expectEqual(world)
-    #expect(try away.node.store.shards() == [Node.systemShard, Harness.rows])
+    #expect(try away.node.lane.store.shards() == [Node.systemShard, Harness.rows])
   }
 
   @Test func afterALostPartItGoesOnFromThere() throws {
@@ -272,7 +272,7 @@ import Testing
     try world.restart(try #require(world.machines.firstIndex { $0 === away }))
     try expectEqual(world)
     world.pass(.seconds(3))
-    #expect(try away.node.store.shards() == [Node.systemShard, Harness.rows])
+    #expect(try away.node.lane.store.shards() == [Node.systemShard, Harness.rows])
   }
 
   /// The log says that the snapshot is installed, and no checkpoint was made since: a start puts it in place.
@@ -304,7 +304,7 @@ import Testing
     #expect(installed(away) >= 1)
     try expectEqual(world)
     world.pass(.seconds(3))
-    #expect(world.machines.allSatisfy { $0.node.store.heldBytes == 0 })
+    #expect(world.machines.allSatisfy { $0.node.lane.store.heldBytes == 0 })
   }
 
   @Test func oneOfALostMajorityIsGivenUp() throws {
@@ -338,7 +338,7 @@ import Testing
     world.isolated = [away.identity.node.rawValue]
     try put(world, 0..<600)
     #expect(leader.node.shortage == nil)
-    #expect(leader.node.journal.liveBytes <= 1 << 20)
+    #expect(leader.node.lane.journal.liveBytes <= 1 << 20)
   }
 
   /// A long log that is kept for others gets no shorter by checkpoints.
@@ -351,7 +351,7 @@ import Testing
     let (checkpoints, bytes) = (
       leader.node.statistics.checkpoints - before.0, leader.node.journalStatistics.bytesWritten - before.1
     )
-    #expect(leader.node.journal.segmentCount > 4)
+    #expect(leader.node.lane.journal.segmentCount > 4)
     #expect(checkpoints <= bytes / 100_000 + 2, "\(bytes) bytes of log")
   }
 

@@ -71,7 +71,7 @@ import struct Tables.IdempotencyKey
     world.request(leader, batch(1))
     try pass { follower.node.rows.totals.rows == 1 }
     let checkpoints = follower.checkpoints
-    follower.node.scrub.checkpointsToBegin = 1
+    follower.node.checkpointer.requestCheckpoints(1)
     world.settle()
     try #require(follower.checkpoints > checkpoints && follower.node.rows.totals.rows < 3)
     try world.restart(try #require(world.machines.firstIndex { $0 === follower }))
@@ -110,9 +110,9 @@ import struct Tables.IdempotencyKey
     let puts = ["a", "b"].map { #"{"op":"put","table":"t","key":"\#($0)","row":\#(row)}"# }
     let batch = Operation.batch(body: Array(#"{"operations":[\#(puts.joined(separator: ","))]}"#.utf8))
     let ids = [world.begin(node, batch), world.begin(node, batch)]
-    #expect(node.node.staged.planned.count == 1)
+    #expect(node.node.proposer.staged.planned.count == 1)
     world.pass(.milliseconds(100))
-    #expect(ids.map { world.reply($0)?.status } == [200, 200] && node.node.staged.isEmpty)
+    #expect(ids.map { world.reply($0)?.status } == [200, 200] && node.node.proposer.staged.isEmpty)
   }
 
   @Test func oneWhoseDeadlinePassesWasNotExecutedAndLeavesNothing() throws {

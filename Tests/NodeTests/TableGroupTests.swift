@@ -46,8 +46,8 @@ import Testing
   }
 
   private func raft(_ machine: Harness.Machine, _ name: String) throws -> RaftGroup {
-    let table = try #require(machine.node.system.machine.catalog.table(named: name))
-    return try #require(machine.node.replica(table.id.shard)).raft
+    let table = try #require(machine.node.lane.system.machine.catalog.table(named: name))
+    return try #require(machine.node.replicaSet.replica(table.id.shard)).raft
   }
 
   /// The followers hear that the table is gone only with the next heartbeat.

@@ -160,7 +160,9 @@ import Testing
   }
 
   private func changeRow(of node: Node) {
-    guard let table = node.system.machine.catalog.table(named: "t"), let replica = node.replica(table.id.shard) else {
+    guard let table = node.lane.system.machine.catalog.table(named: "t"),
+      let replica = node.replicaSet.replica(table.id.shard)
+    else {
       return
     }
     let machine = replica.machine
@@ -170,7 +172,7 @@ import Testing
         try commands.put(table, path: key, json: row)
       }
       _ = try commands.bytes.withBytes { (raw) throws(PrepareFailure) in
-        try machine.apply(raw, version: Timestamp(1), store: node.store)
+        try machine.apply(raw, version: Timestamp(1), store: node.lane.store)
       }
     } catch { Issue.record("\(error)") }
   }

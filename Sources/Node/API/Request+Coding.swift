@@ -1,0 +1,348 @@
+import Primitives
+import Raft
+import Tables
+
+// Forwarded requests and their answers on the wire (Docs/Formats.md, "Operation" and "Reply").
+
+extension Operation {
+  func encode(into writer: inout ByteWriter) {
+    switch self {
+    case .get(let path, let columns):
+      writer.write(UInt8(1))
+      path.encode(into: &writer)
+      writer.writeOptional(columns)
+    case .put(let path, let body, let condition):
+      writer.write(UInt8(2))
+      path.encode(into: &writer)
+      writer.writeSized(body)
+      condition.encode(into: &writer)
+    case .patch(let path, let body, let condition):
+      writer.write(UInt8(3))
+      path.encode(into: &writer)
+      writer.writeSized(body)
+      condition.encode(into: &writer)
+    case .delete(let path, let condition):
+      writer.write(UInt8(4))
+      path.encode(into: &writer)
+      condition.encode(into: &writer)
+    case .scan(let query):
+      writer.write(UInt8(5))
+      query.encode(into: &writer)
+    case .lookup(let body):
+      writer.write(UInt8(6))
+      writer.writeSized(body)
+    case .batch(let body):
+      writer.write(UInt8(7))
+      writer.writeSized(body)
+    case .createTable(let body):
+      writer.write(UInt8(8))
+      writer.writeSized(body)
+    case .listTables: writer.write(UInt8(9))
+    case .describeTable(let name):
+      writer.write(UInt8(10))
+      writer.writeSized(name)
+    case .dropTable(let name):
+      writer.write(UInt8(11))
+      writer.writeSized(name)
+    case .revoke(let kind, let serial):
+      writer.write(UInt8(12))
+      writer.write(kind.rawValue)
+      writer.writeSized(serial)
+    case .transferLeadership(let shard, let node):
+      writer.write(UInt8(13))
+      writer.writeVarint(shard.rawValue)
+      writer.writeVarint(UInt64(node.rawValue))
+    case .snapshot(let version, let read):
+      writer.write(UInt8(14))
+      writer.write(version.rawValue)
+      read.encode(into: &writer)
+    case .setNode(let record):
+      writer.write(UInt8(15))
+      record.encode(into: &writer)
+    case .removeNode(let node):
+      writer.write(UInt8(16))
+      writer.writeVarint(UInt64(node.rawValue))
+    case .changeMembers(let change):
+      writer.write(UInt8(17))
+      change.encode(into: &writer)
+    case .pinSnapshot(let owner, let milliseconds):
+      writer.write(UInt8(18))
+      writer.writeSized(owner)
+      writer.writeVarint(UInt64(milliseconds))
+    case .releaseSnapshot(let snapshot):
+      writer.write(UInt8(19))
+      writer.write(snapshot.rawValue)
+    case .renewSnapshot(let snapshot, let milliseconds):
+      writer.write(UInt8(29))
+      writer.write(snapshot.rawValue)
+      writer.write(milliseconds)
+    case .listSnapshots: writer.write(UInt8(20))
+    case .presentVersion: writer.write(UInt8(21))
+    case .takeTimestamps(let count):
+      writer.write(UInt8(22))
+      writer.writeVarint(UInt64(count))
+    case .steer(let shard, let order):
+      writer.write(UInt8(23))
+      writer.writeVarint(shard.rawValue)
+      order.encode(into: &writer)
+    case .job(let order):
+      writer.write(UInt8(24))
+      order.encode(into: &writer)
+    case .listJobs(let query):
+      writer.write(UInt8(27))
+      query.encode(into: &writer)
+    case .listShards(let table):
+      writer.write(UInt8(25))
+      writer.writeOptional(table)
+    case .once(let key, let write):
+      writer.write(UInt8(26))
+      writer.writeSized(key.user)
+      writer.writeSized(key.key)
+      writer.writeVarint(key.sequence)
+      write.encode(into: &writer)
+    case .join(let token, let step):
+      writer.write(UInt8(28))
+      writer.writeSized(token)
+      step.encode(into: &writer)
+    case .follower, .clusterStatus, .nodesStatus, .recover: preconditionFailure("every node answers these itself")
+    }
+  }
+
+  init(from reader: inout ByteReader, isInner: Bool = false) throws(DecodeError) {
+    let kind: UInt8 = try reader.read()
+    switch kind {
+    case 1: self = .get(try RowPath(from: &reader), columns: try reader.readOptionalBytes())
+    case 2:
+      let path = try RowPath(from: &reader)
+      let body = try reader.readOwned(limit: PeerLimits.bodyBytesMax)
+      self = .put(path, body: body, try Condition(from: &reader))
+    case 3:
+      let path = try RowPath(from: &reader)
+      let body = try reader.readOwned(limit: PeerLimits.bodyBytesMax)
+      self = .patch(path, body: body, try Condition(from: &reader))
+    case 4: self = .delete(try RowPath(from: &reader), try Condition(from: &reader))
+    case 5: self = .scan(try ScanQuery(from: &reader))
+    case 6: self = .lookup(body: try reader.readOwned(limit: PeerLimits.bodyBytesMax))
+    case 7: self = .batch(body: try reader.readOwned(limit: PeerLimits.bodyBytesMax))
+    case 8: self = .createTable(body: try reader.readOwned(limit: PeerLimits.bodyBytesMax))
+    case 9: self = .listTables
+    case 10: self = .describeTable(try reader.readText(limit: PeerLimits.textBytesMax))
+    case 11: self = .dropTable(try reader.readText(limit: PeerLimits.textBytesMax))
+    case 12:
+      guard let kind = Revocation.Kind(rawValue: try reader.read()) else { throw .invalid("an unknown kind of serial") }
+      self = .revoke(kind: kind, serial: try reader.readText(limit: PeerLimits.textBytesMax))
+    case 13:
+      let shard = ShardID(try reader.readVarint())
+      let node = try reader.readVarint()
+      guard node <= UInt64(UInt32.max) else { throw .invalid("a node id over 32 bits") }
+      self = .transferLeadership(shard, to: NodeID(UInt32(node)))
+    case 14:
+      // A snapshot of a snapshot would nest as deep as a message is long.
+      guard !isInner else { throw .invalid("a snapshot of a snapshot") }
+      let version = Timestamp(try reader.read())
+      let read = try Operation(from: &reader, isInner: true)
+      guard read.hasSnapshots else { throw .invalid("a snapshot of what has none") }
+      self = .snapshot(version, read)
+    case 15: self = .setNode(try NodeRecord(from: &reader))
+    case 16: self = .removeNode(try reader.readNode())
+    case 17: self = .changeMembers(try NodesChange(from: &reader))
+    case 18:
+      let owner = try reader.readText(limit: PeerLimits.textBytesMax)
+      let milliseconds = try reader.readVarint()
+      guard let time = UInt32(exactly: milliseconds) else { throw .invalid("a time over its limit") }
+      self = .pinSnapshot(owner: owner, milliseconds: time)
+    case 19: self = .releaseSnapshot(Timestamp(try reader.read()))
+    case 29: self = .renewSnapshot(Timestamp(try reader.read()), milliseconds: try reader.read())
+    case 20: self = .listSnapshots
+    case 21: self = .presentVersion
+    case 22:
+      let count = try reader.readNumber()
+      guard count > 0, count <= UInt32(Operation.timestampsMax) else { throw .invalid("a count of timestamps") }
+      self = .takeTimestamps(count)
+    case 23: self = .steer(ShardID(try reader.readVarint()), try ShardOrder(from: &reader))
+    case 24: self = .job(try JobOrder(from: &reader))
+    case 27: self = .listJobs(try JobQuery(from: &reader))
+    case 28: self = .join(token: try reader.readText(limit: PeerLimits.textBytesMax), try JoinStep(from: &reader))
+    case 25: self = .listShards(table: try reader.readOptionalText())
+    case 26 where !isInner:
+      let key = IdempotencyKey(
+        user: try reader.readText(limit: PeerLimits.textBytesMax),
+        key: try reader.readOwned(limit: IdempotencyKey.bytesMax),
+        sequence: try reader.readVarint())
+      let write = try Operation(from: &reader, isInner: true)
+      guard write.isWriteOfRows else { throw .invalid("an idempotency key of what takes none") }
+      self = .once(key, write)
+    default: throw .invalid("an unknown operation")
+    }
+  }
+}
+
+extension NodesChange {
+  func encode(into writer: inout ByteWriter) {
+    switch self {
+    case .cancel: writer.write(UInt8(1))
+    case .nodes(let add, let remove):
+      writer.write(UInt8(2))
+      for list in [add, remove] {
+        writer.writeVarint(UInt64(list.count))
+        for node in list { writer.writeVarint(UInt64(node.rawValue)) }
+      }
+    }
+  }
+
+  init(from reader: inout ByteReader) throws(DecodeError) {
+    switch try reader.read(UInt8.self) {
+    case 1: self = .cancel
+    case 2:
+      let add = try NodesChange.readNodes(&reader)
+      self = .nodes(add: add, remove: try NodesChange.readNodes(&reader))
+    default: throw .invalid("an unknown change of members")
+    }
+  }
+
+  private static func readNodes(_ reader: inout ByteReader) throws(DecodeError) -> [NodeID] {
+    let count = try reader.readVarint()
+    guard count <= UInt64(Configuration.membersMax) else { throw .invalid("more nodes than a change may name") }
+    var nodes: [NodeID] = []
+    for _ in 0..<count { nodes.append(try reader.readNode()) }
+    return nodes
+  }
+}
+
+extension ByteReader {
+  mutating func readNode() throws(DecodeError) -> NodeID { NodeID(try readNumber()) }
+
+  mutating func readNumber() throws(DecodeError) -> UInt32 {
+    guard let number = UInt32(exactly: try readVarint()) else { throw .invalid("a number over 32 bits") }
+    return number
+  }
+}
+
+extension NodeRecord {
+  func encode(into writer: inout ByteWriter) {
+    writer.write(Member(node: node, incarnation: incarnation))
+    writer.write(isRemoved)
+    writer.writeSized(address)
+  }
+  /// As it was asked for: what cannot be recorded is refused by who leads.
+  init(from reader: inout ByteReader) throws(DecodeError) {
+    let member = try reader.readMember()
+    let isRemoved = try reader.readFlag()
+    self.init(
+      node: member.node, incarnation: member.incarnation,
+      address: try reader.readText(limit: PeerLimits.textBytesMax), isRemoved: isRemoved)
+  }
+}
+
+extension RowPath {
+  func encode(into writer: inout ByteWriter) {
+    writer.writeSized(table)
+    writer.writeSized(key)
+  }
+  init(from reader: inout ByteReader) throws(DecodeError) {
+    table = try reader.readText(limit: PeerLimits.textBytesMax)
+    key = try reader.readOwned(limit: PeerLimits.textBytesMax)
+  }
+}
+
+extension Condition {
+  func encode(into writer: inout ByteWriter) {
+    switch self {
+    case .none: writer.write(UInt8(0))
+    case .ifMatch(let version):
+      writer.write(UInt8(1))
+      writer.write(version.rawValue)
+    case .ifNoneMatch: writer.write(UInt8(2))
+    }
+  }
+  init(from reader: inout ByteReader) throws(DecodeError) {
+    let kind: UInt8 = try reader.read()
+    switch kind {
+    case 0: self = .none
+    case 1: self = .ifMatch(Timestamp(try reader.read()))
+    case 2: self = .ifNoneMatch
+    default: throw .invalid("an unknown condition")
+    }
+  }
+}
+
+extension ScanQuery {
+  func encode(into writer: inout ByteWriter) {
+    writer.writeSized(table)
+    for part in [start, end, prefix, limit, order, columns, cursor] { writer.writeOptional(part) }
+    writer.write(lines)
+    writer.write(hasTextBounds)
+  }
+  init(from reader: inout ByteReader) throws(DecodeError) {
+    self.init(table: try reader.readText(limit: PeerLimits.textBytesMax))
+    start = try reader.readOptionalBytes()
+    end = try reader.readOptionalBytes()
+    prefix = try reader.readOptionalBytes()
+    limit = try reader.readOptionalBytes()
+    order = try reader.readOptionalBytes()
+    columns = try reader.readOptionalBytes()
+    cursor = try reader.readOptionalBytes()
+    lines = try reader.readFlag()
+    hasTextBounds = try reader.readFlag()
+  }
+}
+
+extension Reply {
+  func encode(into writer: inout ByteWriter) {
+    writer.write(status)
+    writer.write(etag?.rawValue ?? 0)
+    writer.writeOptional(location)
+    writer.writeOptional(cursor)
+    // Zero is a moment: that of a table to which nothing was ever written.
+    writer.write(snapshot?.rawValue ?? .max)
+    writer.writeSized(body)
+    writer.write(UInt8((problem == nil ? 0 : 1) | (isReplayed ? 2 : 0) | (responseBytesNeeded == nil ? 0 : 4)))
+    problem?.encode(into: &writer)
+    if let responseBytesNeeded { writer.write(UInt32(clamping: responseBytesNeeded)) }
+  }
+  init(from reader: inout ByteReader) throws(DecodeError) {
+    let status: UInt16 = try reader.read()
+    let etag: UInt64 = try reader.read()
+    self.init(status: status, etag: etag == 0 ? nil : Timestamp(etag))
+    location = try reader.readOptionalBytes()
+    cursor = try reader.readOptionalBytes()
+    let moment: UInt64 = try reader.read()
+    snapshot = moment == .max ? nil : Timestamp(moment)
+    body = try reader.readOwned(limit: PeerLimits.bodyBytesMax)
+    let flags: UInt8 = try reader.read()
+    guard flags <= 7 else { throw .invalid("a reply with unknown flags") }
+    isReplayed = flags & 2 != 0
+    problem = flags & 1 != 0 ? try Problem(from: &reader) : nil
+    responseBytesNeeded = flags & 4 != 0 ? Int(try reader.read(UInt32.self)) : nil
+  }
+}
+
+extension Problem {
+  func encode(into writer: inout ByteWriter) {
+    writer.write(code.rawValue)
+    writer.write(retry.rawValue)
+    writer.writeSized(detail)
+    writer.writeOptional(leader)
+    writer.writeOptional(table)
+    writer.writeOptional(key)
+    writer.writeVarint(operation.map { UInt64($0) + 1 } ?? 0)
+    writer.write(currentETag?.rawValue ?? 0)
+    writer.write(retryAfterSeconds ?? 0)
+  }
+  init(from reader: inout ByteReader) throws(DecodeError) {
+    guard let code = ErrorCode(rawValue: try reader.read()), let retry = Retry(rawValue: try reader.read()) else {
+      throw .invalid("an unknown error code")
+    }
+    self.init(code, try reader.readText(limit: PeerLimits.textBytesMax), retry: retry)
+    leader = try reader.readOptionalText()
+    table = try reader.readOptionalText()
+    key = try reader.readOptionalText()
+    let position = try reader.readVarint()
+    guard position <= PeerLimits.operationsMax else { throw .invalid("a position beyond every batch") }
+    operation = position == 0 ? nil : Int(position - 1)
+    let version: UInt64 = try reader.read()
+    currentETag = version == 0 ? nil : Timestamp(version)
+    let seconds: UInt32 = try reader.read()
+    retryAfterSeconds = seconds == 0 ? nil : seconds
+  }
+}

@@ -1,0 +1,301 @@
+import Placement
+import Primitives
+import Raft
+import Tables
+
+/// Describes nodes and shards for the scheduler, chooses initial voters, and turns decisions and requests into jobs.
+///
+/// Its state is meaningful on the system shard's leader and is reset when this node becomes that leader.
+///
+/// Invariant: a cached verdict on balance was made during the current leadership.
+final class PlacementAdvisor {
+  private let lane: Lane
+  private let replicaSet: ReplicaSet
+  private let spaceBudget: SpaceBudget
+  private let peerSet: PeerSet
+  private let router: RequestRouter
+  private let leadership: LeadershipTransfer
+
+  private(set) var leadingSince = Instant.zero
+  private var silences = Silences()
+  private var verdict: (isBalanced: Bool, nodes: [NodeView], until: Instant)?
+  /// Tables that this leader has given founders.
+  private var founded = 0
+  /// It has named founders of a shard that may not be in the catalog yet.
+  private var isFounding = false
+
+  init(
+    lane: Lane, replicaSet: ReplicaSet, spaceBudget: SpaceBudget, peerSet: PeerSet, router: RequestRouter,
+    leadership: LeadershipTransfer
+  ) {
+    self.lane = lane
+    self.replicaSet = replicaSet
+    self.spaceBudget = spaceBudget
+    self.peerSet = peerSet
+    self.router = router
+    self.leadership = leadership
+  }
+
+  /// Starts afresh, because this node has become the leader of the system shard.
+  func restart() { (leadingSince, silences, verdict, founded, isFounding) = (lane.now, Silences(), nil, 0, false) }
+
+  /// Records which nodes are silent, to recognize nodes that fail repeatedly.
+  func observe(_ nodes: [NodeView]) {
+    silences.observe(nodes, at: lane.now, period: lane.settings.placement.suspectFor)
+  }
+
+  private static let byOperator = "an operator asked for it"
+
+  /// The job as it is to stand in the catalog.
+  func job(for order: JobOrder) throws(Problem) -> Job {
+    let job: Job
+    switch order {
+    case .cancel(let id):
+      var known = try knownJob(id)
+      guard !known.isOver, known.state != .saving else {
+        throw Problem(.invalidArgument, "Job \(id) cannot be cancelled any more: it is \(known.state).")
+      }
+      known.state = .cancelling
+      return known
+    case .drain(let node):
+      job = Job(.drain, ShardID(0), members: [try view(of: node).member.founder], reason: Self.byOperator)
+    case .split(let shard, _), .merge(let shard), .move(let shard, _, _):
+      guard let record = lane.catalog.shard(shard) else {
+        throw Problem(.notFound, "No table has a shard \(shard.rawValue): GET /v1/shards lists them.")
+      }
+      guard let members = replicaSet.replica(shard)?.members, members.isKnown, lane.system.raft.configuration.isSettled
+      else {
+        throw Problem(
+          .conflict, "The shard has no leader yet, or the cluster's members are changing: repeat it in a moment.")
+      }
+      job = self.job(
+        for: Decision(shard: shard, action: try action(order, record, members.voters), reason: Self.byOperator))
+    }
+    if let refusal = lane.catalog.refusal(of: job) { throw Problem(refusal, of: .job(order)) }
+    return job
+  }
+
+  private func action(_ order: JobOrder, _ record: ShardRecord, _ voters: [Member]) throws(Problem) -> Decision.Action {
+    if case .move(_, let from, let to) = order {
+      let target = try view(of: to)
+      guard voters.contains(where: { $0.node == from }), !voters.contains(where: { $0.node == to }) else {
+        throw Problem(
+          .invalidArgument, "The shard's replicas are on \(voters): it moves from one of those to another node.")
+      }
+      guard target.state <= .suspect else {
+        throw Problem(.conflict, "\(to) takes no replica now: it is \(target.state.text).")
+      }
+      return .move(voters: voters.map { $0.node == from ? target.member : $0 }.sorted())
+    }
+    guard areStaying(voters) else {
+      throw Problem(.conflict, "The shard still has a replica on a node that has left: repeat it when that has moved.")
+    }
+    if case .split(_, let text) = order {
+      var key: [UInt8] = []
+      do throws(Refusal) {
+        try Array(text.utf8).withBytes { (path) throws(Refusal) in
+          _ = try lane.catalog.table(record.table)?.appendComponents(path: path, openEnd: false, to: &key)
+        }
+      } catch { throw Problem(error, of: .job(order)) }
+      return .split(at: key)
+    }
+    let right = lane.catalog.neighbour(of: record) ?? ShardID(0)
+    if let bytes = replicaSet.replica(right)?.place.report?.bytes, bytes > lane.settings.placement.mergeBytes {
+      throw Problem(
+        .tooLarge,
+        "Shard \(right.rawValue) has \(bytes) bytes; one that is merged has \(lane.settings.placement.mergeBytes) at most."
+      )
+    }
+    return .merge(right: right)
+  }
+
+  func view(of node: NodeID) throws(Problem) -> NodeView {
+    guard let view = nodeViews.first(where: { $0.member.node == node }) else {
+      throw Problem(.nodeNotFound, "\(node) is no member: GET /v1/nodes lists them.")
+    }
+    return view
+  }
+
+  func knownJob(_ id: UInt64) throws(Problem) -> Job {
+    guard let job = lane.catalog.job(id) else {
+      throw Problem(.jobNotFound, "There is no job \(id), or no more: GET /v1/jobs lists them.")
+    }
+    return job
+  }
+
+  /// Of older versions and outcomes of writes, which a split copies while the shard waits.
+  private static let copiedBytesMax: UInt64 = 128 << 20
+
+  /// What it proposes when it is asked for this: a fence where that would do harm.
+  func checked(_ order: Reshape, _ replica: Replica) throws(Refusal) -> Reshape {
+    guard order.epoch == replica.machine.span.epoch else { return order }
+    let (configuration, size) = (replica.raft.configuration, replicaSet.bytes(of: replica))
+    switch order.step {
+    case .split(_, let child):
+      guard let founders = lane.catalog.shard(child)?.founders else {
+        throw Refusal(.conflict, "The leader has not heard of the new shard yet.")
+      }
+      // The rows go to replicas on the same nodes, or nowhere.
+      if configuration == Configuration(voters: founders.map(Member.init)), size.rest <= Self.copiedBytesMax,
+        !spaceBudget.lacksRoom(for: 4 * size.rest)
+      {
+        return order
+      }
+    case .freeze: if size.rows + size.rest <= 2 * lane.settings.placement.mergeBytes { return order }
+    case .fence, .absorb: return order
+    }
+    return Reshape(.fence, epoch: order.epoch)
+  }
+
+  /// The members of the system's shard; while those change, the ones before.
+  var nodeViews: [NodeView] {
+    let drained = lane.catalog.jobs.filter { $0.kind == .drain && !$0.isOver }.flatMap(\.members)
+    let configuration = lane.system.raft.appliedConfiguration.configuration
+    return (configuration.outgoing.isEmpty ? configuration.voters : configuration.outgoing).map { member in
+      let (isMe, peer) = (member == lane.settings.me, peerSet.peers.first { $0.node == member.node })
+      let silence = lane.now - max(peer?.heardAt ?? .zero, leadingSince)
+      let state: NodeView.State =
+        if !isMe, !peerSet.isHeard(member.node) {
+          silence >= lane.settings.placement.deadAfter ? .dead : .down
+        } else if drained.contains(member.founder) { .drained } else {
+          peer?.isStrained ?? leadership.isStrained ? .strained : silences.isSuspect(member) ? .suspect : .up
+        }
+      return NodeView(
+        member, state, labels: peer?.labels ?? lane.settings.labels, disk: isMe ? spaceBudget.diskUse : peer?.disk)
+    }
+  }
+
+  /// No replica and no leader is on its way, or is to be once it may.
+  func isBalanced(_ nodes: [NodeView]) -> Bool {
+    let catalog = lane.catalog
+    guard lane.system.raft.configuration.isSettled, lane.system.raft.appliedConfiguration.configuration.isSettled,
+      !catalog.jobs.contains(where: { !$0.isOver && ($0.kind == .move || $0.kind == .leader) }),
+      // A node that has just joined gets nothing until its first report.
+      nodes.allSatisfy({ $0.disk != nil || $0.state >= .down })
+    else { return false }
+    if let last = verdict, lane.now < last.until, last.nodes == nodes { return last.isBalanced }
+    let views = catalog.servingShards.map { view(of: $0, nil) }
+    // A new leader waits for reports. Later, a shard without a leader is one that cannot move.
+    let isInformed =
+      lane.now - leadingSince >= lane.settings.placement.coolDown || views.allSatisfy { $0.leader != nil }
+    let isBalanced = isInformed && Scheduler.isBalanced(views, among: nodes, settings: lane.settings.placement)
+    verdict = (isBalanced, nodes, lane.now + Nanoseconds(JobWork.verdictPerShard.rawValue * UInt64(views.count)))
+    return isBalanced
+  }
+
+  func view(of record: ShardRecord, _ job: Job?) -> ShardView {
+    guard let replica = replicaSet.replica(record.id), let report = replica.place.report,
+      let table = lane.catalog.table(record.table)
+    else {
+      return ShardView(record.id, voters: [], leader: nil)
+    }
+    var view = ShardView(record.id, voters: report.configuration.voters, leader: router.liveLeader(of: record.id))
+    (view.replicasWanted, view.bytes, view.load) = (Int(table.description.replicas), report.bytes, report.load)
+    (view.keptBytes, view.isUnsettled, view.hasJob) = (report.keptBytes, !report.configuration.isSettled, job != nil)
+    (view.sinceJob, view.sinceBusy) = (
+      lane.now - replica.place.jobAt, lane.now - max(replica.place.busyAt, leadingSince)
+    )
+    if !report.splitKey.isEmpty, record.span.canSplit(at: report.splitKey), areStaying(view.voters) {
+      view.splitKey = report.splitKey
+    }
+    view.mayMerge = table.description.autoSplits && !record.isFirst && !report.hasHistory
+    if table.description.shards > 1, case let bounds = table.plannedBounds {
+      let missing = bounds.filter(record.span.canSplit)
+      if !missing.isEmpty, areStaying(view.voters) { view.plannedKey = missing[missing.count / 2] }
+      if bounds.contains(record.span.start) { view.mayMerge = false }
+    }
+    if let job, job.kind == .leader { view.leader = job.members[0].node }
+    if let job, job.kind == .move { view.move(to: job.members.map(Member.init)) }
+    return view
+  }
+
+  func job(for decision: Decision) -> Job {
+    var job = Job(.move, decision.shard, reason: decision.reason)
+    switch decision.action {
+    case .move(let voters): job.members = voters.map(\.founder)
+    case .lead(let member): (job.kind, job.members) = (.leader, [member.founder])
+    case .split(let key):
+      isFounding = true
+      (job.kind, job.key, job.members) = (
+        .split, key, replicaSet.replica(decision.shard)?.members.voters.map(\.founder) ?? []
+      )
+    case .merge(let right): (job.kind, job.other) = (.merge, right)
+    }
+    return job
+  }
+
+  /// Who is removed may be switched off soon: its shards have to be able to move at once.
+  func checkCanDoWithout(_ leaving: [Member]) throws(Problem) {
+    guard !leaving.isEmpty else { return }
+    if lane.system.batchedBytes == 0, lane.system.appliedIndex == lane.system.raft.lastIndex { isFounding = false }
+    guard !isFounding else {
+      throw Problem(.conflict, "A table or shard is being made, perhaps on \(leaving): repeat it in a moment.")
+    }
+    let stuck = lane.catalog.shards.filter { record in
+      let report = replicaSet.replica(record.id)?.place.report
+      let voters = report?.configuration.voters ?? record.founders.map(Member.init)
+      return voters.contains(where: leaving.contains)
+        && (record.isPending || report == nil || router.liveLeader(of: record.id) == nil)
+    }
+    guard !stuck.isEmpty else { return }
+    throw Problem(
+      .conflict,
+      "\(stuck.count) shards cannot be moved off \(leaving) now, among them \(stuck.prefix(10).map(\.id.rawValue)): they have no leader, "
+        + "or are being split. Repeat it in a moment; `fscluster status` and `fscluster jobs` say more.")
+  }
+
+  /// A silent node may go in any case: its replicas serve nobody, and of two such nodes neither could be the first.
+  func checkPlaces(for leaving: [Member], among goal: [Member]) throws(Problem) {
+    let views = nodeViews
+    let answering = views.filter { leaving.contains($0.member) && $0.state < .down }.map(\.member)
+    // Who joins is a voter only when it answers.
+    let staying = goal.map { member in views.first { $0.member == member } ?? NodeView(member) }
+    // Without a majority it is refused for that.
+    guard staying.count(where: { $0.state < .down }) > goal.count / 2,
+      let lack = lackOfPlaces(among: staying, for: answering.contains)
+    else { return }
+    throw Problem(.conflict, "\(lack). Mend that, remove a silent node first, or add one. Nothing was changed.")
+  }
+
+  /// In words, the shards with a replica that `isLeaving` and that none of `nodes` can take now; nil when there are none.
+  func lackOfPlaces(among nodes: [NodeView], for isLeaving: (Member) -> Bool) -> String? {
+    let catalog = lane.catalog
+    let stuck = catalog.servingShards.filter { record in
+      guard let voters = replicaSet.replica(record.id)?.members.voters, voters.contains(where: isLeaving),
+        let table = catalog.table(record.table)
+      else { return false }
+      return !Scheduler.hasPlace(for: voters, wanted: Int(table.description.replicas), among: nodes)
+    }
+    guard !stuck.isEmpty else { return nil }
+    let unfit = nodes.filter { $0.state > .suspect && $0.state != .drained }.map {
+      "\($0.member.node) is \($0.state.text)"
+    }
+    return "No node can take the replicas of \(stuck.count) shards, among them \(stuck.prefix(10).map(\.id.rawValue)): "
+      + unfit.joined(separator: "; ")
+  }
+
+  /// By the newest configuration in the log, which `nodeViews` may lag behind. A shard moves off a node that leaves before it is split.
+  private func areStaying(_ members: [Member]) -> Bool {
+    lane.system.raft.configuration.isSettled && members.allSatisfy(lane.system.raft.configuration.contains)
+  }
+
+  /// The first replicas of a table: nodes that are members whether a change under way ends or is given up. One that leaves may be
+  /// switched off before it has heard of the table, and its vote would be waited for for ever.
+  func founders(_ count: Int) throws(Refusal) -> [Member] {
+    let (all, configuration) = (nodeViews, lane.system.raft.configuration)
+    let goal = configuration.goal.isEmpty ? configuration.voters : configuration.goal
+    let staying = all.filter { goal.contains($0.member) }
+    guard staying.count > min(count, all.count) / 2 else {
+      throw Refusal(
+        .conflict, "The cluster's members are changing, and too few of them stay for a new table: repeat it after that."
+      )
+    }
+    founded += 1
+    isFounding = true
+    return Scheduler.founders(count, among: staying, turn: founded)
+  }
+
+  func checkInvariants() {
+    precondition(verdict?.until ?? .never >= leadingSince, "a cached verdict belongs to the current leadership")
+  }
+}

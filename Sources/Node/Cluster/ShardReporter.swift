@@ -1,0 +1,133 @@
+import Placement
+import Primitives
+import Raft
+import Store
+import Tables
+
+// Leaders tell all nodes of their shards: at once when leader or members change, once a second while there are requests, and all of them in
+// turn, a few at a time, since a message may be lost. By that a node routes to shards of which it has no replica, and the scheduler decides.
+
+struct Reporting {
+  static let interval = Nanoseconds.milliseconds(500)
+  static let refreshedMax = 64
+
+  var dueAt = Instant.zero
+  /// Where among the replicas the next ones are refreshed.
+  var position = 0
+}
+
+/// Reports the shards that this node leads to all nodes, and handles the reports of other nodes.
+///
+/// Invariant: the next periodic report is at most one interval away.
+final class ShardReporter {
+  private let lane: Lane
+  private let replicaSet: ReplicaSet
+  private let pageLoader: PageLoader
+  private let spaceBudget: SpaceBudget
+  private let activity: ShardActivity
+  private let peerSet: PeerSet
+  private let router: RequestRouter
+  private let leadership: LeadershipTransfer
+  private let lifecycle: ShardLifecycle
+
+  private(set) var reporting = Reporting()
+
+  init(
+    lane: Lane, replicaSet: ReplicaSet, pageLoader: PageLoader, spaceBudget: SpaceBudget, activity: ShardActivity,
+    peerSet: PeerSet, router: RequestRouter, leadership: LeadershipTransfer, lifecycle: ShardLifecycle
+  ) {
+    self.lane = lane
+    self.replicaSet = replicaSet
+    self.pageLoader = pageLoader
+    self.spaceBudget = spaceBudget
+    self.activity = activity
+    self.peerSet = peerSet
+    self.router = router
+    self.leadership = leadership
+    self.lifecycle = lifecycle
+  }
+
+  /// At the end of a turn.
+  @inline(__always) func sendReportsWhenDue() {
+    if lane.now >= reporting.dueAt || activity.hasChanged { sendReports() }
+  }
+
+  /// Makes the periodic report due at the end of this turn.
+  func reportSoon() { reporting.dueAt = lane.now }
+
+  private func sendReports() {
+    if lane.now >= reporting.dueAt {
+      reporting.dueAt = lane.now + Reporting.interval
+      activity.measureLoadWhenDue()
+      for _ in 0..<min(replicaSet.replicas.count, Reporting.refreshedMax) {
+        reporting.position = (reporting.position + 1) % replicaSet.replicas.count
+        activity.noteChanged(replicaSet.replicas[reporting.position])
+      }
+    }
+    let changed = activity.takeChanged()
+    let shards = changed.filter { $0.isLeader && !$0.isGone }.map(report)
+    let own = NodeReport(
+      labels: lane.settings.labels, isStrained: leadership.isStrained, disk: spaceBudget.diskUse, shards: shards)
+    for peer in peerSet.peers { peerSet.send(.report(own), to: peer.node) }
+    reported(own, by: lane.settings.me.node)
+  }
+
+  private func report(of replica: Replica) -> ShardReport {
+    let (raft, size) = (replica.raft, replicaSet.bytes(of: replica))
+    var report = ShardReport(
+      shard: replica.shard, term: raft.term, configuration: raft.configuration,
+      configurationIndex: raft.configurationIndex,
+      isCommitted: raft.configurationIndex <= raft.commitIndex, bytes: size.rows,
+      load: UInt64(replica.place.load), keptBytes: size.rest,
+      epoch: replica.machine.span.epoch, hasHistory: replica.machine.totals.history.records > 0)
+    guard !replica.hasLostState, let table = replica.machine.catalog.allTables.first, table.description.autoSplits
+    else { return report }
+    var key = report.bytes >= lane.settings.placement.splitBytes ? middleKey(of: replica).map(table.splitKey) : nil
+    if key == nil, report.load >= lane.settings.placement.splitLoad, let sample = replica.place.sample, sample.isFull {
+      key = sample.divider
+      report.hasHotKey = key == nil
+    }
+    if let key, replica.machine.span.canSplit(at: key) { report.splitKey = key }
+    return report
+  }
+
+  private func middleKey(of replica: Replica) -> [UInt8]? {
+    do throws(PageMissing) {
+      let key = try StateKey.behindRows.withBytes { (end) throws(PageMissing) in
+        try lane.store.middleKey(replica.shard, before: end)
+      }
+      return key.map { Array($0.dropFirst(StateKey.rowPrefixBytes)) }
+    } catch {
+      pageLoader.load(error, for: .shard(replica.shard))
+      return nil
+    }
+  }
+
+  // MARK: What is heard
+
+  func reported(_ report: NodeReport, by node: NodeID) {
+    peerSet.noteReport(report, of: node)
+    var led: [Replica] = []
+    for shard in report.shards where shard.shard != lane.system.shard {
+      if let replica = lifecycle.knownReplica(shard.shard) {
+        if lifecycle.take(shard, of: replica, by: node) { led.append(replica) }
+      } else if shard.shard >= lane.catalog.nextTable.shard {
+        lifecycle.keepEarlyReport(shard, by: node)
+      }
+    }
+    guard !led.isEmpty, router.requests.count > 0 else { return }
+    // After a failover there are thousands of them, and few are waited for.
+    let wanted = Set(
+      router.requests.handles { _ in true }.compactMap { router.requests[$0] }.map {
+        if case .waitingForTable(let table) = $0.stage { table.shard } else { $0.shard }
+      })
+    for replica in led where wanted.contains(replica.shard) {
+      router.tableLed(replica)
+      router.leaderChanged(replica, to: node)
+    }
+  }
+
+  func checkInvariants() {
+    precondition(reporting.dueAt <= lane.now + Reporting.interval, "the next report is at most one interval away")
+  }
+}

@@ -1,0 +1,64 @@
+import Primitives
+import Raft
+import Store
+import Tables
+
+/// The only way for a component to call a component above it.
+///
+/// Every call is synchronous and may re-enter the caller. The owner of the components implements the protocol, and
+/// `Lane.hooks` refers to it without retaining it.
+protocol NodeHooks: AnyObject {
+  // MARK: From Lane and Liveness
+
+  /// The node has failed and must end all requests.
+  func failed(_ text: String)
+  /// A peer has sent nothing for an election timeout.
+  func peerFellSilent(_ node: NodeID)
+
+  // MARK: From RequestRouter
+
+  /// Offers a new request before it enters the request table. Returns true if the request was taken.
+  func serveAtOnce(_ replica: Replica, _ request: PendingRequest) -> Bool
+  /// Executes a request that has been routed to this node.
+  func dispatch(_ replica: Replica, _ handle: RequestHandle, _ request: PendingRequest)
+  /// Delivers the reply to a request that a component has made.
+  func internalReply(_ origin: Origin, _ reply: Reply)
+
+  // MARK: From RaftDriver
+
+  /// A replica's role, leader or membership has changed.
+  func roleChanged(_ replica: Replica, _ change: RaftEffects.Change)
+  /// Raft has confirmed a read at `index`, or has rejected it if `index` is nil.
+  func readIndexDecided(_ replica: Replica, _ handle: RequestHandle, at index: LogIndex?)
+  /// Committed entries are in memory and can be applied.
+  func entriesCommitted(_ replica: Replica)
+  /// Offers entries that were read from the log to a salvage attempt. Returns true if it had requested them.
+  func takeToReplay(_ entries: [Entry], _ order: LoadOrder, _ replica: Replica) -> Bool
+  /// A log write of a removed shard is durable.
+  func persistedOfGone(_ shard: ShardID, _ id: PersistID)
+  /// All effects of the journal have been handled, so more of the log may be durable.
+  func journalDrained()
+
+  // MARK: From ReadPath, WritePath and Proposer
+
+  /// A read barrier has confirmed that the catalog is current for this write.
+  func writeConfirmed(_ replica: Replica, _ handle: RequestHandle, _ request: PendingRequest)
+  /// Returns the reply to a query about jobs.
+  func listJobs(_ query: JobQuery) -> Reply
+  /// Encodes a write that is not about rows into `Lane.commands`.
+  func encodeCatalogChange(_ replica: Replica, _ operation: Operation, _ catalog: Catalog) throws(Refusal)
+  /// Raft has rejected an entry that held commands of the node itself.
+  func ownCommandsRejected()
+
+  // MARK: From Applier
+
+  /// A command that this leader proposed has been applied. `handle` is nil for a command of the node itself.
+  func commandApplied(_ replica: Replica, _ handle: RequestHandle?, _ outcome: Tables.Reply)
+  /// An entry without commands has been applied: a configuration, or the first entry of a term.
+  func configurationApplied(_ replica: Replica, _ entry: Entry)
+  /// The replica has reached an index at which state hashes may be compared.
+  func stateHashDue(_ replica: Replica)
+  /// Continues the split that is the parent's next command. Returns false if the split is not finished.
+  func applySplit(_ parent: Replica, _ command: UnsafeRawBufferPointer, _ version: Timestamp) throws(PrepareFailure)
+    -> Bool
+}

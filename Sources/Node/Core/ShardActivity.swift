@@ -1,0 +1,114 @@
+import Placement
+import Primitives
+import Tables
+
+/// What is known here of where a shard is and how it does.
+struct ShardPlace {
+  /// The latest one, and whose it is.
+  var report: ShardReport?
+  var leader: NodeID?
+  /// By that, or by its founders, this node is no member.
+  var isElsewhere = false
+
+  // At its leader.
+  var isChanged = false
+  var isBusy = false
+  /// Since the last measurement.
+  var requests: UInt32 = 0
+  /// Of large requests and answers: each takes about the processor time of a small request.
+  var kibibytes: UInt32 = 0
+  /// Both together, a second.
+  var load: UInt32 = 0
+  @Boxed var sample: LoadSample?
+
+  // At the scheduler: when its last job ended, and when it was last busy.
+  var jobAt = Instant.zero
+  var busyAt = Instant.zero
+}
+
+/// Measures the load of the shards that this node leads, and lists the shards that need a new report.
+///
+/// Invariants:
+/// - A replica is in the changed or busy list only while its flag for that list is set.
+/// - The system shard is never reported.
+final class ShardActivity {
+  private let lane: Lane
+
+  /// To be told of at the end of this turn.
+  private var changed: [Replica] = []
+  /// They have had requests lately.
+  private var busy: [Replica] = []
+  private var measuredAt = Instant.zero
+
+  init(lane: Lane) {
+    self.lane = lane
+  }
+
+  func noteChanged(_ replica: Replica) {
+    guard !replica.place.isChanged, replica.isLeader, replica !== lane.system else { return }
+    replica.place.isChanged = true
+    changed.append(replica)
+  }
+
+  /// A request has come to its leader.
+  @inline(__always) func countLoad(_ replica: Replica, _ operation: Operation) {
+    replica.place.requests &+= 1
+    if replica.place.requests % 16 == 1 { sampleLoad(replica, operation) }
+  }
+
+  /// A command or an answer of so many bytes was made.
+  @inline(__always) func countLoad(_ replica: Replica, bytes: Int) {
+    guard bytes >= 1024, replica.isLeader else { return }
+    replica.place.kibibytes &+= UInt32(truncatingIfNeeded: bytes >> 10)
+    noteBusy(replica)
+  }
+
+  /// Its load is measured until there is none.
+  func noteBusy(_ replica: Replica) {
+    guard !replica.place.isBusy else { return }
+    replica.place.isBusy = true
+    busy.append(replica)
+  }
+
+  private func sampleLoad(_ replica: Replica, _ operation: Operation) {
+    noteBusy(replica)
+    guard replica.place.load >= lane.settings.placement.splitLoad / 2,
+      let table = replica.machine.catalog.allTables.first,
+      table.description.autoSplits, !operation.isScan, case .at(let key)? = table.place(of: operation)
+    else { return }
+    if replica.place.sample == nil { replica.place.sample = LoadSample() }
+    replica.place.sample?.add(table.splitKey(near: key))
+  }
+
+  var hasChanged: Bool { !changed.isEmpty }
+
+  /// Returns the replicas that have to be reported, and empties that list.
+  func takeChanged() -> [Replica] {
+    let taken = changed
+    changed = []
+    for replica in taken { replica.place.isChanged = false }
+    return taken
+  }
+
+  func measureLoadWhenDue() { if lane.now - measuredAt >= .seconds(1) { measureLoad() } }
+
+  /// The last second counts half.
+  private func measureLoad() {
+    let milliseconds = UInt64((lane.now - measuredAt).wholeMilliseconds)
+    measuredAt = lane.now
+    for replica in busy {
+      let work = UInt64(replica.place.requests) + UInt64(replica.place.kibibytes)
+      replica.place.load = replica.place.load / 2 + UInt32(clamping: work * 1000 / milliseconds) / 2
+      (replica.place.requests, replica.place.kibibytes) = (0, 0)
+      noteChanged(replica)
+      if replica.place.load == 0 { (replica.place.isBusy, replica.place.sample) = (false, nil) }
+    }
+    busy.removeAll { !$0.place.isBusy }
+  }
+
+  func checkInvariants() {
+    precondition(
+      changed.allSatisfy { $0.place.isChanged && $0 !== lane.system }, "changed replicas are flagged user shards")
+    precondition(busy.allSatisfy(\.place.isBusy), "busy replicas are flagged")
+  }
+}

@@ -1,0 +1,142 @@
+import Primitives
+import Tables
+
+/// Passes a request that runs on this node to the component for its operation.
+///
+/// It has no state of its own.
+final class RequestDispatcher {
+  private let lane: Lane
+  private let router: RequestRouter
+  private let leadership: LeadershipTransfer
+  private let readPath: ReadPath
+  private let proposer: Proposer
+  private let writePath: WritePath
+  private let historyGC: HistoryGC
+  private let placementAdvisor: PlacementAdvisor
+  private let jobRunner: JobRunner
+  private let membership: Membership
+  private let statusCollector: StatusCollector
+
+  init(
+    lane: Lane, router: RequestRouter, leadership: LeadershipTransfer, readPath: ReadPath, proposer: Proposer,
+    writePath: WritePath, historyGC: HistoryGC, placementAdvisor: PlacementAdvisor, jobRunner: JobRunner,
+    membership: Membership, statusCollector: StatusCollector
+  ) {
+    self.lane = lane
+    self.router = router
+    self.leadership = leadership
+    self.readPath = readPath
+    self.proposer = proposer
+    self.writePath = writePath
+    self.historyGC = historyGC
+    self.placementAdvisor = placementAdvisor
+    self.jobRunner = jobRunner
+    self.membership = membership
+    self.statusCollector = statusCollector
+  }
+
+  /// Executes a request on this node: at the shard's leader, unless any node can answer the operation.
+  func runHere(_ replica: Replica, _ handle: RequestHandle, _ request: PendingRequest) {
+    switch request.operation {
+    case .clusterStatus, .nodesStatus, .recover: return statusCollector.startStatusRound(handle)
+    case .follower: return readPath.readHere(replica, handle)
+    case .transferLeadership(let shard, let target):
+      guard shard == replica.shard else {
+        let text = "There is no shard \(shard.rawValue): GET /v1/shards lists them."
+        return router.finish(handle, Reply(Problem(.notFound, text)))
+      }
+      return leadership.transfer(replica, handle, to: target)
+    case .steer(replica.shard, .place(let voters)) where replica !== lane.system:
+      membership.place(replica, on: voters)
+      return router.finish(handle, Reply(status: 202))
+    case .changeMembers, .setNode, .removeNode, .job, .join: return planMembers(replica, handle, request)
+    // What this leader does not know yet is not held.
+    case .pinSnapshot where !request.isPrepared: return readPath.read(replica, handle)
+    default: break
+    }
+    if request.operation.isWrite { return writePath.plan(replica, handle, request) }
+    readPath.read(replica, handle)
+  }
+
+  func encodeCatalogChange(
+    _ replica: Replica, _ operation: Operation, _ catalog: Catalog
+  ) throws(Refusal) {
+    switch operation {
+    case .createTable(let body):
+      let description = try TableDescription.parse(body)
+      lane.commands.createTable(
+        description, founders: try placementAdvisor.founders(Int(description.replicas)).map(\.founder))
+    case .dropTable(let name):
+      let table = try catalog.find(name)
+      guard !table.id.isSystem else {
+        throw Refusal(.forbidden, "Table \(name) belongs to the system and cannot be dropped.", table: name)
+      }
+      lane.commands.dropTable(table.id)
+    case .revoke(let kind, let serial):
+      try lane.commands.revoke(Revocation(kind, spelled: serial))
+    case .setNode(let record): try lane.commands.setNode(record)
+    case .pinSnapshot(let owner, let milliseconds): try lane.commands.pin(owner: owner, milliseconds: milliseconds)
+    case .renewSnapshot(let snapshot, let milliseconds): try lane.commands.renew(snapshot, milliseconds: milliseconds)
+    case .releaseSnapshot(let snapshot): lane.commands.release(snapshot)
+    case .removeNode(let node):
+      guard var record = membership.knownRecord(of: node) else {
+        throw Refusal(.conflict, "The address book has no \(node).")
+      }
+      record.isRemoved = true
+      try lane.commands.setNode(record)
+    case .steer(let shard, _) where replica === lane.system || shard != replica.shard: throw noShard(shard)
+    case .steer(_, .hold(let milliseconds, _)): lane.commands.hold(milliseconds: milliseconds)
+    case .steer(_, .close): lane.commands.close()
+    case .steer(_, .reshape(let order)): lane.commands.reshape(try placementAdvisor.checked(order, replica))
+    default: preconditionFailure("only writes are planned")
+    }
+  }
+
+  /// This node may have had no room for its replica yet.
+  private func noShard(_ shard: ShardID) -> Refusal {
+    lane.catalog.shard(shard) == nil
+      ? Refusal(.tableNotFound, "The table is gone.") : Refusal(.conflict, "The table's shard is not here yet.")
+  }
+
+  /// Replies to the request that started or cancelled a job.
+  func jobApplied(_ id: UInt64, _ handle: RequestHandle) {
+    guard router.requests[handle] != nil else { return }
+    jobRunner.jobChanged(id)
+    router.finish(handle, statusCollector.jobs(.one(id), status: 202))
+  }
+
+  /// This node leads. What it knows of the address book has to be current.
+  private func planMembers(_ replica: Replica, _ handle: RequestHandle, _ request: PendingRequest) {
+    guard replica.canRead(at: lane.now) else { return readPath.read(replica, handle) }
+    if !membersPlanned(replica, handle, request) { writePath.plan(replica, handle, request) }
+  }
+
+  /// Continues a write for which a read barrier has confirmed that the catalog is current.
+  func writeConfirmed(_ replica: Replica, _ handle: RequestHandle, _ request: PendingRequest) {
+    if membersPlanned(replica, handle, request) { return }
+    if case .pinSnapshot = request.operation, !request.isPrepared { return historyGC.holdTables(handle, request) }
+    writePath.planConfirmed(replica, handle, request)
+  }
+
+  /// True: nothing more is to be done about the request here.
+  private func membersPlanned(_ replica: Replica, _ handle: RequestHandle, _ request: PendingRequest) -> Bool {
+    switch request.operation {
+    case .changeMembers(let change): membership.changeMembers(replica, handle, change)
+    case .job(let order):
+      do throws(Problem) {
+        lane.commands.set(try placementAdvisor.job(for: order))
+        proposer.append(replica, handle)
+      } catch { router.finish(handle, Reply(error)) }
+    case .join(let token, let step):
+      do throws(Problem) { try membership.planJoin(token, step, handle) } catch { router.finish(handle, Reply(error)) }
+    case .setNode(let record) where !record.isRemoved && lane.catalog.node(record.node)?.isRemoved == true:
+      router.finish(
+        handle, Reply(Problem(.nodeInUse, "\(record.node) was removed, and no name comes again: take another.")))
+    case .removeNode(let node):
+      guard let problem = membership.refusesRemoval(replica, of: node) else { return false }
+      router.finish(handle, Reply(problem))
+    default: return false
+    }
+    return true
+  }
+}

@@ -1,0 +1,159 @@
+import Journal
+import Primitives
+import Raft
+import Tables
+
+/// The other nodes of the cluster: their addresses, the state of their links, and the messages that wait for them.
+///
+/// Invariants:
+/// - Peers are sorted by node. This node and former peers are not among them.
+/// - A closed link has an empty outbox.
+final class PeerSet {
+  private let lane: Lane
+
+  /// Who the nodes are and where, as far as this one has applied the log.
+  private(set) var nodeDirectory: NodeDirectory
+  /// Those of the directory but for this one, in order of node; and those that were of it.
+  private(set) var peers: [Peer]
+  private var formerPeers: [Peer] = []
+  /// Identifies this start of the data directory, and its newest durable log block, in every payload.
+  private(set) var ownMark: DirectoryMark
+
+  init(lane: Lane, boot: Boots.Boot) {
+    self.lane = lane
+    nodeDirectory = NodeDirectory(lane.settings, lane.catalog)
+    peers = nodeDirectory.addresses.map { Peer(node: $0.node) }.filter { $0.node != lane.settings.me.node }
+    ownMark = DirectoryMark(boot: boot.number, nonce: boot.nonce, sequence: 0)
+  }
+
+  private func peerIndex(_ node: NodeID) -> Int? { peers.firstIndex { $0.node == node } }
+
+  func isLinkOpen(_ node: NodeID) -> Bool { peerIndex(node).map { peers[$0].isOpen } ?? false }
+
+  /// It has said something lately, as a leader does all the time, and anybody who answers.
+  func isHeard(_ node: NodeID) -> Bool {
+    isLinkOpen(node) && wasHeard(node, within: lane.settings.raft.electionTimeoutMin)
+  }
+
+  func wasHeard(_ node: NodeID, within time: Nanoseconds) -> Bool {
+    peerIndex(node).map { lane.now - peers[$0].heardAt < time } ?? false
+  }
+
+  /// Puts a message into the peer's outbox; without an open link it is dropped, as the network may do at any time.
+  func send(_ message: PeerMessage, to node: NodeID) {
+    if let index = peerToSend(node) {
+      peers[index].outbox.append(message, payloadBytes: lane.settings.limits.payloadBytes)
+    }
+  }
+
+  func send(_ message: RaftMessage) {
+    guard let index = peerToSend(message.to.node) else { return }
+    peers[index].outbox.append(message, payloadBytes: lane.settings.limits.payloadBytes)
+  }
+
+  private func peerToSend(_ node: NodeID) -> Int? {
+    guard let index = peerIndex(node), peers[index].isOpen else { return nil }
+    return peers[index].outbox.bytes < lane.settings.limits.outboxBytesMax ? index : nil
+  }
+
+  func sendOutboxes() {
+    for index in peers.indices where !peers[index].outbox.isEmpty { sendOutbox(at: index) }
+  }
+
+  func sendOutbox(to node: NodeID) {
+    if let index = peerIndex(node), !peers[index].outbox.isEmpty { sendOutbox(at: index) }
+  }
+
+  private func sendOutbox(at index: Int) {
+    let node = peers[index].node
+    peers[index].takePayloads(of: lane.settings.me.incarnation, at: ownMark, in: lane.generation) {
+      lane.effects.sends.append((node, $0))
+    }
+  }
+
+  /// Drops all messages that wait to be sent.
+  func clearOutboxes() { for index in peers.indices { peers[index].outbox.clear() } }
+
+  /// Makes later payloads name the newest durable block of the log.
+  func noteLogDurable() { ownMark.sequence = lane.journal.watermark }
+
+  func isPeer(_ node: NodeID) -> Bool { peerIndex(node) != nil }
+
+  /// Records a received payload. Returns false if it may be a duplicate.
+  func acceptPayload(_ envelope: PayloadEnvelope, from node: NodeID) -> Bool {
+    guard let index = peerIndex(node) else { return false }
+    return peers[index].received.accept(envelope)
+  }
+
+  /// Stores what a peer has reported about itself.
+  func noteReport(_ report: NodeReport, of node: NodeID) {
+    if let index = peers.firstIndex(where: { $0.node == node }) {
+      (peers[index].labels, peers[index].isStrained, peers[index].disk) = (
+        report.labels, report.isStrained, report.disk
+      )
+    }
+  }
+
+  /// Starts a new session with a peer. Returns false if the node is not a peer.
+  func markOpen(_ node: NodeID) -> Bool {
+    guard let index = peerIndex(node) else { return false }
+    peers[index].isOpen = true
+    peers[index].opened += 1
+    peers[index].sent = 0
+    peers[index].sentBefore = 0
+    peers[index].openedAt = lane.now
+    peers[index].isSilent = false
+    return true
+  }
+
+  /// Ends the session with a peer. Returns false if the node is not a peer.
+  func markClosed(_ node: NodeID) -> Bool {
+    guard let index = peerIndex(node) else { return false }
+    peers[index].isOpen = false
+    peers[index].outbox.clear()
+    return true
+  }
+
+  func setSilent(_ node: NodeID, _ isSilent: Bool) {
+    guard let index = peerIndex(node) else { return }
+    peers[index].isSilent = isSilent
+  }
+
+  /// True when it was silent.
+  func setHeard(_ node: NodeID) -> Bool {
+    guard let index = peerIndex(node) else { return false }
+    peers[index].heardAt = lane.now
+    defer { peers[index].isSilent = false }
+    return peers[index].isSilent
+  }
+
+  func forgetWhatWasSaid() {
+    for index in peers.indices { peers[index].sentBefore = peers[index].sent }
+  }
+
+  // MARK: - The node directory
+
+  /// Rebuilds the node directory from the catalog. Returns true if it changed.
+  func updateDirectory() -> Bool { nodeDirectory.follow(lane.settings, lane.catalog) }
+
+  /// Makes the next turn rebuild the node directory, because a snapshot has replaced the catalog.
+  func forgetCatalog() { nodeDirectory.forgetCatalog() }
+
+  /// Moves a peer to the former peers.
+  func retire(_ node: NodeID) {
+    if let index = peerIndex(node) { formerPeers.append(peers.remove(at: index)) }
+  }
+
+  func meet(_ node: NodeID) {
+    let former = formerPeers.firstIndex { $0.node == node }
+    let peer = former.map { formerPeers.remove(at: $0) } ?? Peer(node: node)
+    peers.insert(peer, at: peers.firstIndex { $0.node > node } ?? peers.count)
+  }
+
+  func checkInvariants() {
+    precondition(zip(peers, peers.dropFirst()).allSatisfy { $0.node < $1.node }, "peers are sorted by node")
+    precondition(
+      !isPeer(lane.settings.me.node) && !formerPeers.contains { isPeer($0.node) }, "peers are other, current nodes")
+    precondition(peers.allSatisfy { $0.isOpen || $0.outbox.isEmpty }, "a closed link has an empty outbox")
+  }
+}

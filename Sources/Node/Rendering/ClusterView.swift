@@ -1,0 +1,224 @@
+import Placement
+import Primitives
+import Raft
+import Tables
+
+/// What one round heard, as the API says it.
+struct ClusterView {
+  let settings: NodeSettings
+  let directory: NodeDirectory
+  let generation: Generation
+  let configuration: Configuration
+  /// Shards with replicas on nodes that have left, or with too few.
+  let following: Int
+  let catalog: Catalog
+  private let replicaSet: ReplicaSet
+  private let placementAdvisor: PlacementAdvisor
+  /// In order of node.
+  let heard: [NodeStatus]
+
+  init(
+    lane: Lane, replicaSet: ReplicaSet, directory: NodeDirectory, placementAdvisor: PlacementAdvisor,
+    heard: [NodeStatus]
+  ) {
+    settings = lane.settings
+    self.directory = directory
+    generation = lane.generation
+    configuration = lane.system.raft.configuration
+    catalog = lane.catalog
+    self.replicaSet = replicaSet
+    self.placementAdvisor = placementAdvisor
+    following = catalog.servingShards.count { [catalog, configuration] record in
+      let wanted = min(Int(catalog.table(record.table)?.description.replicas ?? 0), configuration.voters.count)
+      guard let members = replicaSet.replica(record.id)?.members else { return false }
+      return members.voters.count < wanted || !members.members.allSatisfy(configuration.contains)
+    }
+    self.heard = heard.sorted { $0.node < $1.node }
+  }
+
+  /// The leader that a majority of the voters agree on.
+  private var leader: NodeID? {
+    for status in heard {
+      guard let replica = status.replicas.first, replica.role == "leader" else { continue }
+      let followers = heard.count { $0.replicas.first?.leader == status.node && voters.contains($0.node) }
+      if followers > voters.count / 2 { return status.node }
+    }
+    return nil
+  }
+
+  private var voters: [NodeID] { configuration.voters.map(\.node) }
+  private var healthy: Int { heard.filter { $0.state == "up" && voters.contains($0.node) }.count }
+  /// By the shard that is worst off.
+  private var toleratedFailures: Int {
+    let up = heard.filter { $0.state == "up" }.map(\.node)
+    let spare = replicaSet.replicas.map(\.members.voters).map { voters in
+      voters.count { up.contains($0.node) } - (voters.count / 2 + 1)
+    }
+    return leader == nil ? 0 : max(0, spare.min() ?? 0)
+  }
+
+  private var health: String {
+    if leader == nil { return "down" }
+    return healthy == voters.count && limits.isEmpty ? "ok" : "degraded"
+  }
+
+  private var limits: [String] {
+    var limits = heard.flatMap(\.limits)
+    for (node, address) in directory.addresses where !heard.contains(where: { $0.node == node }) {
+      limits.append("\(node) at \(address) does not answer\(repair(of: node))")
+    }
+    if leader == nil { limits.append("no leader is followed by a majority of the nodes") }
+    return limits + tablesWithoutLeader
+  }
+
+  /// What becomes of a silent node's replicas; nothing, where no other member could take one, or there is no majority to copy from.
+  private func repair(of silent: NodeID) -> String {
+    let up = heard.filter { $0.state == "up" && voters.contains($0.node) }.map(\.node)
+    let count = replicaSet.replicas.count { replica in
+      let holders = replica.members.voters.map(\.node)
+      return holders.contains(silent) && !up.allSatisfy(holders.contains)
+        && holders.count(where: up.contains) > holders.count / 2
+    }
+    guard count > 0, voters.contains(silent) else { return "" }
+    let seconds = settings.placement.deadAfter.wholeMilliseconds / 1000
+    return "; \(count) of its replicas are made anew on others when it has been silent for \(seconds) s (dead-after)"
+  }
+
+  /// Some of them by name.
+  private var tablesWithoutLeader: [String] {
+    let led = Set(heard.flatMap(\.replicas).filter { $0.role == "leader" }.map(\.shard))
+    let names = catalog.userTables.filter { table in
+      catalog.shards(of: table.id).contains { !$0.isPending && !led.contains($0.id) }
+    }.map(\.name)
+    if names.isEmpty { return [] }
+    let more = names.count > 3 ? " and \(names.count - 3) more" : ""
+    return ["nobody leads the table \(names.prefix(3).joined(separator: ", "))\(more)"]
+  }
+
+  func clusterJSON() -> [UInt8] {
+    var json = JSONObjectWriter()
+    json.add("name", settings.clusterName)
+    json.add("id", settings.clusterID)
+    json.add("version", settings.version)
+    json.add("generation", UInt64(generation.rawValue))
+    json.add("health", health)
+    json.add("failures_tolerated", UInt64(toleratedFailures))
+    json.add("limits", limits)
+    if let leader { json.add("leader", leader.description) }
+    return json.finish()
+  }
+
+  func nodesJSON() -> [UInt8] {
+    var json = JSONObjectWriter()
+    json.add("nodes", directory.addresses.map { nodeJSON($0.node, $0.address) })
+    let obstacle =
+      following == 0
+      ? nil : placementAdvisor.lackOfPlaces(among: placementAdvisor.nodeViews) { !configuration.contains($0) }
+    if let change = configuration.changeJSON(following: following, obstacle: obstacle) {
+      json.add("change", json: change)
+    } else {
+      json.add("change", nil)
+    }
+    return json.finish()
+  }
+
+  private func nodeJSON(_ node: NodeID, _ address: String) -> [UInt8] {
+    var json = JSONObjectWriter()
+    json.add("id", node.description)
+    json.add("address", "\(settings.scheme)://\(address)")
+    json.add("member", configuration.membership(of: node)?.rawValue)
+    guard let status = heard.first(where: { $0.node == node }) else {
+      json.add("version", nil)
+      json.add("state", "down")
+      json.add("replicas", [] as [[UInt8]])
+      return json.finish()
+    }
+    json.add("version", status.version)
+    json.add("state", status.state)
+    json.add("replicas", status.replicas.map(replicaJSON))
+    json.add("disk", json: diskJSON(status.disk))
+    json.add("scrub", json: scrubJSON(status.scrub))
+    json.add("memory", json: memoryJSON(status.memory))
+    return json.finish()
+  }
+
+  private func scrubJSON(_ scrub: ScrubStatus) -> [UInt8] {
+    var json = JSONObjectWriter()
+    json.add("state", scrub.state.text)
+    if scrub.state == .running { json.add("percent", scrub.percent) } else { json.add("percent", nil) }
+    json.add("passes", scrub.passes)
+    if let before = scrub.finishedBefore {
+      json.add("finished_seconds_ago", before.rawValue / 1_000_000_000)
+    } else {
+      json.add("finished_seconds_ago", nil)
+    }
+    json.add("damage_found", scrub.damage)
+    json.add("damage_rewritten", scrub.rewritten)
+    return json.finish()
+  }
+
+  private func diskJSON(_ disk: DiskStatus) -> [UInt8] {
+    var json = JSONObjectWriter()
+    json.add("data_bytes", disk.data)
+    json.add("garbage_bytes", disk.garbage)
+    json.add("free_bytes", disk.free)
+    json.add("log_bytes", disk.log)
+    if disk.limit == 0 { json.add("limit_bytes", nil) } else { json.add("limit_bytes", disk.limit) }
+    return json.finish()
+  }
+
+  private func memoryJSON(_ memory: MemoryStatus) -> [UInt8] {
+    var json = JSONObjectWriter()
+    json.add("resident_bytes", memory.resident)
+    json.add("budget_bytes", memory.budget)
+    return json.finish()
+  }
+
+  private func replicaJSON(_ replica: ReplicaStatus) -> [UInt8] {
+    var json = JSONObjectWriter()
+    json.add("shard", replica.shard.rawValue)
+    json.add("table", catalog.table(of: replica.shard)?.name)
+    json.add("role", replica.role)
+    json.add("term", replica.term.rawValue)
+    json.add("leader", replica.leader?.description)
+    json.add("commit_index", replica.commitIndex.rawValue)
+    json.add("applied_index", replica.appliedIndex.rawValue)
+    json.add("last_index", replica.lastIndex.rawValue)
+    json.add("held_by_all_index", replica.heldByAll.rawValue)
+    json.add("state_hash", replica.stateHash.map(hex))
+    json.add("rows", replica.rows)
+    if replica.role == RaftGroup.Role.leader.text, let report = replicaSet.replica(replica.shard)?.place.report {
+      json.add("bytes", report.bytes)
+      json.add("requests_per_second", report.load)
+      if report.hasHotKey { json.add("note", "one hot key, or keys that only grow: no split divides its load") }
+    }
+    json.add("log_bytes", replica.logBytes)
+    json.add("log_bytes_max", replica.logBytesMax)
+    return json.finish()
+  }
+
+  private func hex(_ value: UInt64) -> String {
+    let digits = String(value, radix: 16)
+    return String(repeating: "0", count: 16 - digits.count) + digits
+  }
+}
+
+extension ScrubStatus.State {
+  var text: String {
+    switch self {
+    case .off: "off"
+    case .waiting: "waiting"
+    case .running: "running"
+    }
+  }
+}
+
+extension RaftGroup.Role {
+  var text: String {
+    switch self {
+    case .follower: "follower"
+    case .preCandidate, .candidate: "candidate"
+    case .leader: "leader"
+    }
+  }
+}

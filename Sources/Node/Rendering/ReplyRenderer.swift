@@ -1,0 +1,211 @@
+import Primitives
+import Raft
+import Tables
+
+/// Turns the outcomes of commands, and listings of the catalog, into replies with a status code and a JSON body.
+///
+/// It has no state of its own and does not end requests.
+final class ReplyRenderer {
+  private let lane: Lane
+  private let replicaSet: ReplicaSet
+  private let peerSet: PeerSet
+
+  init(lane: Lane, replicaSet: ReplicaSet, peerSet: PeerSet) {
+    self.lane = lane
+    self.replicaSet = replicaSet
+    self.peerSet = peerSet
+  }
+
+  // MARK: - Shard listings
+
+  // `GET /v1/shards`: which node leads the rows of a table, for clients that send their requests there.
+
+  /// As this node knows them now, without asking anybody: of all tables, or of one, which need not exist.
+  func knownShardsJSON(table name: String?) -> [UInt8] {
+    guard let name else { return shardsJSON(of: lane.catalog.userTables) }
+    return shardsJSON(of: lane.catalog.table(named: name).map { [$0] } ?? [])
+  }
+
+  /// How long after a restart or a new shard a listing waits to learn the replicas of shards that other nodes hold.
+  private static let membersTimeout = Nanoseconds.seconds(3)
+
+  /// Lists the shards of one table, or of all. While their replicas are about to become known, the request is retried.
+  func listShards(of table: Table?) -> Reply {
+    let catalog = lane.catalog
+    let listed = table.map { [$0] } ?? catalog.userTables
+    if replicaSet.catalogSeen != catalog.generation || lane.now < replicaSet.replicaAddedAt + Self.membersTimeout {
+      let shards = listed.lazy.filter { !$0.id.isSystem }.flatMap { catalog.shards(of: $0.id) }
+      if shards.contains(where: { !$0.isPending && self.knownMembers(of: $0.id) == nil }) { return .staleRoute }
+    }
+    return Reply(status: 200, body: shardsJSON(of: listed))
+  }
+
+  /// Returns nil if this node holds no replica of the shard and has not heard from its leader since it started.
+  private func knownMembers(of shard: ShardID) -> Configuration? {
+    replicaSet.replica(shard).map(\.members).flatMap { $0.members.isEmpty ? nil : $0 }
+  }
+
+  private func shardsJSON(of tables: [Table]) -> [UInt8] {
+    var json = JSONObjectWriter()
+    // The catalog's last change: whoever has an older one may know less.
+    json.add("epoch", lane.system.presentVersion.rawValue)
+    json.add("shards", tables.flatMap(shardsJSON(in:)))
+    json.add(
+      "nodes",
+      peerSet.nodeDirectory.addresses.map { node, address in
+        var json = JSONObjectWriter()
+        json.add("id", node.description)
+        json.add("address", "\(lane.settings.scheme)://\(address)")
+        return json.finish()
+      })
+    return json.finish()
+  }
+
+  private func shardsJSON(in table: Table) -> [[UInt8]] {
+    guard !table.id.isSystem else { return [shardJSON(lane.system.shard, ShardSpan(), table)] }
+    return lane.catalog.shards(of: table.id).filter { !$0.isPending }.map { shardJSON($0.id, $0.span, table) }
+  }
+
+  private func shardJSON(_ shard: ShardID, _ span: ShardSpan, _ table: Table) -> [UInt8] {
+    var json = JSONObjectWriter()
+    json.add("id", shard.rawValue)
+    json.add("table", table.name)
+    json.add("start", ShardSpan.text(span.start))
+    json.add("end", ShardSpan.text(span.end))
+    json.add("leader", replicaSet.replica(shard)?.leaderName)
+    if let members = knownMembers(of: shard) {
+      json.add("replicas", members.members.map { replicaJSON($0, members) })
+    } else {
+      json.add("replicas", String?.none)
+    }
+    json.add("epoch", span.epoch)
+    return json.finish()
+  }
+
+  private func replicaJSON(_ member: Member, _ configuration: Configuration?) -> [UInt8] {
+    var json = JSONObjectWriter()
+    json.add("node", member.node.description)
+    json.add("role", configuration?.isVoter(member) == true ? "voter" : "learner")
+    return json.finish()
+  }
+
+  // MARK: - Outcomes of commands
+
+  func reply(_ outcome: Tables.Reply, to operation: Operation) -> Reply {
+    if case .once(_, let write) = operation { return reply(outcome, to: write) }
+    switch outcome {
+    case .replayed(let first):
+      lane.statistics.writesReplayed += 1
+      var reply = reply(first, to: operation)
+      reply.isReplayed = true
+      return reply
+    case .wrongShard: return .staleRoute
+    case .keyMismatch, .superseded, .tooManyKeys, .jobRefused, .joinRefused, .notStaged:
+      guard let refusal = outcome.refusal(table: operation.table) else { preconditionFailure("these are refusals") }
+      return Reply(problem(refusal, of: operation))
+    case .row(let row): return reply(row, to: operation)
+    case .batch(let rows):
+      var reply = Reply(status: 200)
+      Tables.Reply.appendResults(rows, to: &reply.body)
+      return reply
+    case .batchFailed(let position, let row): return reply(row, to: operation, position: position)
+    case .tableCreated(let description): return created(description)
+    case .tableDropped, .tableRemoved, .revoked, .nodeSet, .renewed, .released, .closed, .held:
+      return Reply(status: 204)
+    case .pinned(let pin): return pinned(pin)
+    case .pinNotFound: return Reply(.snapshotNotKept)
+    case .tooManyPins:
+      return Reply(Problem(.tooLarge, "\(TableLimits.pinsMax) snapshots are kept, the most there may be. Release one."))
+    case .tableExists:
+      return refused(.tableExists, "Choose another name, or drop the table first with DELETE.", operation)
+    case .tableLeaving:
+      return refused(.conflict, "A table of this name is being dropped: repeat the request in a moment.", operation)
+    case .tableNotFound: return refused(.tableNotFound, "The table was dropped meanwhile.", operation)
+    case .tooManyTables: return Reply(Problem(.tooLarge, "The limit of tables is reached. Drop one first."))
+    case .tooManyNodes:
+      return Reply(Problem(.tooLarge, "The limit of recorded nodes is reached. Use the number of a removed one."))
+    case .advanced, .expired, .reshaped, .cutWanted, .jobSet, .partStaged, .partApplied, .malformed:
+      return Reply(Problem(.internalError, "The command was not understood. Please report this with the request id."))
+    }
+  }
+
+  func created(_ description: TableDescription) -> Reply {
+    var reply = Reply(status: 201)
+    description.appendJSON(to: &reply.body)
+    reply.location = Array(URLText.tablePath(description.name).utf8)
+    return reply
+  }
+
+  private func refused(_ code: ErrorCode, _ detail: String, _ operation: Operation) -> Reply {
+    var problem = Problem(code, detail)
+    problem.table = operation.table ?? operation.createdTable
+    return Reply(problem)
+  }
+
+  func reply(_ row: RowOutcome, to operation: Operation, position: Int? = nil) -> Reply {
+    let kind = operation.kind ?? position.flatMap { place($0, in: operation)?.kind }
+    if let refusal = row.refusal(table: operation.table, operation: position, kind: kind) {
+      var problem = problem(refusal, of: operation)
+      if case .conditionFailed(let current) = row { problem.currentETag = current }
+      return Reply(problem)
+    }
+    var reply = Reply(status: UInt16(row.status), etag: row.etag)
+    if case .created = row, case .put(let path, _, _) = operation {
+      reply.location = URLText.rowTarget(table: path.table, pathKey: path.key)
+    }
+    return reply
+  }
+
+  /// What Tables refused, as the API says it; of a batch with the row that it is about.
+  func problem(_ refusal: Refusal, of operation: Operation) -> Problem {
+    if case .once(_, let write) = operation { return self.problem(refusal, of: write) }
+    var problem = Problem(refusal, of: operation)
+    guard let position = refusal.operation, let place = place(position, in: operation) else { return problem }
+    problem.table = place.table
+    if refusal.code == .crossShard, refusal.table == nil, let key = place.key {
+      let other = replicaSet.shard(of: .get(RowPath(table: place.table, key: key), columns: nil))
+      if other != replicaSet.shard(of: operation) {
+        problem.detail += " They are \(replicaSet.shard(of: operation).rawValue) and \(other.rawValue)."
+      }
+    }
+    problem.key = place.key.map { String(decoding: $0, as: UTF8.self) }
+    return problem
+  }
+
+  private func place(_ position: Int, in operation: Operation) -> BatchPlace? {
+    guard case .batch(let body) = operation else { return nil }
+    return body.withBytes { lane.catalog.place(position, inBatch: $0) }
+  }
+
+  private func pinned(_ pin: SnapshotPin) -> Reply {
+    var reply = Reply(status: 201, body: json(pin, at: pin.since))
+    reply.location = Array("/v1/snapshots/\(pin.version.rawValue)".utf8)
+    return reply
+  }
+
+  /// All of them, oldest first, and what is kept of older versions for them and by `history-retention`.
+  func keptSnapshots() -> Reply {
+    let clock = lane.system.machine.totals.history.clock
+    var json = JSONObjectWriter()
+    json.add("snapshots", lane.catalog.pins.map { self.json($0, at: clock) })
+    json.add("kept_versions", replicaSet.replicas.reduce(0) { $0 + $1.machine.totals.history.records })
+    json.add("kept_bytes", replicaSet.replicas.reduce(0) { $0 + $1.machine.totals.history.bytes })
+    return Reply(status: 200, body: json.finish())
+  }
+
+  private func json(_ pin: SnapshotPin, at clock: UInt64) -> [UInt8] {
+    var json = JSONObjectWriter()
+    json.add("snapshot", "\(pin.version.rawValue)")
+    json.add("owner", pin.owner)
+    json.add("age_seconds", (clock - pin.since) / 1000)
+    json.add("expires_in_seconds", (max(pin.until, clock) - clock + 999) / 1000)
+    return json.finish()
+  }
+
+  func created(_ id: TableID) -> Reply {
+    guard let table = lane.catalog.table(id) else {
+      return Reply(.outcomeUnknown("The table was created, and dropped meanwhile."))
+    }
+    return created(table.description)
+  }
+}

@@ -1,0 +1,509 @@
+import Primitives
+import Raft
+import Tables
+
+// Requests: taken, routed, finished. A request is in the table exactly while somebody waits for it.
+
+/// Holds every request that waits, sends it to its shard's leader, and delivers its reply.
+///
+/// Invariants:
+/// - A request is in the table exactly until it gets its one reply.
+/// - Every request in the table has an entry in the deadline wheel.
+/// - An empty table accounts for no bytes.
+final class RequestRouter {
+  private let lane: Lane
+  private let replicaSet: ReplicaSet
+  private let peerSet: PeerSet
+  private let renderer: ReplyRenderer
+
+  private(set) var requests: RequestTable
+  private(set) var wheel: DeadlineWheel
+  private(set) var routing = Routing()
+  /// Of the answers of this turn.
+  private(set) var answerBytes = 0
+  /// Questions go to this node, which passes them on; the direct way is tried again at that time.
+  private var detour: NodeID?
+  private var directAt = Instant.zero
+  /// How many were tried: each peer has its turn.
+  private var detours = 0
+
+  init(lane: Lane, replicaSet: ReplicaSet, peerSet: PeerSet, renderer: ReplyRenderer) {
+    self.lane = lane
+    self.replicaSet = replicaSet
+    self.peerSet = peerSet
+    self.renderer = renderer
+    // A node that got an empty directory counts its boots from 1 again, and may still be answered what it asked before.
+    requests = RequestTable(
+      countMax: lane.settings.limits.requestsMax, bytesMax: lane.settings.limits.requestBytesMax,
+      boot: lane.boot ^ lane.settings.me.incarnation.rawValue & 0xFFFF)
+    wheel = DeadlineWheel(now: lane.now)
+  }
+
+  // MARK: - The state of a waiting request
+
+  func setStage(_ stage: RequestStage, of handle: RequestHandle) { requests.setStage(stage, of: handle) }
+  func setPrepared(_ handle: RequestHandle) { requests.setPrepared(handle) }
+  func setPartial(_ partial: PartialRead, of handle: RequestHandle) { requests.setPartial(partial, of: handle) }
+  func takePartial(of handle: RequestHandle) -> PartialRead? { requests.takePartial(of: handle) }
+
+  /// Restores the budget for reply bytes for the next turn.
+  func resetAnswerBytes() { answerBytes = 0 }
+
+  /// Ends every request, because the node has failed.
+  func finishAllAfterFault(_ text: String) {
+    for handle in requests.handles(where: { _ in true }) { finishAfterFault(handle, text) }
+  }
+
+  private func finishAfterFault(_ handle: RequestHandle, _ text: String) {
+    guard let request = requests[handle] else { return }
+    let executed = request.stage.mayHaveExecuted(write: request.operation.isWrite)
+    finish(handle, Reply(executed ? .outcomeUnknown("The node failed: \(text).") : .failed(text)))
+  }
+
+  // MARK: - Routing
+
+  func accept(_ request: Request) {
+    lane.statistics.requests += 1
+    let deadline = min(request.deadline, lane.now + lane.settings.limits.deadlineMax)
+    admit(
+      PendingRequest(
+        origin: .client(request.id), deadline: deadline, shard: replicaSet.shard(of: request.operation),
+        operation: request.operation, stage: .waitingForLeader, isDirect: request.isDirect,
+        responseBytesMax: request.responseBytesMax))
+  }
+
+  /// Serves a request at once where that is possible, otherwise keeps it.
+  func admit(_ request: PendingRequest) {
+    if let problem = refusal(of: request) { return answer(request.origin, Reply(problem)) }
+    if let replica = replicaSet.replica(request.shard), lane.hooks.serveAtOnce(replica, request) { return }
+    guard let handle = enqueue(request) else { return }
+    if request.operation.isAboutNodes { return lane.hooks.dispatch(lane.system, handle, request) }
+    route(handle)
+  }
+
+  /// Adds a request to the table and starts its deadline. If the table is full, rejects the request and returns nil.
+  func enqueue(_ request: PendingRequest) -> RequestHandle? {
+    guard let handle = requests.insert(request) else {
+      lane.statistics.overloaded += 1
+      answer(request.origin, Reply(.overloaded))
+      return nil
+    }
+    wheel.add(handle, deadline: request.deadline)
+    return handle
+  }
+
+  /// The table's name may be another one's by now, of which this node has not heard, or nobody's before this shard is gone. Until then the
+  /// request waits.
+  func isBeingDropped(_ replica: Replica, _ request: PendingRequest) -> Bool {
+    guard replica !== lane.system else {
+      let catalog = lane.catalog
+      guard !catalog.leaving.isEmpty, let name = request.operation.table else { return false }
+      return catalog.table(named: name) == nil && catalog.isNameLeaving(Array(name.utf8))
+    }
+    return replica.machine.isClosed && request.operation.table != nil
+  }
+
+  /// Not about a table that this node has heard of since somebody sent it to the system's shard.
+  func isHere(_ request: PendingRequest) -> Bool {
+    request.shard != lane.system.shard || replicaSet.shard(of: request.operation) == lane.system.shard
+  }
+
+  private func refusal(of request: PendingRequest) -> Problem? {
+    var leader: String? { (replicaSet.replica(request.shard) ?? lane.system).leaderName }
+    if let fault = lane.fault, !request.operation.isAboutNodes { return .failed(fault.text) }
+    if lane.isClosing, !request.operation.isAboutNodes { return .draining(leader: leader) }
+    if request.deadline <= lane.now { return .deadlinePassed(executed: false) }
+    if lane.system.isNobody, !request.operation.isAboutNodes, !servesOn(request) { return .removed }
+    if lane.isDraining, case .client = request.origin, !request.operation.isAboutNodes {
+      return .draining(leader: leader)
+    }
+    return nil
+  }
+
+  /// A node that has left the system's shard may lead tables until others have them.
+  private func servesOn(_ request: PendingRequest) -> Bool {
+    request.origin == .timestamps || replicaSet.replica(request.shard)?.isLeader == true
+  }
+
+  /// Sends a request on its way: runs it here, forwards it, or lets it wait for a leader. Nothing of it was executed.
+  func route(_ handle: RequestHandle) {
+    guard var request = requests[handle] else { return }
+    if request.shard == lane.system.shard || replicaSet.replica(request.shard) == nil {
+      // Its table may have become known since, or be gone.
+      let shard = replicaSet.shard(of: request.operation)
+      if shard != request.shard {
+        requests.move(handle, to: shard)
+        (request.shard, request.isPassedOn) = (shard, true)
+      }
+    }
+    // The table's replica is about to be made.
+    guard let replica = replicaSet.replica(request.shard) else {
+      return requests.setStage(.waitingForLeader, of: handle)
+    }
+    if isBeingDropped(replica, request) { return requests.setStage(.waitingForLeader, of: handle) }
+    if scatter(handle, request) { return }
+    if case .follower = request.operation { return lane.hooks.dispatch(replica, handle, request) }
+    if replica.isLeader {
+      let isAboutLeader = if case .transferLeadership = request.operation { true } else { false }
+      if replica.isVacant, replicaSet.isForfeit(replica) {
+        return finish(
+          handle,
+          request.operation == .steer(replica.shard, .close) ? Reply(status: 204) : Reply(.forfeit(replica.shard)))
+      }
+      // Somebody who has the state is about to lead.
+      if replica.hasLostState, !isAboutLeader { return requests.setStage(.waitingForLeader, of: handle) }
+      return lane.hooks.dispatch(replica, handle, request)
+    }
+    if case .peer(_, let id) = request.origin, !request.isPassedOn {
+      _ = requests.remove(handle)
+      return send(.forwardReply(id: id, .notLeader(replica.leader)), to: request.origin)
+    }
+    if lane.system.isNobody, request.origin != .timestamps { return finish(handle, Reply(.removed)) }
+    let relay = if case .timestamps = request.origin { wayToOracle } else { NodeID?.none }
+    guard let leader = relay ?? replica.leader, leader != lane.settings.me.node, peerSet.isLinkOpen(leader) else {
+      return requests.setStage(.waitingForLeader, of: handle)
+    }
+    if request.isDirect { return redirect(handle, request.operation, to: leader) }
+    forward(handle, request, to: leader)
+  }
+
+  private func forward(_ handle: RequestHandle, _ request: PendingRequest, to leader: NodeID) {
+    let bytes = request.operation.byteCount
+    if bytes > lane.settings.limits.smallForwardBytes, !request.origin.isOfNode,
+      !routing.window(to: leader, bytesMax: lane.settings.limits.forwardWindowBytes).acquire(
+        handle, bytes: bytes, requests)
+    {
+      return requests.setStage(.waitingToForward, of: handle)
+    }
+    requests.setStage(.forwarded(leader), of: handle)
+    lane.statistics.forwarded += 1
+    peerSet.send(
+      .forward(
+        request.shard, id: handle.rawValue, remaining: request.deadline - lane.now,
+        responseBytesMax: UInt32(clamping: request.responseBytesMax), request.operation), to: leader)
+  }
+
+  /// Routes the large requests for which a forward window has credit again. Called at the end of a turn.
+  func resumeForwards() {
+    for window in routing.forwardWindows {
+      while let handle = window.next(requests) { route(handle) }
+    }
+  }
+
+  /// Tries again what waits for the shard's leader, or for any. Called when one is known or its link opens.
+  func routeWaiting(_ replica: Replica? = nil) {
+    guard requests.count > 0 else { return }
+    let handles = requests.handles {
+      $0.stage == .waitingForLeader && (replica == nil || $0.shard == replica?.shard)
+    }
+    for handle in handles { route(handle) }
+  }
+
+  // MARK: - Ends
+
+  /// Answers and forgets a request; nothing happens when it was answered already.
+  func finish(_ handle: RequestHandle, _ reply: Reply) {
+    if reply.isStaleRoute, awaitRoute(handle) { return }
+    guard let request = requests.remove(handle) else { return }
+    if request.isResent { return answer(request.origin, reply.afterResending) }
+    answer(request.origin, reply)
+  }
+
+  func answer(_ origin: Origin, _ reply: Reply) {
+    lane.statistics.replies += 1
+    answerBytes += reply.body.count
+    switch origin {
+    case .client(let id): lane.effects.replies.append((id, reply))
+    case .peer(_, let id): send(.forwardReply(id: id, .answered(reply.fitting)), to: origin)
+    case .part(let handle, let number): gathered(handle, number, reply)
+    case .freshness, .timestamps, .closing, .job, .whole: lane.hooks.internalReply(origin, reply)
+    }
+  }
+
+  private func send(_ message: PeerMessage, to origin: Origin) {
+    guard case .peer(let node, _) = origin else { preconditionFailure("only peers get peer messages") }
+    peerSet.send(message, to: node)
+  }
+
+  /// Ends the requests whose deadline has passed. `isStaging` says whether a request has proposed only staged parts.
+  func expireRequests(isStaging: (RequestHandle, Replica?) -> Bool) {
+    for handle in wheel.expire(at: lane.now) {
+      guard let request = requests[handle] else { continue }
+      guard request.deadline <= lane.now else {
+        wheel.add(handle, deadline: request.deadline)
+        continue
+      }
+      // It is there, though nobody leads it yet.
+      if case .waitingForTable(let table) = request.stage {
+        finish(handle, renderer.created(table))
+        continue
+      }
+      lane.statistics.deadlinesMissed += 1
+      // What this turn has taken in is proposed at its end all the same.
+      let executed = request.stage == .batched || request.stage.mayHaveExecuted(write: request.operation.isWrite)
+      finish(
+        handle, Reply(expired(request, executed: executed && !isStaging(handle, replicaSet.replica(request.shard)))))
+    }
+  }
+
+  private func expired(_ request: PendingRequest, executed: Bool) -> Problem {
+    if request.stage == .waitingForLeader { return .noQuorum }
+    return .deadlinePassed(executed: executed)
+  }
+
+  func receivedForwardReply(id: UInt64, _ outcome: ForwardOutcome, from node: NodeID) {
+    let handle = RequestHandle(id)
+    guard let request = requests[handle], case .forwarded(let target) = request.stage else { return }
+    switch outcome {
+    case .answered(let reply):
+      // A read that was sent on may still be answered by whom it was sent to first.
+      if target == node || !request.operation.isWrite { finish(handle, reply) }
+    case .notLeader:
+      guard target == node else { return }
+      requests.setStage(.waitingForLeader, of: handle)
+      if case .timestamps = request.origin, detour == node { detour = nil }
+      // Asked again when this node learns of a leader; at once if it knows of another one already.
+      if let leader = replicaSet.replica(request.shard)?.leader, leader != node { route(handle) }
+    }
+  }
+
+  /// A write that was sent and not answered is sent again only with an idempotency key; a read is.
+  func abandonForwards(to node: NodeID) {
+    for handle in requests.handles(where: { $0.stage == .forwarded(node) }) {
+      guard let request = requests[handle], !maybeResend(handle, request) else { continue }
+      if request.operation.isWrite {
+        finish(handle, Reply(.outcomeUnknown("The connection to \(node) broke after the request was sent to it.")))
+      } else {
+        requests.setStage(.waitingForLeader, of: handle)
+        route(handle)
+      }
+    }
+  }
+
+  /// The shard has another leader: reads follow it, writes get a short time for the old one's answer. If nothing was heard of that one
+  /// for as long as it takes to replace a leader, they do not wait for it: it is cut off, or stands still.
+  func leaderChanged(_ replica: Replica, to leader: NodeID) {
+    if replica === lane.system { detour = nil }
+    guard requests.count > 0 else { return }
+    routeWaiting(replica)
+    let handles = requests.handles { request in
+      if request.shard == replica.shard, case .forwarded(let node) = request.stage { return node != leader }
+      return false
+    }
+    for handle in handles {
+      guard let request = requests[handle], case .forwarded(let old) = request.stage, !maybeResend(handle, request)
+      else { continue }
+      guard request.operation.isWrite else {
+        route(handle)
+        continue
+      }
+      guard peerSet.isHeard(old) else {
+        let why = "\(old) fell silent after the request was sent to it, and \(leader) leads now."
+        finish(handle, Reply(.outcomeUnknown(why)))
+        continue
+      }
+      let limit = lane.now + lane.settings.limits.forwardGrace
+      requests.shorten(handle, to: limit)
+      wheel.add(handle, deadline: limit)
+    }
+  }
+
+  // MARK: - Stale routes
+
+  private static let routeInterval = Nanoseconds.milliseconds(50)
+
+  func awaitRoutes() { routing.dueAt = lane.now }
+
+  /// At the end of a turn.
+  func routeAgain() {
+    routing.dueAt = .never
+    guard requests.count > 0 else { return }
+    for handle in requests.handles(where: { $0.stage == .waitingForRoute || $0.stage == .waitingForLeader }) {
+      guard let request = requests[handle], request.stage == .waitingForRoute || request.stage == .waitingForLeader
+      else { continue }
+      if request.stage == .waitingForRoute { requests.move(handle, to: replicaSet.shard(of: request.operation)) }
+      route(handle)
+    }
+  }
+
+  /// Its shard does not have its rows. False: that is for the node to hear from which it came.
+  private func awaitRoute(_ handle: RequestHandle) -> Bool {
+    guard let request = requests[handle] else { return true }
+    if case .peer = request.origin { return false }
+    lane.statistics.staleRoutes += 1
+    requests.setStage(.waitingForRoute, of: handle)
+    routing.dueAt = min(
+      routing.dueAt, replicaSet.shard(of: request.operation) == request.shard ? lane.now + Self.routeInterval : lane.now
+    )
+    return true
+  }
+
+  // MARK: Reads in parts
+
+  /// True when it is a lookup in several shards, which is under way now.
+  private func scatter(_ handle: RequestHandle, _ request: PendingRequest) -> Bool {
+    guard let body = request.operation.lookupBody else { return false }
+    if case .peer = request.origin { return false }
+    let catalog = lane.catalog
+    guard let table = catalog.table(of: request.operation), catalog.isSplit(table.id),
+      let lookup = body.withBytes({ ScatteredLookup($0, of: table, catalog) })
+    else { return false }
+    gather(handle, request, lookup) { request.operation.withLookup(lookup.body($0)) }
+    return true
+  }
+
+  func gather(
+    _ handle: RequestHandle, _ request: PendingRequest, _ lookup: ScatteredLookup?, _ operation: (Int) -> Operation
+  ) {
+    routing.gatherings[handle] = Gathering(lookup, at: lane.now)
+    requests.setStage(.gathering(lookup?.count ?? 1), of: handle)
+    // The parts share the response limit, unless it already allows the largest possible response.
+    let bytesMax = request.responseBytesMax
+    let partBytesMax = bytesMax < TableLimits.pageBytesMax ? bytesMax / (lookup?.count ?? 1) : bytesMax
+    for number in 0..<(lookup?.count ?? 1) where requests[handle] != nil {
+      let part = operation(number)
+      admit(
+        PendingRequest(
+          origin: .part(of: handle, number), deadline: request.deadline, shard: replicaSet.shard(of: part),
+          operation: part,
+          stage: .waitingForLeader, responseBytesMax: partBytesMax))
+    }
+  }
+
+  /// Each part ends by the deadline of the whole, so nothing of a gathering stays behind.
+  private func gathered(_ handle: RequestHandle, _ number: Int, _ part: Reply) {
+    guard let gathering = routing.gatherings.removeValue(forKey: handle), let request = requests[handle],
+      case .gathering(let left) = request.stage
+    else { return }
+    if gathering.lookup != nil, part.responseBytesNeeded != nil {
+      return finish(handle, .lookupTooLarge(for: request.responseBytesMax))
+    }
+    var reply = part
+    if let age = part.staleness {
+      gathering.moment = min(gathering.moment, Instant(nanoseconds: lane.now.nanoseconds - age.rawValue))
+    }
+    if case .follower = request.operation, part.problem?.retry ?? .never == .never {
+      reply.staleness = lane.now - gathering.moment
+    }
+    guard let lookup = gathering.lookup, part.problem == nil else { return finish(handle, reply) }
+    gathering.bodies[number] = part.body
+    gathering.bytes += part.body.count
+    if gathering.bytes > TableLimits.pageBytesMax, let refusal = ReadOutcome.tooLarge.refusal(table: nil) {
+      return finish(handle, Reply(Problem(refusal, of: request.operation)))
+    }
+    guard left == 1 else {
+      routing.gatherings[handle] = gathering
+      return requests.setStage(.gathering(left - 1), of: handle)
+    }
+    guard let body = lookup.gathered(gathering.bodies) else {
+      return finish(handle, Reply(Problem(.internalError, "A shard's rows could not be read.")))
+    }
+    // Each shard has shown a moment of its own, unless one was asked for.
+    reply.snapshot = if case .snapshot(let moment, _) = request.operation { moment } else { nil }
+    reply.body = body
+    finish(handle, reply)
+  }
+
+  // MARK: - Changes of leader and detours to the oracle
+
+  /// Routes the requests again that waited at a replica which no longer leads.
+  func rerouteStuck(at replica: Replica) {
+    guard requests.count > 0 else { return }
+    let stuck = requests.handles { request in
+      guard request.shard == replica.shard else { return false }
+      return switch request.stage {
+      case .waitingForRead, .waitingForApply, .waitingForPage, .waitingForTimestamp, .waitingForParts, .transferring:
+        true
+      default: false
+      }
+    }
+    for handle in stuck {
+      // Whoever leads next has to see anew to what was prepared here.
+      requests.setPrepared(handle, false)
+      route(handle)
+    }
+  }
+
+  /// The answer to a forwarded request may never come. False when it has no idempotency key.
+  func maybeResend(_ handle: RequestHandle, _ request: PendingRequest) -> Bool {
+    guard case .once = request.operation else { return false }
+    requests.setResent(handle)
+    requests.setStage(.waitingForLeader, of: handle)
+    route(handle)
+    return true
+  }
+
+  /// Sends timestamp requests directly to the oracle again once a detour has lasted long enough.
+  func expireDetour() { if lane.now >= directAt, lane.system.leader != nil { detour = nil } }
+
+  /// Sends the pending timestamp request again through the next peer.
+  func tryNextDetour() {
+    let ways = peerSet.peers.map(\.node).filter { peerSet.isHeard($0) && $0 != detour ?? lane.system.leader }
+    detours += 1
+    detour = ways.isEmpty ? nil : ways[detours % ways.count]
+    directAt = lane.now + .seconds(10)
+    for handle in requests.handles(where: { if case .timestamps = $0.origin { true } else { false } }) { route(handle) }
+  }
+
+  /// Nil: straight to its leader. Of that a node hears nothing that has left the system's shard.
+  private var wayToOracle: NodeID? {
+    guard detour == nil, lane.system.isNobody else { return detour }
+    return lane.system.raft.successors.map(\.node).first(where: peerSet.isHeard)
+  }
+
+  /// Whether another node's request is passed on to the oracle. Never in a circle: a leader that is none any more knows of a later one.
+  func relays(_ operation: Operation, of node: NodeID) -> Bool {
+    guard case .takeTimestamps = operation, let leader = lane.system.leader else { return false }
+    return leader != node
+  }
+
+  /// Ends every request that needs a shard, because the node is closing.
+  func finishAllAtClose() {
+    for handle in requests.handles(where: { !$0.operation.isAboutNodes }) { finishAtClose(handle) }
+  }
+
+  private func finishAtClose(_ handle: RequestHandle) {
+    guard let request = requests[handle] else { return }
+    let executed = request.stage.mayHaveExecuted(write: request.operation.isWrite)
+    finish(
+      handle,
+      Reply(
+        executed
+          ? .outcomeUnknown("The node stopped.") : .draining(leader: replicaSet.replica(request.shard)?.leaderName)))
+  }
+
+  /// Somebody leads the table: whoever created it can write to it.
+  func tableLed(_ replica: Replica) {
+    guard requests.count > 0, replica !== lane.system else { return }
+    let table = TableID(of: replica.shard)
+    for handle in requests.handles(where: { $0.stage == .waitingForTable(table) }) {
+      finish(handle, renderer.created(table))
+    }
+  }
+
+  func liveLeader(of shard: ShardID) -> NodeID? {
+    replicaSet.replica(shard)?.leader.flatMap { $0 == lane.settings.me.node || peerSet.isHeard($0) ? $0 : nil }
+  }
+
+  /// Without the system's shard no request finds a leader here any more, whatever its table.
+  func nobodyIsKnown(_ replica: Replica) {
+    routeWaiting(replica === lane.system ? nil : replica)
+  }
+
+  /// A client that routes itself has asked the wrong node.
+  private func redirect(_ handle: RequestHandle, _ operation: Operation, to leader: NodeID) {
+    lane.statistics.redirected += 1
+    var problem = Problem(
+      .wrongNode, "Nothing was executed. Ask \(leader), or leave `fs-route` out to have it sent there.")
+    (problem.leader, problem.table, problem.epoch) = (
+      leader.description, operation.table, lane.system.presentVersion.rawValue
+    )
+    finish(handle, Reply(problem))
+  }
+
+  func checkInvariants() {
+    precondition(requests.count <= wheel.count, "every waiting request has a deadline")
+    precondition(
+      requests.count > 0 || requests.bytes == 0 && requests.partialBytes == 0, "an empty table holds no bytes")
+  }
+}
