@@ -51,7 +51,7 @@ import Testing
   @Test func aNodeThatAnswersWritesDoesMoreThanCatchUp() throws {
     let (world, leader, _) = try leaveBehind()
     world.pass(.seconds(1))
-    leader.node.noteStepOfCatchingUp()
+    leader.node.applier.noteStepOfCatchingUp()
     #expect(leader.node.onlyCatchesUp)
     world.request(leader, put(0))
     #expect(!leader.node.onlyCatchesUp)
@@ -79,7 +79,7 @@ import Testing
 
   @Test func norDoesAHandOverToIt() throws {
     let (world, leader, away) = try leaveBehind()
-    leader.node.stepRaft(leader.node.rows, .transferRequested(away.node.settings.me))
+    leader.node.raftDriver.stepRaft(leader.node.rows, .transferRequested(away.node.settings.me))
     world.pass(.milliseconds(250))
     #expect(away.node.rows.isLeader)
   }
@@ -114,7 +114,7 @@ import Testing
     }
     world.pass(.seconds(4))
     try world.restart(try #require(world.machines.firstIndex { $0 === back }))
-    for _ in 0..<100 where !back.node.isReplayPaced(back.node.rows) { world.pass(.milliseconds(5)) }
+    for _ in 0..<100 where !back.node.applier.isReplayPaced(back.node.rows) { world.pass(.milliseconds(5)) }
     return (world, leader, back)
   }
 
@@ -130,8 +130,8 @@ import Testing
 
   @Test func andAtFullSpeedOnceItHasTheLeaders() throws {
     let (world, leader, back) = try restartBehind()
-    #expect(back.node.isReplayPaced(back.node.rows))
-    leader.node.stepRaft(leader.node.rows, .transferRequested(back.node.settings.me))
+    #expect(back.node.applier.isReplayPaced(back.node.rows))
+    leader.node.raftDriver.stepRaft(leader.node.rows, .transferRequested(back.node.settings.me))
     world.settle()
     #expect(
       back.node.rows.appliedIndex < back.node.rows.apply.recoveredIndex && back.node.applier.applyDeadline == world.now)

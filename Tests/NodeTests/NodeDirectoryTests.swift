@@ -75,7 +75,7 @@ import Testing
     #expect(others.filter { $0.node.rows.isLeader }.count == 1, "the others lead themselves")
     for machine in others {
       #expect(machine.node.nodeDirectory.addresses.map(\.node).contains(gone) == false)
-      #expect(!machine.node.isLinkOpen(gone) && !machine.node.nodeDirectory.isThisRemoved)
+      #expect(!machine.node.peerSet.isLinkOpen(gone) && !machine.node.nodeDirectory.isThisRemoved)
     }
     #expect(removed.node.nodeDirectory.isThisRemoved == isLeader)
     let next = try #require(others.first { $0.node.rows.isLeader })
@@ -94,10 +94,10 @@ import Testing
     world.pass(.seconds(1))
     let applied = other.node.rows.appliedIndex
     // No request brings it back; an older catalog can, after a lost majority.
-    try leader.node.commands.setNode(record(number, "elsewhere:1"))
-    leader.node.batchOwn(leader.node.lane.system)
+    try leader.node.lane.commands.setNode(record(number, "elsewhere:1"))
+    leader.node.proposer.batchOwn(leader.node.lane.system)
     world.pass(.milliseconds(200))
-    #expect(!leader.node.isLinkOpen(other.identity.node), "until the driver says so")
+    #expect(!leader.node.peerSet.isLinkOpen(other.identity.node), "until the driver says so")
     for (machine, peer) in [(leader, other), (other, leader)] {
       world.tell(machine, .linkClosed(peer.identity.node))
       world.tell(machine, .linkOpened(peer.identity.node))
@@ -111,10 +111,10 @@ import Testing
     let world = try Harness(1)
     let leader = try world.elect()
     world.tell(leader, .linkOpened(NodeID(9)))
-    #expect(!leader.node.isLinkOpen(NodeID(9)))
+    #expect(!leader.node.peerSet.isLinkOpen(NodeID(9)))
     try set(record(9, "h9:1"), world, by: leader)
     world.tell(leader, .linkOpened(NodeID(9)))
-    #expect(leader.node.isLinkOpen(NodeID(9)))
+    #expect(leader.node.peerSet.isLinkOpen(NodeID(9)))
     #expect(leader.node.peerSet.peers.map(\.node) == [NodeID(9)])
   }
 

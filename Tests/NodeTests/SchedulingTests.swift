@@ -45,7 +45,9 @@ import Testing
   @Test func aNodeThatComesAndGoesIsSuspectForAWhile() throws {
     let four = try Four { $0.placement.suspectFor = .seconds(5) }
     func state() -> String? {
-      four.machine(four.holders[0]).node.nodeViews.first { $0.member.node == four.spare }.map { "\($0.state)" }
+      four.machine(four.holders[0]).node.placementAdvisor.nodeViews.first { $0.member.node == four.spare }.map {
+        "\($0.state)"
+      }
     }
     for expected in ["up", "suspect"] {
       four.silence(four.spare)
@@ -63,8 +65,8 @@ import Testing
     func isBalanced() throws -> Bool { try four.text(.listJobs(.running)).contains(#""balanced":true"#) }
     #expect(try isBalanced())
     let leader = four.machine(four.holders[0]).node
-    leader.reported(NodeReport(labels: NodeLabels(), isStrained: true, disk: nil, shards: []), by: four.spare)
-    #expect(!leader.isBalanced(leader.nodeViews), "as before a node's first report")
+    leader.reporter.reported(NodeReport(labels: NodeLabels(), isStrained: true, disk: nil, shards: []), by: four.spare)
+    #expect(!leader.placementAdvisor.isBalanced(leader.placementAdvisor.nodeViews), "as before a node's first report")
     four.world.harness.pass(.seconds(1))
     four.world.harness.isolated = [four.spare.rawValue]
     try four.ask(.job(.move(Harness.rows, from: four.holders[2], to: four.spare)))
@@ -112,7 +114,7 @@ import Testing
     #expect(try four.remove(leaving) == nil)
     #expect(try four.ask(World.batch(0..<30, bytes: 1000)).status == 200)
     four.world.harness.pass(.seconds(6))
-    #expect(leader.isLeader && leader.nodeViews.count == 4)
+    #expect(leader.isLeader && leader.placementAdvisor.nodeViews.count == 4)
     four.world.harness.tampers = nil
     four.world.harness.pass(.seconds(10))
     let splits = four.world.catalog.jobs.filter { $0.kind == .split }
@@ -129,7 +131,7 @@ import Testing
     #expect(try four.remove(four.holders[2]) == nil)
     harness.pass(.seconds(2))
     try four.ask(.transferLeadership(Node.systemShard, to: four.holders[1]))
-    if isDamaged { leaving.node.loseState(of: leaving.node.lane.system, "a test says so") }
+    if isDamaged { leaving.node.repair.loseState(of: leaving.node.lane.system, "a test says so") }
     let record = NodeRecord(node: NodeID(5), incarnation: Incarnation(85), address: "n5")
     #expect(try four.ask(.setNode(record)).problem == nil)
     harness.pass(.seconds(2))
@@ -161,7 +163,7 @@ import Testing
         lastIndex: raft.lastIndex, lastTerm: raft.term, transfer: true, configurationIndex: raft.configurationIndex)
       let vote = RaftMessage(
         shard: spare.shard, from: raft.configuration.voters[0], to: raft.me, term: later, body: .vote(request))
-      four.machine(four.spare).node.stepRaft(spare, .received(vote))
+      four.machine(four.spare).node.raftDriver.stepRaft(spare, .received(vote))
       harness.tampers = { _, payload in try Harness.dropping(from: payload) { $0.term == later } }
     }
     let job = try #require(four.world.catalog.jobs.last).id

@@ -179,7 +179,7 @@ import Testing
     for shard in [Node.systemShard, Harness.rows] { try world.ask(.transferLeadership(shard, to: NodeID(1))) }
     for key in 0..<100 where short.shortage == nil { try world.ask(World.batch([key], bytes: 100_000)) }
     harness.pass(.seconds(1))
-    try #require(short.roomLevel == .scarce)
+    try #require(short.spaceBudget.roomLevel == .scarce)
     harness.machines[1].holdsPages = true
     harness.tampers = { to, payload in
       try Harness.dropping(from: payload) { to == NodeID(3) && $0.shard == Harness.rows }
@@ -189,7 +189,7 @@ import Testing
     #expect(world.catalog.jobs.last?.state == .saving)
     harness.tampers = nil
     harness.pass(.seconds(3))
-    #expect(world.catalog.jobs.last?.state == .done && short.roomLevel == .scarce)
+    #expect(world.catalog.jobs.last?.state == .done && short.spaceBudget.roomLevel == .scarce)
   }
 
   @Test func theOnlyReplicaMovesAwayAndBackThroughCrashes() throws {

@@ -65,11 +65,11 @@ import Testing
     world.request(try world.elect(), Self.createWide)
     let leader = try world.elect()
     let followers = world.machines.filter { $0 !== leader }
-    for machine in followers { machine.node.stepRaft(machine.node.rows, .roomChanged(.scarce)) }
+    for machine in followers { machine.node.raftDriver.stepRaft(machine.node.rows, .roomChanged(.scarce)) }
     world.pass(.seconds(3))
     #expect(world.reply(world.request(leader, Self.wide(1)))?.problem?.code == .diskFull)
     #expect(leader.node.rows.raft.isQuiescent)
-    for machine in followers { machine.node.stepRaft(machine.node.rows, .roomChanged(.ample)) }
+    for machine in followers { machine.node.raftDriver.stepRaft(machine.node.rows, .roomChanged(.ample)) }
     world.pass(.milliseconds(100))
     #expect(world.reply(world.request(leader, Self.wide(1)))?.status == 201)
   }

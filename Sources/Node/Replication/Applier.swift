@@ -24,7 +24,7 @@ enum ApplyStall: Equatable {
 /// Invariants:
 /// - Only committed entries are applied.
 /// - Applying never nests, and has ended when an event has been handled.
-/// - A replica is in the unapplied list only while its flag is set.
+/// - A replica that is flagged as unapplied is in the list, so a later turn continues there.
 final class Applier {
   private let lane: Lane
   private let replicaSet: ReplicaSet
@@ -346,7 +346,7 @@ final class Applier {
   }
 
   /// It replays what the start found in the log, the leader has yet to send much more, and no room depends on it.
-  private func isReplayPaced(_ replica: Replica) -> Bool {
+  func isReplayPaced(_ replica: Replica) -> Bool {
     guard replica.appliedIndex < replica.apply.recoveredIndex, replica !== lane.system, replica.raft.isCatchingUp else {
       return false
     }
@@ -407,10 +407,11 @@ final class Applier {
 
   func checkInvariants() {
     precondition(!isApplying, "applying ends within its event")
-    precondition(unapplied.allSatisfy(\.apply.isUnapplied), "unapplied replicas are flagged")
   }
 
   func checkInvariants(of replica: Replica) {
     precondition(replica.appliedIndex <= replica.raft.commitIndex, "only committed entries are applied")
+    precondition(
+      !replica.apply.isUnapplied || unapplied.contains { $0 === replica }, "a replica flagged as unapplied is listed")
   }
 }
