@@ -1,0 +1,140 @@
+import Journal
+import Primitives
+import Store
+
+/// When and how eagerly a node returns disk space to the file system.
+package struct CompactionSettings: Sendable {
+  /// The time between two checks, and so between two of the compactor's checkpoints.
+  package var interval = Nanoseconds.seconds(5)
+  /// A node that writes more bytes of log in one interval is busy: it checkpoints anyway, and reuses its free pages.
+  package var busyLogBytes: UInt64 = 4 << 20
+  /// Fewer pages of garbage or of free space are not worth a checkpoint.
+  package var pagesMin = 256
+
+  package init() {}
+}
+
+/// Returns disk space on a node that writes little or nothing (Docs/Decisions/0039).
+///
+/// Checkpoints normally follow the growth of the log, and only checkpoints free pages. At each interval the compactor
+/// takes the first of these steps that applies:
+/// 1. If there is garbage, it requests a checkpoint.
+/// 2. If the free pages exceed a quarter of the live ones, it moves live pages from the end of the file into them.
+/// 3. If the end of the file is free, it requests checkpoints until neither superblock includes it. The store then
+///    truncates the file.
+final class Compactor {
+  private struct Pass {
+    /// The trees that are not finished; the last one is the current one.
+    var trees: [TreeCompaction]
+    var moves = 0
+  }
+
+  private static let leavesPerStep = 32
+  private static let stepInterval = Nanoseconds.milliseconds(1)
+  /// The number of intervals without writes after which recycled log segments are deleted.
+  private static let idleIntervalsForLog = 12
+  /// The number of intervals to wait after passes that could not clear the end of the file.
+  private static let backoffIntervals: UInt64 = 720
+
+  private let lane: Lane
+  private let replicaSet: ReplicaSet
+  private let pageLoader: PageLoader
+  private let spaceBudget: SpaceBudget
+  private let raftDriver: RaftDriver
+  private let checkpointer: Checkpointer
+
+  private let settings: CompactionSettings
+  /// When `step` has to be called next.
+  private(set) var dueAt: Instant
+  private var logBytesAtLastCheck: UInt64 = 0
+  private var idleIntervals = 0
+  private var pass: Pass?
+  /// The number of consecutive passes after which live pages remained at the end of the file.
+  private var passes = 0
+  private var nextPassAt = Instant.zero
+
+  init(
+    lane: Lane, replicaSet: ReplicaSet, pageLoader: PageLoader, spaceBudget: SpaceBudget, raftDriver: RaftDriver,
+    checkpointer: Checkpointer
+  ) {
+    self.lane = lane
+    self.replicaSet = replicaSet
+    self.pageLoader = pageLoader
+    self.spaceBudget = spaceBudget
+    self.raftDriver = raftDriver
+    self.checkpointer = checkpointer
+    settings = lane.settings.limits.compaction
+    dueAt = lane.now + settings.interval
+  }
+
+  var isMovingPages: Bool { pass != nil }
+
+  /// Does a bounded amount of work.
+  func step() {
+    spaceBudget.noteChange()
+    if let current = pass.take() { movePages(current) } else { check() }
+  }
+
+  private func check() {
+    dueAt = lane.now + settings.interval
+    let (store, logBytes) = (lane.store, lane.journal.statistics.bytesWritten)
+    let written = logBytes - logBytesAtLastCheck
+    logBytesAtLastCheck = logBytes
+    idleIntervals = written <= settings.busyLogBytes / 64 ? idleIntervals + 1 : 0
+    guard written <= settings.busyLogBytes, !store.isCheckpointing, !store.mayHaveDiscarded else { return }
+    let usage = store.usage
+    // Under light load every changed page leaves garbage, which must not cause a checkpoint in each interval.
+    if usage.garbage >= max(settings.pagesMin, idleIntervals > 0 ? 0 : usage.live / 16) {
+      return checkpointer.requestCheckpoints(1)
+    }
+    if usage.held == 0, usage.free >= max(settings.pagesMin, usage.live / 4) {
+      let end = UInt32(usage.live + usage.live / 16 + settings.pagesMin / 2)
+      guard store.hasLivePage(from: end) else {
+        passes = 0
+        return checkpointer.requestCheckpoints(1)
+      }
+      if lane.now >= nextPassAt { return startPass(end: end) }
+    }
+    if idleIntervals >= Self.idleIntervalsForLog { raftDriver.removeUnusedSegments() }
+  }
+
+  /// The first pass reads only the pages that it moves. Later passes read every leaf, to find overflow pages. A page
+  /// that no tree leads to can never be moved, so the third pass is followed by a long pause.
+  private func startPass(end: UInt32) {
+    let shards = [nil] + replicaSet.replicas.map { Optional($0.shard) }
+    pass = Pass(trees: shards.map { TreeCompaction(shard: $0, end: end, readsEveryLeaf: passes > 0) })
+    passes += 1
+    if passes == 3 {
+      passes = 0
+      nextPassAt = lane.now + Nanoseconds(settings.interval.rawValue * Self.backoffIntervals)
+    }
+    dueAt = lane.now + Self.stepInterval
+    // Dirty pages cannot move.
+    checkpointer.requestCheckpoints(1)
+  }
+
+  private func movePages(_ pending: Pass) {
+    var current = pending
+    dueAt = lane.now + Self.stepInterval
+    for _ in 0..<Self.leavesPerStep {
+      guard var tree = current.trees.popLast() else { return finish(current) }
+      if let shard = tree.shard, replicaSet.replica(shard)?.hasLostState != false { continue }
+      do throws(PrepareFailure) { try lane.store.compactNextLeaf(&tree) } catch {
+        current.trees.append(tree)
+        if case .diskFull = error { return finish(current) }
+        pass = current
+        if case .missing(let page) = error { return pageLoader.load(page, for: tree.shard.map(PageUser.shard) ?? .store) }
+        // Memory is full of dirty pages.
+        dueAt = lane.now + settings.interval
+        return checkpointer.requestCheckpoints(1)
+      }
+      if tree.isFinished { current.moves += tree.moves } else { current.trees.append(tree) }
+    }
+    pass = current
+  }
+
+  private func finish(_ pass: Pass) {
+    dueAt = lane.now + settings.interval
+    if pass.moves > 0 { lane.effects.notices.append(.compacted(moves: pass.moves)) }
+  }
+}
