@@ -1,14 +1,14 @@
 // swift-tools-version: 6.3
 import PackageDescription
 
-/// With FILESTORE_FUZZ in the environment, which Tests/Fuzz/run sets, the package is the fuzzers and what they fuzz, built so
-/// that it tells the fuzzer which way it went.
+/// FILESTORE_FUZZ, which Tests/Fuzz/run sets, reduces the package to the fuzzers and the code under test, with coverage
+/// instrumentation.
 let isFuzzing = Context.environment["FILESTORE_FUZZ"] != nil
-/// With FILESTORE_THREADS in the environment the package is what starts threads, and its tests: the pure targets start none.
+/// FILESTORE_THREADS reduces the package to the targets that start threads, and their tests. Pure targets start none.
 let hasThreadsOnly = Context.environment["FILESTORE_THREADS"] != nil
 
-/// With FILESTORE_OPTIMIZED in the environment debug builds have our libraries optimized, with all their assertions: for tests under
-/// the address sanitizer, which would take five times as long.
+/// FILESTORE_OPTIMIZED optimizes our libraries in debug builds and keeps their assertions. Tests under the address
+/// sanitizer would otherwise take five times as long.
 let isOptimized = Context.environment["FILESTORE_OPTIMIZED"] != nil
 
 /// FILESTORE_TEST_TARGETS, which Tests/unit sets, lists the test targets to build, separated by spaces. SwiftPM links all
@@ -25,15 +25,16 @@ let strict: [SwiftSetting] =
 let optimized: [SwiftSetting] =
   isOptimized ? [.unsafeFlags(["-O", "-assert-config", "Debug"], .when(configuration: .debug))] : []
 
-/// A target of ours: Swift 6 mode, warnings as errors. The list of imports is the architecture (Docs/Architecture.md).
+/// Returns a library target in Swift 6 mode with warnings as errors. The dependency lists enforce the layering
+/// (Docs/Architecture.md).
 func target(
   _ name: String, _ dependencies: [Target.Dependency], _ more: [SwiftSetting] = [], path: String? = nil
 ) -> Target {
   .target(name: name, dependencies: dependencies, path: path, swiftSettings: strict + more + optimized)
 }
 
-/// For what every request passes and no package of others can depend on: overlapping accesses are looked for while running in
-/// debug builds, by all tests and by sanitizers, and not in release (Docs/Decisions/0006).
+/// Settings for targets on the request path that other packages cannot depend on. Run-time exclusivity checks are off
+/// in release builds, and stay on in debug builds, tests and sanitizer runs (Docs/Decisions/0006).
 let hot: [SwiftSetting] = [.unsafeFlags(["-enforce-exclusivity=unchecked"], .when(configuration: .release))]
 
 func program(
@@ -62,7 +63,7 @@ let package = Package(
     .package(url: "https://github.com/jpsim/Yams", exact: "6.2.2"),
   ],
   targets: [
-    // ground
+    // System libraries and primitives
     .target(name: "CLinux"),
     .systemLibrary(name: "CURing", pkgConfig: "liburing", providers: [.apt(["liburing-dev"])]),
     .systemLibrary(name: "CNuma", pkgConfig: "numa", providers: [.apt(["libnuma-dev"])]),
@@ -71,7 +72,7 @@ let package = Package(
     .systemLibrary(name: "CZlib", pkgConfig: "zlib", providers: [.apt(["zlib1g-dev"])]),
     target("Primitives", ["CLinux"]),
 
-    // pure
+    // Pure components
     target("Raft", ["Primitives", deque], hot),
     target("Journal", ["Primitives", "Raft", deque], hot),
     target("Store", ["Primitives"]),
@@ -79,15 +80,15 @@ let package = Package(
     target("Placement", ["Primitives", "Raft"]),
     target("Checkers", ["Primitives"]),
 
-    // compose
+    // The node, which composes the pure components
     target("Node", ["Primitives", "Raft", "Journal", "Store", "Tables", "Placement", deque, heap], hot),
 
-    // edge
+    // I/O and cryptography
     target("Ring", ["Primitives", "CLinux", "CURing", "CNuma"]),
     target("Transport", ["Primitives", "CLinux", "COpenSSL", "CNghttp2"]),
     target("Sealing", ["Primitives", "COpenSSL"]),
 
-    // assemble
+    // Server, client and simulator
     target(
       "Server",
       [
@@ -99,7 +100,7 @@ let package = Package(
     target("FileStoreClient", ["Primitives", "Tables", "Ring", "Transport"]),
     target("Simulator", ["Primitives", "Node", "Raft", "Journal", "Store", "Tables", "Checkers"], hot),
 
-    // run
+    // Programs
     program("filestored", ["Server", argumentParser]),
     program(
       "fscluster",
@@ -117,7 +118,7 @@ let package = Package(
     program(
       "ChaosTests", ["FileStoreClient", "Checkers", "Primitives", "CLinux", argumentParser], path: "ChaosTests",
       exclude: ["run"]),
-    // Sees only what is public, as an application in another package does.
+    // Sees only the public API, like an application in another package.
     .executableTarget(
       name: "bank", dependencies: ["FileStoreClient"], path: "Docs/examples/bank", packageAccess: false,
       swiftSettings: strict),
@@ -129,7 +130,7 @@ let package = Package(
         "BudgetMeter", argumentParser, logging,
       ], path: "Tests/Budgets/Program"),
 
-    // tests
+    // Tests
     target("TestScale", [], path: "Tests/TestScale"),
     target(
       "TestNodes",
@@ -174,14 +175,14 @@ if hasThreadsOnly {
   package.targets.removeAll { others.contains($0.name) }
 }
 if isOptimized {
-  // No test imports them, and the release build has them.
+  // No test imports these, and the release build compiles them.
   package.targets.removeAll { ["ChaosTests", "BudgetMeter", "budgets", "bank"].contains($0.name) }
 }
 if isFuzzing {
   package.targets.removeAll { $0.type == .executable || $0.type == .test }
   package.targets += [
     .systemLibrary(name: "CFuzzer", path: "Tests/Fuzz/CFuzzer"),
-    // What fscluster parses, without the program around it.
+    // Only fscluster's parsers, without the rest of the program.
     .target(
       name: "fscluster", dependencies: ["Tables", "Primitives"],
       sources: ["Import/Parsing", "Import/TableShape.swift", "Shared/CommandError.swift"],

@@ -1,127 +1,132 @@
 import ArgumentParser
 import Foundation
 
-/// `ChaosTests/run`: kills real nodes under load and asks afterwards whether anything was lost.
+/// `ChaosTests/run`: injects faults into real nodes under load, then checks that no data was lost.
 ///
-/// **How it works.** Three `filestored` processes speak TLS on loopback ports of their own, in a temporary directory that
-/// is removed at the end; `fscluster` makes, starts and restarts them, as a user would. Nothing looks into a node: what is
-/// known of the cluster comes from its API, from `/proc`, and from the flush counter of the disk. A scenario
-/// (`Scenarios/`) does harm while workers (`Workload/`) write and read, each on a thread with a client of its own, and
-/// write down what they sent, when, and how it ended. When all is over, `Checks/` read everything back and judge; the
-/// checkers are those of the simulator. `Report/` prints what was measured and holds it against the bars.
+/// **How it works.** Three `filestored` processes use TLS on their own loopback ports, in a temporary directory that is
+/// removed at the end. `fscluster` creates, starts and restarts them, as a user would. The test is a black box: it
+/// observes the cluster only through the API, `/proc` and the disk's flush counter. A scenario (`Scenarios/`) injects
+/// faults while workers (`Workload/`) write and read. Each worker has its own thread and client, and records its
+/// requests with their times and outcomes. At the end, `Checks/` reads all data back and verifies it with the same
+/// checkers as the simulator. `Report/` prints the measurements and compares them with their thresholds.
 ///
-/// - `KillScenario`: one node after another dies by signal 9, mostly the leader, and comes back.
-/// - `CrashScenario`: all three die at once.
-/// - `FailoverScenario`: the leader is killed, stopped or cut off, again and again, and only it.
-/// - `HandOverScenario`: the leader hands over, as planned.
-/// - `SlowDiskScenario`: one node's disk gets slow, and the others go on.
-/// - `ClockScenario`: one node's wall clock jumps, and nobody minds.
-/// - `StormScenario`: one, two or all nodes die and start again without a pause.
-/// - `NemesisScenario`: every kind of fault (`Blows/`) of processes, links, disks and clocks, one after the other.
-/// - `RollingScenario`: every node is stopped and started in turn, as for an upgrade.
-/// - `MembersScenario`: nodes join, the leader is removed, a node is replaced.
-/// - `BalanceScenario`: a thousand shards spread over two new nodes, and stay; a hot range is split and spread.
-/// - `JobsScenario`: the leader of the system's shard dies in a split, a move and a merge.
-/// - `CatchUpScenario`: a node is away for minutes, and comes back beside the load.
-/// - `MixedScenario`: all kinds of requests for minutes, on nodes with little memory: memory, descriptors and disk stay
-///   within their budgets.
-/// - `SoakScenario`: half of the peak rate for minutes; memory, descriptors and log must stay flat. Then idleness.
+/// - `KillScenario`: kills and restarts one node at a time, usually the leader.
+/// - `CrashScenario`: kills all three nodes at once.
+/// - `FailoverScenario`: repeatedly kills, pauses or partitions the leader.
+/// - `LeaderTransferScenario`: transfers leadership gracefully.
+/// - `SlowDiskScenario`: slows down one node's disk, which must not slow down the cluster.
+/// - `ClockScenario`: makes one node's wall clock jump, which must have no effect.
+/// - `StormScenario`: kills and restarts one, two or all nodes in quick succession.
+/// - `NemesisScenario`: injects every kind of process, link, disk and clock fault (`Faults/`) in sequence.
+/// - `RollingScenario`: restarts each node in turn, as in an upgrade.
+/// - `MembersScenario`: adds nodes, removes the leader and replaces a node.
+/// - `BalanceScenario`: rebalances a thousand shards onto two new nodes, then splits and spreads a hot range.
+/// - `JobsScenario`: kills the leader of the system shard during a split, a move and a merge.
+/// - `CatchUpScenario`: keeps a node down for minutes and lets it catch up under load.
+/// - `MixedScenario`: runs all kinds of requests on nodes with little memory, and checks memory, descriptor and disk
+///   budgets.
+/// - `SoakScenario`: runs at half the peak rate, checks that memory, descriptors and the log stay flat, and measures
+///   idle CPU use.
 ///
-/// Where links are cut, each node has a network namespace (`Network`). Without root the nodes' fault layer cuts them
-/// (`FaultLayerCutter`); the report says which it was, and only a run in namespaces counts for the bars.
+/// Scenarios that cut links put each node in a network namespace (`Network`). Without root, the nodes' fault layer cuts
+/// the links instead (`FaultLayerPartitioner`). The report states which method was used, and only runs with namespaces
+/// count toward the thresholds.
 ///
-/// **What it shows.** Acknowledged writes survive; refused ones ("not executed") never appear; keys shared by several
-/// clients are linearizable through all failovers; the pause after a leader's death is short; replicas end equal.
+/// **What it verifies.** Acknowledged writes survive. Rejected writes ("not executed") never appear. Keys shared by
+/// several clients are linearizable across failovers. Failover is fast. Replicas converge.
 ///
-/// **What it does not show.** A killed process loses nothing that the kernel took: power loss is the simulator's task; here
-/// only the flush counter tells that flushes happen. All nodes share one disk, and the clock by which they measure time. Seeds choose victims and
-/// moments, but real time does not repeat itself: a seed gives the same plan, not the same run.
+/// **Limitations.** A killed process loses nothing that it has passed to the kernel, so power loss is left to the
+/// simulator; here, only the flush counter shows that flushes happen. All nodes share one disk and one monotonic clock.
+/// The seed determines victims and timing, but real time is not reproducible: the same seed gives the same plan, not
+/// the same run.
 ///
-/// Exit codes: 0 every bar was met; 1 a bar was missed; 2 wrong usage or environment.
+/// Exit codes: 0 if all thresholds were met, 1 if one was missed, 2 for a usage or environment error.
 @main
 struct Chaos: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "ChaosTests/run",
     abstract: "Kills nodes of a cluster of real processes under load, and checks that nothing is lost.")
 
-  @Flag(help: "Five kills of a leader, one crash of all nodes, short faults of --nemesis; no bars on times.")
+  @Flag(help: "Five leader kills, one full crash and short --nemesis faults; no timing thresholds.")
   var quick = false
   @Option(help: ArgumentHelp("Kills of a leader (default: 20).", valueName: "count")) var kills: Int?
   @Option(help: ArgumentHelp("Crashes of all nodes at once (default: 3).", valueName: "count")) var crashes: Int?
-  @Option(help: ArgumentHelp("Keep the load of the kills up for at least so long.", valueName: "seconds"))
+  @Option(help: ArgumentHelp("Minimum duration of the kill scenario.", valueName: "seconds"))
   var seconds: Double = 0
   @Option(
-    help: ArgumentHelp("Instead: so many minutes at half of the peak rate, then idleness.", valueName: "minutes"))
+    help: ArgumentHelp("Scenario: run at half the peak rate for this long, then idle.", valueName: "minutes"))
   var soak: Int?
   @Option(
     help: ArgumentHelp(
-      "Instead: so many minutes of all kinds of requests, held against budgets of memory, descriptors and disk.",
+      "Scenario: run all kinds of requests for this long, and check memory, descriptor and disk budgets.",
       valueName: "minutes"))
   var mixed: Int?
   @Option(
     help: ArgumentHelp(
-      "Instead: so many times each the leader is killed, stopped, and cut off.", valueName: "count"))
+      "Scenario: kill, pause and partition the leader this many times each.", valueName: "count"))
   var failover: Int?
-  @Flag(help: "Instead: one node's disk gets slow, by 10 ms to 10 s for each write.") var slowDisk = false
-  @Flag(help: "Instead: one node's wall clock jumps by minutes and hours .") var clocks = false
-  @Flag(help: "Instead: two nodes join, the leader is removed, a node is replaced.") var members = false
-  @Flag(help: "Instead: the leader of the system's shard dies in a split, a move and a merge.") var jobs = false
+  @Flag(help: "Scenario: delay each write to one node's disk by 10 ms to 10 s.") var slowDisk = false
+  @Flag(help: "Scenario: make one node's wall clock jump by minutes and hours.") var clocks = false
+  @Flag(help: "Scenario: add two nodes, remove the leader and replace a node.") var members = false
+  @Flag(help: "Scenario: kill the system shard's leader during a split, a move and a merge.") var jobs = false
   @Option(
     help: ArgumentHelp(
-      "Instead: 1000 shards spread over new nodes and stay for so many minutes; a hot range is split.",
+      "Scenario: rebalance 1000 shards, check that they stay put for this long, then split a hot range.",
       valueName: "minutes"))
   var balance: UInt8?
-  @Option(help: ArgumentHelp("Instead: so many times each node is stopped and started in turn.", valueName: "count"))
+  @Option(help: ArgumentHelp("Scenario: perform this many rolling restarts.", valueName: "count"))
   var rolling: Int?
   @Option(
     help: ArgumentHelp(
-      "Instead: so many times in quick succession some of the nodes, or all, are killed and started.",
+      "Scenario: kill and restart some or all nodes this many times in quick succession.",
       valueName: "count"))
   var storm: Int?
-  @Option(help: ArgumentHelp("Instead: so many rounds, each with every kind of fault once.", valueName: "rounds"))
+  @Option(help: ArgumentHelp("Scenario: inject every kind of fault once per round.", valueName: "rounds"))
   var nemesis: Int?
   @Option(
     help: ArgumentHelp(
-      "Instead: a node is away for so many minutes, under a quarter of the peak load.", valueName: "minutes"))
+      "Scenario: keep a node down for this long, under a quarter of the peak load.", valueName: "minutes"))
   var catchUp: Int?
   @Flag(help: "With --catch-up: the load overwrites 50 000 rows, and adds none.") var overwrite = false
-  @Option(help: ArgumentHelp("Keep the report there, with drawings of the runs (SVG).", valueName: "dir"))
+  @Option(help: ArgumentHelp("Directory for the report and its charts (SVG).", valueName: "dir"))
   var report: String?
-  @Option(help: "Chooses victims and moments (default: drawn, and printed).") var seed: UInt64?
-  @Option(help: ArgumentHelp("Where filestored and fscluster stand (default: beside this).", valueName: "dir"))
+  @Option(help: "Seed for victims and timing (default: random, and printed).") var seed: UInt64?
+  @Option(help: ArgumentHelp("Directory of filestored and fscluster (default: this program's).", valueName: "dir"))
   var binaries: String?
   @Flag(
     inversion: .prefixedNo,
     help:
-      "Cut links in network namespaces, which takes root, or else by the fault layer (default: namespaces if possible)."
+      "Cut links in network namespaces (requires root) or with the fault layer (default: namespaces if possible)."
   )
   var namespaces: Bool?
-  @Flag(help: "Leave the cluster's directory with its logs behind.") var keep = false
+  @Flag(help: "Keep the cluster's directory and logs.") var keep = false
 
   func validate() throws {
-    if let kills, kills < 0 { throw ValidationError("--kills takes a number from 0.") }
-    if let crashes, crashes < 0 { throw ValidationError("--crashes takes a number from 0.") }
+    if let kills, kills < 0 { throw ValidationError("--kills must not be negative.") }
+    if let crashes, crashes < 0 { throw ValidationError("--crashes must not be negative.") }
     if let soak, soak < 0 || soak > 1440 {
-      throw ValidationError("--soak takes minutes, 0 to 1440 (0: idleness).")
+      throw ValidationError("--soak must be between 0 and 1440 minutes (0: idle only).")
     }
-    if let mixed, !(1...1440).contains(mixed) { throw ValidationError("--mixed takes minutes, 1 to 1440.") }
-    if let failover, !(1...1000).contains(failover) { throw ValidationError("--failover takes a number, 1 to 1000.") }
-    if let rolling, !(1...1000).contains(rolling) { throw ValidationError("--rolling takes a number, 1 to 1000.") }
-    if let storm, !(1...1000).contains(storm) { throw ValidationError("--storm takes a number, 1 to 1000.") }
-    if let nemesis, !(1...100).contains(nemesis) { throw ValidationError("--nemesis takes a number, 1 to 100.") }
-    if let catchUp, !(1...1440).contains(catchUp) { throw ValidationError("--catch-up takes minutes, 1 to 1440.") }
-    if overwrite, catchUp == nil { throw ValidationError("--overwrite goes with --catch-up.") }
+    if let mixed, !(1...1440).contains(mixed) { throw ValidationError("--mixed must be between 1 and 1440 minutes.") }
+    if let failover, !(1...1000).contains(failover) { throw ValidationError("--failover must be between 1 and 1000.") }
+    if let rolling, !(1...1000).contains(rolling) { throw ValidationError("--rolling must be between 1 and 1000.") }
+    if let storm, !(1...1000).contains(storm) { throw ValidationError("--storm must be between 1 and 1000.") }
+    if let nemesis, !(1...100).contains(nemesis) { throw ValidationError("--nemesis must be between 1 and 100.") }
+    if let catchUp, !(1...1440).contains(catchUp) {
+      throw ValidationError("--catch-up must be between 1 and 1440 minutes.")
+    }
+    if overwrite, catchUp == nil { throw ValidationError("--overwrite requires --catch-up.") }
     let chosen = [
       mixed != nil, soak != nil, failover != nil, rolling != nil, storm != nil, nemesis != nil, catchUp != nil,
       slowDisk, clocks, members, jobs, balance != nil,
     ]
     if chosen.count(where: { $0 }) > 1 {
       throw ValidationError(
-        "One of --mixed, --soak, --failover, --rolling, --storm, --nemesis, --catch-up, --slow-disk, --clocks, --members, "
-          + "--jobs, --balance."
+        "Use at most one of --mixed, --soak, --failover, --rolling, --storm, --nemesis, --catch-up, --slow-disk, "
+          + "--clocks, --members, --jobs and --balance."
       )
     }
-    if !(0...86_400).contains(seconds) { throw ValidationError("--seconds takes a number up to 86400.") }
+    if !(0...86_400).contains(seconds) { throw ValidationError("--seconds must be between 0 and 86400.") }
   }
 
   func run() throws {
@@ -135,12 +140,12 @@ struct Chaos: ParsableCommand {
     } catch {
       report.fail(error.message)
       if error.isUsage {
-        say(error.message)
+        printProgress(error.message)
         throw ExitCode(2)
       }
     }
     report.print()
-    if !report.allBarsMet { throw ExitCode(1) }
+    if !report.allThresholdsMet { throw ExitCode(1) }
   }
 
   private func makeCluster(_ report: Report, _ seed: UInt64) throws(ChaosError) -> LocalCluster {
@@ -148,7 +153,7 @@ struct Chaos: ParsableCommand {
     let network = cutsLinks ? try makeNetwork() : nil
     if cutsLinks { report.noteCuts(inNamespaces: network != nil) }
     var settings: [String] = []
-    if slowDisk || clocks || (cutsLinks && network == nil) { settings = Faults.settings }
+    if slowDisk || clocks || (cutsLinks && network == nil) { settings = FaultAPI.settings }
     if nemesis != nil { settings = NemesisScenario.settings }
     if jobs { settings = ["balance: off"] }
     if mixed != nil { settings = MixedScenario.settings }
@@ -161,12 +166,12 @@ struct Chaos: ParsableCommand {
     }
   }
 
-  /// Nil: the fault layer has to do.
+  /// Creates the namespaces. Returns nil if the fault layer must be used instead.
   private func makeNetwork() throws(ChaosError) -> Network? {
     if namespaces == false { return nil }
     do throws(ChaosError) { return try Network.make(LocalCluster.nodes) } catch {
       if namespaces == true { throw error }
-      say(error.message)
+      printProgress(error.message)
       return nil
     }
   }
@@ -177,10 +182,10 @@ struct Chaos: ParsableCommand {
       if let mixed {
         try MixedScenario(cluster: cluster, report: report, minutes: mixed, seed: seed).run()
       } else if let failover {
-        for way in FailoverScenario.Way.allCases {
-          try FailoverScenario(cluster: cluster, report: report, way: way, count: failover, seed: seed).run()
+        for kind in FailoverScenario.Kind.allCases {
+          try FailoverScenario(cluster: cluster, report: report, kind: kind, count: failover, seed: seed).run()
         }
-        try HandOverScenario(cluster: cluster, report: report, count: min(failover, 20), seed: seed).run()
+        try LeaderTransferScenario(cluster: cluster, report: report, count: min(failover, 20), seed: seed).run()
       } else if let rolling {
         try RollingScenario(cluster: cluster, report: report, rounds: rolling, seed: seed).run()
       } else if let storm {
@@ -214,7 +219,7 @@ struct Chaos: ParsableCommand {
     }
   }
 
-  /// An interrupted run leaves no node behind.
+  /// Installs signal handlers, so that an interrupted run leaves no node behind.
   private func endOnSignal(_ cluster: LocalCluster) {
     for number in [SIGINT, SIGTERM, SIGHUP] {
       signal(number, SIG_IGN)
@@ -228,7 +233,7 @@ struct Chaos: ParsableCommand {
     }
   }
 
-  /// They have to live as long as the process.
+  /// Keeps the signal sources alive for the lifetime of the process.
   nonisolated(unsafe) private static var signalSources: [any DispatchSourceSignal] = []
 
   private static var ownDirectory: String {
@@ -237,14 +242,14 @@ struct Chaos: ParsableCommand {
   }
 }
 
-/// The test itself could not go on; what it found about the cluster is in the report.
+/// An error that prevents the test from continuing. Findings about the cluster go into the report instead.
 struct ChaosError: Error {
   var message: String
-  /// Nothing was tried: the environment is wrong.
+  /// Whether the environment is unsuitable, so that nothing was tested.
   var isUsage = false
 }
 
-/// What happens, while it happens.
-func say(_ line: String) {
+/// Prints a progress message to standard error.
+func printProgress(_ line: String) {
   FileHandle.standardError.write(Data((line + "\n").utf8))
 }

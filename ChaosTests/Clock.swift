@@ -1,7 +1,7 @@
 import Foundation
 import Primitives
 
-// The one clock of the test: all its threads share it, and it never goes back.
+// The monotonic clock that all threads of the test share.
 
 enum Clock {
   static func now() -> Instant {
@@ -26,7 +26,7 @@ extension Nanoseconds {
 }
 
 extension SeededRandom {
-  /// Uniform between two numbers of milliseconds.
+  /// Returns a uniformly random duration in the given range of milliseconds.
   mutating func milliseconds(_ range: ClosedRange<UInt64>) -> Nanoseconds {
     .milliseconds(range.lowerBound + below(range.upperBound - range.lowerBound + 1))
   }

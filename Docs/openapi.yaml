@@ -1,17 +1,17 @@
-# The JSON API, as GET /v1/openapi.json serves it. After a change run Docs/embed; Tests/api/test_openapi.py holds the server to it.
+# The JSON API, as GET /v1/openapi.json serves it. After a change, run Docs/embed. Tests/api/test_openapi.py checks conformance.
 openapi: 3.1.0
 info:
   title: FileStore
   version: "1"
   description: >-
-    HTTP/2 or HTTP/1.1 over TLS 1.3; any node answers. HEAD is answered wherever GET is. Unknown parameters, members and `fs-` headers are
-    refused. A client certificate serves as well as a token. After a recovery from a lost majority every answer has the header
-    `fs-generation`. Docs/API.md has the whole contract.
+    HTTP/2 or HTTP/1.1 over TLS 1.3; any node accepts any request. HEAD works wherever GET is. Unknown parameters, members and `fs-` headers are
+    rejected. A client certificate can be used instead of a token. After a recovery from quorum loss, every response has the header
+    `fs-generation`. Docs/API.md is the full reference.
 security: [{token: []}]
 
 components:
   securitySchemes:
-    token: {type: http, scheme: bearer, description: Made by `fscluster token`.}
+    token: {type: http, scheme: bearer, description: Issued by `fscluster token`.}
 
   parameters:
     table: {name: table, in: path, required: true, schema: &Name {$ref: "#/components/schemas/Name"}, example: packages}
@@ -43,42 +43,42 @@ components:
     timeout:
       name: fs-timeout-ms
       in: header
-      description: The deadline; of a stream, that of each step.
+      description: The request timeout. For a stream it applies to each step.
       schema: {type: integer, minimum: 1, maximum: 120000, default: 10000}
     route:
       name: fs-route
       in: header
-      description: A node that would forward the request answers 421 and names the leader.
+      description: Instead of forwarding the request, the node returns 421 and names the leader.
       schema: {type: string, enum: [direct]}
     read:
       name: fs-read
       in: header
       description: "`linearizable`; `follower` (not for streams); or `snapshot=N` with an `fs-snapshot` or an etag."
       schema: {type: string, pattern: '^(linearizable|follower|snapshot=([1-9][0-9]{0,19}|"[1-9][0-9]{0,19}"))$', default: linearizable}
-    ifMatch: {name: if-match, in: header, description: Only the row with this etag., schema: {type: string, pattern: '^"[^"]*"$'}}
-    ifNoneMatch: {name: if-none-match, in: header, description: Only if there is no row. Not with `if-match`., schema: {type: string, enum: ["*"]}}
+    ifMatch: {name: if-match, in: header, description: Write only if the row has this etag., schema: {type: string, pattern: '^"[^"]*"$'}}
+    ifNoneMatch: {name: if-none-match, in: header, description: Write only if the row does not exist. Cannot be combined with `if-match`., schema: {type: string, enum: ["*"]}}
     cachedVersions:
       name: if-none-match
       in: header
-      description: "`*` or a comma-separated list of etags, which may be weak. The answer is 304 if one matches the row."
+      description: "`*` or a comma-separated list of etags, which may be weak. The response is 304 if one matches the row."
       schema: *text
     idempotencyKey:
       name: idempotency-key
       in: header
-      description: The write takes effect once; a repeat gets the first answer. With another request it is 422.
+      description: The write takes effect once; a retry gets the original response. Reusing the key for a different request returns 422.
       schema: {type: string, pattern: "^[!-~]{1,64}$"}
     sequence:
       name: fs-sequence
       in: header
-      description: Makes the `idempotency-key` a slot, of which this is the Nth use.
+      description: Makes the `idempotency-key` reusable. The value numbers its uses.
       schema: {type: integer, format: int64, minimum: 1, maximum: 999999999999999999}
 
   headers:
     etag: {description: The row's version., required: true, schema: {type: string, pattern: '^"[0-9]+"$'}}
     location: {description: The path and query of what was created., required: true, schema: *text}
-    replayed: {description: This is the answer to an earlier request with the same idempotency key., schema: {type: string, enum: ["true"]}}
-    snapshot: {description: The moment that is shown., schema: &digits {type: string, pattern: "^[0-9]+$"}}
-    staleness: {description: How old a follower's answer can be., schema: &count {type: integer, format: int64, minimum: 0}}
+    replayed: {description: This response is replayed from an earlier request with the same idempotency key., schema: {type: string, enum: ["true"]}}
+    snapshot: {description: The read timestamp., schema: &digits {type: string, pattern: "^[0-9]+$"}}
+    staleness: {description: The maximum staleness of a follower read., schema: &count {type: integer, format: int64, minimum: 0}}
 
   responses:
     Problem:
@@ -109,7 +109,7 @@ components:
         type: {type: string, pattern: "^urn:filestore:"}
         title: *text
         status: {type: integer, minimum: 400, maximum: 599}
-        detail: {type: string, description: Says what to do next.}
+        detail: {type: string, description: A human-readable explanation with a hint.}
         code:
           type: string
           enum: [invalid-json, invalid-key, invalid-row, invalid-argument, unknown-column, type-mismatch, unauthenticated, forbidden,
@@ -119,7 +119,7 @@ components:
         retry:
           type: string
           enum: [never, later, elsewhere, unknown]
-          description: Only with `unknown` may the request have been executed.
+          description: The request may have been executed only if this is `unknown`.
         request_id: *text
         leader: *text
         leader_address: *text
@@ -139,7 +139,7 @@ components:
         partition: {type: string, enum: [range, hash]}
         shards: {type: integer, minimum: 1, maximum: 256, description: More than 1 only with partition hash.}
         replicas: {type: integer, minimum: 1, maximum: 9, default: 3}
-        auto_split: {type: boolean, default: false, description: Its shards are split and merged by size and load.}
+        auto_split: {type: boolean, default: false, description: Split and merge the shards automatically by size and load.}
     Column:
       type: object
       additionalProperties: false
@@ -148,10 +148,10 @@ components:
         name: *Name
         type: {type: string, enum: [bool, int64, float64, decimal, text, bytes, timestamp, uuid, json]}
         nullable: {type: boolean}
-        default: {description: A value of the type; of nullable columns only.}
+        default: {description: A value of the column's type. Allowed only for nullable columns.}
     Operation:
       type: object
-      description: Put and patch have a `row`, the others none. One condition at most.
+      description: Only put and patch have a `row`. At most one condition is allowed.
       additionalProperties: false
       required: [op, table, key]
       properties:
@@ -178,7 +178,7 @@ components:
       properties:
         id: *count
         table: *Name
-        start: &bound {type: string, description: Base64 of an encoded key or its beginning; empty where the range is open.}
+        start: &bound {type: string, description: Base64 of an encoded key or key prefix. Empty if unbounded.}
         end: *bound
         leader: &textOrNull {type: [string, "null"]}
         replicas: {type: [array, "null"], minItems: 1, items: {type: object, required: [node, role], properties: {node: *text, role: {enum: [voter, learner]}}}}
@@ -192,8 +192,8 @@ components:
         state: {type: string, enum: [running, saving, cancelling, done, cancelled]}
         shards: {type: array, items: *count}
         nodes: {type: array, items: *text}
-        reason: {type: string, description: "Why it was begun, and why it was given up."}
-        waits_for: {type: string, description: Until it has ended.}
+        reason: {type: string, description: "Why the job was started and, if applicable, why it was cancelled."}
+        waits_for: {type: string, description: What the job is waiting for. Absent once it has finished.}
     Cluster:
       type: object
       required: [name, id, version, generation, health, failures_tolerated, limits]
@@ -204,7 +204,7 @@ components:
         generation: *count
         health: {type: string, enum: [ok, degraded, down]}
         failures_tolerated: *count
-        limits: {type: array, items: *text, description: "What limits now, in words."}
+        limits: {type: array, items: *text, description: "Human-readable descriptions of current problems."}
         leader: *text
     Recovery:
       type: object
@@ -215,7 +215,7 @@ components:
         lost: {type: array, items: *text}
         shards:
           type: array
-          description: Those without a majority.
+          description: The shards that have lost their quorum.
           items: {type: object, properties: {id: *count, table: *textOrNull, kept_through: *text, uncertain_entries: *count}}
     Node:
       type: object
@@ -248,12 +248,12 @@ paths:
     parameters: &common [&timeout {$ref: "#/components/parameters/timeout"}, &route {$ref: "#/components/parameters/route"}]
     get:
       operationId: listTables
-      summary: The tables, without the system's
+      summary: List all tables except the system tables
       responses:
         <<: &errors {"400": &problem {$ref: "#/components/responses/Problem"}, "401": *problem, "413": *problem, "421": *problem,
                      "429": *problem, "500": *problem, "501": *problem, "503": *problem, "504": *problem}
         "200":
-          description: Their descriptions.
+          description: The table descriptions.
           content:
             application/json:
               schema: {type: object, required: [tables], properties: {tables: {type: array, items: &Table {$ref: "#/components/schemas/Table"}}}}
@@ -269,7 +269,7 @@ paths:
       responses:
         <<: *errors
         "201":
-          description: Its description, defaults filled in.
+          description: The table description with defaults filled in.
           headers: {location: &location {$ref: "#/components/headers/location"}}
           content: {application/json: {schema: *Table}}
         "409": *problem
@@ -280,23 +280,23 @@ paths:
     get:
       operationId: getTable
       summary: Describe a table
-      responses: {<<: *errors, "200": {description: Its description., content: {application/json: {schema: *Table}}}, "404": *problem}
+      responses: {<<: *errors, "200": {description: The table description., content: {application/json: {schema: *Table}}}, "404": *problem}
     patch:
       operationId: changeTable
-      summary: Not built (501)
+      summary: Not implemented (501)
       responses: *errors
     delete:
       operationId: dropTable
       summary: Drop a table with its rows
       parameters:
-        - {name: confirm, in: query, required: true, description: The name of the table again., schema: *Name, example: packages}
+        - {name: confirm, in: query, required: true, description: Must repeat the table name., schema: *Name, example: packages}
       responses: {<<: *errors, "204": &done {description: Done.}, "403": *problem, "404": *problem}
 
   /v1/tables/{table}/rows:
     parameters: [*table, *timeout, *route]
     get:
       operationId: scan
-      summary: Rows in the order of their keys
+      summary: Scan rows in key order
       parameters:
         - name: start_key
           in: query
@@ -315,19 +315,19 @@ paths:
           schema: *text
         - {name: end, in: query, description: "Like `end_key`, but plain text. See `start`.", schema: *text}
         - {name: prefix, in: query, description: "Like `prefix_key`, but plain text. See `start`.", schema: *text}
-        - {name: limit, in: query, description: "Of a page: at most 10000, 1000 without it.", schema: {type: integer, minimum: 1}}
+        - {name: limit, in: query, description: "The maximum number of rows. For a page, the default is 1000 and the maximum 10000.", schema: {type: integer, minimum: 1}}
         - {name: order, in: query, schema: {type: string, enum: [asc, desc]}}
-        - {name: cursor, in: query, description: That of the page before., schema: *text}
+        - {name: cursor, in: query, description: The cursor from the previous page., schema: *text}
         - &columns {$ref: "#/components/parameters/columns"}
         - &read {$ref: "#/components/parameters/read"}
       responses:
         <<: &readErrors {<<: *errors, "404": *problem, "410": *problem}
         "200":
           description: >-
-            A page, perhaps empty, with a cursor when there may be more.
+            A page, which may be empty. It has a cursor if there may be more rows.
             With `accept: application/x-ndjson` a stream, one row per line, with the trailer
             `fs-cursor` if there are more rows. A stream that fails after it has begun is aborted.
-          headers: &moment
+          headers: &readHeaders
             fs-snapshot: {$ref: "#/components/headers/snapshot"}
             fs-staleness-ms: &staleness {$ref: "#/components/headers/staleness"}
           content:
@@ -381,7 +381,7 @@ paths:
     parameters: *common
     post:
       operationId: lookup
-      summary: Up to 10000 rows, of one moment in each shard
+      summary: Read up to 10000 rows, at one timestamp per shard
       parameters: [*read]
       requestBody:
         required: true
@@ -396,8 +396,8 @@ paths:
       responses:
         <<: *readErrors
         "200":
-          description: In the order asked; null where there is none.
-          headers: *moment
+          description: The rows in request order, with null for missing rows.
+          headers: *readHeaders
           content:
             application/json:
               schema: {type: object, required: [rows], properties: {rows: {type: array, items: {anyOf: [*Row, {type: "null"}]}}}}
@@ -407,7 +407,7 @@ paths:
     parameters: *common
     post:
       operationId: batch
-      summary: Operations on one shard, all or nothing
+      summary: Execute operations on one shard atomically
       parameters: [*once, *sequence]
       requestBody:
         required: true
@@ -434,8 +434,8 @@ paths:
   /v1/snapshots:
     parameters: *common
     post:
-      operationId: keepSnapshot
-      summary: Keep the present for reads of the past
+      operationId: pinSnapshot
+      summary: Pin a snapshot at the current timestamp
       requestBody:
         required: true
         content:
@@ -443,11 +443,11 @@ paths:
             schema: {type: object, additionalProperties: false, properties: {keep: {type: string, description: 1s to 168h., default: 1h}}}
             example: {keep: 30m}
       responses:
-        <<: &orderErrors {<<: *errors, "404": *problem, "409": *problem, "415": *problem}
-        "201": {description: Kept., content: {application/json: {schema: &Snapshot {$ref: "#/components/schemas/Snapshot"}}}}
+        <<: &adminErrors {<<: *errors, "404": *problem, "409": *problem, "415": *problem}
+        "201": {description: Pinned., content: {application/json: {schema: &Snapshot {$ref: "#/components/schemas/Snapshot"}}}}
     get:
       operationId: listSnapshots
-      summary: The kept snapshots
+      summary: List the pinned snapshots
       responses:
         <<: *errors
         "200":
@@ -456,8 +456,8 @@ paths:
             application/json:
               schema:
                 type: object
-                required: [snapshots, kept_versions, kept_bytes]
-                properties: {snapshots: {type: array, items: *Snapshot}, kept_versions: *count, kept_bytes: *count}
+                required: [snapshots, retained_versions, retained_bytes]
+                properties: {snapshots: {type: array, items: *Snapshot}, retained_versions: *count, retained_bytes: *count}
 
   /v1/snapshots/{snapshot}:
     parameters: [{name: snapshot, in: path, required: true, schema: *version}, *timeout, *route]
@@ -470,24 +470,24 @@ paths:
           application/json:
             schema: {type: object, additionalProperties: false, properties: {keep: {type: string, description: 1s to 168h from now., default: 1h}}}
             example: {keep: 1m}
-      responses: {<<: *orderErrors, "204": *done}
+      responses: {<<: *adminErrors, "204": *done}
     delete:
       operationId: releaseSnapshot
-      summary: Keep a snapshot no longer
+      summary: Release a pinned snapshot
       responses: {<<: *errors, "204": *done, "404": *problem}
 
   /v1/shards:
     parameters: *common
     get:
       operationId: listShards
-      summary: Who leads which rows
+      summary: List the shards and their leaders
       parameters:
         - {name: table, in: query, schema: *text, example: packages}
         - {name: watch, in: query, allowEmptyValue: true, schema: {type: boolean, default: false}}
       responses:
         <<: *errors
         "200":
-          description: With `watch=true` a stream without end, the whole map in a line at each change, and empty lines between.
+          description: The shard map. With `watch=true`, an endless stream with one complete map per line and empty keepalive lines.
           content: {application/json: {schema: {$ref: "#/components/schemas/ShardMap"}}, application/x-ndjson: {}}
         "404": *problem
 
@@ -495,33 +495,33 @@ paths:
     parameters: &shard [{name: shard, in: path, required: true, schema: {type: integer, minimum: 1, maximum: 4294967295}, example: 1}, *timeout, *route]
     post:
       operationId: transferLeadership
-      summary: Hand a shard's leadership to a node
+      summary: Transfer a shard's leadership to a node
       requestBody:
         required: true
         content:
           application/json:
             schema: {type: object, additionalProperties: false, required: [to], properties: {to: &node {type: string, pattern: "^n[0-9]+$"}}}
             example: {to: n1}
-      responses: {<<: *orderErrors, "204": *done}
+      responses: {<<: *adminErrors, "204": *done}
 
   /v1/shards/{shard}/split:
     parameters: *shard
     post:
       operationId: splitShard
-      summary: Give the rows from a key on to a new shard
+      summary: Split a shard at a key
       requestBody:
         required: true
         content:
           application/json:
-            schema: {type: object, additionalProperties: false, required: [at], properties: {at: {type: string, description: A key as in a path.}}}
+            schema: {type: object, additionalProperties: false, required: [at], properties: {at: {type: string, description: The first key of the new shard in path form.}}}
             example: {at: m}
-      responses: &ordered
-        <<: *orderErrors
+      responses: &jobAccepted
+        <<: *adminErrors
         "202": {description: The job., content: &job {application/json: {schema: &Job {$ref: "#/components/schemas/Job"}}}}
 
   /v1/shards/{shard}/merge:
     parameters: *shard
-    post: {operationId: mergeShard, summary: Take in the shard behind this one, responses: *ordered}
+    post: {operationId: mergeShard, summary: Merge a shard with the next one, responses: *jobAccepted}
 
   /v1/shards/{shard}/move:
     parameters: *shard
@@ -534,17 +534,17 @@ paths:
           application/json:
             schema: {type: object, additionalProperties: false, required: [from, to], properties: {from: *node, to: *node}}
             example: {from: n1, to: n4}
-      responses: *ordered
+      responses: *jobAccepted
 
   /v1/nodes/{node}/drain:
     parameters: [{name: node, in: path, required: true, schema: *node, example: n3}, *timeout, *route]
-    post: {operationId: drainNode, summary: Keep leaders off a node until the job is cancelled, responses: *ordered}
+    post: {operationId: drainNode, summary: Keep leaders off a node until the job is cancelled, responses: *jobAccepted}
 
   /v1/events:
     parameters: *common
     get:
       operationId: listEvents
-      summary: The latest jobs that have ended
+      summary: List the most recently finished jobs
       responses:
         <<: *errors
         "200":
@@ -555,7 +555,7 @@ paths:
     parameters: *common
     get:
       operationId: listJobs
-      summary: The jobs under way
+      summary: List the running jobs
       responses:
         <<: *errors
         "200": &running
@@ -567,41 +567,41 @@ paths:
                 required: [jobs, balanced, passed_over]
                 properties:
                   jobs: {type: array, items: *Job}
-                  balanced: {type: boolean, description: "No replica and no leader is on its way to another node, or about to be."}
+                  balanced: {type: boolean, description: "True if no replica or leader is being moved or is about to be moved."}
                   passed_over:
-                    description: Nodes that get nothing for the sake of balance.
+                    description: Nodes that rebalancing does not use as targets.
                     type: array
                     items:
                       type: object
                       required: [node, state]
-                      properties: {node: *text, state: {type: string, enum: [suspect, strained, drained, down, dead]}}
+                      properties: {node: *text, state: {type: string, enum: [suspect, degraded, drained, down, dead]}}
 
   /v1/jobs/{job}:
     parameters: [{name: job, in: path, required: true, schema: *count, example: 1}, *timeout, *route]
     get:
       operationId: getJob
-      summary: One job
+      summary: Get a job
       responses: {<<: *errors, "200": {description: The job., content: *job}, "404": *problem}
-    delete: {operationId: cancelJob, summary: Give a job up, responses: *ordered}
+    delete: {operationId: cancelJob, summary: Cancel a job, responses: *jobAccepted}
 
   /v1/cluster:
     parameters: *common
     get:
       operationId: getCluster
-      summary: The cluster's health
+      summary: Get the cluster's health
       responses:
         <<: *errors
-        "200": {description: As this node hears it., content: {application/json: {schema: {$ref: "#/components/schemas/Cluster"}}}}
+        "200": {description: The status as seen by this node., content: {application/json: {schema: {$ref: "#/components/schemas/Cluster"}}}}
 
   /v1/nodes:
     parameters: *common
     get:
       operationId: listNodes
-      summary: The nodes and their replicas
+      summary: List the nodes and their replicas
       responses:
         <<: *errors
         "200":
-          description: With the change of members that is under way.
+          description: The nodes and the membership change in progress.
           content:
             application/json:
               schema:
@@ -618,7 +618,7 @@ paths:
     parameters: [{name: node, in: path, required: true, schema: *node, example: n4}, *timeout, *route]
     put:
       operationId: recordNode
-      summary: Record a node in the address book
+      summary: Add a node to the node directory
       requestBody:
         required: true
         content:
@@ -629,11 +629,11 @@ paths:
               required: [address, incarnation]
               properties: {address: {type: string, description: "HOST:PORT"}, incarnation: {type: string, pattern: "^[0-9a-fA-F]{16}$"}}
             example: {address: "127.0.0.4:7004", incarnation: 0123456789abcdef}
-      responses: {<<: *orderErrors, "204": *done}
+      responses: {<<: *adminErrors, "204": *done}
     delete:
       operationId: forgetNode
-      summary: Forget a node that has no replica
-      responses: {<<: *orderErrors, "204": *done}
+      summary: Remove a node without replicas from the node directory
+      responses: {<<: *adminErrors, "204": *done}
 
   /v1/members:
     parameters: *common
@@ -648,43 +648,43 @@ paths:
               type: object
               additionalProperties: false
               minProperties: 1
-              properties: {add: &nodes {type: string, description: Nodes joined by commas.}, remove: *nodes}
+              properties: {add: &nodes {type: string, description: A comma-separated list of nodes.}, remove: *nodes}
             example: {add: n4}
       responses: &changing
-        <<: *orderErrors
+        <<: *adminErrors
         "202":
           description: The first step is committed.
           content: {application/json: {schema: {type: object, required: [index], properties: {index: *count}}}}
 
   /v1/members/change:
     parameters: *common
-    delete: {operationId: cancelChange, summary: Give up the change that is under way, responses: *changing}
+    delete: {operationId: cancelChange, summary: Cancel the membership change in progress, responses: *changing}
 
   /v1/recovery:
     parameters: *common
     get:
       operationId: planRecovery
-      summary: What going on with the nodes that answer would mean
+      summary: Show the plan for recovering with the reachable nodes
       responses:
         <<: *errors
         "200": {description: The plan., content: &recovery {application/json: {schema: {$ref: "#/components/schemas/Recovery"}}}}
     post:
       operationId: recover
-      summary: Go on without a lost majority; acknowledged writes may be lost
+      summary: Recover from quorum loss; acknowledged writes may be lost
       requestBody:
         required: true
         content:
           application/json:
             schema: {type: object, additionalProperties: false, required: [lost], properties: {lost: *nodes}}
             example: {lost: "n2,n3"}
-      responses: {<<: *orderErrors, "202": {description: "The plan, now under way.", content: *recovery}}
+      responses: {<<: *adminErrors, "202": {description: "The plan, which is now being executed.", content: *recovery}}
 
   /v1/join:
     parameters: *common
     post:
       operationId: enrol
-      summary: Use a token for joining up, and record its node
-      description: All of /v1/join takes only such a token, and that is good for nothing else. Each step may be repeated.
+      summary: Redeem a join token and register its node
+      description: All /v1/join endpoints require a join token, which is valid nowhere else. Every step is safe to retry.
       requestBody:
         required: true
         content:
@@ -694,23 +694,23 @@ paths:
               additionalProperties: false
               required: [address, incarnation, public_key, version, time]
               properties:
-                name: {type: string, description: Without it the next that no node ever had.}
+                name: {type: string, description: Defaults to the next name that has never been used.}
                 address: *text
                 incarnation: {type: string, pattern: "^[0-9a-fA-F]{16}$"}
-                public_key: {type: string, description: "Of P-256: SubjectPublicKeyInfo as DER, in base64url."}
-                version: {type: string, description: Has to be the cluster's.}
-                time: {type: string, description: "Seconds since 1970, within 60 of the asked node's."}
+                public_key: {type: string, description: "A P-256 SubjectPublicKeyInfo as DER, in base64url."}
+                version: {type: string, description: Must equal the cluster's version.}
+                time: {type: string, description: "Seconds since 1970, within 60 s of the receiving node's clock."}
             example: {address: "10.0.0.4:7101", incarnation: 00000000000000ff, public_key: MFkwEwYHKoZIzj0CAQ, version: 0.1.0, time: "1800000000"}
       responses:
-        <<: &joinErrors {<<: *orderErrors, "403": *problem}
-        "204": {description: The node is in the address book.}
+        <<: &joinErrors {<<: *adminErrors, "403": *problem}
+        "204": {description: The node is in the node directory.}
     get:
       operationId: getJoin
-      summary: How far the token's node is
+      summary: Get the progress of the joining node
       responses:
         <<: *joinErrors
         "200":
-          description: As the node that is asked knows it.
+          description: The progress as seen by this node.
           content:
             application/json:
               schema:
@@ -728,7 +728,7 @@ paths:
     parameters: *common
     post:
       operationId: certify
-      summary: A certificate for the key that the token's node was recorded with
+      summary: Issue a certificate for the joining node's registered key
       requestBody: &proof
         required: true
         content:
@@ -738,7 +738,7 @@ paths:
       responses:
         <<: *joinErrors
         "200":
-          description: Both in PEM.
+          description: The node certificate and the client CA in PEM format.
           content:
             application/json:
               schema: {type: object, required: [certificate, clients_authority], properties: {certificate: *text, clients_authority: *text}}
@@ -747,7 +747,7 @@ paths:
     parameters: *common
     post:
       operationId: enter
-      summary: Make the token's node a member
+      summary: Make the joining node a member
       requestBody: *proof
       responses: {<<: *changing, "403": *problem}
 
@@ -755,7 +755,7 @@ paths:
     parameters: *common
     post:
       operationId: listJobsWhileJoining
-      summary: The jobs under way, for the token's node to see when it has its share
+      summary: List the running jobs, so that a joining node can wait for rebalancing
       requestBody: *proof
       responses: {<<: *errors, "200": *running, "403": *problem, "415": *problem}
 
@@ -763,7 +763,7 @@ paths:
     parameters: *common
     post:
       operationId: revoke
-      summary: Revoke a token or a certificate for ever
+      summary: Revoke a token or a certificate permanently
       requestBody:
         required: true
         content:
@@ -779,7 +779,7 @@ paths:
   /v1/faults:
     put:
       operationId: injectFaults
-      summary: "For tests: a node with the setting `faults: on` harms itself"
+      summary: "Inject faults for tests; requires the setting `faults: on`"
       requestBody:
         required: true
         content:
@@ -789,23 +789,23 @@ paths:
               additionalProperties: false
               minProperties: 1
               properties: {disk_delay: *text, disk_error: &switch {type: string, enum: ["on", "off"]}, disk_full: *switch,
-                           network_delay: *text, deaf_to: *nodes, clock_ahead: *text}
+                           network_delay: *text, drop_from: *nodes, clock_ahead: *text}
             example: {disk_delay: 100ms}
       responses: {<<: *errors, "204": *done, "403": *problem, "415": *problem}
 
   /v1/openapi.json:
     get:
       operationId: describeAPI
-      summary: This description
+      summary: Get this OpenAPI description
       responses: {<<: *errors, "200": {description: OpenAPI 3.1., content: {application/json: {schema: {type: object}}}}}
 
   /healthz:
     get:
       operationId: alive
-      summary: The process is alive
+      summary: Liveness probe
       security: []
       responses: &probe {"200": {description: Text., content: {text/plain: {schema: *text}}}, "400": *problem}
   /readyz:
-    get: {operationId: ready, summary: The node serves, security: [], responses: {<<: *probe, "503": *problem}}
+    get: {operationId: ready, summary: Readiness probe, security: [], responses: {<<: *probe, "503": *problem}}
   /metrics:
     get: {operationId: metrics, summary: Metrics for Prometheus, security: [], responses: *probe}

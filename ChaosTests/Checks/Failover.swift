@@ -1,9 +1,9 @@
 import Primitives
 
-/// How long writers waited after each kill.
+/// The failover time after each kill.
 ///
-/// The time runs from the signal to the answer of the first acknowledged write *that was begun after it*: an answer that
-/// the dead leader had already sent must not count.
+/// It runs from the signal to the response to the first acknowledged write *that started after the signal*. A response
+/// that the dead leader had already sent must not count.
 struct Failover {
   let times: [Nanoseconds?]
 
@@ -19,14 +19,14 @@ struct Failover {
   var unanswered: Int { times.count { $0 == nil } }
   var max: Double { times.compactMap { $0?.seconds }.max() ?? 0 }
 
-  /// The lower one of two in the middle counts half, the upper one too.
+  /// The median. For an even count, it is the mean of the two middle values.
   var median: Double {
     let sorted = times.compactMap { $0?.seconds }.sorted()
     guard !sorted.isEmpty else { return 0 }
     return (sorted[(sorted.count - 1) / 2] + sorted[sorted.count / 2]) / 2
   }
 
-  /// Times without any acknowledged write, in order, that lasted at least `length`.
+  /// Returns the periods of at least `length` without an acknowledged write, in order.
   static func pauses(_ acknowledged: [Span], of length: Nanoseconds) -> [Span] {
     let ends = acknowledged.map(\.ended).sorted()
     return zip(ends, ends.dropFirst()).filter { $1 - $0 >= length }.map { Span(begun: $0, ended: $1) }

@@ -1,18 +1,18 @@
 import Primitives
 
-/// What one node used, second by second, and what bars ask of that.
+/// One node's resource use, sampled every second.
 struct ResourceTrace {
   private(set) var samples: [ProcessSample] = []
 
   mutating func add(_ sample: ProcessSample) { samples.append(sample) }
 
-  /// Resident bytes at any moment, also between two samples: the kernel keeps the highest.
+  /// The peak resident memory. The kernel tracks it, so it includes peaks between samples.
   var peakBytes: UInt64 { samples.map { max($0.residentBytes, $0.peakBytes) }.max() ?? 0 }
   var socketsMax: Int { samples.map(\.sockets).max() ?? 0 }
   var diskBytesMax: UInt64 { samples.map(\.diskBytes).max() ?? 0 }
 
-  /// The mean of the last third over that of the one before. A file grows and a checkpoint ends at moments of their own,
-  /// so single samples say little.
+  /// Returns the mean of the last third of the samples divided by the mean of the middle third. Single samples say
+  /// little, because files grow and checkpoints finish at irregular times.
   func growth(_ value: (ProcessSample) -> UInt64) -> Double {
     let third = samples.count / 3
     let late = samples.suffix(third).map { Double(value($0)) }

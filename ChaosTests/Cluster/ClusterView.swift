@@ -3,8 +3,8 @@ import FileStoreClient
 import Foundation
 import Primitives
 
-/// What the cluster tells about its nodes (`GET /v1/nodes`).
-struct NodesAnswer: Decodable {
+/// The response to `GET /v1/nodes`.
+struct NodesResponse: Decodable {
   struct Node: Decodable {
     var id: String
     var state: String
@@ -13,7 +13,7 @@ struct NodesAnswer: Decodable {
 
   struct Replica: Decodable {
     var shard: UInt64
-    /// Nil: the system's shard.
+    /// Nil for the system shard.
     var table: String?
     var role: String
     var term: UInt64
@@ -23,7 +23,7 @@ struct NodesAnswer: Decodable {
     var rows: UInt64?
     var logBytes: UInt64
     var logBytesMax: UInt64
-    /// Of rows; only the leader says.
+    /// The size of the rows. Only the leader reports it.
     var bytes: UInt64?
 
     enum CodingKeys: String, CodingKey {
@@ -38,12 +38,12 @@ struct NodesAnswer: Decodable {
 
   var nodes: [Node]
 
-  /// The shard that is written to: that of the last table; the system's as long as there is none.
+  /// The shard under load: that of the newest table, or the system shard if there is no table.
   private var shard: UInt64 { nodes.flatMap(\.replicas).map(\.shard).max() ?? 1 }
 
   private func replica(_ node: Node, of shard: UInt64) -> Replica? { node.replicas.first { $0.shard == shard } }
 
-  /// Of several nodes that call themselves its leader, the one of the highest term.
+  /// The leader of the shard under load. If several nodes claim leadership, the one with the highest term wins.
   var leader: (node: String, replica: Replica)? {
     let leaders = nodes.compactMap { node in
       replica(node, of: shard).flatMap { $0.role == "leader" ? (node.id, $0) : nil }
@@ -55,7 +55,7 @@ struct NodesAnswer: Decodable {
     nodes.first { $0.id == node && $0.state == "up" }.flatMap { replica($0, of: shard)?.appliedIndex }
   }
 
-  /// That node is up, and of each shard that another has, it has applied all but so many of the committed entries.
+  /// Returns whether all nodes are up and `node` is within `entries` of the commit index of every shard.
   func isCurrent(_ node: String, within entries: UInt64) -> Bool {
     guard let own = nodes.first(where: { $0.id == node && $0.state == "up" }), nodes.allSatisfy({ $0.state == "up" })
     else { return false }
@@ -65,7 +65,7 @@ struct NodesAnswer: Decodable {
     }
   }
 
-  /// All are up, and each shard has three replicas at least, with the same applied index and state hash.
+  /// Whether all nodes are up and every shard has at least three replicas with the same applied index and state hash.
   var areEqual: Bool {
     let up = nodes.filter { $0.state == "up" }
     guard up.count == nodes.count, up.count >= LocalCluster.nodes.count else { return false }
@@ -86,7 +86,7 @@ struct NodesAnswer: Decodable {
   }
 }
 
-/// Looks at the cluster from outside, and compares replicas whenever two were seen at the same position.
+/// Observes the cluster through its API, and compares replicas whenever two report the same applied index.
 final class ClusterView {
   private let client: Client
   private(set) var equality = ReplicaEquality()
@@ -94,32 +94,32 @@ final class ClusterView {
 
   init(_ cluster: LocalCluster) throws(ChaosError) { client = try cluster.client() }
 
-  /// Nil when no node answers in time.
-  func look() -> NodesAnswer? {
+  /// Fetches the state of the nodes. Returns nil if no node responds in time.
+  func poll() -> NodesResponse? {
     var request = ClientRequest(.get, "/v1/nodes")
     request.timeoutMilliseconds = 3000
     request.attemptMilliseconds = 2000
     guard let response = try? client.send(request), response.isSuccess,
-      let answer = try? JSONDecoder().decode(NodesAnswer.self, from: Data(response.body))
+      let answer = try? JSONDecoder().decode(NodesResponse.self, from: Data(response.body))
     else { return nil }
     compare(answer)
     return answer
   }
 
-  /// Looks until `condition` holds. The time that it took; nil after `limit`.
-  func wait(_ limit: Nanoseconds, until condition: (NodesAnswer) -> Bool) -> Nanoseconds? {
+  /// Polls until `condition` holds. Returns the elapsed time, or nil after `limit`.
+  func wait(_ limit: Nanoseconds, until condition: (NodesResponse) -> Bool) -> Nanoseconds? {
     let begun = Clock.now()
     while Clock.now() - begun < limit {
-      if let answer = look(), condition(answer) { return Clock.now() - begun }
+      if let answer = poll(), condition(answer) { return Clock.now() - begun }
       Clock.sleep(.milliseconds(20))
     }
     return nil
   }
 
-  /// Waits until somebody leads and these nodes have applied all that is committed now.
+  /// Waits until there is a leader and `nodes` have applied everything that is currently committed.
   func awaitCatchUp(of nodes: [String]) throws(ChaosError) {
     var goal: UInt64?
-    var last = "no node answered"
+    var last = "no node responded"
     let time = wait(.seconds(30)) { answer in
       last = answer.summary
       guard let leader = answer.leader else { return false }
@@ -134,18 +134,18 @@ final class ClusterView {
 
   func leader() throws(ChaosError) -> String { try leadership().node }
 
-  /// Who leads the shard that is written to, and which that is.
+  /// Returns the shard under load and its leader.
   func leadership() throws(ChaosError) -> (node: String, shard: UInt64) {
     var found: (String, UInt64)?
     let time = wait(.seconds(15)) { answer in
       found = answer.leader.map { ($0.node, $0.replica.shard) }
       return found != nil
     }
-    guard time != nil, let found else { throw ChaosError(message: "no node leads for 15 s") }
+    guard time != nil, let found else { throw ChaosError(message: "no leader for 15 s") }
     return found
   }
 
-  private func compare(_ answer: NodesAnswer) {
+  private func compare(_ answer: NodesResponse) {
     for node in answer.nodes where node.state == "up" {
       for replica in node.replicas {
         guard let id = NodeID(name: node.id), let hash = replica.stateHash.flatMap({ UInt64($0, radix: 16) }) else {

@@ -3,23 +3,23 @@ import Foundation
 import Primitives
 import Synchronization
 
-/// Three nodes on this machine and those that join them, in a temporary directory. They are made and started by `fscluster`; only processes that it
-/// reported as started here are ever killed, by their pids.
+/// Three nodes on this machine, plus any that join later, in a temporary directory. `fscluster` creates and starts
+/// them. Only processes that it reported as started are ever killed, by pid.
 final class LocalCluster: Sendable {
   static let nodes = ["n1", "n2", "n3"]
   static func nodes(but node: String) -> [String] { nodes.filter { $0 != node } }
 
   let directory: String
   private let binaries: String
-  /// `HOST:PORT` of each of the three.
+  /// The `HOST:PORT` of each initial node.
   private let addresses: [String]
   var ports: [UInt16] { addresses.compactMap { $0.split(separator: ":").last.flatMap { UInt16($0) } } }
   private let token: String
   /// Nil when all nodes are on the loopback device.
   let network: Network?
-  /// The processes that run, as far as we know. Empty for good after `dispose`.
+  /// The processes believed to be running. Stays empty after `dispose`.
   private let pids = Mutex<[String: Int32]>([:])
-  /// Nodes that were told to join. Each may run though its command has failed, or has not returned yet.
+  /// Nodes that were asked to join. Such a node may be running even if its command failed or has not returned yet.
   private let newcomers = Mutex<[String]>([])
 
   private init(directory: String, binaries: String, addresses: [String], token: String, network: Network?) {
@@ -30,8 +30,8 @@ final class LocalCluster: Sendable {
     self.network = network
   }
 
-  /// `settings` are lines for the nodes' files, in place of those of the same names.
-  /// `network` is removed with the cluster, once that is made.
+  /// Creates the cluster. `settings` are configuration lines that replace those with the same names. On success, the
+  /// cluster takes ownership of `network` and removes it in `dispose`.
   static func make(
     binaries: String, seed: UInt64, settings: [String] = [], network: Network? = nil
   ) throws(ChaosError) -> LocalCluster {
@@ -41,11 +41,11 @@ final class LocalCluster: Sendable {
         message: "fscluster and filestored are not in \(binaries): swift build -c release --static-swift-stdlib",
         isUsage: true)
     }
-    // /tmp often stands in memory, where flushes mean nothing.
+    // /tmp is often in memory, where flushes do nothing.
     let base = ProcessInfo.processInfo.environment["TMPDIR"] ?? "/var/tmp"
     let parent = URL(fileURLWithPath: base).resolvingSymlinksInPath().path + "/filestore-chaos.\(getpid())"
     guard mkdir(parent, 0o700) == 0 else {
-      throw ChaosError(message: "\(parent) cannot be made: \(String(cString: strerror(errno)))", isUsage: true)
+      throw ChaosError(message: "could not create \(parent): \(String(cString: strerror(errno)))", isUsage: true)
     }
     let directory = parent + "/cluster"
     do throws(ChaosError) {
@@ -74,10 +74,10 @@ final class LocalCluster: Sendable {
       let rest = lines.filter { line in !line.isEmpty && !names.contains { line.hasPrefix($0) } }
       let text = (rest.map(String.init) + settings).joined(separator: "\n") + "\n"
       try text.write(toFile: path, atomically: true, encoding: .utf8)
-    } catch { throw ChaosError(message: "\(path) cannot be changed: \(error)") }
+    } catch { throw ChaosError(message: "could not update \(path): \(error)") }
   }
 
-  // MARK: processes
+  // MARK: Processes
 
   private struct Started: Decodable {
     var node: String
@@ -87,7 +87,7 @@ final class LocalCluster: Sendable {
   /// Starts nodes and waits until they serve.
   func start(_ names: [String]) throws(ChaosError) {
     guard let network else { return try start(names, by: []) }
-    // Each in its own network, all at once: they need each other to be ready.
+    // Start each node in its own namespace, and all concurrently, because they need each other to become ready.
     let failure = Mutex<ChaosError?>(nil)
     DispatchQueue.concurrentPerform(iterations: names.count) { index in
       do throws(ChaosError) { try start([names[index]], by: network.command(names[index])) } catch {
@@ -101,56 +101,56 @@ final class LocalCluster: Sendable {
     let output = try Program.run(
       "/usr/bin/env", prefix + [binaries + "/fscluster", "start"] + names + ["--directory", directory, "--json"])
     guard let started = try? JSONDecoder().decode([Started].self, from: Data(output.utf8)) else {
-      throw ChaosError(message: "fscluster start answered what was not understood: \(output)")
+      throw ChaosError(message: "could not parse the output of fscluster start: \(output)")
     }
     pids.withLock { pids in
       for one in started { pids[one.node] = one.pid }
     }
   }
 
-  /// Stops a node as an operator does, and waits for its end.
+  /// Stops a node gracefully and waits for it to exit.
   func stop(_ name: String) throws(ChaosError) {
     try fscluster(["stop", name])
     _ = pids.withLock { $0.removeValue(forKey: name) }
   }
 
-  /// Signal 9, to all of them before any is waited for. The moment is that of the first signal.
+  /// Sends SIGKILL to all given nodes, then waits for them to exit. Returns the time of the first signal.
   func kill(_ names: [String]) throws(ChaosError) -> Instant {
     var victims: [Int32] = []
     for name in names {
       guard let pid = pids.withLock({ $0.removeValue(forKey: name) }), isOurs(pid, name) else {
-        throw ChaosError(message: "\(name) does not run: it ended by itself")
+        throw ChaosError(message: "\(name) exited unexpectedly")
       }
       victims.append(pid)
     }
-    let moment = Clock.now()
+    let instant = Clock.now()
     for pid in victims { Glibc.kill(pid, SIGKILL) }
     for pid in victims where !Self.awaitEnd(pid) {
-      throw ChaosError(message: "process \(pid) lives on after signal 9")
+      throw ChaosError(message: "process \(pid) is still running after SIGKILL")
     }
-    return moment
+    return instant
   }
 
-  /// SIGSTOP or SIGCONT, and when it was sent.
+  /// Sends SIGSTOP or SIGCONT and returns the time of the signal.
   func signal(_ number: Int32, _ name: String) throws(ChaosError) -> Instant {
     guard let pid = pid(of: name), isOurs(pid, name) else {
-      throw ChaosError(message: "\(name) does not run: it ended by itself")
+      throw ChaosError(message: "\(name) exited unexpectedly")
     }
-    let moment = Clock.now()
+    let instant = Clock.now()
     Glibc.kill(pid, number)
-    return moment
+    return instant
   }
 
   func pid(of name: String) -> Int32? { pids.withLock { $0[name] } }
 
-  /// What each running node uses now.
+  /// Returns the current resource use of each running node.
   func samples() -> [String: ProcessSample] {
     pids.withLock { $0 }.reduce(into: [:]) { samples, one in
       samples[one.key] = ProcessSample(pid: one.value, data: "\(directory)/\(one.key)/data")
     }
   }
 
-  /// The process runs with the node's configuration file: a pid alone may have gone to somebody else.
+  /// Returns whether the process runs with the node's configuration file. A pid alone may have been reused.
   private func isOurs(_ pid: Int32, _ name: String) -> Bool {
     guard let bytes = FileManager.default.contents(atPath: "/proc/\(pid)/cmdline") else { return false }
     return bytes.split(separator: 0).contains { $0.elementsEqual("\(directory)/\(name)/config.yaml".utf8) }
@@ -158,13 +158,13 @@ final class LocalCluster: Sendable {
 
   private static func awaitEnd(_ pid: Int32) -> Bool {
     for _ in 0..<1000 {
-      guard let stat = ProcessSample.processor(pid), stat.state != "Z", stat.state != "X" else { return true }
+      guard let stat = ProcessSample.cpuState(pid), stat.state != "Z", stat.state != "X" else { return true }
       Clock.sleep(.milliseconds(5))
     }
     return false
   }
 
-  /// Kills what still runs and removes the directory. Can be called twice.
+  /// Kills the remaining nodes and removes the directory. Safe to call twice.
   func dispose(keepFiles: Bool) {
     for name in newcomers.withLock({ $0 }) { notePid(of: name) }
     let rest = pids.withLock { pids in
@@ -177,13 +177,13 @@ final class LocalCluster: Sendable {
     }
     network?.remove()
     if keepFiles {
-      say("the cluster's files are left in \(directory)")
+      printProgress("the cluster's files are left in \(directory)")
     } else {
       try? FileManager.default.removeItem(atPath: (directory as NSString).deletingLastPathComponent)
     }
   }
 
-  // MARK: members
+  // MARK: Membership
 
   func join(_ name: String, until goal: String = "balanced") throws(ChaosError) {
     try bring(name, by: ["join", "--name", name, "--until", goal])
@@ -199,7 +199,7 @@ final class LocalCluster: Sendable {
     pids.withLock { $0[name] = nil }
   }
 
-  /// Throws unless `fscluster status` finds all well.
+  /// Throws unless `fscluster status` reports a healthy cluster.
   func checkStatus() throws(ChaosError) { try fscluster(["status"]) }
 
   private func bring(_ name: String, by command: [String]) throws(ChaosError) {
@@ -217,22 +217,22 @@ final class LocalCluster: Sendable {
     _ = try Program.run(binaries + "/fscluster", arguments + ["--directory", directory])
   }
 
-  // MARK: clients
+  // MARK: Clients
 
-  /// `expires`: such as `1h`.
+  /// Creates a token. `expires` is a duration such as `1h`.
   func makeToken(expires: String) throws(ChaosError) -> String {
     let arguments = ["token", "--user", "chaos", "--expires", expires, "--directory", directory]
     return try Program.run(binaries + "/fscluster", arguments).trimmingCharacters(in: .whitespacesAndNewlines)
   }
 
-  /// A client that asks node `first` before the others.
+  /// Returns a client that tries node `first` before the others.
   func client(first: Int = 0, token: String? = nil) throws(ChaosError) -> Client {
     let order = (0..<addresses.count).map { addresses[($0 + first) % addresses.count] }
     let configuration = ClientConfiguration(
       endpoints: order.compactMap { Endpoint("https://" + $0) }, authority: directory + "/ca/nodes.pem",
       identity: .token(token ?? self.token))
     do throws(ClientError) { return try Client(configuration) } catch {
-      throw ChaosError(message: "no client can be made: \(error)")
+      throw ChaosError(message: "could not create a client: \(error)")
     }
   }
 }

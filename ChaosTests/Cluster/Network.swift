@@ -1,15 +1,15 @@
 import Foundation
 import Synchronization
 
-/// A network namespace for each node, joined by a bridge, so that links between nodes can be cut as a broken switch would: nobody is
-/// told, packets are just gone. The test itself stands on the bridge too, as the clients.
+/// One network namespace per node, connected by a bridge. Links fail as with a broken switch: packets are silently
+/// dropped. The test's clients are also on the bridge.
 ///
 ///     fscPIDn1  198.18.X.1 ──┐
 ///     fscPIDn2  198.18.X.2 ──┼── bridge fscPID ── 198.18.X.254, the clients
 ///     fscPIDn3  198.18.X.3 ──┘
 ///
-/// 198.18.0.0/15 is for tests of networks (RFC 2544). It takes root, `ip` and `nft`.
-final class Network: Cutter, Sendable {
+/// 198.18.0.0/15 is reserved for network tests (RFC 2544). Requires root, `ip` and `nft`.
+final class Network: Partitioner, Sendable {
   private let bridge: String
   private let prefix: String
   private let nodes: [String]
@@ -21,7 +21,7 @@ final class Network: Cutter, Sendable {
     self.nodes = nodes
   }
 
-  /// Nothing is left behind when it fails.
+  /// Creates the network. Cleans up on failure.
   static func make(_ nodes: [String]) throws(ChaosError) -> Network {
     let network = Network(nodes: nodes)
     do throws(ChaosError) { try network.setUp() } catch {
@@ -64,17 +64,18 @@ final class Network: Cutter, Sendable {
 
   // MARK: Cuts
 
-  /// Packets are thrown away from one moment on: by one change of the node's own rules.
+  /// Starts dropping packets atomically, with a single change to the node's firewall rules.
   func cut(_ cut: Cut) throws(ChaosError) {
     let clients = cut.includesClients ? ["\(prefix).254"] : []
-    let incoming = (cut.unheard.map(address) + clients).map { "in ip saddr \($0)" }
-    let outgoing = (cut.unreached.map(address) + clients).map { "out ip daddr \($0)" }
+    let incoming = (cut.dropFrom.map(address) + clients).map { "in ip saddr \($0)" }
+    let outgoing = (cut.dropTo.map(address) + clients).map { "out ip daddr \($0)" }
     try drop(incoming + outgoing, at: cut.node)
   }
 
   func heal() throws(ChaosError) { for node in nodes { try filter(node, "flush table inet cut") } }
 
-  /// Of the packets between this node and the others. They are lost where they arrive: a sender would notice it at once.
+  /// Drops a percentage of the packets between `node` and the others. They are dropped at the receiver, because a
+  /// sender would notice immediately.
   func lose(percent: UInt64, of node: String) throws(ChaosError) {
     for other in nodes where other != node {
       for (from, to) in [(node, other), (other, node)] {
@@ -83,7 +84,7 @@ final class Network: Cutter, Sendable {
     }
   }
 
-  /// Packets, since the network was made.
+  /// Returns the number of packets dropped since the network was created.
   func dropped() throws(ChaosError) -> Int {
     var sum = 0
     for node in nodes {

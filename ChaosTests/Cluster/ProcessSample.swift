@@ -1,13 +1,13 @@
 import Foundation
 
-/// What `/proc` and the file system say about a node.
+/// A node's resource use, according to `/proc` and the file system.
 struct ProcessSample {
   var residentBytes: UInt64
-  /// The most that was resident since the process began.
+  /// The peak resident memory since the process started.
   var peakBytes: UInt64
   var descriptors: Int
   var sockets: Int
-  /// Open files, devices and rings, without segments of the log that are there. One that was removed counts.
+  /// Open files, devices and rings. Log segments count only if they have been deleted.
   var files: Int
   var logBytes: UInt64
   var pageBytes: UInt64
@@ -34,7 +34,7 @@ struct ProcessSample {
     return line?.split { $0 == " " || $0 == "\t" }.dropFirst().first.flatMap { UInt64($0) }.map { $0 << 10 }
   }
 
-  /// What the log segments and the page files of all lanes take of the disk.
+  /// Returns the disk space used by the log segments and page files of all lanes.
   private static func bytes(under data: String) -> (log: UInt64, pages: UInt64) {
     var (log, pages): (UInt64, UInt64) = (0, 0)
     for lane in (try? FileManager.default.contentsOfDirectory(atPath: data)) ?? [] where lane.hasPrefix("lane-") {
@@ -51,8 +51,8 @@ struct ProcessSample {
     return stat(path, &facts) == 0 ? UInt64(facts.st_blocks) * 512 : 0
   }
 
-  /// State and consumed processor time in seconds; nil when there is no such process.
-  static func processor(_ pid: Int32) -> (state: Substring, cpuSeconds: Double)? {
+  /// Returns a process's state and CPU seconds, or nil if it does not exist.
+  static func cpuState(_ pid: Int32) -> (state: Substring, cpuSeconds: Double)? {
     guard let text = try? String(contentsOfFile: "/proc/\(pid)/stat", encoding: .utf8),
       let name = text.lastIndex(of: ")")
     else { return nil }
@@ -62,7 +62,7 @@ struct ProcessSample {
   }
 }
 
-/// The whole machine: how far the figures of a run can be trusted.
+/// Machine-wide load and CPU steal, which indicate how reliable a run's measurements are.
 struct MachineSample {
   var loadAverage: Double
   var stolen: UInt64
@@ -77,7 +77,7 @@ struct MachineSample {
     all = ticks.prefix(8).reduce(0, +)
   }
 
-  /// The share of all processor time since `earlier` that the host took away.
+  /// Returns the fraction of CPU time stolen by the host since `earlier`.
   func stolenShare(since earlier: MachineSample) -> Double {
     all > earlier.all ? Double(stolen - earlier.stolen) / Double(all - earlier.all) : 0
   }
@@ -87,19 +87,19 @@ struct MachineSample {
 struct FlushCounter {
   private let path: String
 
-  /// Nil when the file system stands on no block device (tmpfs).
+  /// Returns nil if the file system is not on a block device (tmpfs).
   init?(directory: String) {
     var facts = stat()
     guard stat(directory, &facts) == 0 else { return nil }
     let major = (facts.st_dev >> 8) & 0xFFF | (facts.st_dev >> 32) & ~0xFFF
     let minor = facts.st_dev & 0xFF | (facts.st_dev >> 12) & ~0xFF
     let device = "/sys/dev/block/\(major):\(minor)"
-    // Flushes are counted by whole disks.
+    // Flushes are counted per disk, not per partition.
     path = access(device + "/partition", F_OK) == 0 ? device + "/../stat" : device + "/stat"
     guard read() != nil else { return nil }
   }
 
-  /// Flushes that the device has finished: the 16th number.
+  /// Returns the number of completed flushes, which is field 16.
   func read() -> UInt64? {
     guard let text = try? String(contentsOfFile: path, encoding: .utf8) else { return nil }
     let fields = text.split(whereSeparator: { $0 == " " || $0 == "\n" })

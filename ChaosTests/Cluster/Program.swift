@@ -2,9 +2,9 @@ import CLinux
 import Foundation
 import Primitives
 
-/// Runs a program to its end.
+/// Runs a program to completion.
 enum Program {
-  /// Its standard output. All that it says goes into the error when it fails.
+  /// Returns the program's standard output. On failure, the error contains all of its output.
   static func run(_ path: String, _ arguments: [String]) throws(ChaosError) -> String {
     let process = Process()
     let (output, errors) = (Pipe(), Pipe())
@@ -16,21 +16,21 @@ enum Program {
     do { try process.run() } catch {
       throw ChaosError(message: "\(path) cannot be started: \(error)", isUsage: true)
     }
-    // Both are short: neither pipe fills up while the other is read.
+    // Both outputs are short, so neither pipe fills up while the other is read.
     let text = String(decoding: output.fileHandleForReading.readDataToEndOfFile(), as: UTF8.self)
     let complaint = String(decoding: errors.fileHandleForReading.readDataToEndOfFile(), as: UTF8.self)
     process.waitUntilExit()
     guard process.terminationStatus == 0 else {
       let name = URL(fileURLWithPath: path).lastPathComponent
       throw ChaosError(
-        message: "\(name) \(arguments.first ?? "") ended with \(process.terminationStatus): \(complaint)\(text)")
+        message: "\(name) \(arguments.first ?? "") exited with status \(process.terminationStatus): \(complaint)\(text)"
+      )
     }
     return text
   }
 }
 
-/// Ports that are free now, below those that the kernel gives to outgoing connections: a node that is down for a while
-/// finds its port still free.
+/// Chooses free ports below the kernel's ephemeral range, so that a node's port is still free after downtime.
 enum FreePorts {
   static func choose(_ count: Int, seed: UInt64) throws(ChaosError) -> [UInt16] {
     var random = SeededRandom(seed: seed)

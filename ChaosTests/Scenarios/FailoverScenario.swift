@@ -1,15 +1,15 @@
 import Glibc
 import Primitives
 
-/// The leader is taken away again and again, in one of three ways, while writers write: how long until the next write is
-/// acknowledged, and is anything lost?
+/// Repeatedly fails the leader under write load, in one of three ways. Measures the time until the next acknowledged
+/// write and checks that nothing is lost.
 struct FailoverScenario {
-  enum Way: String, CaseIterable {
-    /// Signal 9; started again after a while.
+  enum Kind: String, CaseIterable {
+    /// SIGKILL, followed by a restart.
     case kill
-    /// SIGSTOP for a while: it comes back as if no time had passed, and takes itself for the leader.
+    /// A temporary SIGSTOP. The node resumes as if no time had passed and still considers itself the leader.
     case pause
-    /// Its packets are lost for a while.
+    /// A temporary network partition.
     case cut
   }
 
@@ -18,18 +18,18 @@ struct FailoverScenario {
 
   let cluster: LocalCluster
   let report: Report
-  let way: Way
+  let kind: Kind
   let count: Int
   let seed: UInt64
 
-  private var name: String { "failover/\(way)" }
+  private var name: String { "failover/\(kind)" }
 
   func run() throws(ChaosError) {
-    let trial = try Trial.run(name, cluster, report, load: Crew.Load(seed: seed), harm: takeAll)
+    let trial = try Trial.run(name, cluster, report, load: WorkerGroup.Load(seed: seed), disrupt: injectFailovers)
     let faults = trial.outcome
     let times = Failover(kills: faults.map(\.at), acknowledged: trial.log.acknowledged)
     for (fault, time) in zip(faults, times.times) {
-      report.tell("\(fault.text): \(time.map { "\($0.rawValue / 1_000_000) ms" } ?? "never written again")")
+      report.printLine("\(fault.text): \(time.map { "\($0.rawValue / 1_000_000) ms" } ?? "writes never resumed")")
     }
     report.add("\(name)/count", Double(times.times.count), "faults", .atLeast(Double(count)))
     report.add("\(name)/p50", times.median, "s", .atMost(Self.medianMax))
@@ -38,52 +38,52 @@ struct FailoverScenario {
     try trial.conclude(marks: faults.map { Mark(at: $0.at, until: $0.until, text: $0.text) })
   }
 
-  private struct Fault {
+  private struct FaultRecord {
     var text: String
     var at: Instant
     var until = Instant.zero
   }
 
-  private func takeAll(_ crew: Crew, _ view: ClusterView) throws(ChaosError) -> [Fault] {
+  private func injectFailovers(_ workers: WorkerGroup, _ view: ClusterView) throws(ChaosError) -> [FaultRecord] {
     var random = SeededRandom(seed: seed)
-    var faults: [Fault] = []
+    var faults: [FaultRecord] = []
     while faults.count < count {
       Clock.sleep(random.milliseconds(300...1200))
       let leader = try view.leader()
       let length = random.milliseconds(1000...2500)
-      faults.append(try harm(leader, faults.count, length))
+      faults.append(try disrupt(leader, faults.count, length))
       faults[faults.count - 1].until = Clock.now()
       try view.awaitCatchUp(of: [leader])
-      guard crew.awaitProgress(50, limit: .seconds(15)) else { throw ChaosError(message: "no write for 15 s") }
+      guard workers.awaitProgress(50, limit: .seconds(15)) else { throw ChaosError(message: "no write for 15 s") }
     }
     return faults
   }
 
-  /// Takes the node away and gives it back.
-  private func harm(_ node: String, _ number: Int, _ length: Nanoseconds) throws(ChaosError) -> Fault {
-    switch way {
+  /// Injects the fault into `node` and heals it after `length`.
+  private func disrupt(_ node: String, _ number: Int, _ length: Nanoseconds) throws(ChaosError) -> FaultRecord {
+    switch kind {
     case .kill:
-      let moment = try cluster.kill([node])
+      let instant = try cluster.kill([node])
       Clock.sleep(length)
       try cluster.start([node])
-      return Fault(text: "killed \(node)", at: moment)
+      return FaultRecord(text: "killed \(node)", at: instant)
     case .pause:
-      let moment = try cluster.signal(SIGSTOP, node)
+      let instant = try cluster.signal(SIGSTOP, node)
       Clock.sleep(length)
       _ = try cluster.signal(SIGCONT, node)
-      return Fault(text: "stopped \(node) for \(length.rawValue / 1_000_000) ms", at: moment)
+      return FaultRecord(text: "stopped \(node) for \(length.rawValue / 1_000_000) ms", at: instant)
     case .cut:
       let shapes = [
         ("everybody", Cut.isolating(node, includesClients: true)), ("nodes", Cut.isolating(node)),
-        ("outgoing", Cut(node: node, unreached: LocalCluster.nodes(but: node))),
+        ("outgoing", Cut(node: node, dropTo: LocalCluster.nodes(but: node))),
       ]
       let (shape, cut) = shapes[number % shapes.count]
-      let cutter = cluster.makeCutter()
-      try cutter.cut(cut)
-      let moment = Clock.now()
+      let partitioner = cluster.makePartitioner()
+      try partitioner.cut(cut)
+      let instant = Clock.now()
       Clock.sleep(length)
-      try cutter.heal()
-      return Fault(text: "cut \(node) off (\(shape)) for \(length.rawValue / 1_000_000) ms", at: moment)
+      try partitioner.heal()
+      return FaultRecord(text: "cut \(node) off (\(shape)) for \(length.rawValue / 1_000_000) ms", at: instant)
     }
   }
 }

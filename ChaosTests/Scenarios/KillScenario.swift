@@ -1,13 +1,13 @@
 import Primitives
 
-/// One node at a time dies by signal 9 while writers write: the leader in four cases of five, otherwise a follower. It is
-/// started again after a while; the next one dies when it has caught up, so that there is always a majority.
+/// Kills one node at a time with SIGKILL under write load: the leader four times out of five, otherwise a follower. The
+/// node is restarted after a while. The next kill waits until it has caught up, so a majority is always available.
 struct KillScenario {
   static let name = "failover/kill"
   static let medianMax = 0.7
   static let slowestMax = 1.5
-  /// Pauses without a kill are told from here.
-  static let pauseTold = Nanoseconds.milliseconds(250)
+  /// Write stalls without a kill are reported from this length.
+  static let reportedPauseMin = Nanoseconds.milliseconds(250)
   static let rejoinMax = 10.0
   static let rejoinWithin = Nanoseconds.seconds(30)
 
@@ -16,7 +16,8 @@ struct KillScenario {
   let leaderKills: Int
   let secondsMin: Double
   let seed: UInt64
-  /// Whether times have bars. A short run says whether anything is lost; its times depend on whatever else the machine does.
+  /// Whether timings have thresholds. A short run only checks for data loss, because its timings depend on other load
+  /// on the machine.
   let isTimed: Bool
 
   /// One kill and what followed.
@@ -25,7 +26,7 @@ struct KillScenario {
     var wasLeader: Bool
     var at: Instant
     var down = Nanoseconds.zero
-    /// From the start command to an applied index that the cluster had at that moment.
+    /// The time from the start command until the node applied the commit index of that time.
     var rejoin = Nanoseconds.zero
   }
 
@@ -33,24 +34,24 @@ struct KillScenario {
     guard leaderKills > 0 else { return }
     let flushes = FlushCounter(directory: cluster.directory)
     let (flushed, begun) = (flushes?.read(), Clock.now())
-    let trial = try Trial.run(Self.name, cluster, report, load: Crew.Load(seed: seed), harm: killAll)
+    let trial = try Trial.run(Self.name, cluster, report, load: WorkerGroup.Load(seed: seed), disrupt: killAll)
     let (kills, log) = (trial.outcome, trial.log)
     report.addFlushes(flushes, before: flushed, log: log, scenario: Self.name)
-    tell(kills, log, begun)
+    printLine(kills, log, begun)
     addTimes(kills, log)
     try trial.conclude(marks: kills.map { Mark(at: $0.at, until: $0.at + $0.down, text: "\($0.node) is dead") })
   }
 
-  // MARK: harm
+  // MARK: Faults
 
-  private func killAll(_ crew: Crew, _ view: ClusterView) throws(ChaosError) -> [Kill] {
+  private func killAll(_ workers: WorkerGroup, _ view: ClusterView) throws(ChaosError) -> [Kill] {
     var random = SeededRandom(seed: seed)
     var kills: [Kill] = []
     let begun = Clock.now()
     while kills.count(where: \.wasLeader) < leaderKills || (Clock.now() - begun).seconds < secondsMin {
       Clock.sleep(random.milliseconds(200...1500))
       kills.append(try killOne(&random, view))
-      guard crew.awaitProgress(50, limit: .seconds(15)) else { throw ChaosError(message: "no write for 15 s") }
+      guard workers.awaitProgress(50, limit: .seconds(15)) else { throw ChaosError(message: "no write for 15 s") }
     }
     return kills
   }
@@ -63,14 +64,14 @@ struct KillScenario {
     let others = LocalCluster.nodes.filter { $0 != leader }
     let victim = takesLeader ? leader : others[Int(draw)]
     var kill = Kill(node: victim, wasLeader: victim == leader, at: try cluster.kill([victim]), down: down)
-    say("killed \(victim)\(kill.wasLeader ? ", the leader" : "")")
+    printProgress("killed \(victim)\(kill.wasLeader ? ", the leader" : "")")
     Clock.sleep(down)
     kill.rejoin = try restart(victim, view)
     return kill
   }
 
   private func restart(_ node: String, _ view: ClusterView) throws(ChaosError) -> Nanoseconds {
-    let goal = view.look()?.leader?.replica.commitIndex ?? 0
+    let goal = view.poll()?.leader?.replica.commitIndex ?? 0
     let begun = Clock.now()
     try cluster.start([node])
     let caughtUp = view.wait(Self.rejoinWithin) { ($0.applied(node) ?? 0) >= goal }
@@ -80,10 +81,10 @@ struct KillScenario {
     return Clock.now() - begun
   }
 
-  // MARK: figures
+  // MARK: Measurements
 
-  /// The timeline: each kill, and each pause that no kill explains.
-  private func tell(_ kills: [Kill], _ log: Log, _ begun: Instant) {
+  /// Prints the timeline: every kill, and every stall that no kill explains.
+  private func printLine(_ kills: [Kill], _ log: Log, _ begun: Instant) {
     let gaps = Failover(kills: kills.map(\.at), acknowledged: log.acknowledged).times
     var lines: [(at: Instant, text: String)] = []
     for (kill, gap) in zip(kills, gaps) {
@@ -94,17 +95,17 @@ struct KillScenario {
       lines.append((kill.at, text))
     }
     for pause in unexplained(kills, log) {
-      lines.append((pause.begun, "nobody          \(Self.milliseconds(pause.ended - pause.begun))"))
+      lines.append((pause.begun, "none             \(Self.milliseconds(pause.ended - pause.begun))"))
     }
-    report.tell("    moment  killed          next acknowledged write   down for   caught up after")
+    report.printLine("      time  killed          next acknowledged write   down for   caught up after")
     for line in lines.sorted(by: { $0.at < $1.at }) {
-      report.tell("\(Self.padded((line.at - begun).seconds, 8)) s  \(line.text)")
+      report.printLine("\(Self.padded((line.at - begun).seconds, 8)) s  \(line.text)")
     }
   }
 
-  /// Long pauses that contain no kill. Worth a look: a leader that lives should not pause.
+  /// Returns long stalls that contain no kill. They deserve attention, because a live leader should not stall.
   private func unexplained(_ kills: [Kill], _ log: Log) -> [Span] {
-    Failover.pauses(log.acknowledged, of: Self.pauseTold).filter { pause in
+    Failover.pauses(log.acknowledged, of: Self.reportedPauseMin).filter { pause in
       !kills.contains { $0.at + .milliseconds(50) >= pause.begun && $0.at <= pause.ended }
     }
   }
@@ -130,7 +131,7 @@ struct KillScenario {
     return String(repeating: " ", count: max(0, 5 - text.count)) + text + " ms"
   }
 
-  /// With two digits behind the point, to the right of `width` columns.
+  /// Formats a value with two decimals, right-aligned in `width` columns.
   private static func padded(_ value: Double, _ width: Int) -> String {
     let hundredths = Int((value * 100).rounded())
     let text = "\(hundredths / 100).\(String(hundredths % 100 + 100).dropFirst())"

@@ -1,13 +1,14 @@
 import Primitives
 
-/// The cluster grows to five nodes, loses its leader and has a node replaced, each by one command of `fscluster`. Writers that
-/// repeat by the rules, with idempotency keys, see no failure and little delay.
+/// Grows the cluster to five nodes, removes its leader and replaces a node, each with one `fscluster` command. Writers
+/// that follow the retry rules and use idempotency keys must see no failures and little delay.
 struct MembersScenario {
   static let name = "members"
-  /// The 99th percentile of a step may be so many times that before the first one, or so many seconds.
+  /// A step's P99 latency may reach this multiple of the baseline, or `harmlessSeconds` if that is higher.
   static let slowdownMax = 3.0
   static let harmlessSeconds = 0.020
-  /// Writers wait for their answers, so a stall is a few slow writes among thousands. None may be longer than a failover.
+  /// Writers are synchronous, so a stall affects only a few writes among thousands. No write may take longer than a
+  /// failover.
   static let longestSeconds = 1.5
 
   let cluster: LocalCluster
@@ -15,7 +16,8 @@ struct MembersScenario {
   let seed: UInt64
 
   func run() throws(ChaosError) {
-    let trial = try Trial.run(Self.name, cluster, report, load: Crew.Load(hasKeys: true, seed: seed), harm: change)
+    let trial = try Trial.run(
+      Self.name, cluster, report, load: WorkerGroup.Load(hasKeys: true, seed: seed), disrupt: change)
     let ((calm, steps), log) = (trial.outcome, trial.log)
     let failed = log.rows.count { if case .acknowledged = $0.outcome { false } else { true } }
     report.add("\(Self.name)/failed", Double(failed), "writes", .atMost(0))
@@ -30,24 +32,24 @@ struct MembersScenario {
     try trial.conclude(marks: steps)
   }
 
-  private func change(_ crew: Crew, _ view: ClusterView) throws(ChaosError) -> (calm: Mark, steps: [Mark]) {
+  private func change(_ workers: WorkerGroup, _ view: ClusterView) throws(ChaosError) -> (calm: Mark, steps: [Mark]) {
     let calm = try step("before") { Clock.sleep(.seconds(5)) }
     var steps: [Mark] = []
     for node in ["n4", "n5"] {
       steps.append(try step("join-\(node)") { () throws(ChaosError) in try cluster.join(node) })
     }
-    // The system's shard, which changes the members, and the one that is written to.
-    for shard in [1, try view.leadership().shard] { _ = try cluster.handOver(shard: shard, to: "n1") }
+    // Make n1 lead both the system shard, which changes membership, and the shard under load.
+    for shard in [1, try view.leadership().shard] { _ = try cluster.transferLeadership(shard: shard, to: "n1") }
     steps.append(try step("remove-n1") { () throws(ChaosError) in try cluster.remove("n1") })
     steps.append(try step("replace-n2") { () throws(ChaosError) in try cluster.replace("n2", with: "n6") })
-    let left = view.look()?.nodes.map(\.id).sorted() ?? []
+    let left = view.poll()?.nodes.map(\.id).sorted() ?? []
     guard left == ["n3", "n4", "n5", "n6"] else { throw ChaosError(message: "the nodes at the end are \(left)") }
     return (calm, steps)
   }
 
-  /// The cluster has to be well as soon as the command has returned.
+  /// Runs one step. The cluster must be healthy as soon as the command returns.
   private func step(_ text: String, _ command: () throws(ChaosError) -> Void) throws(ChaosError) -> Mark {
-    say(text)
+    printProgress(text)
     let begun = Clock.now()
     try command()
     let mark = Mark(at: begun, until: Clock.now(), text: text)
@@ -56,7 +58,7 @@ struct MembersScenario {
     return mark
   }
 
-  /// In seconds, of the writes that were open at some moment of the step.
+  /// Returns the latencies, in seconds, of the writes that overlapped the step.
   private func times(of log: Log, during step: Mark) throws(ChaosError) -> (p99: Double, longest: Double) {
     let spans = log.acknowledged.filter { $0.begun <= step.until && $0.ended >= step.at }
     let sorted = spans.map { ($0.ended - $0.begun).seconds }.sorted()

@@ -2,13 +2,13 @@ import FileStoreClient
 import Foundation
 import Primitives
 
-/// All kinds of requests at once, for minutes, on nodes with little memory: rows of 100 bytes to 1 MiB are written, deleted,
-/// read and scanned, tables come and go, connections too. The rows are several times what memory holds, so pages come and go
-/// as well; their number has a bound, so what they take on the disk has to become level.
+/// Runs all kinds of requests for minutes on nodes with little memory. Rows of 100 bytes to 1 MiB are written, deleted,
+/// read and scanned, while tables and connections come and go. The data is several times larger than memory, so pages
+/// are evicted. The number of rows is bounded, so disk use must level off.
 ///
-/// **Bars.** No node ever uses more memory than 1.05 times the budget that it names itself. Neither memory nor disk grow in
-/// the last third of the time. After the load each node has the descriptors that it had before. Each request is answered,
-/// rightly, by nodes that were never started anew.
+/// **Thresholds.** No node uses more than 1.05 times its reported memory budget. Neither memory nor disk use grows in
+/// the last third of the run. After the load, each node has as many descriptors as before. Every request gets a correct
+/// response, and no node restarts.
 struct MixedScenario {
   static let name = "mixed"
   static let drivers = 3
@@ -18,11 +18,11 @@ struct MixedScenario {
 
   static let budgetMax = 1.05
   static let growthMax = 1.05
-  /// Beyond those of an idle node: each client has one connection to it at most.
-  static let socketsMax = drivers + visitors + Stranger.connections + 2
+  /// The sockets allowed in addition to those of an idle node. Each client has at most one connection per node.
+  static let socketsMax = drivers + visitors + JunkConnector.connections + 2
   private static let settleWithin = Nanoseconds.seconds(15)
   private static let fillWithin = Nanoseconds.seconds(300)
-  /// Shorter runs have not become level.
+  /// The minimum length in minutes for checking growth. Shorter runs have not leveled off.
   private static let comparedFrom = 5
 
   let cluster: LocalCluster
@@ -35,74 +35,74 @@ struct MixedScenario {
     let budgets = try readBudgets()
     Clock.sleep(.seconds(3))
     let before = try samples()
-    let crew = MixedCrew()
+    let workers = MixedWorkerGroup()
     let traces: [String: ResourceTrace]
-    do throws(ChaosError) { traces = try load(crew) } catch {
-      tell(crew.finish())
+    do throws(ChaosError) { traces = try load(workers) } catch {
+      printLine(workers.finish())
       throw error
     }
-    let tally = crew.finish()
+    let tally = workers.finish()
     addMemory(traces, budgets)
     addDisk(traces)
     try addDescriptors(traces, before)
     addRequests(tally)
   }
 
-  // MARK: load
+  // MARK: Load
 
   private func createTable() throws(ChaosError) {
-    var request = ClientRequest(.post, "/v1/tables", body: Array(MixedRows.description.utf8), mayRepeat: true)
+    var request = ClientRequest(.post, "/v1/tables", body: Array(MixedRows.description.utf8), isSafeToRetry: true)
     request.headers = [Header("content-type", "application/json")]
     let client = try cluster.client()
     let result = Result { () throws(ClientError) in try client.send(request) }
     guard case .success(let response) = result, response.isSuccess else {
-      throw ChaosError(message: "the table cannot be made: \(result)")
+      throw ChaosError(message: "could not create the table: \(result)")
     }
   }
 
-  private func load(_ crew: MixedCrew) throws(ChaosError) -> [String: ResourceTrace] {
-    say("filling \(Self.drivers * MixedRows.keyCount) rows")
+  private func load(_ workers: MixedWorkerGroup) throws(ChaosError) -> [String: ResourceTrace] {
+    printProgress("filling \(Self.drivers * MixedRows.keyCount) rows")
     for number in 0..<Self.drivers {
       let (cluster, seed) = (cluster, seed)
-      crew.add { (crew, tally) throws(ChaosError) in
-        let driver = try MixedDriver(cluster, number, crew, seed: seed)
+      workers.add { (workers, tally) throws(ChaosError) in
+        let driver = try MixedDriver(cluster, number, workers, seed: seed)
         defer { tally = driver.tally }
         try driver.run()
       }
     }
     let begun = Clock.now()
-    guard crew.open(after: Self.drivers, limit: Self.fillWithin) else {
-      throw ChaosError(message: "the rows are not written after \(Self.fillWithin.seconds) s")
+    guard workers.open(after: Self.drivers, limit: Self.fillWithin) else {
+      throw ChaosError(message: "could not load the rows within \(Self.fillWithin.seconds) s")
     }
-    report.tell("filled in \(Int((Clock.now() - begun).seconds)) s")
-    addGuests(crew)
-    return try watch(crew)
+    report.printLine("filled in \(Int((Clock.now() - begun).seconds)) s")
+    addGuests(workers)
+    return try watch(workers)
   }
 
-  private func addGuests(_ crew: MixedCrew) {
+  private func addGuests(_ workers: MixedWorkerGroup) {
     let (cluster, seed) = (cluster, seed)
     for number in 0..<Self.visitors {
-      crew.add { (crew, tally) throws(ChaosError) in
-        try Visitor(cluster: cluster, number: number, seed: seed).work(crew, &tally)
+      workers.add { (workers, tally) throws(ChaosError) in
+        try Visitor(cluster: cluster, number: number, seed: seed).work(workers, &tally)
       }
     }
-    crew.add { (crew, _) throws(ChaosError) in Stranger(cluster: cluster, seed: seed).work(crew) }
-    crew.add { (crew, tally) throws(ChaosError) in try TableMaker(cluster: cluster).work(crew, &tally) }
+    workers.add { (workers, _) throws(ChaosError) in JunkConnector(cluster: cluster, seed: seed).work(workers) }
+    workers.add { (workers, tally) throws(ChaosError) in try TableMaker(cluster: cluster).work(workers, &tally) }
   }
 
-  /// A sample of each node every second.
-  private func watch(_ crew: MixedCrew) throws(ChaosError) -> [String: ResourceTrace] {
+  /// Samples each node once per second.
+  private func watch(_ workers: MixedWorkerGroup) throws(ChaosError) -> [String: ResourceTrace] {
     var traces: [String: ResourceTrace] = [:]
     let begun = Clock.now()
-    var answered = crew.answered
+    var answered = workers.answered
     for second in 1...UInt64(minutes * 60) {
       Clock.sleep(begun + .seconds(second) - Clock.now())
       let now = try samples()
       for (node, sample) in now { traces[node, default: ResourceTrace()].add(sample) }
       guard second % 60 == 0 else { continue }
-      report.tell("minute \(second / 60): \((crew.answered - answered) / 60) answers/s")
-      for node in LocalCluster.nodes { report.tell("  \(node) \(now[node]?.text ?? "")") }
-      answered = crew.answered
+      report.printLine("minute \(second / 60): \((workers.answered - answered) / 60) responses/s")
+      for node in LocalCluster.nodes { report.printLine("  \(node) \(now[node]?.text ?? "")") }
+      answered = workers.answered
     }
     return traces
   }
@@ -110,14 +110,14 @@ struct MixedScenario {
   private func samples() throws(ChaosError) -> [String: ProcessSample] {
     let samples = cluster.samples()
     for node in LocalCluster.nodes where samples[node] == nil {
-      throw ChaosError(message: "\(node) does not run any more")
+      throw ChaosError(message: "\(node) is no longer running")
     }
     return samples
   }
 
-  // MARK: figures
+  // MARK: Measurements
 
-  /// What each node says that it may use, in bytes.
+  /// Returns each node's reported memory budget, in bytes.
   private func readBudgets() throws(ChaosError) -> [String: Double] {
     var budgets: [String: Double] = [:]
     for node in LocalCluster.nodes { budgets[node] = try cluster.metric("memory_budget_bytes", of: node) }
@@ -127,7 +127,7 @@ struct MixedScenario {
   private func addMemory(_ traces: [String: ResourceTrace], _ budgets: [String: Double]) {
     for (node, trace) in traces.sorted(by: { $0.key < $1.key }) {
       let (peak, budget) = (Double(trace.peakBytes), budgets[node] ?? 0)
-      report.tell("\(node): \(Int(peak) >> 20) MiB at most, of \(Int(budget) >> 20) MiB")
+      report.printLine("\(node): \(Int(peak) >> 20) MiB at most, of \(Int(budget) >> 20) MiB")
       report.add("\(Self.name)/\(node)/memory-of-budget", peak / budget, "ratio", .atMost(Self.budgetMax))
     }
     addGrowth("memory", traces) { $0.residentBytes }
@@ -142,11 +142,11 @@ struct MixedScenario {
 
   private func addGrowth(_ what: String, _ traces: [String: ResourceTrace], _ value: (ProcessSample) -> UInt64) {
     let worst = traces.values.map { $0.growth(value) }.max() ?? 0
-    let bar = minutes < Self.comparedFrom ? Figure.Bar.none : .atMost(Self.growthMax)
-    report.add("\(Self.name)/growth/\(what)", worst, "ratio", bar)
+    let threshold = minutes < Self.comparedFrom ? ChaosMeasurement.Threshold.none : .atMost(Self.growthMax)
+    report.add("\(Self.name)/growth/\(what)", worst, "ratio", threshold)
   }
 
-  /// Sockets, and files but for segments of the log, of which there are more or fewer at any time.
+  /// Checks for leaked sockets and files. Log segments are excluded, because their number varies.
   private func addDescriptors(
     _ traces: [String: ResourceTrace], _ before: [String: ProcessSample]
   ) throws(ChaosError) {
@@ -166,22 +166,22 @@ struct MixedScenario {
   }
 
   private func addRequests(_ tally: MixedTally) {
-    tell(tally)
+    printLine(tally)
     let answers = tally.answered.values.reduce(0, +)
     report.add("\(Self.name)/answered", Double(answers), "requests", .atLeast(Double(minutes * 60)))
-    report.add("\(Self.name)/refused", Double(tally.refused.values.reduce(0, +) - tally.unanswered), "requests")
+    report.add("\(Self.name)/rejected", Double(tally.rejected.values.reduce(0, +) - tally.unanswered), "requests")
     report.add(
       "\(Self.name)/unanswered", Double(tally.sent - tally.ended + tally.unanswered + tally.unknown),
       "requests", .atMost(0))
-    report.add("\(Self.name)/wrong", Double(tally.wrong.count), "answers", .atMost(0))
+    report.add("\(Self.name)/wrong", Double(tally.wrong.count), "responses", .atMost(0))
   }
 
-  private func tell(_ tally: MixedTally) {
+  private func printLine(_ tally: MixedTally) {
     let counts = tally.answered.sorted { $0.key < $1.key }.map { "\($0.value) \($0.key)" }
-    report.tell("answered: \(counts.joined(separator: ", "))")
-    for (text, count) in tally.refused.sorted(by: { $0.value > $1.value }).prefix(8) {
-      report.tell("  \(count) × \(text)")
+    report.printLine("answered: \(counts.joined(separator: ", "))")
+    for (text, count) in tally.rejected.sorted(by: { $0.value > $1.value }).prefix(8) {
+      report.printLine("  \(count) × \(text)")
     }
-    for text in tally.wrong.prefix(10) { report.tell("  wrong: \(text)") }
+    for text in tally.wrong.prefix(10) { report.printLine("  wrong: \(text)") }
   }
 }

@@ -1,120 +1,125 @@
 import Foundation
 import Primitives
 
-/// Every kind of fault (`BlowKind`) once in each round, in an order drawn from the seed. Rounds take turns: their victim is the leader,
-/// then a follower. The next fault comes when the cluster is whole again.
+/// Injects every kind of fault (`FaultKind`) once per round, in an order determined by the seed. The victim alternates
+/// between the leader and a follower from round to round. The next fault starts when the cluster has recovered.
 ///
-/// The crew may all be waiting for the very node that is harmed. So whether writes go on is told by a **witness**: one more writer for
-/// the time of each fault, which asks only a node that is not the victim. Its rows are examined with the others.
+/// All workers may be blocked on the victim. Availability is therefore measured by a **witness**: an extra writer for
+/// the duration of each fault, which only uses a node other than the victim. Its rows are verified with the others.
 ///
-/// **Bars.** Those of the examination. Each fault was seen to bite. While a majority is left the witness's writes are acknowledged,
-/// without a long gap; while all are cut from all, none is. After each healing all nodes catch up and the crew writes.
+/// **Thresholds.** The final verification passes, and every fault has an observable effect. While a majority is
+/// available, the witness's writes are acknowledged without a long gap. While all nodes are isolated, none is
+/// acknowledged. After healing, all nodes catch up and writes resume.
 struct NemesisScenario {
   static let name = "nemesis"
-  /// With little memory for pages nodes make little room ahead, and a full disk is soon felt.
-  static let settings = Faults.settings + ["memory: 64MiB"]
-  /// In seconds: above the three after which a silent link is given up, and an election.
+  /// With little page memory, nodes preallocate little space and soon notice a full disk.
+  static let settings = FaultAPI.settings + ["memory: 64MiB"]
+  /// The longest gap between the witness's writes, in seconds. It covers the three-second timeout of a silent link plus
+  /// an election.
   static let gapMax = 5.0
-  /// In seconds, from a healing until the crew writes. Well below the 30 after which its clients give up and ask for something else,
-  /// which may wake a cluster that would not have come back by itself.
+  /// The longest time from healing until writes resume, in seconds. It is well below the clients' 30-second timeout,
+  /// after which new requests might wake a cluster that would not have recovered by itself.
   static let resumedMax = 10.0
-  private static let wholeWithin = Nanoseconds.seconds(60)
+  private static let recoveryTimeout = Nanoseconds.seconds(60)
 
   let cluster: LocalCluster
   let report: Report
   let rounds: Int
   let seed: UInt64
-  /// Short faults, and no bar on gaps.
+  /// Whether to use short faults and no threshold on gaps.
   let isQuick: Bool
 
-  /// One fault and what was seen of it.
-  private struct Strike {
-    var kind: BlowKind
-    var writes: WritesMeanwhile
+  /// One injected fault and its observed effects.
+  private struct Injection {
+    var kind: FaultKind
+    var writes: ExpectedWrites
     var mark: Mark
-    var hasBitten: Bool
-    /// Writes of the witness that were acknowledged while it lasted.
+    var hadEffect: Bool
+    /// The number of witness writes acknowledged during the fault.
     var acknowledged: Int
-    /// The longest time without one.
+    /// The longest time without an acknowledged witness write.
     var gap: Nanoseconds
     var resumedAfter: Nanoseconds
   }
 
   func run() throws(ChaosError) {
-    let trial = try Trial.run(Self.name, cluster, report, load: Crew.Load(seed: seed), harm: strikeAll)
-    for kind in BlowKind.allCases { add(trial.outcome.filter { $0.kind == kind }) }
+    let trial = try Trial.run(Self.name, cluster, report, load: WorkerGroup.Load(seed: seed), disrupt: injectAll)
+    for kind in FaultKind.allCases { add(trial.outcome.filter { $0.kind == kind }) }
     try trial.conclude(marks: trial.outcome.map(\.mark))
   }
 
-  // MARK: harm
+  // MARK: Faults
 
-  private func strikeAll(_ crew: Crew, _ view: ClusterView) throws(ChaosError) -> [Strike] {
+  private func injectAll(_ workers: WorkerGroup, _ view: ClusterView) throws(ChaosError) -> [Injection] {
     var random = SeededRandom(seed: seed)
-    var strikes: [Strike] = []
+    var injections: [Injection] = []
     let begun = Clock.now()
-    report.tell("  moment   lasted  witness's writes  longest gap  whole after  fault")
+    report.printLine("    time   lasted  witness's writes  longest gap     recovery  fault")
     for round in 0..<rounds {
-      for kind in BlowKind.allCases.shuffled(using: &random) {
+      for kind in FaultKind.allCases.shuffled(using: &random) {
         let leader = try view.leader()
         var nodes = LocalCluster.nodes(but: leader).shuffled(using: &random)
         nodes.insert(leader, at: round % 2)
-        guard var blow = kind.blow(at: nodes[0], second: nodes[1], cluster, &random) else {
-          report.tell("\(kind.rawValue) is left out: it takes namespaces")
+        guard var fault = kind.makeFault(at: nodes[0], second: nodes[1], cluster, &random) else {
+          report.printLine("\(kind.rawValue) skipped: requires network namespaces")
           continue
         }
-        // The worst pair: the leader of the table, and that of the system's shard, from which it has its timestamps.
-        if kind == .cutPair { _ = try cluster.handOver(shard: 1, to: nodes[1]) }
-        say("next: \(blow.text)")
-        let witness = RowWriter(cluster: cluster, scenario: Self.name, number: 100 + strikes.count, only: nodes[2])
-        let strike = try strike(&blow, kind, for: length(of: kind, round, &random), witness, crew)
-        do throws(ChaosError) { try awaitWhole(view) } catch {
-          throw ChaosError(message: "after \"\(blow.text)\" was healed: \(error.message)")
+        // The worst pair is the table's leader and the system shard's leader, which provides its timestamps.
+        if kind == .cutPair { _ = try cluster.transferLeadership(shard: 1, to: nodes[1]) }
+        printProgress("next: \(fault.text)")
+        let witness = RowWriter(cluster: cluster, scenario: Self.name, number: 100 + injections.count, only: nodes[2])
+        let injection = try inject(&fault, kind, for: length(of: kind, round, &random), witness, workers)
+        do throws(ChaosError) { try awaitRecovery(view) } catch {
+          throw ChaosError(message: "after \"\(fault.text)\" was healed: \(error.message)")
         }
-        tell(strike, leader, begun)
-        strikes.append(strike)
+        printLine(injection, leader, begun)
+        injections.append(injection)
       }
     }
-    return strikes
+    return injections
   }
 
-  /// A fault lasts for the lower bound, and towards the upper one as long as the witness waits for its first write.
-  private func length(of kind: BlowKind, _ round: Int, _ random: inout SeededRandom) -> ClosedRange<Nanoseconds> {
+  /// Returns a fault's duration. It lasts for the lower bound, extended up to the upper bound while the witness waits
+  /// for its first write.
+  private func length(of kind: FaultKind, _ round: Int, _ random: inout SeededRandom) -> ClosedRange<Nanoseconds> {
     if isQuick { return Nanoseconds.seconds(1)...Nanoseconds.seconds(kind == .pause ? 2 : 10) }
     guard kind == .pause else { return random.milliseconds(6000...10_000)...Nanoseconds.seconds(10) }
     let longest = Nanoseconds.seconds(60)
     return (round == 0 ? longest : random.milliseconds(1000...60_000))...longest
   }
 
-  private func strike(
-    _ blow: inout any Blow, _ kind: BlowKind, for length: ClosedRange<Nanoseconds>, _ writer: RowWriter, _ crew: Crew
-  ) throws(ChaosError) -> Strike {
-    let struck = Clock.now()
-    try blow.strike()
-    let (witness, begun) = (Crew(), Clock.now())
+  private func inject(
+    _ fault: inout any Fault, _ kind: FaultKind, for length: ClosedRange<Nanoseconds>, _ writer: RowWriter,
+    _ workers: WorkerGroup
+  ) throws(ChaosError) -> Injection {
+    let injectedAt = Clock.now()
+    try fault.inject()
+    let (witness, begun) = (WorkerGroup(), Clock.now())
     witness.add { writer.run($0) }
-    defer { crew.adopt(witness.finish()) }
-    try blow.hold(for: length.lowerBound)
-    if blow.writes == .goOn, witness.acknowledged == 0 {
+    defer { workers.adopt(witness.finish()) }
+    try fault.hold(for: length.lowerBound)
+    if fault.writes == .succeed, witness.acknowledged == 0 {
       _ = witness.awaitProgress(1, limit: begun + length.upperBound - Clock.now())
     }
-    let hasBitten = try blow.hasBitten()
+    let hadEffect = try fault.hadEffect()
     let ended = Clock.now()
-    try blow.heal()
+    try fault.heal()
     let healed = Clock.now()
-    guard crew.awaitProgress(50, limit: Self.wholeWithin) else {
-      throw ChaosError(message: "writes do not go on after \"\(blow.text)\" was healed")
+    guard workers.awaitProgress(50, limit: Self.recoveryTimeout) else {
+      throw ChaosError(message: "writes did not resume after \"\(fault.text)\" was healed")
     }
     let resumedAfter = Clock.now() - healed
     let answers = witness.finish().acknowledged.map(\.ended).filter { $0 <= ended }
-    return Strike(
-      kind: kind, writes: blow.writes, mark: Mark(at: struck, until: ended, text: blow.text), hasBitten: hasBitten,
+    return Injection(
+      kind: kind, writes: fault.writes, mark: Mark(at: injectedAt, until: ended, text: fault.text),
+      hadEffect: hadEffect,
       acknowledged: answers.count, gap: zip([begun] + answers, answers + [ended]).map { $1 - $0 }.max() ?? .zero,
       resumedAfter: resumedAfter)
   }
 
-  /// Nothing is left of a fault: together with the next one it could take the majority away.
-  private func awaitWhole(_ view: ClusterView) throws(ChaosError) {
-    let end = Clock.now() + Self.wholeWithin
+  /// Waits for full recovery. The remains of one fault plus the next fault could cost the majority.
+  private func awaitRecovery(_ view: ClusterView) throws(ChaosError) {
+    let end = Clock.now() + Self.recoveryTimeout
     for node in LocalCluster.nodes {
       for (name, value) in [("links_open", LocalCluster.nodes.count - 1), ("log_full", 0)] {
         while try cluster.metric(name, of: node) != Double(value) {
@@ -126,28 +131,28 @@ struct NemesisScenario {
     try view.awaitCatchUp(of: LocalCluster.nodes)
   }
 
-  // MARK: figures
+  // MARK: Measurements
 
-  /// A line of the timeline, at the moment when the cluster is whole again.
-  private func tell(_ strike: Strike, _ leader: String, _ begun: Instant) {
-    let mark = strike.mark
+  /// Prints a line of the timeline, once the cluster has recovered.
+  private func printLine(_ injection: Injection, _ leader: String, _ begun: Instant) {
+    let mark = injection.mark
     let columns = String(
       format: "%6.1f s %6.1f s %17ld %10.2f s %10.2f s", (mark.at - begun).seconds, (mark.until - mark.at).seconds,
-      strike.acknowledged, strike.gap.seconds, (Clock.now() - mark.until).seconds)
-    report.tell("\(columns)  \(mark.text) (\(leader) led)\(strike.hasBitten ? "" : ": it did not bite")")
+      injection.acknowledged, injection.gap.seconds, (Clock.now() - mark.until).seconds)
+    report.printLine("\(columns)  \(mark.text) (\(leader) led)\(injection.hadEffect ? "" : ": no effect")")
   }
 
-  /// Of one kind.
-  private func add(_ strikes: [Strike]) {
-    guard let first = strikes.first else { return }
+  /// Adds the measurements for one kind of fault.
+  private func add(_ injections: [Injection]) {
+    guard let first = injections.first else { return }
     let name = "\(Self.name)/\(first.kind.rawValue)"
-    let counts = strikes.map { Double($0.acknowledged) }
-    report.add("\(name)/bit", Double(strikes.count(where: \.hasBitten)), "faults", .atLeast(Double(rounds)))
-    report.add("\(name)/resumed", strikes.map(\.resumedAfter.seconds).max() ?? 0, "s", .atMost(Self.resumedMax))
+    let counts = injections.map { Double($0.acknowledged) }
+    report.add("\(name)/effective", Double(injections.count(where: \.hadEffect)), "faults", .atLeast(Double(rounds)))
+    report.add("\(name)/resumed", injections.map(\.resumedAfter.seconds).max() ?? 0, "s", .atMost(Self.resumedMax))
     switch first.writes {
-    case .goOn:
+    case .succeed:
       report.add("\(name)/writes", counts.min() ?? 0, "writes", .atLeast(1))
-      report.add("\(name)/gap", strikes.map(\.gap.seconds).max() ?? 0, "s", isQuick ? .none : .atMost(Self.gapMax))
+      report.add("\(name)/gap", injections.map(\.gap.seconds).max() ?? 0, "s", isQuick ? .none : .atMost(Self.gapMax))
     case .stop: report.add("\(name)/writes", counts.max() ?? 0, "writes", .atMost(0))
     case .mayStop: report.add("\(name)/writes", counts.max() ?? 0, "writes")
     }

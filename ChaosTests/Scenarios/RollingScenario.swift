@@ -1,7 +1,7 @@
 import Primitives
 
-/// Every node is stopped and started again, one after the other, as for an upgrade: clients that repeat by the rules notice nothing.
-/// (Those that share keys may not repeat what is of unknown outcome: they show that nothing is executed twice.)
+/// Restarts each node in turn, as in an upgrade. Clients that follow the retry rules must see no failures. Clients with
+/// shared keys do not retry writes of unknown outcome, so they verify that nothing is executed twice.
 struct RollingScenario {
   static let name = "rolling"
 
@@ -11,7 +11,7 @@ struct RollingScenario {
   let seed: UInt64
 
   func run() throws(ChaosError) {
-    let trial = try Trial.run(Self.name, cluster, report, load: Crew.Load(seed: seed), harm: restartAll)
+    let trial = try Trial.run(Self.name, cluster, report, load: WorkerGroup.Load(seed: seed), disrupt: restartAll)
     let (marks, log) = (trial.outcome, trial.log)
     let failed = log.rows.count { if case .acknowledged = $0.outcome { false } else { true } }
     report.add("\(Self.name)/restarts", Double(marks.count), "restarts", .atLeast(Double(3 * rounds)))
@@ -22,7 +22,7 @@ struct RollingScenario {
     try trial.conclude(marks: marks)
   }
 
-  private func restartAll(_ crew: Crew, _ view: ClusterView) throws(ChaosError) -> [Mark] {
+  private func restartAll(_ workers: WorkerGroup, _ view: ClusterView) throws(ChaosError) -> [Mark] {
     var marks: [Mark] = []
     for _ in 0..<rounds {
       for node in LocalCluster.nodes { marks.append(try restart(node, view)) }
@@ -31,7 +31,7 @@ struct RollingScenario {
     return marks
   }
 
-  /// By `fscluster`, and goes on when the node has all that the cluster had.
+  /// Restarts a node with `fscluster` and waits until it has caught up.
   private func restart(_ node: String, _ view: ClusterView) throws(ChaosError) -> Mark {
     let begun = Clock.now()
     try cluster.stop(node)

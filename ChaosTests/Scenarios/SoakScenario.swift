@@ -1,8 +1,8 @@
 import Foundation
 import Primitives
 
-/// Overwrites fixed keys at half of the rate that was just measured as the peak, and looks every second at memory,
-/// descriptors and log of each node: nothing may grow. Then nobody asks for anything, and the nodes have to be quiet.
+/// Overwrites a fixed set of keys at half the measured peak rate. Samples each node's memory, descriptors and log every
+/// second; none may grow. Then the load stops, and the nodes must be idle.
 struct SoakScenario {
   static let peakSeconds: UInt64 = 15
   static let idleSeconds: UInt64 = 60
@@ -18,9 +18,9 @@ struct SoakScenario {
     try ChaosTable.create(cluster.client())
     if minutes > 0 {
       let filled = try Overwriter(cluster: cluster, number: 0).fill()
-      guard filled.refused == 0 else { throw ChaosError(message: "filling: \(filled.problem ?? "")") }
+      guard filled.rejected == 0 else { throw ChaosError(message: "filling: \(filled.problem ?? "")") }
       let peak = try load(rate: nil) { Clock.sleep(.seconds(Self.peakSeconds)) }
-      report.tell(
+      report.printLine(
         "peak: \(Int(peak.rate)) writes/s over \(Self.peakSeconds) s, \(Self.drivers) × \(Overwriter.inFlightMax) in flight"
       )
       report.add("soak/peak", peak.rate, "1/s")
@@ -29,30 +29,30 @@ struct SoakScenario {
     try measureIdleness()
   }
 
-  // MARK: load
+  // MARK: Load
 
-  /// Runs the drivers while `meanwhile` lasts; the rate at which writes were acknowledged.
-  private func load(rate: Double?, _ meanwhile: () -> Void) throws(ChaosError) -> (rate: Double, refused: Int) {
+  /// Runs the drivers until `meanwhile` returns. Returns the rate of acknowledged writes and the number of failures.
+  private func load(rate: Double?, _ meanwhile: () -> Void) throws(ChaosError) -> (rate: Double, rejected: Int) {
     let drivers = (0..<Self.drivers).map { Overwriter(cluster: cluster, number: $0) }
-    let crew = DriverCrew(drivers, rate: rate.map { $0 / Double(Self.drivers) })
+    let workers = OverwriterGroup(drivers, rate: rate.map { $0 / Double(Self.drivers) })
     let begun = Clock.now()
     meanwhile()
-    let result = crew.finish()
-    if let problem = result.problem { report.tell("the load: \(problem)") }
-    return (Double(result.acknowledged) / (Clock.now() - begun).seconds, result.refused)
+    let result = workers.finish()
+    if let problem = result.problem { report.printLine("the load: \(problem)") }
+    return (Double(result.acknowledged) / (Clock.now() - begun).seconds, result.rejected)
   }
 
   private func soak(rate: Double) throws(ChaosError) {
-    say("\(minutes) minutes at \(Int(rate)) writes/s")
+    printProgress("\(minutes) minutes at \(Int(rate)) writes/s")
     var minutesSeen: [[String: ResourceMaxima]] = []
     let reached = try load(rate: rate) {
       for minute in 1...minutes {
         minutesSeen.append(watchOneMinute())
-        tell(minute, minutesSeen[minute - 1])
+        printLine(minute, minutesSeen[minute - 1])
       }
     }
     report.add("soak/rate", reached.rate, "1/s", .atLeast(rate * 0.95))
-    report.add("soak/refused", Double(reached.refused), "writes", .atMost(0))
+    report.add("soak/rejected", Double(reached.rejected), "writes", .atMost(0))
     compare(minutesSeen)
   }
 
@@ -66,14 +66,16 @@ struct SoakScenario {
     return maxima
   }
 
-  private func tell(_ minute: Int, _ maxima: [String: ResourceMaxima]) {
+  private func printLine(_ minute: Int, _ maxima: [String: ResourceMaxima]) {
     let texts = LocalCluster.nodes.compactMap { node in maxima[node].map { "\(node) \($0.text)" } }
-    report.tell("minute \(minute): " + texts.joined(separator: "   "))
+    report.printLine("minute \(minute): " + texts.joined(separator: "   "))
   }
 
-  /// The third minute against the last one. A shorter soak has nothing to compare.
+  /// Compares the last minute with the third. Shorter runs are not compared.
   private func compare(_ minutes: [[String: ResourceMaxima]]) {
-    guard minutes.count > 3, let last = minutes.last else { return report.tell("too short to compare: no bar") }
+    guard minutes.count > 3, let last = minutes.last else {
+      return report.printLine("too short to compare: no threshold applies")
+    }
     for (name, value) in ResourceMaxima.values {
       var worst = 0.0
       for node in LocalCluster.nodes {
@@ -87,10 +89,10 @@ struct SoakScenario {
     report.add("soak/rss", last.values.map { Double($0.residentBytes) / 1_048_576 }.max() ?? 0, "MiB")
   }
 
-  // MARK: idleness
+  // MARK: Idle period
 
   private func measureIdleness() throws(ChaosError) {
-    say("idle for \(Self.idleSeconds) s")
+    printProgress("idle for \(Self.idleSeconds) s")
     Clock.sleep(.seconds(5))
     let (before, begun) = (try cpuSeconds(), Clock.now())
     Clock.sleep(.seconds(Self.idleSeconds))
@@ -101,8 +103,8 @@ struct SoakScenario {
   private func cpuSeconds() throws(ChaosError) -> Double {
     var sum = 0.0
     for node in LocalCluster.nodes {
-      guard let pid = cluster.pid(of: node), let stat = ProcessSample.processor(pid) else {
-        throw ChaosError(message: "\(node) does not run any more")
+      guard let pid = cluster.pid(of: node), let stat = ProcessSample.cpuState(pid) else {
+        throw ChaosError(message: "\(node) is no longer running")
       }
       sum += stat.cpuSeconds
     }
@@ -110,7 +112,7 @@ struct SoakScenario {
   }
 }
 
-/// The most that a node used during a minute.
+/// A node's peak resource use during one minute.
 struct ResourceMaxima {
   var residentBytes: UInt64 = 0
   var descriptors = 0

@@ -1,47 +1,51 @@
 import Primitives
 
-/// The frame of a scenario that does harm under load. Between its two steps the scenario adds figures of its own.
+/// The common structure of scenarios that inject faults under load. A scenario adds its own measurements between the
+/// two steps.
 ///
-///     run:       table ─► crew writes ─► harm ─► crew stops
-///     conclude:  drawing ─► everything is read back and judged ─► why writes were not acknowledged
+///     run:       create table ─► start workers ─► inject faults ─► stop workers
+///     conclude:  draw chart ─► read back and verify ─► list reasons for failed writes
 struct Trial<Outcome> {
-  /// What the harm has to tell.
+  /// The result of the fault injection.
   let outcome: Outcome
-  /// What the crew saw.
+  /// The workers' observations.
   let log: Log
   private let name: String
-  private let load: Crew.Load
+  private let load: WorkerGroup.Load
   private let cluster: LocalCluster
   private let report: Report
   private let view: ClusterView
 
-  /// `name` begins the names of figures. The crew is stopped also when `harm` throws.
+  /// Runs the faults under load. `name` is the prefix of the measurement names. The workers are stopped even if
+  /// `disrupt` throws.
   static func run(
-    _ name: String, _ cluster: LocalCluster, _ report: Report, load: Crew.Load,
-    harm: (Crew, ClusterView) throws(ChaosError) -> Outcome
+    _ name: String, _ cluster: LocalCluster, _ report: Report, load: WorkerGroup.Load,
+    disrupt: (WorkerGroup, ClusterView) throws(ChaosError) -> Outcome
   ) throws(ChaosError) -> Trial {
     let view = try ClusterView(cluster)
     try ChaosTable.create(cluster.client())
-    let crew = Crew.start(load, cluster, scenario: keyPrefix(name))
+    let workers = WorkerGroup.start(load, cluster, scenario: keyPrefix(name))
     do throws(ChaosError) {
-      guard crew.awaitProgress(500, limit: .seconds(20)) else { throw ChaosError(message: "no load before the harm") }
-      let outcome = try harm(crew, view)
+      guard workers.awaitProgress(500, limit: .seconds(20)) else {
+        throw ChaosError(message: "no load before the first fault")
+      }
+      let outcome = try disrupt(workers, view)
       return Trial(
-        outcome: outcome, log: crew.finish(), name: name, load: load, cluster: cluster, report: report, view: view)
+        outcome: outcome, log: workers.finish(), name: name, load: load, cluster: cluster, report: report, view: view)
     } catch {
-      report.tellTroubles(crew.finish())
+      report.printFailures(workers.finish())
       throw error
     }
   }
 
-  /// Without marks nothing is drawn.
+  /// Verifies the data and completes the report. Draws a chart only if there are marks.
   func conclude(marks: [Mark] = []) throws(ChaosError) {
     if !marks.isEmpty { report.draw(name, log, marks) }
-    let examination = try Examination(cluster, scenario: Self.keyPrefix(name), log: log, view: view)
-    report.add(examination, scenario: name, hasSharers: load.sharers > 0)
-    report.tellTroubles(log)
+    let verification = try Verification(cluster, scenario: Self.keyPrefix(name), log: log, view: view)
+    report.add(verification, scenario: name, hasSharedKeys: load.sharedKeyClients > 0)
+    report.printFailures(log)
   }
 
-  /// `kill` of `failover/kill`: scenarios of one run share the table.
+  /// Returns the key prefix, such as `kill` for `failover/kill`. The scenarios of a run share one table.
   private static func keyPrefix(_ name: String) -> String { String(name.split(separator: "/").last ?? "") }
 }

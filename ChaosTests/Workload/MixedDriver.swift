@@ -1,39 +1,39 @@
 import FileStoreClient
 import Primitives
 
-/// Puts, deletes, batches, reads and scans on keys of its own, many at once. It knows what each of its rows is, so each read
-/// has to find exactly that.
+/// Sends concurrent puts, deletes, batches, reads and scans for its own keys. It tracks the value of each row, so every
+/// read must return exactly that value.
 final class MixedDriver {
   static let inFlightMax = 24
   static let batchRowsMax: UInt64 = 60
 
   private let client: Client
   private let number: Int
-  private let crew: MixedCrew
+  private let workers: MixedWorkerGroup
   private var random: SeededRandom
   private(set) var tally = MixedTally()
-  /// By number of the key: the value of its row; 0: no row; nil: unknown.
+  /// The value of each key's row: 0 if there is no row, and nil if it is unknown.
   private var values: [UInt64?]
-  /// A write or a read of the key is on its way.
+  /// Whether each key has a request in flight.
   private var isBusy: [Bool]
   private var inFlight = 0
   private var lastValue: UInt64 = 0
 
-  init(_ cluster: LocalCluster, _ number: Int, _ crew: MixedCrew, seed: UInt64) throws(ChaosError) {
+  init(_ cluster: LocalCluster, _ number: Int, _ workers: MixedWorkerGroup, seed: UInt64) throws(ChaosError) {
     client = try cluster.client(first: number)
     self.number = number
-    self.crew = crew
+    self.workers = workers
     random = SeededRandom(seed: seed &+ UInt64(number))
     values = Array(repeating: 0, count: MixedRows.keyCount)
     isBusy = Array(repeating: false, count: MixedRows.keyCount)
   }
 
-  /// All of a driver's life, on one thread.
+  /// Loads the rows, runs the load and verifies the result, all on the calling thread.
   func run() throws(ChaosError) {
     try fill()
-    crew.awaitOpening()
-    try turn(while: { !self.crew.isStopping }) { self.next() }
-    try examine()
+    workers.awaitOpening()
+    try turn(while: { !self.workers.isStopping }) { self.next() }
+    try verify()
   }
 
   /// Writes every row once.
@@ -51,18 +51,18 @@ final class MixedDriver {
     }
   }
 
-  /// Begins requests as long as `goesOn`, then waits for those that are on their way.
-  private func turn(while goesOn: () -> Bool, _ begin: () -> Void) throws(ChaosError) {
-    while goesOn() || inFlight > 0 {
-      while goesOn(), inFlight < Self.inFlightMax { begin() }
+  /// Starts requests while `shouldContinue` returns true, then waits for those in flight.
+  private func turn(while shouldContinue: () -> Bool, _ begin: () -> Void) throws(ChaosError) {
+    while shouldContinue() || inFlight > 0 {
+      while shouldContinue(), inFlight < Self.inFlightMax { begin() }
       do throws(ClientError) { try client.turn() } catch { throw ChaosError(message: "the client: \(error)") }
     }
   }
 
   private func next() {
-    let lot = random.below(100)
+    let roll = random.below(100)
     let key = MixedRows.draw(&random)
-    switch lot {
+    switch roll {
     case 0..<36: put(key)
     case 36..<44: delete(key)
     case 44..<74: get(key)
@@ -73,14 +73,14 @@ final class MixedDriver {
     }
   }
 
-  // MARK: requests
+  // MARK: Requests
 
   private func send(_ kind: String, _ request: ClientRequest, _ done: @escaping (ClientResponse?) -> Void) {
     inFlight += 1
     tally.sent += 1
     client.submit(request) { [self] result in
       inFlight -= 1
-      crew.countAnswer()
+      workers.countResponse()
       done(tally.take(kind, result))
     }
   }
@@ -99,7 +99,7 @@ final class MixedDriver {
     send("put", MixedRows.put(name(key), value)) { [self] response in
       isBusy[key] = false
       guard let response else { return values[key] = nil }
-      tally.expect(response.isSuccess, "a put was answered with \(response.status)")
+      tally.expect(response.isSuccess, "a put returned status \(response.status)")
       values[key] = value
     }
   }
@@ -107,14 +107,14 @@ final class MixedDriver {
   private func delete(_ key: Int) {
     guard !isBusy[key] else { return }
     isBusy[key] = true
-    send("delete", ClientRequest(.delete, MixedRows.path(name(key)), mayRepeat: true)) { [self] response in
+    send("delete", ClientRequest(.delete, MixedRows.path(name(key)), isSafeToRetry: true)) { [self] response in
       isBusy[key] = false
       guard let response else { return values[key] = nil }
-      // A repeated delete finds no row any more.
+      // A retried delete may find no row.
       let expected = values[key].map { $0 == 0 ? 404 : 204 }
       tally.expect(
         expected == nil || response.status == expected || response.mayHaveExecutedBefore,
-        "a delete of \(name(key)) was answered with \(response.status)")
+        "a delete of \(name(key)) returned status \(response.status)")
       values[key] = 0
     }
   }
@@ -127,7 +127,7 @@ final class MixedDriver {
       guard let response, let value = values[key] else { return }
       let expected = value == 0 ? nil : MixedRows.text(name(key), value)
       let isRight = expected.map { response.status == 200 && response.body == $0 } ?? (response.status == 404)
-      tally.expect(isRight, "\(name(key)) is not what was written last: \(response.status), value \(value)")
+      tally.expect(isRight, "\(name(key)) does not match the last write: \(response.status), value \(value)")
     }
   }
 
@@ -137,7 +137,7 @@ final class MixedDriver {
     let rows = keys.map { (key: name($0), value: nextValue()) }
     for key in keys { isBusy[key] = true }
     send("batch", MixedRows.batch(rows)) { [self] response in
-      tally.expect(response?.isSuccess ?? true, "a batch was answered with \(response?.status ?? 0)")
+      tally.expect(response?.isSuccess ?? true, "a batch returned status \(response?.status ?? 0)")
       for (key, row) in zip(keys, rows) {
         isBusy[key] = false
         values[key] = response == nil ? nil : row.value
@@ -148,38 +148,38 @@ final class MixedDriver {
   private func scan(from key: Int) {
     let isSmall = key < MixedRows.smallKeys
     var request = MixedRows.lines(from: name(key), limit: isSmall ? 500 : 8)
-    // Behind the small rows stand the next driver's largest ones.
+    // The next driver's largest rows follow the small rows.
     if isSmall { request.path += "&end=\(number)-t" }
     send("scan", request) { [self] response in check(response) }
   }
 
-  /// Nearly as much as one page may hold.
+  /// Scans almost as much data as one result page can hold.
   private func scanLarge() {
     let large = MixedRows.keyCount - 400 + Int(random.below(250))
     send("large-scan", MixedRows.lines(from: name(large), limit: 120)) { [self] response in check(response) }
   }
 
-  /// Rows change while they are scanned; each is one that somebody wrote, and they are in order.
+  /// Checks a scan. Rows change concurrently, so this only verifies that each row is valid and that they are sorted.
   private func check(_ response: ClientResponse?) {
     guard let response else { return }
     tally.expect(
       response.isSuccess,
-      "a scan was answered with \(response.status), \(response.problem?.code ?? "")")
+      "a scan returned status \(response.status), \(response.problem?.code ?? "")")
     var last: Substring = ""
     for line in response.body.split(separator: UInt8(ascii: "\n")) {
       guard let row = MixedRows.read(line) else {
         return tally.expect(
-          false, "a scan has a row that nobody wrote: \(String(decoding: line.prefix(80), as: UTF8.self))")
+          false, "a scan has an invalid row: \(String(decoding: line.prefix(80), as: UTF8.self))")
       }
       tally.expect(last < row.key, "a scan is out of order at \(row.key)")
       last = row.key
     }
   }
 
-  // MARK: the end
+  // MARK: Final verification
 
-  /// Reads all rows of this driver: each has to be there as it was written last, and no other.
-  private func examine() throws(ChaosError) {
+  /// Reads all rows of this driver and checks that they match the last writes exactly.
+  private func verify() throws(ChaosError) {
     var found: [String: UInt64] = [:]
     var start = "\(number)-"
     while true {
@@ -202,11 +202,11 @@ final class MixedDriver {
     let result = Result { () throws(ClientError) in try client.send(request) }
     tally.sent += 1
     guard let response = tally.take("examination", result), response.isSuccess else {
-      throw ChaosError(message: "the rows cannot be read back")
+      throw ChaosError(message: "could not read the rows back")
     }
     return response.body.split(separator: UInt8(ascii: "\n")).compactMap { line in
       let row = MixedRows.read(line)
-      tally.expect(row != nil, "a row that nobody wrote: \(String(decoding: line.prefix(80), as: UTF8.self))")
+      tally.expect(row != nil, "an invalid row: \(String(decoding: line.prefix(80), as: UTF8.self))")
       return row
     }
   }

@@ -1,8 +1,8 @@
 import FileStoreClient
 import Primitives
 
-/// What the mixed load writes: a fixed set of keys of four sizes, each with a row whose text follows from key and value. So
-/// who reads a row knows whether it is right without having written it, and data on disk have a bound.
+/// The rows of the mixed load: a fixed set of keys in four size classes. A row's content is derived from its key and
+/// value, so any reader can verify it. The fixed key set bounds disk use.
 struct MixedRows {
   static let table = "mixed"
   static let description = """
@@ -10,12 +10,12 @@ struct MixedRows {
     {"name":"filler","type":"text"}],"primary_key":["id"]}
     """
 
-  /// Keys of one size: from 100 bytes to nearly the largest row that there may be.
+  /// A size class. The classes range from 100 bytes to almost the maximum row size.
   struct Size: Sendable {
     var letter: String
     var keys: Int
     var bytes: ClosedRange<UInt64>
-    /// Of 100 single writes or reads.
+    /// The percentage of single writes and reads that use this class.
     var share: UInt64
   }
 
@@ -29,31 +29,31 @@ struct MixedRows {
   static let keyCount = sizes.reduce(0) { $0 + $1.keys }
   static let smallKeys = sizes[0].keys
 
-  /// `3-l-000041`: driver 3's large row 41. Keys of a driver are numbered through all sizes.
+  /// Returns a key such as `3-l-000041`, which is driver 3's large row 41. `number` counts across all size classes.
   static func key(_ driver: Int, _ number: Int) -> String {
     var rest = number
     for size in sizes {
       if rest < size.keys { return "\(driver)-\(size.letter)-\(String(rest + 1_000_000).dropFirst())" }
       rest -= size.keys
     }
-    preconditionFailure("a number of a key")
+    preconditionFailure("the key number is out of range")
   }
 
-  /// A key of a size that is drawn by its share.
+  /// Returns a random key number, weighted by the shares of the size classes.
   static func draw(_ random: inout SeededRandom) -> Int {
-    var lot = random.below(100)
+    var roll = random.below(100)
     var first = 0
     for size in sizes {
-      if lot < size.share { return first + Int(random.below(UInt64(size.keys))) }
-      lot -= size.share
+      if roll < size.share { return first + Int(random.below(UInt64(size.keys))) }
+      roll -= size.share
       first += size.keys
     }
-    preconditionFailure("shares make 100")
+    preconditionFailure("the shares must add up to 100")
   }
 
-  // MARK: text
+  // MARK: Row content
 
-  /// The row as the API prints it. Nil: no key of ours.
+  /// Returns the row as the API prints it, or nil if the key is not from this load.
   static func text(_ key: some StringProtocol, _ value: UInt64) -> [UInt8]? {
     guard let filler = filler(key, value) else { return nil }
     return Array("{\"id\":\"\(key)\",\"value\":\(value),\"filler\":\"".utf8) + filler + Array("\"}".utf8)
@@ -76,7 +76,7 @@ struct MixedRows {
     }
   }
 
-  /// Key and value of a row as the API prints it, if all of it is as it has to be.
+  /// Parses a row as the API prints it. Returns nil unless the whole row is valid.
   static func read(_ line: ArraySlice<UInt8>) -> (key: Substring, value: UInt64)? {
     let head = String(decoding: line.prefix(80), as: UTF8.self)
     let parts = head.split(separator: "\"", maxSplits: 6, omittingEmptySubsequences: false)
@@ -86,17 +86,17 @@ struct MixedRows {
     return (parts[3], value)
   }
 
-  // MARK: requests
+  // MARK: Requests
 
   static func path(_ key: String) -> String { "/v1/tables/\(table)/rows/\(key)" }
 
   static func put(_ key: String, _ value: UInt64) -> ClientRequest {
-    var request = ClientRequest(.put, path(key), body: body(key, value), mayRepeat: true)
+    var request = ClientRequest(.put, path(key), body: body(key, value), isSafeToRetry: true)
     request.headers = [Header("content-type", "application/json")]
     return request
   }
 
-  /// Puts of several rows, all or nothing.
+  /// Returns an atomic batch of puts.
   static func batch(_ rows: [(key: String, value: UInt64)]) -> ClientRequest {
     var body = Array("{\"operations\":[".utf8)
     for (position, row) in rows.enumerated() {
@@ -105,16 +105,16 @@ struct MixedRows {
       body += self.body(row.key, row.value) + [UInt8(ascii: "}")]
     }
     body += Array("]}".utf8)
-    var request = ClientRequest(.post, "/v1/batch", body: body, mayRepeat: true)
+    var request = ClientRequest(.post, "/v1/batch", body: body, isSafeToRetry: true)
     request.headers = [Header("content-type", "application/json")]
     return request
   }
 
-  /// So many rows from a key on, one a line.
+  /// Returns a request for up to `limit` rows starting at `key`, one per line.
   static func lines(from key: String, limit: UInt64) -> ClientRequest {
     var request = ClientRequest(.get, "/v1/tables/\(table)/rows?start=\(key)&limit=\(limit)")
     request.headers = [Header("accept", "application/x-ndjson")]
-    // Thousands of pages may have to come from the disk, on a machine with other work.
+    // The scan may read thousands of pages from disk on a busy machine.
     (request.attemptMilliseconds, request.timeoutMilliseconds) = (60_000, 120_000)
     return request
   }

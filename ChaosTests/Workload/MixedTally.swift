@@ -3,24 +3,24 @@ import Foundation
 import Primitives
 import Synchronization
 
-/// What the threads of a mixed load did, and how it ended.
+/// The request outcomes of a mixed load.
 struct MixedTally: Sendable {
-  /// By kind of request.
+  /// Responses by kind of request.
   var answered: [String: Int] = [:]
-  /// Not executed, after all repeats, with the reason.
-  var refused: [String: Int] = [:]
+  /// Requests that were not executed after all retries, by reason.
+  var rejected: [String: Int] = [:]
   var sent = 0
   var ended = 0
-  /// Nobody knows whether they were executed.
+  /// Requests with an unknown outcome.
   var unknown = 0
-  /// No node gave an answer in time.
+  /// Requests to which no node responded in time.
   var unanswered = 0
-  /// Answers that should not have been, rows that are not as they were written.
+  /// Unexpected responses and rows that differ from what was written.
   var wrong: [String] = []
 
   mutating func merge(_ other: MixedTally) {
     answered.merge(other.answered, uniquingKeysWith: +)
-    refused.merge(other.refused, uniquingKeysWith: +)
+    rejected.merge(other.rejected, uniquingKeysWith: +)
     sent += other.sent
     ended += other.ended
     unknown += other.unknown
@@ -28,14 +28,14 @@ struct MixedTally: Sendable {
     wrong += other.wrong
   }
 
-  /// Takes in how a request ended; the answer, if there is one.
+  /// Records the outcome of a request and returns its response, if any.
   mutating func take(_ kind: String, _ result: Result<ClientResponse, ClientError>) -> ClientResponse? {
     ended += 1
     if case .failure(let error) = result {
       unanswered += 1
       return note(kind, error.description)
     }
-    switch Ending(result) {
+    switch RequestOutcome(result) {
     case .answered(let response):
       answered[kind, default: 0] += 1
       return response
@@ -43,14 +43,14 @@ struct MixedTally: Sendable {
     case .unknown(let reason):
       unknown += 1
       wrong.append("\(kind): unknown: \(reason)")
-    case .surprising(let reason): wrong.append("\(kind): \(reason)")
+    case .unexpected(let reason): wrong.append("\(kind): \(reason)")
     }
     return nil
   }
 
-  /// Numbers and addresses differ from case to case.
+  /// Counts a rejection. Numbers are masked, so that rejections of the same kind are grouped.
   private mutating func note(_ kind: String, _ reason: String) -> ClientResponse? {
-    refused["\(kind): \(String(reason.prefix(100)).replacing(/[0-9]+/, with: "N"))", default: 0] += 1
+    rejected["\(kind): \(String(reason.prefix(100)).replacing(/[0-9]+/, with: "N"))", default: 0] += 1
     return nil
   }
 
@@ -59,8 +59,8 @@ struct MixedTally: Sendable {
   }
 }
 
-/// Threads that work until they are told to stop.
-final class MixedCrew: Sendable {
+/// A group of threads that run until stopped.
+final class MixedWorkerGroup: Sendable {
   private let stopping = Atomic<Bool>(false)
   private let filled = Atomic<Int>(0)
   private let opened = Atomic<Bool>(false)
@@ -69,17 +69,17 @@ final class MixedCrew: Sendable {
   private let running = DispatchGroup()
 
   var isStopping: Bool { stopping.load(ordering: .relaxed) }
-  /// Answered so far.
+  /// The number of responses so far.
   var answered: Int { requests.load(ordering: .relaxed) }
-  func countAnswer() { requests.add(1, ordering: .relaxed) }
+  func countResponse() { requests.add(1, ordering: .relaxed) }
 
-  /// Says that one driver has written all its rows, and waits until the load begins.
+  /// Reports that one driver has loaded its rows, and waits for the load to start.
   func awaitOpening() {
     filled.add(1, ordering: .relaxed)
     while !opened.load(ordering: .relaxed), !isStopping { Clock.sleep(.milliseconds(20)) }
   }
 
-  /// Begins the load once `count` drivers have written their rows. False after `limit`.
+  /// Starts the load once `count` drivers have loaded their rows. Returns false after `limit`.
   func open(after count: Int, limit: Nanoseconds) -> Bool {
     let begun = Clock.now()
     while filled.load(ordering: .relaxed) < count {
@@ -90,8 +90,8 @@ final class MixedCrew: Sendable {
     return true
   }
 
-  /// What a thread throws is told among what went wrong.
-  func add(_ work: @escaping @Sendable (MixedCrew, inout MixedTally) throws(ChaosError) -> Void) {
+  /// Starts a thread. An error that it throws is recorded as a failure.
+  func add(_ work: @escaping @Sendable (MixedWorkerGroup, inout MixedTally) throws(ChaosError) -> Void) {
     running.enter()
     Thread { [self] in
       var tally = MixedTally()
@@ -101,14 +101,14 @@ final class MixedCrew: Sendable {
     }.start()
   }
 
-  /// Tells all to stop and waits for them.
+  /// Stops all threads and waits for them.
   func finish() -> MixedTally {
     stopping.store(true, ordering: .relaxed)
     running.wait()
     return sum.withLock { $0 }
   }
 
-  /// Sleeps, but not beyond the end.
+  /// Sleeps for `time` or until the group stops.
   func pause(_ time: Nanoseconds) {
     let end = Clock.now() + time
     while !isStopping, Clock.now() < end { Clock.sleep(min(.milliseconds(50), end - Clock.now())) }

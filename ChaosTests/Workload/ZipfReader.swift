@@ -2,21 +2,22 @@ import FileStoreClient
 import Foundation
 import Primitives
 
-/// Reads rows 0 to `keys` of a table of `Steering`, row n about as often as 1 / (n + 1), from their leaders. The crew counts the rows found.
+/// Reads rows 0 to `keys` of an `AdminClient` table from their leaders. Row n is read roughly in proportion to 1 / (n +
+/// 1). Successful reads count as acknowledgements.
 struct ZipfReader: Sendable {
   let cluster: LocalCluster
   let table: String
   let keys: Int
   let inFlight: Int
-  /// A second; nil: as fast as it goes.
+  /// Reads per second, or nil for unlimited.
   var rate: Double?
 
-  func run(_ crew: Crew) -> Log {
+  func run(_ workers: WorkerGroup) -> Log {
     var (log, random, open) = (Log(), SeededRandom(seed: 1), 0)
     do {
       let client = try cluster.client()
       var due = Clock.now()
-      while !crew.isStopping {
+      while !workers.isStopping {
         if open == 0 { Clock.sleep(due - Clock.now()) }
         while open < inFlight, due <= Clock.now() {
           if let rate { due = due + Nanoseconds(UInt64(1e9 / rate)) }
@@ -26,13 +27,15 @@ struct ZipfReader: Sendable {
           open += 1
           client.submit(request) { result in
             open -= 1
-            if case .success(let response) = result, response.isSuccess { return crew.countAcknowledgement() }
-            if !crew.isStopping { log.surprises.append("row \(key) was not read: \(Ending(result))") }
+            if case .success(let response) = result, response.isSuccess { return workers.countAcknowledgement() }
+            if !workers.isStopping {
+              log.unexpectedResponses.append("row \(key) was not read: \(RequestOutcome(result))")
+            }
           }
         }
         try client.turn()
       }
-    } catch { log.surprises.append("\(error)") }
+    } catch { log.unexpectedResponses.append("\(error)") }
     return log
   }
 }

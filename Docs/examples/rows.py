@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""A table and its rows by gRPC, with nothing but stock grpcio. In this directory:
+"""Creates a table and works with its rows over gRPC, using only stock grpcio. In this directory:
 
     pip install grpcio grpcio-tools
     python3 -m grpc_tools.protoc -I.. --python_out=. --grpc_python_out=. filestore.proto
@@ -35,11 +35,11 @@ def write(name, moons, **condition):
 tables.Create(fs.Table(name="planets", primary_key=["name"], columns=[
     fs.Column(name="name", type=fs.TEXT), fs.Column(name="moons", type=fs.INT64)]))
 
-# With an idempotency key a write can be repeated safely, whatever became of it.
+# An idempotency key makes a write safe to retry, even if its outcome is unknown.
 for planet in ("earth", "mars"):
     rows.Put(write(planet, 1), metadata=[("idempotency-key", str(uuid.uuid4()))], timeout=10)
 
-# Compare and set: the second try has an old etag.
+# Compare and set: the second update fails because its etag is stale.
 etag = rows.Get(fs.GetRequest(table="planets", key=key("mars"))).etag
 rows.Update(write("mars", 2, if_match=etag))
 try:

@@ -21,10 +21,10 @@ const int fs_sock_cloexec = SOCK_CLOEXEC;
 
 static uint32_t table[8][256];
 
-// What a checksum becomes behind LANE zero bytes, by each of its four bytes: the checksum is linear, so that of two pieces
-// one behind the other is the first one's, so moved on, and the second one's, XORed.
+// Tables that advance a CRC past LANE zero bytes, one for each of its four bytes. The CRC is linear, so the CRC of two
+// consecutive chunks is the advanced CRC of the first XOR the CRC of the second.
 #define LANE 1024
-static uint32_t moved[4][256];
+static uint32_t advance_table[4][256];
 static uint32_t portable(uint32_t c, const uint8_t *p, size_t n);
 
 __attribute__((constructor)) static void make_table(void) {
@@ -37,11 +37,12 @@ __attribute__((constructor)) static void make_table(void) {
     for (int t = 1; t < 8; t++) table[t][i] = (table[t - 1][i] >> 8) ^ table[0][table[t - 1][i] & 0xFF];
   static const uint8_t zeros[LANE];
   for (uint32_t i = 0; i < 256; i++)
-    for (int b = 0; b < 4; b++) moved[b][i] = portable(i << 8 * b, zeros, LANE);
+    for (int b = 0; b < 4; b++) advance_table[b][i] = portable(i << 8 * b, zeros, LANE);
 }
 
-__attribute__((unused)) static uint32_t move_on(uint32_t c) {
-  return moved[0][c & 0xFF] ^ moved[1][c >> 8 & 0xFF] ^ moved[2][c >> 16 & 0xFF] ^ moved[3][c >> 24];
+__attribute__((unused)) static uint32_t advance(uint32_t c) {
+  return advance_table[0][c & 0xFF] ^ advance_table[1][c >> 8 & 0xFF] ^
+         advance_table[2][c >> 16 & 0xFF] ^ advance_table[3][c >> 24];
 }
 
 static uint32_t portable(uint32_t c, const uint8_t *p, size_t n) {
@@ -62,11 +63,11 @@ static uint32_t portable(uint32_t c, const uint8_t *p, size_t n) {
 #include <nmmintrin.h>
 __attribute__((target("sse4.2"))) static uint32_t hardware(uint32_t c, const uint8_t *p, size_t n) {
   uint64_t c64 = c;
-  // The instruction takes three cycles and one may begin in each: three lanes at a time.
+  // The instruction has a latency of three cycles and a throughput of one per cycle, so run three lanes in parallel.
   while (n >= 3 * LANE) {
     uint64_t second = 0, third = 0;
     for (const uint8_t *end = p + LANE; p < end;) {
-      // The next three lanes: the processor by itself looks no further than a page of memory ahead, and begins anew in each lane.
+      // Prefetch the next three lanes. The hardware prefetcher stops at page boundaries and restarts in each lane.
       for (int lane = 3; lane < 6; lane++) __builtin_prefetch(p + lane * LANE);
       for (const uint8_t *line = p + 64; p < line; p += 8) {
         uint64_t w[3];
@@ -78,7 +79,7 @@ __attribute__((target("sse4.2"))) static uint32_t hardware(uint32_t c, const uin
         third = _mm_crc32_u64(third, w[2]);
       }
     }
-    c64 = move_on(move_on((uint32_t)c64) ^ (uint32_t)second) ^ (uint32_t)third;
+    c64 = advance(advance((uint32_t)c64) ^ (uint32_t)second) ^ (uint32_t)third;
     p += 2 * LANE;
     n -= 3 * LANE;
   }

@@ -1,12 +1,12 @@
 import Primitives
 
-/// What was acknowledged, to be found again at the end.
+/// Records acknowledged writes, to verify at the end that they survived.
 ///
-/// For each key the newest acknowledged write is kept (versions give the order). At the end the row has to have that
-/// version and value, or a newer version: then some later write, acknowledged or not, replaced it. It is much weaker than
-/// linearizability, and cheap: one entry a key, whatever the number of operations.
+/// The ledger stores the acknowledged write with the highest version for each key. At the end, the row must have that
+/// version and value, or a newer version from a later write (acknowledged or not). This is much weaker than
+/// linearizability, but needs only one entry per key.
 ///
-/// A key that any delete may have touched may be absent; the ledger then only checks what is there.
+/// A key that a delete may have affected is allowed to be absent. If it is present, it is still checked.
 package struct AckedLedger: Sendable {
   /// A row as it was acknowledged, or as it was read at the end.
   package struct Row: Equatable, Sendable {
@@ -25,7 +25,7 @@ package struct AckedLedger: Sendable {
     var mayBeAbsent = false
   }
 
-  private var places: [String: Int] = [:]
+  private var slots: [String: Int] = [:]
   private var entries: [Entry] = []
   /// How many writes were acknowledged.
   package private(set) var acknowledged = 0
@@ -35,13 +35,13 @@ package struct AckedLedger: Sendable {
   /// The keys that were acknowledged or deleted, in the order of their first appearance.
   package var keys: [String] { entries.map(\.key) }
 
-  /// A write of `row` was acknowledged. In any order. Returns a violation if another value was acknowledged at the same
+  /// Records an acknowledged write, in any order. Returns a violation if a different value was acknowledged at the same
   /// version.
   package mutating func acknowledge(_ key: String, _ row: Row) -> Violation? {
     acknowledged += 1
-    let place = place(of: key)
-    guard let newest = entries[place].newest, newest.version >= row.version else {
-      entries[place].newest = row
+    let slot = slot(of: key)
+    guard let newest = entries[slot].newest, newest.version >= row.version else {
+      entries[slot].newest = row
       return nil
     }
     if newest.version > row.version || newest == row { return nil }
@@ -50,14 +50,14 @@ package struct AckedLedger: Sendable {
       detail: "key \"\(key)\", version \(row.version): acknowledged with value \(newest.value) and value \(row.value)")
   }
 
-  /// A delete of `key` was sent and is not known to have failed: from now on it may be absent.
-  package mutating func mayDelete(_ key: String) { entries[place(of: key)].mayBeAbsent = true }
+  /// Records that a delete of `key` was sent and is not known to have failed, so the key may be absent.
+  package mutating func mayDelete(_ key: String) { entries[slot(of: key)].mayBeAbsent = true }
 
-  /// Compares `key` with what was read of it after all was over (nil: no row).
+  /// Checks `key` against its final row, which is nil if there is none.
   package func check(_ key: String, found row: Row?) -> Violation? {
-    guard let place = places[key], let newest = entries[place].newest else { return nil }
+    guard let slot = slots[key], let newest = entries[slot].newest else { return nil }
     guard let row else {
-      return entries[place].mayBeAbsent ? nil : lost(key, newest, "there is no row")
+      return entries[slot].mayBeAbsent ? nil : lost(key, newest, "there is no row")
     }
     if row.version < newest.version {
       return lost(key, newest, "the row has value \(row.value) at the older version \(row.version)")
@@ -68,7 +68,7 @@ package struct AckedLedger: Sendable {
     return nil
   }
 
-  /// Checks every key; `read` gives the row at the end. At most `limit` violations.
+  /// Checks every key against the final row that `read` returns. Returns at most `limit` violations.
   package func checkAll(limit: Int = 20, read: (String) -> Row?) -> [Violation] {
     var violations: [Violation] = []
     for entry in entries where violations.count < limit {
@@ -83,9 +83,9 @@ package struct AckedLedger: Sendable {
       detail: "key \"\(key)\": value \(newest.value) was acknowledged at version \(newest.version), but \(seen)")
   }
 
-  private mutating func place(of key: String) -> Int {
-    if let place = places[key] { return place }
-    places[key] = entries.count
+  private mutating func slot(of key: String) -> Int {
+    if let slot = slots[key] { return slot }
+    slots[key] = entries.count
     entries.append(Entry(key: key))
     return entries.count - 1
   }

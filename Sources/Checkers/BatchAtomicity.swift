@@ -1,10 +1,9 @@
-/// A batch that writes one value to every key of a group is seen whole or not at all.
+/// Checks that a batch that writes one value to every key of a group is visible entirely or not at all.
 ///
 /// - Parameters:
-///   - group: the keys that are only ever written together, by batches that give all of them one distinct value (or
-///     delete all).
-///   - values: what one read that shows one moment (a page of a scan, a lookup within a shard) saw, in the order of
-///     `group`; nil for no row.
+///   - group: Keys that are only written together, by batches that give them all one unique value or delete them all.
+///   - values: The result of one snapshot read (a scan page, or a lookup within a shard), in the order of `group`.
+///     Nil means that there is no row.
 package func checkBatchAtomicity(group: [String], values: [UInt64?]) -> Violation? {
   precondition(group.count == values.count, "a value for every key")
   guard let other = values.firstIndex(where: { $0 != values[0] }) else { return nil }

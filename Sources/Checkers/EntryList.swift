@@ -1,14 +1,14 @@
-// The two small structures under the linearizability search.
+// Data structures for the linearizability search.
 
-/// Calls and answers in the order of time, doubly linked, so that an operation is taken out and put back in O(1).
-/// Entry `2 i` is the call of operation i, `2 i + 1` its answer; the end is one entry more.
+/// A doubly linked list of calls and replies in time order, which can remove and restore an operation in O(1). Entry `2
+/// i` is the call of operation i and `2 i + 1` is its reply. One extra entry marks the end.
 struct EntryList {
   private var following: [Int]
   private var preceding: [Int]
-  /// The entry behind the last.
+  /// The sentinel after the last entry.
   let end: Int
 
-  /// At equal times calls stand before answers: such operations are concurrent.
+  /// At equal times, calls sort before replies, so such operations count as concurrent.
   init(_ times: [(invoked: UInt64, returned: UInt64)]) {
     end = times.count * 2
     let entries = (0..<end).sorted { a, b in
@@ -37,7 +37,7 @@ struct EntryList {
     unlink(operation * 2 + 1)
   }
 
-  /// Puts back the operation lifted last of those that are out.
+  /// Restores an operation. Operations must be restored in the reverse order of their removal.
   mutating func unlift(_ operation: Int) {
     link(operation * 2 + 1)
     link(operation * 2)
@@ -61,7 +61,7 @@ private func time(of entry: Int, _ times: [(invoked: UInt64, returned: UInt64)])
 /// A set of small numbers.
 struct BitSet: Hashable {
   private var words: [UInt64]
-  /// How many words of all ones stand before `words` (only in a trimmed copy).
+  /// The number of all-ones words omitted before `words` (only in a trimmed copy).
   private var fullWords = 0
 
   init(count: Int) { words = [UInt64](repeating: 0, count: (count + 63) / 64) }
@@ -69,8 +69,8 @@ struct BitSet: Hashable {
   mutating func insert(_ member: Int) { words[member >> 6] |= 1 << UInt64(member & 63) }
   mutating func remove(_ member: Int) { words[member >> 6] &= ~(1 << UInt64(member & 63)) }
 
-  /// The same set without its full beginning and its empty end: short where operations are taken roughly in order. Only
-  /// for comparing with other trimmed copies.
+  /// A copy without the leading full words and the trailing empty words. It is short when operations are taken roughly
+  /// in order. Compare it only with other trimmed copies.
   var trimmed: BitSet {
     var copy = self
     let full = words.prefix { $0 == .max }.count

@@ -1,8 +1,8 @@
 import Primitives
 
-// What clients did and saw: the input of the linearizability checker.
+// The clients' operations and results, which are the input of the linearizability checker.
 
-/// What must be true of a row for a write to it to be executed.
+/// The precondition of a write.
 package enum Condition: Hashable, Sendable {
   /// Always executed.
   case always
@@ -14,21 +14,21 @@ package enum Condition: Hashable, Sendable {
   case ifVersion(Timestamp)
 }
 
-/// What a client asked of one key. Values are fingerprints: the check is as strong as they are distinct.
+/// A client's request for one key. Values are fingerprints: the more distinct they are, the stronger the check.
 package enum Call: Hashable, Sendable {
   case get
   case put(value: UInt64, Condition = .always)
   case delete(Condition = .always)
 }
 
-/// What the answer to a failed condition told about the row.
+/// What the reply to a failed condition revealed about the row.
 package enum Witness: Hashable, Sendable {
-  case untold
+  case unreported
   case absent
   case version(Timestamp)
 }
 
-/// What the database answered. A version of nil is one that the answer did not tell.
+/// The database's reply. A nil version means that the reply did not include one.
 package enum Answer: Hashable, Sendable {
   case found(value: UInt64, version: Timestamp?)
   case notFound
@@ -43,21 +43,21 @@ package enum Outcome: Hashable, Sendable {
   case ok(Answer)
   /// Certainly not executed, now or later.
   case failed
-  /// Executed at any time after the invocation, or never: a timeout, a lost connection, a client that died.
+  /// May be executed at any time after the invocation, or never. Caused by a timeout, a lost connection or a client
+  /// crash.
   case unknown
 }
 
 /// One operation of one client on one key.
 package struct Operation: Hashable, Sendable {
-  /// Its place in the history, for people.
+  /// The position in the history, for display.
   package var id: Int
   package var client: UInt32
   package var key: String
   package var call: Call
-  /// When it was sent: any clock that all clients share and that never goes back. Two moments that are equal count as
-  /// concurrent.
+  /// The time of the request, on any monotonic clock that all clients share. Equal times count as concurrent.
   package var invoked: UInt64
-  /// When the answer came. Ignored for `.unknown`, which never ends.
+  /// The time of the reply. Ignored for `.unknown`, which never completes.
   package var returned: UInt64
   package var outcome: Outcome
 
@@ -74,27 +74,27 @@ package struct Operation: Hashable, Sendable {
   }
 }
 
-/// Records operations as they begin and end. The order of the calls to it is the order of real time.
+/// Records operations as they start and finish. The order of calls to this type defines real-time order.
 package struct History: Sendable {
   package private(set) var operations: [Operation] = []
-  private var moment: UInt64 = 0
+  private var clock: UInt64 = 0
 
   package init() {}
 
-  /// An operation is about to be sent; its outcome is unknown until `finish`. Returns its id.
+  /// Records an operation that is about to be sent and returns its ID. Its outcome is unknown until `finish`.
   package mutating func invoke(client: UInt32, key: String, call: Call) -> Int {
-    moment += 1
+    clock += 1
     let id = operations.count
-    operations.append(Operation(id: id, client: client, key: key, call: call, invoked: moment, outcome: .unknown))
+    operations.append(Operation(id: id, client: client, key: key, call: call, invoked: clock, outcome: .unknown))
     return id
   }
 
-  /// Operation `id` has ended. An `.unknown` one may be finished again, when its fate became known later.
+  /// Records the outcome of operation `id`. An `.unknown` operation may be finished again if its outcome becomes known.
   package mutating func finish(_ id: Int, _ outcome: Outcome) {
-    precondition(operations.indices.contains(id), "an operation that was invoked")
-    precondition(operations[id].outcome == .unknown, "an operation ends once")
-    moment += 1
-    operations[id].returned = moment
+    precondition(operations.indices.contains(id), "the operation must have been invoked")
+    precondition(operations[id].outcome == .unknown, "an operation can finish only once")
+    clock += 1
+    operations[id].returned = clock
     operations[id].outcome = outcome
   }
 }
@@ -128,7 +128,7 @@ extension Answer: CustomStringConvertible {
     case .created(let version): "created\(at(version))"
     case .replaced(let version): "replaced\(at(version))"
     case .deleted: "deleted"
-    case .conditionFailed(.untold): "condition failed"
+    case .conditionFailed(.unreported): "condition failed"
     case .conditionFailed(.absent): "condition failed: no row"
     case .conditionFailed(.version(let version)): "condition failed\(at(version))"
     }

@@ -1,22 +1,22 @@
 import Primitives
 
-// Commits, applications, answers.
+// Checks for committed, applied and acknowledged entries.
 
 extension InvariantTracker {
   mutating func committed(
-    _ place: Int, _ node: NodeID, _ index: LogIndex, _ entry: LogFact, _ term: Term
+    _ slot: Int, _ node: NodeID, _ index: LogIndex, _ entry: LogFact, _ term: Term
   ) -> Violation? {
-    guard index == replicas[place].committed.next else {
+    guard index == replicas[slot].committed.next else {
       return Violation(
-        rule: "LogInv", detail: "\(node) committed \(index) after \(replicas[place].committed)")
+        rule: "LogInv", detail: "\(node) committed \(index) after \(replicas[slot].committed)")
     }
-    guard replicas[place].entry(at: index) == entry else {
+    guard replicas[slot].entry(at: index) == entry else {
       return Violation(rule: "LogInv", detail: "\(node) committed an entry at \(index) that is not in its log")
     }
-    replicas[place].committed = index
+    replicas[slot].committed = index
     if index <= committedThrough { return committedAgain(node, index, entry, term) }
     committed.append(Committed(fact: entry, inTerm: term))
-    lowerTerms(behind: index, to: term)
+    lowerTerms(before: index, to: term)
     committedByDeciding()
     guard isQuorum({ $0.durable >= index && $0.entry(at: index) == entry }) else {
       return Violation(
@@ -36,20 +36,21 @@ extension InvariantTracker {
         detail: "\(node) committed an entry of \(entry.term) at \(index), where one of \(first.fact.term) was committed"
       )
     }
-    lowerTerms(behind: index.next, to: term)
+    lowerTerms(before: index.next, to: term)
     return nil
   }
 
-  /// What a replica in `term` knows as committed was committed in `term` or before, and so was all before it.
-  private mutating func lowerTerms(behind index: LogIndex, to term: Term) {
-    var place = Int(index.rawValue) - 2
-    while place >= 0, committed[place].inTerm > term {
-      committed[place].inTerm = term
-      place -= 1
+  /// Lowers the commit terms before `index`. If a replica in `term` knows that an entry is committed, that entry and
+  /// all earlier ones were committed no later than `term`.
+  private mutating func lowerTerms(before index: LogIndex, to term: Term) {
+    var slot = Int(index.rawValue) - 2
+    while slot >= 0, committed[slot].inTerm > term {
+      committed[slot].inTerm = term
+      slot -= 1
     }
   }
 
-  /// QuorumLogInv for committed entries of which a copy was lost.
+  /// Checks QuorumLogInv for committed entries that have lost a copy.
   func stillOnQuorum(from first: LogIndex, through last: LogIndex, because reason: String) -> Violation? {
     let end = min(last, committedThrough)
     var index = first
@@ -65,21 +66,21 @@ extension InvariantTracker {
   }
 
   /// StateMachineSafety.
-  mutating func applied(_ place: Int, _ node: NodeID, _ index: LogIndex, _ checksum: UInt64) -> Violation? {
-    let replica = replicas[place]
+  mutating func applied(_ slot: Int, _ node: NodeID, _ index: LogIndex, _ checksum: UInt64) -> Violation? {
+    let replica = replicas[slot]
     guard index == replica.applied.next else {
       return Violation(rule: "StateMachineSafety", detail: "\(node) applied \(index) after \(replica.applied)")
     }
     guard index <= replica.committed else {
       return Violation(
-        rule: "StateMachineSafety", detail: "\(node) applied \(index), it knows only \(replica.committed) as committed")
+        rule: "StateMachineSafety", detail: "\(node) applied \(index) beyond its commit index \(replica.committed)")
     }
     guard committed[Int(index.rawValue) - 1].fact.checksum == checksum else {
       return Violation(
-        rule: "StateMachineSafety", detail: "\(node) applied another command at \(index) than was committed")
+        rule: "StateMachineSafety", detail: "\(node) applied a command at \(index) that differs from the committed one")
     }
-    replicas[place].applied = index
-    replicas[place].appliedEver = max(replica.appliedEver, index)
+    replicas[slot].applied = index
+    replicas[slot].appliedEver = max(replica.appliedEver, index)
     return nil
   }
 
@@ -87,11 +88,11 @@ extension InvariantTracker {
   func acknowledged(_ index: LogIndex, _ checksum: UInt64?) -> Violation? {
     guard index > .zero, index <= committedThrough else {
       return Violation(
-        rule: "AckedIsCommitted", detail: "\(index) was acknowledged, committed is only \(committedThrough)")
+        rule: "AckedIsCommitted", detail: "\(index) was acknowledged, but the commit index is \(committedThrough)")
     }
     if let checksum, committed[Int(index.rawValue) - 1].fact.checksum != checksum {
       return Violation(
-        rule: "AckedIsCommitted", detail: "another entry than the acknowledged one is committed at \(index)")
+        rule: "AckedIsCommitted", detail: "the entry committed at \(index) differs from the acknowledged one")
     }
     return nil
   }

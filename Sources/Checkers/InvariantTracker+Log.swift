@@ -1,18 +1,18 @@
 import Primitives
 
-// Logs: what is appended, what is durable, what a crash left.
+// Checks for appends, durability and recovery of logs.
 
 extension InvariantTracker {
-  mutating func appended(_ place: Int, _ node: NodeID, _ index: LogIndex, _ entry: LogFact) -> Violation? {
-    let last = replicas[place].lastIndex
+  mutating func appended(_ slot: Int, _ node: NodeID, _ index: LogIndex, _ entry: LogFact) -> Violation? {
+    let last = replicas[slot].lastIndex
     guard index > .zero, index <= last.next else {
       return Violation(rule: "LogMatchingInv", detail: "\(node) appended at \(index), its log ended at \(last)")
     }
     let truncates = index <= last
-    let before = index == LogIndex(1) ? LogFact(term: .zero, checksum: 0) : replicas[place].entry(at: index.previous)
-    replicas[place].log.removeSubrange(Int(index.rawValue) - 1..<replicas[place].log.count)
-    replicas[place].log.append(entry)
-    replicas[place].durable = min(replicas[place].durable, index.previous)
+    let before = index == LogIndex(1) ? LogFact(term: .zero, checksum: 0) : replicas[slot].entry(at: index.previous)
+    replicas[slot].log.removeSubrange(Int(index.rawValue) - 1..<replicas[slot].log.count)
+    replicas[slot].log.append(entry)
+    replicas[slot].durable = min(replicas[slot].durable, index.previous)
     if let violation = matchOrigin(node, index, entry, before: before) { return violation }
     if let violation = followsLeader(node, index, entry) { return violation }
     return truncates ? stillOnQuorum(from: index, through: last, because: "\(node) truncated its log at \(index)") : nil
@@ -32,9 +32,10 @@ extension InvariantTracker {
       return nil
     }
     if origin.checksum == entry.checksum, origin.previousTerm == before.term { return nil }
-    let what = origin.checksum == entry.checksum ? "after an entry of another term" : "with another content"
+    let what = origin.checksum == entry.checksum ? "a different previous term" : "different content"
     return Violation(
-      rule: "LogMatchingInv", detail: "\(node) has the entry of \(entry.term) at \(index) \(what) than \(origin.node)")
+      rule: "LogMatchingInv",
+      detail: "\(node) has the entry of \(entry.term) at \(index) with \(what) than on \(origin.node)")
   }
 
   /// ElectionSafetyInv.
@@ -54,34 +55,34 @@ extension InvariantTracker {
         + "\(leaders[leader].appended)")
   }
 
-  mutating func logPersisted(_ place: Int, _ node: NodeID, _ index: LogIndex) -> Violation? {
-    guard index <= replicas[place].lastIndex else {
+  mutating func logPersisted(_ slot: Int, _ node: NodeID, _ index: LogIndex) -> Violation? {
+    guard index <= replicas[slot].lastIndex else {
       return Violation(
         rule: "PersistedIsRecovered",
-        detail: "\(node) reports \(index) as durable, its log ends at \(replicas[place].lastIndex)")
+        detail: "\(node) reports \(index) as durable, its log ends at \(replicas[slot].lastIndex)")
     }
-    replicas[place].durable = max(replicas[place].durable, index)
+    replicas[slot].durable = max(replicas[slot].durable, index)
     return nil
   }
 
-  mutating func crashed(_ place: Int) -> Violation? {
-    replicas[place].isUp = false
+  mutating func crashed(_ slot: Int) -> Violation? {
+    replicas[slot].isUp = false
     return nil
   }
 
-  mutating func recovered(_ place: Int, _ node: NodeID, _ recovery: Recovery) -> Violation? {
-    if let violation = recoveredVote(replicas[place], node, recovery) { return violation }
-    if let violation = recoveredLog(replicas[place], node, recovery) { return violation }
-    var replica = replicas[place]
-    let (kept, last) = (Int(recovery.applied.rawValue), replica.lastIndex)
-    replica.log = replica.log.prefix(kept) + recovery.log.map(Optional.some)
+  mutating func recovered(_ slot: Int, _ node: NodeID, _ recovery: Recovery) -> Violation? {
+    if let violation = recoveredVote(replicas[slot], node, recovery) { return violation }
+    if let violation = recoveredLog(replicas[slot], node, recovery) { return violation }
+    var replica = replicas[slot]
+    let (appliedCount, last) = (Int(recovery.applied.rawValue), replica.lastIndex)
+    replica.log = replica.log.prefix(appliedCount) + recovery.log.map(Optional.some)
     replica.durable = replica.lastIndex
     (replica.committed, replica.applied) = (recovery.applied, recovery.applied)
     replica.appliedEver = max(replica.appliedEver, recovery.applied)
     (replica.durableTerm, replica.durableVote) = (recovery.term, recovery.vote)
     if let vote = recovery.vote { replica.votes[recovery.term] = vote }
     replica.isUp = true
-    replicas[place] = replica
+    replicas[slot] = replica
     return stillOnQuorum(from: recovery.applied.next, through: last, because: "\(node) recovered")
   }
 
@@ -103,7 +104,8 @@ extension InvariantTracker {
       detail: "\(node) recovered a log that ends at \(end), it was durable up to \(replica.durable)")
   }
 
-  /// What it starts with is what it had applied, or what its log calls committed beyond that, and that is what was committed.
+  /// Checks the recovered state. Any entries beyond those that the replica had applied before must match the committed
+  /// log.
   private func recoveredState(_ replica: Replica, _ node: NodeID, _ applied: LogIndex) -> Violation? {
     if applied > replica.lastIndex {
       return Violation(
@@ -122,7 +124,7 @@ extension InvariantTracker {
     return nil
   }
 
-  /// Through where the durable log is what was committed.
+  /// Returns the last index up to which the durable log matches the committed log.
   private func durablePrefix(_ replica: Replica, through index: LogIndex) -> LogIndex {
     var end = min(replica.durable, index)
     while end > replica.committed, replica.entry(at: end) != committed[Int(end.rawValue) - 1].fact {
@@ -131,21 +133,21 @@ extension InvariantTracker {
     return end
   }
 
-  mutating func installed(_ place: Int, _ node: NodeID, _ index: LogIndex, _ term: Term) -> Violation? {
+  mutating func installed(_ slot: Int, _ node: NodeID, _ index: LogIndex, _ term: Term) -> Violation? {
     guard index <= committedThrough, committed[Int(index.rawValue) - 1].fact.term == term else {
       return Violation(
         rule: "LogInv", detail: "\(node) installed a snapshot through \(index) of \(term), which is not committed")
     }
-    var replica = replicas[place]
+    var replica = replicas[slot]
     let matches = replica.entry(at: index)?.term == term
-    let behind = matches ? replica.log[Int(index.rawValue)...] : []
-    // Until the snapshot is reported as durable, what is on the disk is what was before.
+    let suffix = matches ? replica.log[Int(index.rawValue)...] : []
+    // Until the snapshot is reported as durable, the disk still holds the old log.
     if !matches { replica.durable = durablePrefix(replica, through: index) }
-    replica.log = committed.prefix(Int(index.rawValue)).map { $0.fact } + behind
+    replica.log = committed.prefix(Int(index.rawValue)).map { $0.fact } + suffix
     replica.committed = max(replica.committed, index)
     replica.applied = index
     replica.appliedEver = max(replica.appliedEver, index)
-    replicas[place] = replica
+    replicas[slot] = replica
     return nil
   }
 }

@@ -4,20 +4,20 @@ import Primitives
 
 extension InvariantTracker {
   /// TermAndVoteDurability.
-  mutating func votePersisted(_ place: Int, _ node: NodeID, _ term: Term, _ vote: NodeID?) -> Violation? {
-    if let violation = goesOn(replicas[place], node, term, vote) { return violation }
-    replicas[place].durableTerm = term
-    replicas[place].durableVote = vote
-    if let vote { replicas[place].votes[term] = vote }
+  mutating func votePersisted(_ slot: Int, _ node: NodeID, _ term: Term, _ vote: NodeID?) -> Violation? {
+    if let violation = checkTermAndVote(replicas[slot], node, term, vote) { return violation }
+    replicas[slot].durableTerm = term
+    replicas[slot].durableVote = vote
+    if let vote { replicas[slot].votes[term] = vote }
     return nil
   }
 
   func recoveredVote(_ replica: Replica, _ node: NodeID, _ recovery: Recovery) -> Violation? {
-    goesOn(replica, node, recovery.term, recovery.vote)
+    checkTermAndVote(replica, node, recovery.term, recovery.vote)
   }
 
-  private func goesOn(_ replica: Replica, _ node: NodeID, _ term: Term, _ vote: NodeID?) -> Violation? {
-    let had = "\(node) had durably \(replica.durableTerm), vote \(shown(replica.durableVote))"
+  private func checkTermAndVote(_ replica: Replica, _ node: NodeID, _ term: Term, _ vote: NodeID?) -> Violation? {
+    let had = "\(node) had persisted \(replica.durableTerm), vote \(shown(replica.durableVote))"
     if term < replica.durableTerm {
       return Violation(rule: "TermAndVoteDurability", detail: "\(had), and went back to \(term)")
     }
@@ -29,7 +29,7 @@ extension InvariantTracker {
 
   private func shown(_ vote: NodeID?) -> String { vote.map { "\($0)" } ?? "none" }
 
-  mutating func becameLeader(_ place: Int, _ node: NodeID, _ term: Term) -> Violation? {
+  mutating func becameLeader(_ slot: Int, _ node: NodeID, _ term: Term) -> Violation? {
     if let other = leaders.last(where: { $0.term == term }) {
       return Violation(
         rule: "MoreThanOneLeaderInv", detail: "\(node) became leader in \(term), which \(other.node) led already")
@@ -39,13 +39,14 @@ extension InvariantTracker {
         rule: "ElectedByDurableVotes", detail: "\(node) became leader in \(term) without a quorum of durable votes")
     }
     let leadership = Leadership(
-      term: term, node: node, lastIndex: replicas[place].lastIndex, lastTerm: replicas[place].log.last??.term ?? .zero,
-      appended: replicas[place].lastIndex)
+      term: term, node: node, lastIndex: replicas[slot].lastIndex, lastTerm: replicas[slot].log.last??.term ?? .zero,
+      appended: replicas[slot].lastIndex)
     leaders.insert(leadership, at: leaders.lastIndex { $0.term < term }.map { $0 + 1 } ?? 0)
-    return holdsCommitted(replicas[place], leadership)
+    return holdsCommitted(replicas[slot], leadership)
   }
 
-  /// LeaderCompletenessInv for a new leader: by log matching the last entry that it must have stands for all.
+  /// Checks LeaderCompletenessInv for a new leader. By log matching, it is enough to check the last entry that the
+  /// leader must have.
   private func holdsCommitted(_ replica: Replica, _ leader: Leadership) -> Violation? {
     guard let last = committed.lastIndex(where: { $0.inTerm < leader.term }) else { return nil }
     let index = LogIndex(UInt64(last + 1))
@@ -53,7 +54,7 @@ extension InvariantTracker {
     return lacks(leader, index, committed[last])
   }
 
-  /// LeaderCompletenessInv for leaders of later terms than the one that committed `entry` only now.
+  /// Checks LeaderCompletenessInv for a late commit, against the leaders already elected in later terms.
   func laterLeadersHold(_ index: LogIndex, _ entry: Committed) -> Violation? {
     for leader in leaders.reversed() {
       if leader.term <= entry.inTerm { return nil }
@@ -62,7 +63,7 @@ extension InvariantTracker {
     return nil
   }
 
-  /// The term at `index` of the log that `leader` was elected with: followed down from its end.
+  /// Returns the term at `index` in the log with which `leader` was elected, by walking back from its last entry.
   private func term(at index: LogIndex, inLogOf leader: Leadership) -> Term? {
     var (position, term) = (leader.lastIndex, leader.lastTerm)
     if index > position { return nil }

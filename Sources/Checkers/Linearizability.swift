@@ -2,33 +2,32 @@ import Primitives
 
 // # Linearizability
 //
-// A history is linearizable when every operation can be given one moment between its invocation and its answer so that,
-// executed in the order of these moments, a single register would have given the same answers. Keys are independent
-// (linearizability is a local property), so each is searched alone.
+// A history is linearizable if each operation can be assigned a point between its invocation and its reply such that a
+// single register, executing the operations in that order, would give the same replies. Linearizability is a local
+// property, so each key is searched separately.
 //
-// The search is Wing and Gong's with Lowe's improvements (G. Lowe, "Testing for linearizability", 2017; the same as in
-// Porcupine): calls and answers stand in a doubly linked list in the order of time; an operation may be next if its call
-// stands before the first answer in the list; taking it lifts it out of the list, a dead end puts it back; each
-// configuration (set of operations taken, state) is entered once. Two things make it quick here:
+// The search is Wing and Gong's with Lowe's improvements (G. Lowe, "Testing for linearizability", 2017), as in
+// Porcupine. Calls and replies form a doubly linked list in time order. An operation may be next if its call precedes
+// the first reply in the list. Taking an operation removes it from the list, and backtracking restores it. Each
+// configuration (the set of operations taken and the state) is visited once. Two optimizations make the search fast:
 //
-// 1. **Versions.** Every answer that tells a version says where it stands: along a correct order the told versions never
-//    fall. So of all operations with a told version only those with the lowest one not taken yet may be next, and the
-//    search of a history with versions hardly ever turns back. Likewise a value that only one operation can have written
-//    is not overwritten before all its reads have been taken.
-// 2. **Operations of unknown outcome** are never taken for themselves. They can always be moved later or left out,
-//    unless the operation directly after needs them. So one is taken only together with an operation that is impossible
-//    without it (or with a chain of them: an unknown delete, an unknown put-if-absent, then a get that finds it). Those
-//    whose value nobody ever saw are alike, and only the first of them is tried. A configuration is not entered again
-//    with more of them used up.
+// 1. **Versions.** Reported versions never decrease along a correct order. Among the operations that report a version,
+//    only those with the lowest remaining one may be next, so the search rarely backtracks. Similarly, a value that
+//    only one operation can have written is not overwritten until all of its reads have been taken.
+// 2. **Operations with unknown outcome** are never taken on their own. They can always be postponed or omitted, unless
+//    the next operation needs them. The search therefore takes one only together with an operation that is impossible
+//    without it, possibly as a chain: an unknown delete, an unknown put-if-absent, and then a get that finds the value.
+//    Unknown writes whose values were never read are interchangeable, so only the first is tried. A configuration is
+//    not revisited with more of them used.
 //
-// The search is exponential in the worst case; a bound on its steps ends it with `.undecided`, which a caller has to
-// treat as a failure of the test, not of the database.
+// The search is exponential in the worst case. A step limit ends it with `.undecided`, which callers must treat as a
+// failure of the test, not of the database.
 
-/// What the checker found.
+/// The result of the linearizability check.
 package enum LinearizabilityVerdict: Equatable, Sendable {
   case linearizable
-  case refused(LinearizabilityViolation)
-  /// The bound on steps was reached at this key.
+  case violated(LinearizabilityViolation)
+  /// The step limit was reached for this key.
   case undecided(key: String, steps: Int)
 
   package var isLinearizable: Bool { self == .linearizable }
@@ -37,20 +36,20 @@ package enum LinearizabilityVerdict: Equatable, Sendable {
 /// Why a key's history is not linearizable.
 package struct LinearizabilityViolation: Error, Equatable, Sendable {
   package let key: String
-  /// The longest order that was found; operations of unknown outcome that it needs included.
+  /// The longest valid order found, including the operations with unknown outcome that it needs.
   package let prefix: [Operation]
-  /// The register after it, in words.
+  /// A description of the register after `prefix`.
   package let state: String
-  /// Operations that could be next by their time and fit nowhere; the first is the one that has to be placed before any
-  /// other can be.
+  /// The operations whose timing allows them to be next but whose results do not fit. The first is the one that replied
+  /// earliest.
   package let blocked: [Operation]
-  /// What is wrong, when it can be said without a search.
+  /// The problem, if it was found without a search.
   package let reason: String?
 }
 
-/// Checks every key of `history`. Operations in any order.
+/// Checks every key of `history`. The operations may be in any order.
 ///
-/// - Parameter stepsMax: the bound on the search of each key; two million steps are about a second.
+/// - Parameter stepsMax: The step limit for each key. Two million steps take about a second.
 package func checkLinearizability(_ history: [Operation], stepsMax: Int = 4_000_000) -> LinearizabilityVerdict {
   for operations in partitionByKey(history) {
     let verdict = checkOneKey(operations, stepsMax: stepsMax)
@@ -63,15 +62,15 @@ package func checkLinearizability(_ history: History, stepsMax: Int = 4_000_000)
   checkLinearizability(history.operations, stepsMax: stepsMax)
 }
 
-/// The operations of each key, keys in the order of their first operation.
+/// Groups operations by key, with keys in order of first appearance.
 private func partitionByKey(_ history: [Operation]) -> [[Operation]] {
-  var places: [String: Int] = [:]
+  var slots: [String: Int] = [:]
   var parts: [[Operation]] = []
   for operation in history {
-    if let place = places[operation.key] {
-      parts[place].append(operation)
+    if let slot = slots[operation.key] {
+      parts[slot].append(operation)
     } else {
-      places[operation.key] = parts.count
+      slots[operation.key] = parts.count
       parts.append([operation])
     }
   }
@@ -81,7 +80,7 @@ private func partitionByKey(_ history: [Operation]) -> [[Operation]] {
 private func checkOneKey(_ operations: [Operation], stepsMax: Int) -> LinearizabilityVerdict {
   let key = operations.first?.key ?? ""
   if let repeated = repeatedVersion(operations) {
-    return .refused(
+    return .violated(
       LinearizabilityViolation(
         key: key, prefix: [], state: "", blocked: [repeated.1],
         reason: "two writes were given the same version, this one and \(repeated.0)"))
@@ -89,26 +88,26 @@ private func checkOneKey(_ operations: [Operation], stepsMax: Int) -> Linearizab
   var search = LinearizabilitySearch(operations)
   switch search.run(stepsMax: stepsMax) {
   case .found: return .linearizable
-  case .gaveUp: return .undecided(key: key, steps: stepsMax)
-  case .exhausted: return .refused(explain(operations, after: search, key: key))
+  case .stepLimitReached: return .undecided(key: key, steps: stepsMax)
+  case .exhausted: return .violated(explain(operations, after: search, key: key))
   }
 }
 
-/// The explanation by a second search that does not look ahead, if that one gets further.
+/// Explains a violation. Uses a second search without lookahead if that search gets further.
 private func explain(
   _ operations: [Operation], after search: LinearizabilitySearch, key: String
 ) -> LinearizabilityViolation {
-  var patient = LinearizabilitySearch(operations, looksAhead: false)
-  _ = patient.run(stepsMax: 20_000)
-  let (short, long) = (search.explanation(key: key), patient.explanation(key: key))
+  var unpruned = LinearizabilitySearch(operations, looksAhead: false)
+  _ = unpruned.run(stepsMax: 20_000)
+  let (short, long) = (search.explanation(key: key), unpruned.explanation(key: key))
   return long.prefix.count > short.prefix.count ? long : short
 }
 
-/// Two writes that were given one version.
+/// Returns two writes that were assigned the same version, if there are any.
 private func repeatedVersion(_ operations: [Operation]) -> (Operation, Operation)? {
   var writers: [Timestamp: Operation] = [:]
   for operation in operations {
-    guard case .ok(let answer) = operation.outcome, let version = answer.givenVersion else { continue }
+    guard case .ok(let answer) = operation.outcome, let version = answer.assignedVersion else { continue }
     if let other = writers.updateValue(operation, forKey: version) { return (other, operation) }
   }
   return nil

@@ -1,31 +1,33 @@
 import Primitives
 
-/// The search for an order of one key's operations. See Linearizability.swift for how and why.
+/// Searches for a valid order of one key's operations. See Linearizability.swift for the algorithm.
 ///
-/// Invariants: the linked list holds exactly the entries of operations not taken; `frames.count == moves.count + 1`;
-/// `visited` holds each configuration entered with what it had used.
+/// Invariants: the linked list holds exactly the entries of the operations not yet taken; `frames.count == moves.count
+/// + 1`; `visited` holds every configuration entered, with the unknown operations it had used.
 struct LinearizabilitySearch {
-  enum Ending { case found, exhausted, gaveUp }
+  enum SearchResult { case found, exhausted, stepLimitReached }
 
-  /// Known operations, by invocation. Bit i of `taken` and entries `2 i` (call) and `2 i + 1` (answer) belong to `known[i]`.
+  /// The operations with known outcome, sorted by invocation. Bit i of `taken` and entries `2 i` (call) and `2 i + 1`
+  /// (reply) belong to `known[i]`.
   private let known: [Known]
   private let kinds: [UnknownKind]
-  /// The told versions of all known operations that tell one, ascending.
-  private let toldVersions: [Timestamp]
+  /// The versions reported by known operations, in ascending order.
+  private let reportedVersions: [Timestamp]
 
   private var list: EntryList
   private var taken: BitSet
   private var takenWithVersion = 0
-  /// Reads not taken yet of each value that only one operation can have written.
+  /// The number of reads not yet taken, for each value that only one operation can have written.
   private var readsLeft: [UInt64: Int]
-  /// Whether dead ends are seen ahead. Without it the search gets further before it fails, which explains better.
+  /// Whether to prune dead ends early. Without pruning, the search gets further before failing, which gives a better
+  /// explanation.
   private let looksAhead: Bool
-  /// How many operations of each unknown kind are taken; always the first ones.
+  /// The number of operations taken from each unknown kind. They are always taken in order.
   private var used: [UInt16]
   private var visited: [Configuration: [[UInt16]]] = [:]
   private var frames: [Frame] = []
   private var moves: [Move] = []
-  /// The longest order met, and the state and the operations that could not follow it.
+  /// The longest order found, the resulting state and the operations that could not follow.
   private var best: (order: [Operation], state: RegisterState, blocked: [Operation])?
 
   init(_ operations: [Operation], looksAhead: Bool = true) {
@@ -35,18 +37,18 @@ struct LinearizabilitySearch {
       ($0.operation.invoked, $0.operation.id) < ($1.operation.invoked, $1.operation.id)
     }
     kinds = unknownKinds(operations)
-    toldVersions = known.map(\.told).filter { $0 != .zero }.sorted()
+    reportedVersions = known.map(\.reported).filter { $0 != .zero }.sorted()
     list = EntryList(known.map { ($0.operation.invoked, $0.operation.returned) })
     taken = BitSet(count: known.count)
     used = [UInt16](repeating: 0, count: kinds.count)
   }
 
-  mutating func run(stepsMax: Int) -> Ending {
+  mutating func run(stepsMax: Int) -> SearchResult {
     frames.append(Frame(state: RegisterState(), cursor: list.first))
     var steps = 0
     while moves.count < known.count {
       steps += 1
-      if steps > stepsMax { return .gaveUp }
+      if steps > stepsMax { return .stepLimitReached }
       if let move = nextMove() {
         enter(move)
       } else {
@@ -63,7 +65,7 @@ struct LinearizabilitySearch {
   private mutating func enter(_ move: Move) {
     list.lift(move.operation)
     taken.insert(move.operation)
-    if known[move.operation].told != .zero { takenWithVersion += 1 }
+    if known[move.operation].reported != .zero { takenWithVersion += 1 }
     countRead(move.operation, -1)
     for kind in move.chain { used[kind] += 1 }
     guard isNew(Configuration(taken: taken.trimmed, state: move.state)) else { return undo(move) }
@@ -71,11 +73,11 @@ struct LinearizabilitySearch {
     frames.append(Frame(state: move.state, cursor: list.first))
   }
 
-  /// Whether `configuration` was not yet tried with at most the unknown operations that are used now: fewer used leave
-  /// more to choose from.
+  /// Returns false if `configuration` was already tried with a subset of the unknown operations used now. That attempt
+  /// had at least as many options.
   private mutating func isNew(_ configuration: Configuration) -> Bool {
-    let place = visited.index(forKey: configuration)
-    if let place, visited.values[place].contains(where: { tried in zip(tried, used).allSatisfy { $0 <= $1 } }) {
+    let slot = visited.index(forKey: configuration)
+    if let slot, visited.values[slot].contains(where: { tried in zip(tried, used).allSatisfy { $0 <= $1 } }) {
       return false
     }
     visited[configuration, default: []].append(used)
@@ -84,13 +86,13 @@ struct LinearizabilitySearch {
 
   private mutating func undo(_ move: Move) {
     for kind in move.chain { used[kind] -= 1 }
-    if known[move.operation].told != .zero { takenWithVersion -= 1 }
+    if known[move.operation].reported != .zero { takenWithVersion -= 1 }
     countRead(move.operation, 1)
     taken.remove(move.operation)
     list.unlift(move.operation)
   }
 
-  /// The next move to try from the present configuration; nil when all have been tried.
+  /// Returns the next move from the current configuration, or nil if all have been tried.
   private mutating func nextMove() -> Move? {
     let top = frames.count - 1
     let state = frames[top].state
@@ -110,8 +112,8 @@ struct LinearizabilitySearch {
     return frames[top].chainMoves?.popLast()
   }
 
-  /// An operation that is possible now and changes nothing. If any order goes on from here, one goes on with it, so no
-  /// other move needs to be tried.
+  /// Returns a move that is possible now and leaves the state unchanged. If any order continues from here, one starts
+  /// with this move, so no other needs to be tried.
   private func harmlessMove(from state: RegisterState) -> Move? {
     var entry = list.first
     while list.isCall(entry) {
@@ -121,21 +123,22 @@ struct LinearizabilitySearch {
     return nil
   }
 
-  /// The state after known operation `operation`, nil if it cannot be next.
+  /// Returns the state after a known operation, or nil if it cannot be next.
   private func follow(_ state: RegisterState, by operation: Int) -> RegisterState? {
     let candidate = known[operation]
-    if looksAhead, candidate.told != .zero, candidate.told != toldVersions[takenWithVersion] { return nil }
+    if looksAhead, candidate.reported != .zero, candidate.reported != reportedVersions[takenWithVersion] { return nil }
     guard let next = state.after(candidate.operation.call, answered: candidate.answer) else { return nil }
     return isDeadEnd(next, from: state) ? nil : next
   }
 
-  /// Whether a told version could no longer be given, or a value no longer be read that was read.
+  /// Returns whether the transition makes a remaining reported version or read value unreachable.
   private func isDeadEnd(_ next: RegisterState, from state: RegisterState) -> Bool {
     guard looksAhead else { return false }
-    let lowestTold = takenWithVersion < toldVersions.count ? toldVersions[takenWithVersion] : Timestamp(.max)
-    if next.floor > lowestTold { return true }
+    let lowestReported =
+      takenWithVersion < reportedVersions.count ? reportedVersions[takenWithVersion] : Timestamp(.max)
+    if next.floor > lowestReported { return true }
     guard state.isPresent, !next.isSameRow(as: state) else { return false }
-    return state.version == lowestTold || readsLeft[state.value, default: 0] > 0
+    return state.version == lowestReported || readsLeft[state.value, default: 0] > 0
   }
 
   private mutating func countRead(_ operation: Int, _ change: Int) {
@@ -144,10 +147,10 @@ struct LinearizabilitySearch {
   }
 }
 
-// MARK: operations of unknown outcome
+// MARK: Operations with unknown outcome
 
 extension LinearizabilitySearch {
-  /// All moves that begin with operations of unknown outcome, the one to try first at the end.
+  /// Returns all moves that start with unknown operations. The last element is tried first.
   private func chainMoves(from state: RegisterState) -> [Move] {
     var found: [Move] = []
     if !kinds.isEmpty, let deadline = firstDeadline {
@@ -157,14 +160,15 @@ extension LinearizabilitySearch {
     return found
   }
 
-  /// When the first answer among the operations not taken came: what was invoked later cannot be next.
+  /// The time of the earliest reply among the remaining operations. An operation invoked later cannot be next.
   private var firstDeadline: UInt64? {
     var entry = list.first
     while list.isCall(entry) { entry = list.next(entry) }
     return list.isEnd(entry) ? nil : known[entry / 2].operation.returned
   }
 
-  /// Adds one more unknown operation to `chain`, which led from `before` (nil: from a known operation) to `state`.
+  /// Appends one unknown operation to `chain`, whose last step led from `before` to `state`. `before` is nil if the
+  /// chain is empty.
   private func extendChain(
     _ chain: [Int], from state: RegisterState, before: RegisterState?, deadline: UInt64, into found: inout [Move]
   ) {
@@ -172,9 +176,9 @@ extension LinearizabilitySearch {
       let position = Int(used[kind]) + chain.count { $0 == kind }
       guard position < kinds[kind].members.count else { continue }
       let member = kinds[kind].members[position]
-      guard member.invoked <= deadline, let after = state.afterUntold(member.call) else { continue }
-      // What would change the register as well without the one before it makes that one pointless.
-      if after == state || after == before || before?.afterUntold(member.call) != nil { continue }
+      guard member.invoked <= deadline, let after = state.afterUnknown(member.call) else { continue }
+      // If this operation would also take effect without the previous one, the previous one is redundant.
+      if after == state || after == before || before?.afterUnknown(member.call) != nil { continue }
       if isDeadEnd(after, from: state) { continue }
       let longer = chain + [kind]
       addFollowers(of: longer, from: state, to: after, into: &found)
@@ -182,16 +186,17 @@ extension LinearizabilitySearch {
     }
   }
 
-  /// A move for each known operation that is possible in `after`, and in `state` impossible or possible only by taking
-  /// the version that it tells for that of a row whose version nobody was told: it may be the unknown write's instead.
+  /// Adds a move for each known operation that is possible in `after` and needs the chain. It needs the chain if it is
+  /// impossible in `state`, or if the row's version in `state` is unreported: the version that the operation reports
+  /// may then belong to the unknown write.
   private func addFollowers(
     of chain: [Int], from state: RegisterState, to after: RegisterState, into found: inout [Move]
   ) {
-    let hasUntoldVersion = state.isPresent && state.version == .zero
+    let hasUnreportedVersion = state.isPresent && state.version == .zero
     var entry = list.first
     while list.isCall(entry) {
       let operation = entry / 2
-      let isNeeded = hasUntoldVersion || follow(state, by: operation) == nil
+      let isNeeded = hasUnreportedVersion || follow(state, by: operation) == nil
       if isNeeded, let next = follow(after, by: operation) {
         found.append(Move(operation: operation, state: next, chain: chain))
       }
@@ -200,7 +205,7 @@ extension LinearizabilitySearch {
   }
 }
 
-// MARK: explaining a refusal
+// MARK: Explaining a violation
 
 extension LinearizabilitySearch {
   private mutating func rememberDeadEnd() {
@@ -208,7 +213,7 @@ extension LinearizabilitySearch {
     best = (order(), frame.state, candidates())
   }
 
-  /// The operations taken, in order, with the unknown ones that they needed.
+  /// Returns the operations taken, in order, including the unknown ones that they needed.
   private func order() -> [Operation] {
     var counts = [Int](repeating: 0, count: kinds.count)
     var order: [Operation] = []
@@ -222,7 +227,7 @@ extension LinearizabilitySearch {
     return order
   }
 
-  /// The known operations that could be next by their time, the one with the earliest answer first.
+  /// Returns the known operations whose timing allows them to be next, earliest reply first.
   private func candidates() -> [Operation] {
     var found: [Operation] = []
     var entry = list.first
@@ -240,51 +245,51 @@ extension LinearizabilitySearch {
   }
 }
 
-// MARK: the parts
+// MARK: Supporting types
 
-/// An operation that was answered.
+/// An operation that received a reply.
 private struct Known {
   let operation: Operation
   let answer: Answer
-  /// The version told by the answer, zero if none.
-  let told: Timestamp
+  /// The version in the reply, or zero if there is none.
+  let reported: Timestamp
 
   init?(_ operation: Operation) {
     guard case .ok(let answer) = operation.outcome else { return nil }
     self.operation = operation
     self.answer = answer
-    told = answer.toldVersion
+    reported = answer.reportedVersion
   }
 }
 
-/// Operations of unknown outcome that can stand for each other, by invocation.
+/// Interchangeable operations with unknown outcome, sorted by invocation.
 private struct UnknownKind {
   var members: [Operation]
 }
 
-/// The writes of unknown outcome, those that cannot be told apart together.
+/// Groups the writes with unknown outcome into interchangeable kinds.
 private func unknownKinds(_ operations: [Operation]) -> [UnknownKind] {
   var seen: Set<UInt64> = []
   for operation in operations {
     if case .ok(.found(let value, _)) = operation.outcome { seen.insert(value) }
   }
-  var places: [Call: Int] = [:]
+  var slots: [Call: Int] = [:]
   var kinds: [UnknownKind] = []
   let unknown = operations.filter { $0.outcome == .unknown && $0.call != .get }
   for operation in unknown.sorted(by: { ($0.invoked, $0.id) < ($1.invoked, $1.id) }) {
     var call = operation.call
     if case .put(let value, let condition) = call, !seen.contains(value) { call = .put(value: unseen(seen), condition) }
-    if let place = places[call] {
-      kinds[place].members.append(operation)
+    if let slot = slots[call] {
+      kinds[slot].members.append(operation)
     } else {
-      places[call] = kinds.count
+      slots[call] = kinds.count
       kinds.append(UnknownKind(members: [operation]))
     }
   }
   return kinds
 }
 
-/// How often each value was read that exactly one operation can have written.
+/// Counts the reads of each value that exactly one operation can have written.
 private func readsOfUniqueValues(_ operations: [Operation]) -> [UInt64: Int] {
   var writers: [UInt64: Int] = [:]
   for operation in operations where operation.outcome != .failed {
@@ -308,7 +313,7 @@ private func unseen(_ seen: Set<UInt64>) -> UInt64 {
 private struct Move {
   let operation: Int
   let state: RegisterState
-  /// Kinds of the unknown operations that are taken before it.
+  /// The kinds of the unknown operations that are taken before `operation`.
   let chain: [Int]
 }
 
@@ -320,7 +325,7 @@ private struct Frame {
   /// No move has been tried yet.
   var isFresh = true
 
-  /// No further move is to be tried.
+  /// Skips all remaining moves.
   mutating func close(at end: Int) {
     cursor = end
     chainMoves = []

@@ -1,28 +1,30 @@
 import Primitives
 
-/// Something that happened to a replica of a shard, as the tracker is told it. Facts are told in the order in which they
-/// happened; for one step of a replica: what became durable, then leadership, the log, commits, applications, answers.
+/// An event at a replica of a shard. Facts must be reported in the order in which they happened. Within one step of a
+/// replica, the order is: durability, leadership, log changes, commits, applied entries, acknowledgements.
 package enum RaftFact: Equatable, Sendable {
-  /// The replica's log now has `entry` at `index` and ends there: what stood at it and behind was truncated. Not told for
-  /// entries that were in the log already.
+  /// The replica's log now ends with `entry` at `index`. Any previous entries from that index on were truncated. Not
+  /// reported for entries that were already in the log.
   case appended(NodeID, LogIndex, LogFact)
-  /// The log up to `index`, as it stands now, is on the replica's disk.
+  /// The current log is durable through the given index.
   case logPersisted(NodeID, through: LogIndex)
   /// Term and vote are on the replica's disk.
   case votePersisted(NodeID, Term, vote: NodeID?)
   case becameLeader(NodeID, Term)
-  /// The replica, in `term`, knows the entry at `index` to be committed. In order, each once between two restarts.
+  /// The replica, in `term`, knows that the entry at `index` is committed. Reported in order, once per entry between
+  /// restarts.
   case committed(NodeID, LogIndex, LogFact, in: Term)
   case applied(NodeID, LogIndex, checksum: UInt64)
-  /// A client was told that the command of the entry at `index` took effect.
+  /// A client received an acknowledgement for the command at `index`.
   case acknowledged(LogIndex, checksum: UInt64?)
-  /// A snapshot or checkpoint from a peer replaced log and state up to `index`, durably.
+  /// A snapshot or checkpoint from a peer durably replaced the log and state through `index`.
   case installed(NodeID, through: LogIndex, Term)
-  /// The process ended without warning; what was not durable may be gone.
+  /// The process crashed. Data that was not durable may be lost.
   case crashed(NodeID)
   /// The process recovered.
   case recovered(NodeID, Recovery)
-  /// Who decides from now on. Several: it happened in between, and who looks on does not know by which of them.
+  /// The configurations that decide from now on. There are several if the configuration changed during a step and the
+  /// observer cannot tell which one applied.
   case configured([VoterSets])
 }
 
@@ -36,8 +38,8 @@ package struct VoterSets: Equatable, Sendable {
     self.outgoing = outgoing
   }
 
-  /// QuorumsMeet: each quorum of one has a node in common with each quorum of the other. Otherwise two leaders could be elected,
-  /// one by each, when one configuration follows the other. Tries every set of nodes: for a few of them.
+  /// Checks QuorumsMeet: every quorum of this configuration intersects every quorum of `other`. Otherwise, each could
+  /// elect its own leader during a change between them. Enumerates all subsets, so it suits only a few nodes.
   package func quorumsMeet(those other: VoterSets) -> Bool {
     let nodes = Array(Set(voters + outgoing + other.voters + other.outgoing)).sorted()
     precondition(nodes.count < 16, "few nodes")
@@ -53,11 +55,11 @@ package struct VoterSets: Equatable, Sendable {
   }
 }
 
-/// What a replica found on its disk at its start.
+/// The state that a replica recovered from its disk.
 package struct Recovery: Equatable, Sendable {
   package var term: Term
   package var vote: NodeID?
-  /// The index up to which the checkpoint has applied.
+  /// The applied index of the checkpoint.
   package var applied: LogIndex
   /// The entries above `applied`.
   package var log: [LogFact]

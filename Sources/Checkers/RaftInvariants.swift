@@ -1,12 +1,12 @@
 import Primitives
 
-// The invariants of Raft over one picture of all replicas of a shard: slow, and written to be compared with the text of
-// the invariant. Sources: the TLA+ specifications of Raft (Ongaro) and of CCF's consensus, whose names are kept.
+// Raft's invariants on one snapshot of all replicas of a shard. The code is slow and written to match the text of each
+// invariant. Names follow the TLA+ specifications of Raft (Ongaro) and of CCF's consensus.
 
-/// What stands at an index of a log.
+/// A summary of one log entry.
 package struct LogFact: Hashable, Sendable {
   package var term: Term
-  /// Of kind and payload.
+  /// The checksum of the entry's kind and payload.
   package var checksum: UInt64
 
   package init(term: Term, checksum: UInt64) {
@@ -15,14 +15,14 @@ package struct LogFact: Hashable, Sendable {
   }
 }
 
-/// One replica at one moment, its whole log included.
+/// The state of one replica at one point in time, including its whole log.
 package struct ReplicaObservation: Equatable, Sendable {
   package enum Role: Equatable, Sendable { case follower, candidate, leader }
 
   package var node: NodeID
   package var term: Term
   package var role: Role
-  /// Entry i stands at `log[i - 1]`. What a checkpoint or snapshot replaced is to be kept here.
+  /// Entry i is stored at `log[i - 1]`. Must include the entries that a checkpoint or snapshot replaced.
   package var log: [LogFact]
   package var committed: LogIndex
   package var applied: LogIndex
@@ -46,9 +46,9 @@ package struct ReplicaObservation: Equatable, Sendable {
   var lastTerm: Term { log.last?.term ?? .zero }
 }
 
-/// Checks all invariants that hold at every moment; the first violation, or nil.
+/// Checks all invariants that must always hold. Returns the first violation, or nil.
 ///
-/// - Parameter voters: the voters of every replica in the picture.
+/// - Parameter voters: The voters, which are the same for all replicas.
 package func checkRaftInvariants(_ replicas: [ReplicaObservation], voters: [NodeID]) -> Violation? {
   for replica in replicas {
     if let violation = checkPositions(replica) { return violation }
@@ -70,7 +70,7 @@ private func checkPositions(_ replica: ReplicaObservation) -> Violation? {
   if replica.applied > replica.committed {
     return Violation(
       rule: "StateMachineSafety",
-      detail: "\(replica.node) applied \(replica.applied), committed is only \(replica.committed)")
+      detail: "\(replica.node) applied \(replica.applied), but its commit index is \(replica.committed)")
   }
   if replica.committed.rawValue > UInt64(replica.log.count) {
     return Violation(
@@ -80,7 +80,7 @@ private func checkPositions(_ replica: ReplicaObservation) -> Violation? {
   return nil
 }
 
-/// LogInv: of the committed prefixes of two servers one is a prefix of the other.
+/// LogInv: for any two servers, one committed log is a prefix of the other.
 private func checkLogPrefixes(_ a: ReplicaObservation, _ b: ReplicaObservation) -> Violation? {
   guard let (offset, pair) = zip(a.committedLog, b.committedLog).enumerated().first(where: { $1.0 != $1.1 }) else {
     return nil
@@ -91,13 +91,13 @@ private func checkLogPrefixes(_ a: ReplicaObservation, _ b: ReplicaObservation) 
       "\(a.node) and \(b.node) committed different entries at i\(offset + 1): of \(pair.0.term) and \(pair.1.term)")
 }
 
-/// MoreThanOneLeaderInv, for this moment; `InvariantTracker` checks it over the whole run.
+/// MoreThanOneLeaderInv, for this snapshot. `InvariantTracker` checks it over the whole run.
 private func checkOneLeader(_ a: ReplicaObservation, _ b: ReplicaObservation) -> Violation? {
   guard a.role == .leader, b.role == .leader, a.term == b.term else { return nil }
   return Violation(rule: "MoreThanOneLeaderInv", detail: "\(a.node) and \(b.node) both lead in \(a.term)")
 }
 
-/// LogMatchingInv: same index and term on two servers, same logs up to there.
+/// LogMatchingInv: if two logs have the same term at an index, they are equal up to that index.
 private func checkLogMatching(_ a: ReplicaObservation, _ b: ReplicaObservation) -> Violation? {
   guard let last = zip(a.log, b.log).enumerated().reversed().first(where: { $1.0.term == $1.1.term })?.offset,
     let different = (0...last).first(where: { a.log[$0] != b.log[$0] })
@@ -119,7 +119,7 @@ private func checkElectionSafety(_ leader: ReplicaObservation, _ all: [ReplicaOb
   )
 }
 
-/// QuorumLogInv and CommittedIsDurableInv: what a server committed is durable on a majority, so in every quorum.
+/// QuorumLogInv and CommittedIsDurableInv: committed entries are durable on a majority, and thus in every quorum.
 private func checkQuorumLog(
   _ replica: ReplicaObservation, _ all: [ReplicaObservation], _ voters: [NodeID]
 ) -> Violation? {
@@ -130,12 +130,12 @@ private func checkQuorumLog(
     detail: "what \(replica.node) committed up to \(replica.committed) is durable on \(holders.map(\.node)) only")
 }
 
-/// MoreUpToDateCorrectInv: a log that wins the up-to-date comparison holds what the other committed. With it goes
-/// LeaderCompletenessInv for leaders to come.
+/// MoreUpToDateCorrectInv: a log that is at least as up to date as another contains the other's committed entries. This
+/// implies LeaderCompletenessInv for future leaders.
 private func checkMoreUpToDate(_ a: ReplicaObservation, _ b: ReplicaObservation) -> Violation? {
   let wins = (a.lastTerm, a.log.count) >= (b.lastTerm, b.log.count)
   if !wins || a.log.starts(with: b.committedLog) { return nil }
   return Violation(
     rule: "MoreUpToDateCorrectInv",
-    detail: "\(a.node)'s log wins over \(b.node)'s but lacks what that one committed up to \(b.committed)")
+    detail: "\(a.node)'s log wins over \(b.node)'s but lacks its committed entries up to \(b.committed)")
 }

@@ -1,21 +1,21 @@
 import Primitives
 
-// One key as a register with versions: the sequential database that every history is compared with.
+// The sequential model that histories are checked against: one key as a versioned register.
 
-/// The register between two operations.
+/// The state of the register between two operations.
 ///
-/// A write of unknown outcome leaves a version that nobody was told; the first operation that tells it binds it. All
-/// that is known of it before is that it is above `floor`, because versions rise.
+/// A write with unknown outcome leaves an unreported version, which is bound by the first operation that reports it.
+/// Until then, the version is only known to be above `floor`, because versions increase.
 struct RegisterState: Hashable, Sendable {
   var isPresent = false
   /// The value; 0 when absent.
   var value: UInt64 = 0
-  /// The version when it is known; zero when it is not, or when absent.
+  /// The version, or zero if it is unknown or the row is absent.
   var version = Timestamp.zero
-  /// The greatest version known to have been given so far.
+  /// The highest version known to have been assigned.
   var floor = Timestamp.zero
 
-  /// The register after `call` was answered with `answer`; nil if it could not have been answered so.
+  /// Returns the state after `call` received the given reply, or nil if that reply is impossible.
   func after(_ call: Call, answered answer: Answer) -> RegisterState? {
     switch (call, answer) {
     case (.get, .found(let value, let version)):
@@ -39,8 +39,8 @@ struct RegisterState: Hashable, Sendable {
     }
   }
 
-  /// The register after `call` took effect without anybody being told; nil if it would have changed nothing.
-  func afterUntold(_ call: Call) -> RegisterState? {
+  /// Returns the state after `call` took effect without a reply, or nil if it would change nothing.
+  func afterUnknown(_ call: Call) -> RegisterState? {
     switch call {
     case .get: nil
     case .put(let value, let condition): meeting(condition)?.written(value, nil)
@@ -48,24 +48,24 @@ struct RegisterState: Hashable, Sendable {
     }
   }
 
-  /// Whether nothing was written since `earlier`; its version may have become known.
+  /// Returns whether nothing was written since `earlier`. The version may have become known in the meantime.
   func isSameRow(as earlier: RegisterState) -> Bool {
     isPresent == earlier.isPresent && value == earlier.value
       && (version == earlier.version || earlier.version == .zero)
   }
 
-  /// The same register, its version now known to be `told`; nil if it is another one.
-  private func bound(to told: Timestamp?) -> RegisterState? {
-    guard let told else { return self }
-    if version != .zero { return version == told ? self : nil }
-    guard told > floor else { return nil }
+  /// Returns this state with its version bound to `reported`, or nil if they conflict.
+  private func bound(to reported: Timestamp?) -> RegisterState? {
+    guard let reported else { return self }
+    if version != .zero { return version == reported ? self : nil }
+    guard reported > floor else { return nil }
     var next = self
-    next.version = told
-    next.floor = told
+    next.version = reported
+    next.floor = reported
     return next
   }
 
-  /// The same register if `condition` holds in it, nil if not.
+  /// Returns this state if `condition` holds, otherwise nil.
   private func meeting(_ condition: Condition) -> RegisterState? {
     switch condition {
     case .always: self
@@ -75,8 +75,8 @@ struct RegisterState: Hashable, Sendable {
     }
   }
 
-  /// The same register if `condition` does not hold in it and `witness` fits, nil if not. A version that is not known
-  /// can differ from any; that it does is not remembered (lenient by that much).
+  /// Returns this state if `condition` fails and `witness` matches, otherwise nil. An unknown version may differ from
+  /// any given version. That inequality is not remembered, so the model is slightly lenient.
   private func failing(_ condition: Condition, _ witness: Witness) -> RegisterState? {
     switch condition {
     case .always: return nil
@@ -87,16 +87,16 @@ struct RegisterState: Hashable, Sendable {
       if witness == .version(wanted) { return nil }
     }
     switch witness {
-    case .untold: return self
+    case .unreported: return self
     case .absent: return isPresent ? nil : self
-    case .version(let told): return isPresent ? bound(to: told) : nil
+    case .version(let reported): return isPresent ? bound(to: reported) : nil
     }
   }
 
-  private func written(_ value: UInt64, _ told: Timestamp?) -> RegisterState? {
-    guard let told else { return RegisterState(isPresent: true, value: value, version: .zero, floor: floor) }
-    guard told > floor else { return nil }
-    return RegisterState(isPresent: true, value: value, version: told, floor: told)
+  private func written(_ value: UInt64, _ reported: Timestamp?) -> RegisterState? {
+    guard let reported else { return RegisterState(isPresent: true, value: value, version: .zero, floor: floor) }
+    guard reported > floor else { return nil }
+    return RegisterState(isPresent: true, value: value, version: reported, floor: reported)
   }
 
   private func erased() -> RegisterState { RegisterState(floor: floor) }
@@ -105,14 +105,14 @@ struct RegisterState: Hashable, Sendable {
 extension RegisterState: CustomStringConvertible {
   var description: String {
     if !isPresent { return "no row" }
-    return version == .zero ? "\(value) at a version not told, above \(floor)" : "\(value) at version \(version)"
+    return version == .zero ? "\(value) at an unreported version above \(floor)" : "\(value) at version \(version)"
   }
 }
 
 extension Answer {
-  /// The version that the register must have, or have been given, at the moment of this answer. Along any order of the
-  /// operations these only rise; zero when the answer tells none.
-  var toldVersion: Timestamp {
+  /// The version that the register had or was assigned when this operation took effect, or zero if the reply has none.
+  /// These versions never decrease along a valid order.
+  var reportedVersion: Timestamp {
     switch self {
     case .found(_, let version?), .created(let version?), .replaced(let version?),
       .conditionFailed(.version(let version)):
@@ -121,8 +121,8 @@ extension Answer {
     }
   }
 
-  /// The version that a write was given, if it is told.
-  var givenVersion: Timestamp? {
+  /// The version assigned to a write, if reported.
+  var assignedVersion: Timestamp? {
     switch self {
     case .created(let version), .replaced(let version): version
     default: nil

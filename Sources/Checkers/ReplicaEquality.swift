@@ -1,9 +1,9 @@
 import Primitives
 
-/// Replicas that applied the same log up to the same index hold the same state.
+/// Checks that replicas that applied the same log up to the same index have the same state.
 ///
-/// Fed with (shard, applied index, hash) whenever a replica reports one, in any order, it compares each report with the
-/// first one at that position. It remembers the last `limit` positions.
+/// It receives (shard, applied index, hash) reports in any order and compares each with the first report for that
+/// position. It remembers the last `limit` positions.
 package struct ReplicaEquality: Sendable {
   private struct Position: Hashable, Sendable {
     let shard: ShardID
@@ -17,14 +17,14 @@ package struct ReplicaEquality: Sendable {
 
   private let limit: Int
   private var reports: [Position: Report] = [:]
-  /// The positions held, oldest at `oldest`, as a ring once it is full.
+  /// The remembered positions. Once full, this is a ring buffer that starts at `oldest`.
   private var order: [Position] = []
   private var oldest = 0
-  /// How many reports were compared with one of another node: a test that compared nothing has shown nothing.
+  /// The number of comparisons between different nodes. A test without any has verified nothing.
   package private(set) var comparisons = 0
 
   package init(limit: Int = 100_000) {
-    precondition(limit > 0, "room for one position at least")
+    precondition(limit > 0, "the limit must be positive")
     self.limit = limit
   }
 

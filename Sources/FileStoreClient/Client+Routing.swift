@@ -1,48 +1,51 @@
 import Foundation
 import Primitives
 
-// Where an attempt goes, and what its end teaches. No request waits for a map or a probe: they run beside it.
+// Chooses the node for each attempt, and updates the routes from its outcome. Shard map fetches and probes run in the
+// background, so no request waits for them.
 
 extension Client {
-  /// The endpoint for the next attempt.
+  /// Returns the endpoint for the next attempt.
   func route(_ exchange: Exchange, _ now: Instant) -> Int {
     if let named = exchange.request.endpoint { return named }
     guard let table = exchange.request.table else { return exchange.preferred ?? current }
     let shard = routes.shard(of: table, key: exchange.request.pathKey)
     if let leader = routes.leaderToProbe(of: table, shard: shard, now) { probe(leader, now) }
-    if routes.beginMap(of: table, shard: shard, now) { askForMap(of: table, now) }
-    // Its own answer counts over the map: while that lacks a split, requests to the two halves mend it against each other.
-    exchange.way = exchange.redirectedTo.map { routes.way(toLeader: $0) } ?? routes.way(to: table, shard: shard)
-    if case .leader(let leader) = exchange.way { return leader }
+    if routes.beginMap(of: table, shard: shard, now) { fetchMap(of: table, now) }
+    // The request's own redirect takes precedence over the map. While the map lacks a split, requests to the two halves
+    // keep overwriting each other's leader.
+    exchange.routing =
+      exchange.redirectedTo.map { routes.routing(toLeader: $0) } ?? routes.routing(to: table, shard: shard)
+    if case .leader(let leader) = exchange.routing { return leader }
     return current
   }
 
-  func mendRoute(of exchange: Exchange, _ outcome: AttemptOutcome, _ now: Instant) {
-    guard let table = exchange.request.table, let asked = exchange.preferred else { return }
+  func updateRoute(of exchange: Exchange, _ outcome: AttemptOutcome, _ now: Instant) {
+    guard let table = exchange.request.table, let requested = exchange.preferred else { return }
     exchange.redirectedTo = nil
-    if case .answered(let response) = outcome {
-      guard let problem = response.problem, problem.isOfTheNode else { return }
+    if case .responded(let response) = outcome {
+      guard let problem = response.problem, problem.isNodeSpecific else { return }
       if problem.status == 421, let address = problem.leader {
         exchange.metrics.redirections += 1
         let shard = routes.shard(of: table, key: exchange.request.pathKey)
-        exchange.redirectedTo = routes.mend(table, shard: shard, leader: address, now)
-        if exchange.redirectedTo != asked { return }
+        exchange.redirectedTo = routes.updateLeader(table, shard: shard, leader: address, now)
+        if exchange.redirectedTo != requested { return }
       }
     }
-    routes.avoid(asked, now)
+    routes.avoid(requested, now)
   }
 
-  /// Requests return to a node only when a connection to it is open.
+  /// Probes an avoided node. Requests return to it only once a connection is open.
   private func probe(_ endpoint: Int, _ now: Instant) {
     if byEndpoint[endpoint]?.state == .open { return routes.stopAvoiding(endpoint) }
     routes.avoid(endpoint, now)
     if byEndpoint[endpoint] == nil { _ = connect(to: endpoint, now) }
   }
 
-  private func askForMap(of table: String, _ now: Instant) {
+  private func fetchMap(of table: String, _ now: Instant) {
     fetch("/v1/shards?table=" + table.percentEncoded) { [unowned self] body in
       guard let map = try? JSONDecoder().decode(Routes.Map.self, from: Data(body)) else { return }
-      routes.take(map, of: table, askedAt: now)
+      routes.take(map, of: table, requestedAt: now)
       guard routes.needsDescription(of: table) else { return }
       fetch("/v1/tables/" + table.percentEncoded) { [unowned self] in routes.take(description: $0, of: table) }
     }

@@ -1,10 +1,10 @@
 import Primitives
 import Transport
 
-// From a request to HTTP/2's fields, and back from an answer.
+// Converts requests to HTTP/2 header fields, and HTTP/2 responses to `ClientResponse`.
 
 extension Client {
-  /// Puts an exchange on a connection. Nil: it takes no more.
+  /// Sends an attempt on a connection. Returns nil if the connection accepts no more streams.
   func send(_ exchange: Exchange, on connection: Connection, _ now: Instant) -> StreamHandle? {
     let request = exchange.request
     let allowed = min(Nanoseconds.milliseconds(UInt64(request.attemptMilliseconds)), exchange.deadline - now)
@@ -15,7 +15,7 @@ extension Client {
       path: request.path)
     if let authorization { head.add("authorization", authorization) }
     head.add("fs-timeout-ms", min(milliseconds, 120_000))
-    if exchange.way != .forwarded { head.add("fs-route", "direct" as StaticString) }
+    if exchange.routing != .forwarded { head.add("fs-route", "direct" as StaticString) }
     if let slot = exchange.slot {
       head.add("idempotency-key", slot.key)
       head.add("fs-sequence", slot.sequence)
@@ -27,9 +27,9 @@ extension Client {
     exchange.isInFlight = true
     exchange.metrics.sends += 1
     exchange.metrics.node = endpoint
-    exchange.metrics.isDirect = exchange.way != .forwarded
+    exchange.metrics.isDirect = exchange.routing != .forwarded
     exchange.attemptStarted = now
-    exchange.attemptDeadline = now + allowed + Client.answerGrace
+    exchange.attemptDeadline = now + allowed + Client.responseGrace
     return handle
   }
 }
@@ -57,7 +57,8 @@ extension ClientResponse {
     cursor = text(view.trailer("fs-cursor") ?? view.header("fs-cursor"))
   }
 
-  /// The error of an aborted NDJSON stream, as if the node had responded with it. The rows before the error are dropped.
+  /// The error of an aborted NDJSON stream, as if the node had responded with it. The rows before the error are
+  /// dropped.
   ///
   /// Nil if the stream does not end with `error: {problem}` (Docs/API.md, section 3).
   init?(aborted view: ResponseView, endpoint: Int) {
@@ -71,12 +72,12 @@ extension ClientResponse {
 }
 
 extension Exchange {
-  /// Keeps what is needed for the error at the end.
+  /// Records an attempt's outcome for the metrics and the final error.
   func note(_ outcome: AttemptOutcome) {
     isUntrusted = false
     isInFlight = false
     switch outcome {
-    case .answered(let response):
+    case .responded(let response):
       metrics.status = response.status
       metrics.isReplayed = response.isReplayed
       if let problem = response.problem {

@@ -2,31 +2,30 @@ import Primitives
 import Ring
 import Transport
 
-/// The engine below `FileStore`, and the client of our own programs: HTTP/2 over TLS 1.3 to any node, many requests at once, safe
-/// repeats.
+/// The low-level client underneath `FileStore`, also used by the command-line tools. It speaks HTTP/2 over TLS 1.3 to
+/// any node, multiplexes requests and retries them safely.
 ///
 ///     var configuration = ClientConfiguration(endpoints: […], authority: "ca/nodes.pem", identity: .token("fst1.…"))
 ///     let client = try Client(configuration)
 ///     let response = try client.send(ClientRequest(.get, "/v1/tables/packages/rows/bash"))
 ///
-/// **How it works.** One thread and one io_uring. There is at most one connection to each endpoint, opened when a request
-/// needs it. All requests go to one node, the *current* one, until its connection fails; then the next takes its place. A
-/// request may name its node, or its table, whose leaders `Routes` finds.
-/// `turn` gives requests to connections, waits for the kernel, and calls the completions; what
-/// became of an attempt is judged by `RetryPolicy`.
+/// **How it works.** The client uses one thread and one io_uring. It opens at most one connection per endpoint, on
+/// demand. Requests go to the *current* node until its connection fails, and then to the next node. A request may
+/// instead name a node, or a table whose leaders `Routes` tracks. `turn` assigns requests to connections, waits for the
+/// kernel and calls the completions. `RetryPolicy` decides what happens after each attempt.
 ///
-/// **Invariants.** Every submitted request is completed exactly once, at its deadline at the latest (plus one tick of 20 ms). A
-/// request that may not be executed twice is sent again only when it certainly was not executed. Completions run inside
+/// **Invariants.** Every submitted request completes exactly once, no later than its deadline plus one 20 ms tick. A
+/// request that is not safe to execute twice is retried only if it certainly was not executed. Completions run inside
 /// `turn` and may submit further requests.
 ///
-/// **What it does not do.** It does nothing else while a host's name is resolved.
-/// It belongs to the thread that made it. Requests that are open when it is dropped are not completed.
+/// **Limitations.** Host name resolution blocks the client. Only the thread that created the client may use it.
+/// Requests that are still open when it is deinitialized never complete.
 package final class Client {
-  /// Deadlines are met late by at most so much.
+  /// The maximum delay in noticing a deadline.
   static let tick = Nanoseconds.milliseconds(20)
-  /// A node answers by the deadline it was told; so much longer is waited for that answer.
-  static let answerGrace = Nanoseconds.milliseconds(500)
-  /// No operation of a connection has it.
+  /// How long to wait for a response beyond the timeout that was sent to the node.
+  static let responseGrace = Nanoseconds.milliseconds(500)
+  /// A token that no connection operation uses.
   private static let wakeUpToken: UInt64 = 0
 
   package let configuration: ClientConfiguration
@@ -51,9 +50,9 @@ package final class Client {
   private var isListeningForWakeUp = false
 
   package init(_ configuration: ClientConfiguration) throws(ClientError) {
-    guard !configuration.endpoints.isEmpty else { throw .configuration("no endpoint is named") }
+    guard !configuration.endpoints.isEmpty else { throw .configuration("no endpoints are configured") }
     self.configuration = configuration
-    do throws(RingRefusal) { ring = try Ring(entries: 256) } catch { throw .configuration(error.description) }
+    do throws(RingError) { ring = try Ring(entries: 256) } catch { throw .configuration(error.description) }
     tls = try Client.makeContext(configuration)
     routes = Routes(configuration.endpoints)
     random = SeededRandom(seed: Entropy.number())
@@ -64,7 +63,7 @@ package final class Client {
     }
   }
 
-  /// The kernel has to give all buffers back before they are freed.
+  /// Waits for the kernel to return all buffers before they are freed.
   deinit {
     for connection in connections.values {
       connection.exchanges = [:]
@@ -83,35 +82,35 @@ package final class Client {
     }
   }
 
-  /// Nil when no endpoint is secure.
+  /// Returns the TLS context, or nil if no endpoint uses TLS.
   private static func makeContext(_ configuration: ClientConfiguration) throws(ClientError) -> TLSContext? {
     guard configuration.endpoints.contains(where: \.isSecure) else { return nil }
     guard let authority = configuration.authority else {
-      throw .configuration("the CA of the nodes is not named: without it no node can be trusted")
+      throw .configuration("no CA certificate is configured: it is required to verify the nodes")
     }
     var settings = TLSContext.ClientSettings(nodeAuthority: .file(authority))
     if case .certificate(let file, let key) = configuration.identity {
       settings.certificate = .file(file)
       settings.key = .file(key)
     }
-    do throws(TLSRefusal) { return try TLSContext(client: settings) } catch {
+    do throws(TLSError) { return try TLSContext(client: settings) } catch {
       throw .configuration(error.description)
     }
   }
 
   // MARK: requests
 
-  /// Begins a request. `completion` is called inside a later `turn`.
+  /// Starts a request. `completion` is called during a later `turn`.
   package func submit(_ request: ClientRequest, _ completion: @escaping (Result<ClientResponse, ClientError>) -> Void) {
     if let endpoint = request.endpoint {
-      precondition(configuration.endpoints.indices.contains(endpoint), "a request names an endpoint that there is")
+      precondition(configuration.endpoints.indices.contains(endpoint), "a request's endpoint index must be valid")
     }
     submit(Exchange(request, now: ring.now(), completion: completion))
   }
 
   func submit(_ exchange: Exchange) { waiting.append(exchange) }
 
-  /// Sends a request and waits for its answer, which may be a refusal of the server's (`problem`).
+  /// Sends a request and waits for its response, which may be an error response (see `problem`).
   package func send(_ request: ClientRequest) throws(ClientError) -> ClientResponse {
     var result: Result<ClientResponse, ClientError>?
     submit(request) { result = $0 }
@@ -121,18 +120,18 @@ package final class Client {
     }
   }
 
-  /// Requests that are not completed.
+  /// The number of requests that have not completed.
   package var openRequests: Int { waiting.count + connections.values.reduce(0) { $0 + $1.exchanges.count } }
 
   // MARK: the loop
 
-  /// Does what there is to do, waiting until something happens, at most one tick of 20 ms.
+  /// Runs one event-loop iteration, waiting at most one 20 ms tick for an event.
   package func turn() throws(ClientError) { turn(maySleep: false) }
 
-  /// The same, and it waits no longer than until `deadline`.
+  /// Runs one event-loop iteration, waiting no later than `deadline`.
   package func turn(by deadline: Instant) throws(ClientError) { turn(maySleep: false, by: deadline) }
 
-  /// A turn that another thread can end, and that has no tick while there is nothing to do.
+  /// Runs one event-loop iteration that another thread can interrupt. An idle client sleeps without a tick.
   func turn(until wakeUp: borrowing WakeUp) {
     if !isListeningForWakeUp { ring.pollReadable(wakeUp.descriptor, token: Client.wakeUpToken) }
     isListeningForWakeUp = true
@@ -160,7 +159,7 @@ package final class Client {
     return wake
   }
 
-  /// Gives waiting exchanges to connections that have room.
+  /// Assigns waiting exchanges to connections that have free streams.
   private func dispatch(_ now: Instant) {
     guard !waiting.isEmpty else { return }
     let candidates = waiting
@@ -168,13 +167,13 @@ package final class Client {
     for exchange in candidates where exchange.notBefore > now || !start(exchange, now) { waiting.append(exchange) }
   }
 
-  /// True when the exchange has been sent, or has been dealt with otherwise.
+  /// Returns true if the exchange was sent or otherwise handled, and false if it must keep waiting.
   private func start(_ exchange: Exchange, _ now: Instant) -> Bool {
     guard !exchange.isAbandoned, now < exchange.deadline else {
       finish(exchange, .failure(exchange.error))
       return true
     }
-    // Thousands may wait for one connection: their routes are looked up when it has room.
+    // Thousands of exchanges may be waiting for one connection, so skip the route lookup until it has a free stream.
     if let last = exchange.preferred, byEndpoint[last]?.exchanges.count == configuration.streamsMax { return false }
     let endpoint = route(exchange, now)
     exchange.preferred = endpoint
@@ -191,7 +190,7 @@ package final class Client {
       }
     }
     guard connection.state == .open, connection.exchanges.count < configuration.streamsMax else { return false }
-    if exchange.request.takesEffectOnce, exchange.slot == nil {
+    if exchange.request.usesIdempotencyKey, exchange.slot == nil {
       guard let slot = slots.take() else { return false }
       exchange.slot = slot
     }
@@ -203,11 +202,11 @@ package final class Client {
   // MARK: connections
 
   enum ConnectFailure: Error, CustomStringConvertible {
-    case address(SocketAddress.Refusal)
+    case address(SocketAddress.ParseError)
     case system(SystemError)
     var description: String {
       switch self {
-      case .address(let refusal): refusal.description
+      case .address(let error): error.description
       case .system(let error): error.description
       }
     }
@@ -216,7 +215,7 @@ package final class Client {
   func connect(to index: Int, _ now: Instant) -> Result<Connection, ConnectFailure> {
     let endpoint = routes.endpoints[index]
     let address: SocketAddress
-    do throws(SocketAddress.Refusal) { address = try SocketAddress(endpoint.authority) } catch {
+    do throws(SocketAddress.ParseError) { address = try SocketAddress(endpoint.authority) } catch {
       return .failure(.address(error))
     }
     let socket: Int32
@@ -259,7 +258,7 @@ package final class Client {
       case .http2(let event): handle(event, on: connection, now)
       case .failed(.tls(let failure)): end(connection, failure.description, isTrusted: false, now)
       case .failed(let failure): end(connection, failure.description, now)
-      case .ended: end(connection, connection.http.http2.failure ?? "the connection has ended", now)
+      case .ended: end(connection, connection.http.http2.failure ?? "the connection was closed", now)
       }
     }
     if connection.isDraining, connection.exchanges.isEmpty, connection.state == .open {
@@ -267,7 +266,7 @@ package final class Client {
     }
   }
 
-  /// Ends a connection; what was in flight is lost, what waited for it goes elsewhere.
+  /// Closes a connection. Attempts in flight count as lost, and exchanges waiting for it are rerouted.
   private func end(_ connection: Connection, _ reason: String, isTrusted: Bool = true, _ now: Instant) {
     let text = "\(routes.endpoints[connection.endpoint]): \(reason)"
     let wasOpen = connection.state == .open
@@ -282,16 +281,16 @@ package final class Client {
         exchange.preferred = exchange.request.endpoint
         waiting.append(exchange)
       } else {
-        // A leader that is not trusted is one that cannot be reached: the node that named it forwards.
+        // Treat an untrusted leader as unreachable, so that the node that named it forwards the request.
         let isNamed =
-          exchange.way == .leader(connection.endpoint) || connection.endpoint >= configuration.endpoints.count
+          exchange.routing == .leader(connection.endpoint) || connection.endpoint >= configuration.endpoints.count
         conclude(exchange, isTrusted || isNamed ? .notSent(text) : .notTrusted(text), now)
       }
     }
     releaseIfDone(connection)
   }
 
-  /// Takes the exchanges that wait for a connection to `endpoint` out of the queue and hands them on.
+  /// Removes the exchanges that are waiting for a connection to `endpoint` from the queue and passes them to `body`.
   private func redirect(from endpoint: Int, _ now: Instant, _ body: (Exchange) -> Void) {
     let stranded = waiting.filter { $0.preferred == endpoint && $0.notBefore <= now }
     waiting.removeAll { $0.preferred == endpoint && $0.notBefore <= now }
@@ -304,15 +303,15 @@ package final class Client {
       guard let exchange = connection.exchanges.removeValue(forKey: handle) else { return }
       let response = connection.http.http2.response(handle).map { ClientResponse($0, endpoint: connection.endpoint) }
       connection.http.http2.release(handle)
-      guard let response else { preconditionFailure("an answer is there when it is announced") }
-      conclude(exchange, .answered(response), now)
+      guard let response else { preconditionFailure("a response event must have a response") }
+      conclude(exchange, .responded(response), now)
     case .failed(let handle, let failure):
       let cause = connection.http.http2.response(handle).flatMap {
         ClientResponse(aborted: $0, endpoint: connection.endpoint)
       }
       connection.http.http2.release(handle)
       guard let exchange = connection.exchanges.removeValue(forKey: handle) else { return }
-      if let cause { return conclude(exchange, .answered(cause), now) }
+      if let cause { return conclude(exchange, .responded(cause), now) }
       let text = "\(routes.endpoints[connection.endpoint]): \(failure)"
       conclude(exchange, failure.isUnprocessed ? .notSent(text) : .lost(text), now)
     case .draining:
@@ -323,14 +322,14 @@ package final class Client {
     }
   }
 
-  // MARK: the end of an attempt
+  // MARK: attempt outcomes
 
   private func conclude(_ exchange: Exchange, _ outcome: AttemptOutcome, _ now: Instant) {
     exchange.attempts = max(exchange.attempts, 1)
     let mayHaveExecutedBefore = exchange.mayHaveExecuted
     exchange.note(outcome)
-    mendRoute(of: exchange, outcome, now)
-    if case .answered(let response) = outcome, let problem = response.problem, problem.isOfTheNode,
+    updateRoute(of: exchange, outcome, now)
+    if case .responded(let response) = outcome, let problem = response.problem, problem.isNodeSpecific,
       named(problem.leader, by: outcome) == nil
     {
       rotate(from: response.endpoint)
@@ -339,16 +338,16 @@ package final class Client {
       outcome, of: exchange.request, attempt: exchange.attempts, left: exchange.deadline - now, random: &random)
     switch decision {
     case .deliver:
-      if case .answered(var response) = outcome {
+      if case .responded(var response) = outcome {
         response.mayHaveExecutedBefore = mayHaveExecutedBefore
         finish(exchange, .success(response))
       } else {
         finish(exchange, .failure(exchange.error))
       }
-    case .again(let after, let address):
+    case .retry(let after, let address):
       switch outcome {
       case .notSent, .notTrusted: exchange.attempts += 1
-      case .answered, .lost: break
+      case .responded, .lost: break
       }
       exchange.notBefore = now + after
       exchange.preferred = exchange.request.endpoint ?? named(address, by: outcome)
@@ -357,18 +356,19 @@ package final class Client {
   }
 
   private func finish(_ exchange: Exchange, _ result: Result<ClientResponse, ClientError>) {
-    if let slot = exchange.slot { slots.give(slot) }
+    if let slot = exchange.slot { slots.release(slot) }
     exchange.finish(result)
   }
 
-  /// The endpoint with the address that an answer gave. A leader that is about to stop names itself: that is no help.
+  /// Returns the endpoint for an address named in a response. Returns nil if the node named itself, as a leader does
+  /// when it is shutting down.
   private func named(_ address: String?, by outcome: AttemptOutcome) -> Int? {
     guard let endpoint = address.flatMap(routes.index) else { return nil }
-    if case .answered(let response) = outcome, response.endpoint == endpoint { return nil }
+    if case .responded(let response) = outcome, response.endpoint == endpoint { return nil }
     return endpoint
   }
 
-  /// Looks for deadlines that have passed.
+  /// Handles expired deadlines.
   private func sweep(_ now: Instant) {
     let expired = waiting.filter { $0.deadline <= now }
     waiting.removeAll { $0.deadline <= now }
@@ -388,8 +388,8 @@ package final class Client {
       connection.exchanges[handle] = nil
       connection.http.http2.release(handle)
       if connection.heardAt < exchange.attemptStarted { isSilent = true }
-      conclude(exchange, .lost("\(routes.endpoints[connection.endpoint]): no answer in time"), now)
+      conclude(exchange, .lost("\(routes.endpoints[connection.endpoint]): timed out waiting for a response"), now)
     }
-    if isSilent { end(connection, "the node has said nothing for a whole deadline", now) }
+    if isSilent { end(connection, "the node sent nothing before the attempt timed out", now) }
   }
 }

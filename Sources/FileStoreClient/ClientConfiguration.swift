@@ -1,22 +1,22 @@
-/// Who a client is. Exactly one, because a node looks at both.
+/// A client's credentials. A client uses only one kind, because a node checks both.
 public enum ClientIdentity: Equatable, Sendable {
-  /// Nobody: only `/healthz`, `/readyz` and `/metrics` answer.
+  /// No credentials. Only `/healthz`, `/readyz` and `/metrics` are accessible.
   case none
   case token(String)
   /// Paths of PEM files.
   case certificate(file: String, key: String)
 }
 
-/// Where a cluster is, and who asks.
+/// The cluster's endpoints and the client's credentials.
 package struct ClientConfiguration: Sendable {
-  /// In the order of preference.
+  /// The nodes to contact, in order of preference.
   package var endpoints: [Endpoint]
   /// Path of the PEM file with the CA of the nodes; needed for `https`.
   package var authority: String?
   package var identity: ClientIdentity
-  /// Until a connection is open, TLS included.
+  /// The timeout for opening a connection, including the TLS handshake.
   package var connectMilliseconds: UInt32 = 2000
-  /// Requests in flight on a connection; more wait in the client.
+  /// The maximum number of requests in flight on a connection. Further requests wait in the client.
   package var streamsMax = 256
 
   package init(endpoints: [Endpoint], authority: String? = nil, identity: ClientIdentity = .none) {

@@ -1,23 +1,24 @@
 import Foundation
 import Ring
 
-/// The thread that owns a `Client`, and the one door through which tasks reach it.
+/// The thread that owns a `Client`. Tasks reach the client only through its command queue.
 ///
-///     task ── order ──► queue ── wake-up ──► thread: Client.turn ── promise ──► task
+///     task ── command ──► queue ── wake-up ──► thread: Client.turn ── promise ──► task
 ///
-/// **Invariant.** Each call is answered once, and by the thread if it was queued: only that knows whether it was sent.
+/// **Invariant.** Each call completes exactly once. Once a call is queued, only the thread completes it, because only
+/// the thread knows whether it was sent.
 final class ClientThread: @unchecked Sendable {
-  struct Answer: Sendable {
+  struct CallResult: Sendable {
     var result: Result<ClientResponse, FileStoreError>
     var metrics = FileStore.CallMetrics()
   }
 
-  private typealias Call = Promise<Answer>
+  private typealias Call = Promise<CallResult>
 
-  private enum Order {
+  private enum Command {
     case begin(Call, ClientRequest)
     case cancel(Call)
-    case tellRanges(of: String, Promise<KeyRanges>)
+    case getRanges(of: String, Promise<KeyRanges>)
     case stop
   }
 
@@ -25,10 +26,10 @@ final class ClientThread: @unchecked Sendable {
   let ended = Promise<Void>()
   private let wakeUp: WakeUp
   private let lock = NSLock()
-  // Under the lock.
-  private var orders: [Order] = []
+  // Protected by `lock`.
+  private var commands: [Command] = []
   private var isStopped = false
-  // The thread's own.
+  // Accessed only by the client thread.
   private var open: [ObjectIdentifier: (call: Call, exchange: Exchange)] = [:]
 
   private init(_ wakeUp: consuming WakeUp) { self.wakeUp = wakeUp }
@@ -49,10 +50,10 @@ final class ClientThread: @unchecked Sendable {
     return made
   }
 
-  func perform(_ request: ClientRequest) async -> Answer {
-    guard !Task.isCancelled else { return Answer(result: .failure(.cancelled)) }
+  func perform(_ request: ClientRequest) async -> CallResult {
+    guard !Task.isCancelled else { return CallResult(result: .failure(.cancelled)) }
     let call = Call()
-    guard post(.begin(call, request)) else { return Answer(result: .failure(.closed)) }
+    guard post(.begin(call, request)) else { return CallResult(result: .failure(.closed)) }
     return await withTaskCancellationHandler {
       await call.value()
     } onCancel: {
@@ -60,21 +61,21 @@ final class ClientThread: @unchecked Sendable {
     }
   }
 
-  /// As they are known now: nobody is asked.
+  /// Returns the cached shard ranges of a table without contacting the cluster.
   func ranges(of table: String) async -> KeyRanges {
-    let told = Promise<KeyRanges>()
-    return post(.tellRanges(of: table, told)) ? await told.value() : KeyRanges()
+    let promise = Promise<KeyRanges>()
+    return post(.getRanges(of: table, promise)) ? await promise.value() : KeyRanges()
   }
 
   func stop() { post(.stop) }
 
-  /// False behind a `stop`.
-  @discardableResult private func post(_ order: Order) -> Bool {
+  /// Enqueues a command. Returns false after `stop`.
+  @discardableResult private func post(_ command: Command) -> Bool {
     lock.withLock {
       guard !isStopped else { return false }
-      if case .stop = order { isStopped = true }
-      if orders.isEmpty { wakeUp.wake() }
-      orders.append(order)
+      if case .stop = command { isStopped = true }
+      if commands.isEmpty { wakeUp.wake() }
+      commands.append(command)
       return true
     }
   }
@@ -87,17 +88,17 @@ final class ClientThread: @unchecked Sendable {
       return started.fulfil(.failure(FileStoreError(error)))
     }
     started.fulfil(.success(()))
-    while obey(client) { client.turn(until: wakeUp) }
+    while runCommands(client) { client.turn(until: wakeUp) }
     for (call, _) in open.values { abandon(call, .closed) }
   }
 
-  /// False: it is to stop.
-  private func obey(_ client: Client) -> Bool {
-    for order in lock.withLock({ exchange(&orders, with: []) }) {
-      switch order {
+  /// Runs the queued commands. Returns false if the thread must stop.
+  private func runCommands(_ client: Client) -> Bool {
+    for command in lock.withLock({ exchange(&commands, with: []) }) {
+      switch command {
       case .begin(let call, let request): begin(call, request, client)
       case .cancel(let call): abandon(call, .cancelled)
-      case .tellRanges(let table, let told): told.fulfil(client.routes.ranges(of: table))
+      case .getRanges(let table, let promise): promise.fulfil(client.routes.ranges(of: table))
       case .stop: return false
       }
     }
@@ -106,7 +107,7 @@ final class ClientThread: @unchecked Sendable {
 
   private func begin(_ call: Call, _ request: ClientRequest, _ client: Client) {
     let exchange = Exchange(request, now: client.ring.now()) { [self] result in
-      answer(call, result.mapError(FileStoreError.init))
+      complete(call, result.mapError(FileStoreError.init))
     }
     open[ObjectIdentifier(call)] = (call, exchange)
     client.submit(exchange)
@@ -116,11 +117,11 @@ final class ClientThread: @unchecked Sendable {
     guard let exchange = open[ObjectIdentifier(call)]?.exchange else { return }
     exchange.isAbandoned = true
     let isUnknown = !exchange.request.isRead && (exchange.isInFlight || exchange.mayHaveExecuted)
-    answer(call, .failure(isUnknown ? .outcomeUnknown(reason.description) : reason))
+    complete(call, .failure(isUnknown ? .outcomeUnknown(reason.description) : reason))
   }
 
-  private func answer(_ call: Call, _ result: Result<ClientResponse, FileStoreError>) {
+  private func complete(_ call: Call, _ result: Result<ClientResponse, FileStoreError>) {
     guard let exchange = open.removeValue(forKey: ObjectIdentifier(call))?.exchange else { return }
-    call.fulfil(Answer(result: result, metrics: exchange.metrics))
+    call.fulfil(CallResult(result: result, metrics: exchange.metrics))
   }
 }

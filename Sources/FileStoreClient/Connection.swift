@@ -2,18 +2,18 @@ import Primitives
 import Ring
 import Transport
 
-/// One connection to a node: its socket, its operations on the ring, its HTTP/2 session, the exchanges in flight on it.
+/// One connection to a node: the socket, its pending ring operations, the HTTP/2 session and the exchanges in flight.
 ///
 ///     connecting ──► opening (TLS) ──► open ──► closing ──► closed
 ///
-/// **Invariant.** The buffers live until the last operation on the socket has completed, however the connection ends:
-/// `isReleasable` says when the connection may be dropped.
+/// **Invariant.** However the connection ends, its buffers stay alive until the last socket operation has completed.
+/// `isReleasable` indicates when the connection can be freed.
 final class Connection {
   enum State: Equatable {
     case connecting
     case opening
     case open
-    /// Ended; only the completions of its operations are awaited.
+    /// The connection has ended and is waiting for its pending operations to complete.
     case closing
   }
 
@@ -30,9 +30,9 @@ final class Connection {
   let openBy: Instant
   var state = State.connecting
   var exchanges: [StreamHandle: Exchange] = [:]
-  /// The last moment at which the node showed life.
+  /// The time of the last data received from the node.
   var heardAt: Instant
-  /// The server takes no further requests here.
+  /// Whether the server accepts no new requests on this connection.
   var isDraining = false
 
   private let buffer: UnsafeMutableRawBufferPointer
@@ -76,7 +76,7 @@ final class Connection {
     ring.receive(socket, into: buffer, token: token(.receive))
   }
 
-  /// Sends what waits, unless something is on its way.
+  /// Sends pending output, unless a send is already in progress.
   func send(_ ring: Ring) {
     guard state == .opening || state == .open, let bytes = http.takeOutput() else { return }
     submit(ring, bytes)
@@ -87,7 +87,7 @@ final class Connection {
     ring.send(socket, bytes, token: token(.send))
   }
 
-  /// Takes a completion. Returns why the connection has ended, when it has.
+  /// Handles a completion. If the operation failed, returns the reason.
   func complete(_ ring: Ring, _ operation: Operation, _ completion: Completion, now: Instant) -> String? {
     operations -= 1
     guard state != .closing else { return nil }
@@ -111,7 +111,8 @@ final class Connection {
     return nil
   }
 
-  /// Ends it: no exchange may be left. The socket is closed when the kernel has given everything back.
+  /// Starts closing the connection, which must have no exchanges. The socket is closed once the kernel has completed
+  /// all operations.
   func close(_ ring: Ring) {
     precondition(exchanges.isEmpty, "exchanges are taken off a connection before it ends")
     guard state != .closing else { return }

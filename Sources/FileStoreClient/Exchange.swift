@@ -1,33 +1,34 @@
 import Primitives
 
-/// A request on its way, from `submit` to its completion, over all its attempts.
+/// The state of one request across all its attempts, from `submit` to completion.
 ///
-///     waiting ──sent──► in flight ──answer, loss──► completed, or waiting again (with a pause)
+///     waiting ──sent──► in flight ──response, loss──► completed, or waiting again (after a backoff)
 final class Exchange {
   let request: ClientRequest
   let deadline: Instant
   private let completion: (Result<ClientResponse, ClientError>) -> Void
 
-  /// Attempts that were begun.
+  /// The number of attempts started.
   var attempts = 0
-  /// Not before this moment is the next attempt made.
+  /// The earliest time of the next attempt.
   var notBefore = Instant.zero
-  /// The node to ask next; nil: the client's choice.
+  /// The endpoint for the next attempt; nil lets the client choose.
   var preferred: Int?
   var attemptStarted = Instant.zero
   var attemptDeadline = Instant.never
-  /// What went wrong last, for the error at the end.
-  var lastReason = "no connection was open in time"
-  /// Some attempt may have been executed.
+  /// The most recent failure, for the final error.
+  var lastReason = "timed out waiting for a connection"
+  /// Whether any attempt may have been executed.
   var mayHaveExecuted = false
   var isInFlight = false
-  /// Nobody waits for it: it is not sent again. An attempt in flight runs to its end, since a node takes many resets for a flood.
+  /// Whether the caller has stopped waiting, in which case the request is not retried. An attempt in flight is not
+  /// reset, because a node treats many stream resets as a flood attack.
   var isAbandoned = false
-  /// Of the latest attempt.
-  var way = Routes.Way.forwarded
-  /// The leader that the answer to the latest attempt named.
+  /// How the latest attempt was routed.
+  var routing = Routes.Routing.forwarded
+  /// The leader named in the response to the latest attempt.
   var redirectedTo: Int?
-  /// Held from the first attempt to the end.
+  /// The idempotency slot, held from the first attempt until completion.
   var slot: WriteSlots.Slot?
   var metrics = FileStore.CallMetrics()
 
@@ -42,10 +43,10 @@ final class Exchange {
 
   func finish(_ result: Result<ClientResponse, ClientError>) { completion(result) }
 
-  /// The last attempt failed because of certificates.
+  /// Whether the last attempt failed because of a certificate error.
   var isUntrusted = false
 
-  /// The error for a request that ends without an answer.
+  /// The error for a request that ends without a response.
   var error: ClientError {
     if mayHaveExecuted, !request.isRead { return .unknown(lastReason) }
     return isUntrusted ? .untrusted(lastReason) : .unreachable(lastReason)
@@ -53,6 +54,6 @@ final class Exchange {
 }
 
 extension ClientRequest {
-  /// Executing it changes nothing.
+  /// Whether the request is read-only.
   var isRead: Bool { method == .get || path == "/v1/lookup" }
 }

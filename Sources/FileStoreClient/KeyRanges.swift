@@ -1,8 +1,8 @@
 import Tables
 
-/// How a table's keys are divided among its shards, which are known here by their positions in the order of keys.
+/// The division of a table's keys among its shards. Shards are identified by their position in key order.
 package struct KeyRanges: Sendable {
-  /// The encoded key at which each shard but the first begins, ascending.
+  /// The encoded start key of each shard except the first, in ascending order.
   package var cuts: [[UInt8]] = []
   private var table: Table?
 
@@ -10,10 +10,11 @@ package struct KeyRanges: Sendable {
 
   package var needsDescription: Bool { !cuts.isEmpty && table == nil }
 
-  /// Takes the answer to `GET /v1/tables/{table}`. By one that is not understood no key is placed.
+  /// Parses the response to `GET /v1/tables/{table}`. If it cannot be parsed, no key can be mapped to a shard.
   package mutating func describe(_ json: [UInt8]) { table = (try? TableDescription.parse(json)).map { Table($0) } }
 
-  /// Of the shard that has a key, written as in a path; nil when that cannot be told. With one shard the key is not looked at.
+  /// Returns the position of the shard that holds a path key, or nil if it cannot be determined. With one shard, the
+  /// key is not evaluated.
   package func position(of pathKey: @autoclosure () -> [UInt8]?) -> Int? {
     if cuts.isEmpty { return 0 }
     guard let table, let path = pathKey() else { return nil }
@@ -34,7 +35,7 @@ package struct KeyRanges: Sendable {
 }
 
 extension ClientRequest {
-  /// The key by which it is routed, as in a path; nil for scans.
+  /// The routing key in path form; nil for scans.
   var pathKey: [UInt8]? {
     if let routingKey { return routingKey }
     if let firstKey { return Array(firstKey.fileStoreKey.inPath.utf8) }

@@ -1,6 +1,6 @@
 import Tables
 
-/// A header field of a request. Names are lower-case, as HTTP/2 has them.
+/// A request header field. Names are lower-case, as HTTP/2 requires.
 package struct Header: Sendable {
   package let name: StaticString
   package let value: String
@@ -10,7 +10,7 @@ package struct Header: Sendable {
   }
 }
 
-/// What to ask of the cluster. `authorization` and `fs-timeout-ms` are added by the client.
+/// A request to the cluster. The client adds `authorization` and `fs-timeout-ms`.
 package struct ClientRequest: Sendable {
   package enum Method: String, Sendable {
     case get = "GET"
@@ -21,54 +21,56 @@ package struct ClientRequest: Sendable {
   }
 
   package var method: Method
-  /// With its query, percent-encoded: `/v1/tables/packages/rows/g%2B%2B`.
+  /// The percent-encoded path and query, such as `/v1/tables/packages/rows/g%2B%2B`.
   package var path: String
   package var headers: [Header] = []
   package var body: [UInt8] = []
-  /// For all attempts together.
+  /// The timeout for all attempts together.
   package var timeoutMilliseconds: UInt32 = 30_000
-  /// For one attempt; also sent as `fs-timeout-ms`, so that the answer comes before the client gives up.
+  /// The timeout for one attempt. It is also sent as `fs-timeout-ms`, so that the node responds before the client times
+  /// out.
   package var attemptMilliseconds: UInt32 = 10_000
-  /// Whether the request may be executed twice. Only then is it sent again when nobody knows whether it was executed.
-  package var mayRepeat: Bool
-  /// Whether errors that a later attempt could mend are retried at all.
+  /// Whether the request is safe to execute twice. Only such a request is retried when its outcome is unknown.
+  package var isSafeToRetry: Bool
+  /// Whether transient errors are retried.
   package var retries = true
-  /// The node to ask, by its position in the configuration; nil: whichever answers.
+  /// The index of the endpoint to use; nil for any available node.
   package var endpoint: Int?
-  /// The table by whose shards the client is to find the leader; nil: any node, which forwards.
+  /// The table whose shard leaders the client routes to. If nil, any node receives the request and forwards it.
   package var table: String?
-  /// The key to route by if the path has none: of a batch, a lookup or `…/row?key=`.
+  /// The routing key for a request whose path has none: a batch, a lookup or `…/row?key=`.
   var firstKey: (any FileStoreKey)?
   /// Replaces `firstKey` for callers that already have the key in its path form.
   package var routingKey: [UInt8]?
-  /// For a write of rows: it carries an idempotency key, so it is sent again whatever `mayRepeat` says.
-  package var takesEffectOnce = false
+  /// Whether a row write carries an idempotency key, which makes it safe to retry regardless of `isSafeToRetry`.
+  package var usesIdempotencyKey = false
 
-  var maySendAgain: Bool { mayRepeat || takesEffectOnce }
+  var canRetry: Bool { isSafeToRetry || usesIdempotencyKey }
 
-  package init(_ method: Method, _ path: String, body: [UInt8] = [], mayRepeat: Bool? = nil) {
+  package init(_ method: Method, _ path: String, body: [UInt8] = [], isSafeToRetry: Bool? = nil) {
     self.method = method
     self.path = path
     self.body = body
-    self.mayRepeat = mayRepeat ?? (method == .get)
+    self.isSafeToRetry = isSafeToRetry ?? (method == .get)
   }
 }
 
 package struct ClientResponse: Sendable {
   package var status: Int
   package var body: [UInt8]
-  /// With its quotes, as HTTP has it.
+  /// The etag, including its quotes.
   package var etag: String?
-  /// It is the recorded answer to an earlier request with the same idempotency key.
+  /// Whether this is the recorded response to an earlier request with the same idempotency key.
   package var isReplayed = false
   package var location: String?
   package var retryAfterSeconds: UInt64?
-  /// Where a streamed scan goes on; nil at its end.
+  /// The cursor at which a streamed scan resumes; nil at the end.
   package var cursor: String?
-  /// The node that answered, by its position in the configuration; those that routing found come behind.
+  /// The index of the endpoint that responded. Discovered endpoints are numbered after the configured ones.
   package var endpoint: Int
-  /// An earlier attempt of the same request may have been executed, whatever this answer to the last one says. Only for
-  /// requests that may be executed twice or take effect once: no other is sent again after such an attempt.
+  /// Whether an earlier attempt of this request may have been executed, regardless of this response. This can be true
+  /// only for requests that are safe to retry or carry an idempotency key, because no others are retried after such an
+  /// attempt.
   package var mayHaveExecutedBefore = false
 
   package init(status: Int, body: [UInt8] = [], endpoint: Int = 0) {
@@ -79,29 +81,30 @@ package struct ClientResponse: Sendable {
 
   package var isSuccess: Bool { (200..<300).contains(status) }
 
-  /// What an answer of 400 and above says; made up from the status when its body is no problem of FileStore's.
+  /// The error in a response with status 400 or above. It is derived from the status if the body is not a FileStore
+  /// problem document.
   package var problem: ClientProblem? { status < 400 ? nil : ClientProblem(status: status, body: body) }
 }
 
-/// An error as the server told it (RFC 9457).
+/// An error reported by the server (RFC 9457).
 public struct ClientProblem: Equatable, Sendable {
   public enum Retry: String, Sendable {
     case never, later, elsewhere, unknown
   }
 
   public var status: Int
-  /// `condition-failed`; stable.
+  /// A stable error code, such as `condition-failed`.
   public var code: String
-  /// Says what to do next.
+  /// A description of the error and how to resolve it.
   public var detail: String
   public var retry: Retry
-  /// Address of the node to ask: `https://10.0.0.2:7101`.
+  /// The address of the node to retry at, such as `https://10.0.0.2:7101`.
   public var leader: String?
-  /// Position in a batch of the operation that failed.
+  /// The position of the failed operation in a batch.
   public var operation: Int?
-  /// By which the node's log knows the request.
+  /// The request's id in the node's log.
   public var requestID: String?
-  /// Of the row, when a condition failed and there is one.
+  /// The row's current version, if a condition failed and the row exists.
   public var currentVersion: FileStore.Version?
 
   init(status: Int, body: [UInt8]) {
@@ -112,7 +115,7 @@ public struct ClientProblem: Equatable, Sendable {
       return value
     }
     code = text("code") ?? "http-\(status)"
-    detail = text("detail") ?? text("title") ?? "The server answered with status \(status)."
+    detail = text("detail") ?? text("title") ?? "The server responded with status \(status)."
     retry = text("retry").flatMap(Retry.init) ?? (status == 503 || status == 429 ? .later : .never)
     leader = text("leader_address")
     currentVersion = text("current_etag").map(FileStore.Version.init)
@@ -128,8 +131,8 @@ public struct ClientProblem: Equatable, Sendable {
     return Int(String(decoding: digits, as: UTF8.self)).flatMap { $0 >= 400 ? $0 : nil }
   }
 
-  /// Another node may serve what this one does not.
-  var isOfTheNode: Bool { retry == .elsewhere || code == "not-ready" || code == "no-quorum" }
+  /// Whether the error is specific to this node, so that another node may succeed.
+  var isNodeSpecific: Bool { retry == .elsewhere || code == "not-ready" || code == "no-quorum" }
 
   private static func members(_ body: [UInt8]) -> [JSONValue.Member] {
     guard case .object(let members)? = try? JSONValue.parse(body) else { return [] }
@@ -137,13 +140,14 @@ public struct ClientProblem: Equatable, Sendable {
   }
 }
 
-/// Why there is no answer.
+/// The reason why a request received no response.
 package enum ClientError: Error, Equatable, Sendable, CustomStringConvertible {
-  /// The settings cannot work: a file that is missing, a certificate that is none.
+  /// The configuration is invalid, for example because a file is missing or a certificate is malformed.
   case configuration(String)
   /// The request was not executed: no node could be reached in time.
   case unreachable(String)
-  /// The request was not executed: no node is one that the CA vouches for, or none accepts this client's certificate.
+  /// The request was not executed: no node's certificate is signed by the CA, or no node accepts this client's
+  /// certificate.
   case untrusted(String)
   /// The request may or may not have been executed.
   case unknown(String)
@@ -151,7 +155,7 @@ package enum ClientError: Error, Equatable, Sendable, CustomStringConvertible {
   package var description: String {
     switch self {
     case .configuration(let reason): reason
-    case .unreachable(let reason): "no node answered: \(reason)"
+    case .unreachable(let reason): "no node responded: \(reason)"
     case .untrusted(let reason): "no secure connection: \(reason)"
     case .unknown(let reason): "the request may or may not have been executed: \(reason)"
     }

@@ -1,6 +1,7 @@
 import Foundation
 
-/// A value that a thread gives once and tasks wait for. It passes under a lock of the system, whose order the thread sanitizer sees.
+/// A value that one thread provides once and that tasks await. It uses a system lock, so that the thread sanitizer sees
+/// the synchronization.
 final class Promise<Value: Sendable>: @unchecked Sendable {
   private let lock = NSLock()
   private var given: Value?
@@ -23,7 +24,9 @@ final class Promise<Value: Sendable>: @unchecked Sendable {
       }
       if isThere { waiter.resume() }
     }
-    guard let value = lock.withLock({ given }) else { preconditionFailure("a waiter is woken by the value") }
+    guard let value = lock.withLock({ given }) else {
+      preconditionFailure("a waiter must resume only after the value is set")
+    }
     return value
   }
 }

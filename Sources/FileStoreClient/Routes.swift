@@ -2,26 +2,27 @@ import Foundation
 import Primitives
 import Tables
 
-/// What a client believes about nodes and the leaders of shards. Pure: time comes in. A wrong belief costs a round trip, never a
-/// wrong answer.
+/// The client's cache of nodes and shard leaders. It is pure: time is an input. A stale entry costs a round trip but
+/// never causes a wrong result.
 ///
-///     leader not known ── 421, map ──► known ── it fails us ──► avoided: others forward
-///                                        ▲                         │
-///                                        └── connected again, or ──┘
-///                                            the map names another
+///     leader unknown ── 421, map ──► known ── request fails ──► avoided: other nodes forward
+///                                      ▲                           │
+///                                      └── reconnected, or the ────┘
+///                                          map names another leader
 ///
-/// A shard is named by its position in its table; nil stands for a request that cannot be placed, which is forwarded.
+/// A shard is identified by its position in its table. A nil shard means that the request's shard is unknown, so the
+/// request is forwarded.
 struct Routes {
-  enum Way: Equatable {
-    /// With `fs-route: direct`, to this endpoint.
+  enum Routing: Equatable {
+    /// Send to this endpoint with `fs-route: direct`.
     case leader(Int)
-    /// With `fs-route: direct`, to any node: it leads, or says who does.
-    case asking
-    /// To any node, which answers in the leader's place.
+    /// Send to any node with `fs-route: direct`. The node either is the leader or redirects to it.
+    case discovering
+    /// Send to any node, which forwards the request to the leader.
     case forwarded
   }
 
-  /// Of the answer to `GET /v1/shards?table=`.
+  /// The response to `GET /v1/shards?table=`.
   struct Map: Decodable {
     struct Shard: Decodable {
       var id: UInt64 = 0
@@ -38,30 +39,30 @@ struct Routes {
     var start = Data()
     var end = Data()
     var leader: Int?
-    var mendedAt = Instant.zero
+    var leaderUpdatedAt = Instant.zero
   }
 
   private struct Route {
-    /// That of the first shard: another one means another table of the same name.
+    /// The id of the first shard. A different id means that the table was recreated under the same name.
     var id: UInt64?
     var ranges = KeyRanges()
     var shards = [Shard()]
-    var mapAskedAt: Instant?
-    /// An answer has contradicted the map since then: the shard may have been split.
-    var isDoubted = false
+    var mapRequestedAt: Instant?
+    /// Whether a response has contradicted the map since it was requested, which may indicate a split.
+    var isSuspect = false
   }
 
   static let endpointsMax = 1024
   static let tablesMax = 16_384
   static let mapLifetime = Nanoseconds.seconds(30)
-  static let doubtedMapLifetime = Nanoseconds.milliseconds(250)
-  /// So often is an avoided leader looked after, and the map asked for another.
+  static let suspectMapLifetime = Nanoseconds.milliseconds(250)
+  /// The interval at which an avoided leader is probed and the map is refreshed.
   static let avoidance = Nanoseconds.seconds(1)
 
-  /// Those of the configuration, then those that nodes named. A position never changes.
+  /// The configured endpoints, followed by the discovered ones. Indexes are stable.
   private(set) var endpoints: [Endpoint]
   private let configured: Int
-  /// Those that the latest map had, and leaders that were named since.
+  /// The endpoints in the latest map, plus leaders named in responses since then.
   private var members: Set<Int> = []
   private var tables: [Name: Route] = [:]
   private var avoidedUntil: [Int: Instant] = [:]
@@ -78,12 +79,13 @@ struct Routes {
     return endpoints.firstIndex { $0.host == wanted.host && $0.port == wanted.port }
   }
 
-  /// The next one to try: of the configuration, or of the cluster as it is.
+  /// Returns the next endpoint to try, among those that are configured or are current members.
   func endpoint(after index: Int) -> Int {
     (index + 1..<endpoints.count).first { $0 < configured || members.contains($0) } ?? 0
   }
 
-  /// The scheme is the configuration's: no answer can make a client send its token in plain text.
+  /// Returns the index for an address, adding it if necessary. The scheme comes from the configuration, so that no
+  /// response can make the client send its token in plain text.
   private mutating func learn(_ address: String) -> Int? {
     if let known = index(of: address) { return known }
     guard let found = Endpoint(address), endpoints.count < Self.endpointsMax else { return nil }
@@ -103,61 +105,64 @@ struct Routes {
 
   func ranges(of table: String) -> KeyRanges { tables[Name(table)]?.ranges ?? KeyRanges() }
 
-  func way(to table: String, shard: Int? = 0) -> Way {
+  func routing(to table: String, shard: Int? = 0) -> Routing {
     guard shard != nil else { return .forwarded }
-    return leader(of: table, shard).map(way(toLeader:)) ?? .asking
+    return leader(of: table, shard).map(routing(toLeader:)) ?? .discovering
   }
 
-  func way(toLeader leader: Int) -> Way { avoidedUntil[leader] == nil ? .leader(leader) : .forwarded }
+  func routing(toLeader leader: Int) -> Routing { avoidedUntil[leader] == nil ? .leader(leader) : .forwarded }
 
   private func leader(of table: String, _ shard: Int?) -> Int? {
     shard.flatMap { tables[Name(table)]?.shards[$0].leader }
   }
 
-  /// The shard's leader, if it has been avoided for long enough.
+  /// Returns the shard's leader if it has been avoided long enough to probe it again.
   func leaderToProbe(of table: String, shard: Int? = 0, _ now: Instant) -> Int? {
     guard let leader = leader(of: table, shard), let until = avoidedUntil[leader], until <= now else { return nil }
     return leader
   }
 
-  /// An answer has named the leader. Returns its endpoint.
-  mutating func mend(_ table: String, shard: Int? = 0, leader address: String, _ now: Instant) -> Int? {
+  /// Records the leader named in a response and returns its endpoint.
+  mutating func updateLeader(_ table: String, shard: Int? = 0, leader address: String, _ now: Instant) -> Int? {
     let named = learn(address)
     if let named { members.insert(named) }
     guard let shard else { return named }
-    if let believed = leader(of: table, shard), believed != named { tables[Name(table)]?.isDoubted = true }
+    if let cached = leader(of: table, shard), cached != named { tables[Name(table)]?.isSuspect = true }
     tables[Name(table)]?.shards[shard].leader = named
-    tables[Name(table)]?.shards[shard].mendedAt = now
+    tables[Name(table)]?.shards[shard].leaderUpdatedAt = now
     return named
   }
 
   // MARK: maps
 
-  /// True when the table's map is to be asked for; it counts as asked for then.
+  /// Returns true if the table's map should be fetched now, and records the fetch as started.
   mutating func beginMap(of table: String, shard: Int? = 0, _ now: Instant) -> Bool {
-    if let route = tables[Name(table)], let asked = route.mapAskedAt {
-      let isAvoided = shard != nil && way(to: table, shard: shard) == .forwarded
-      let lifetime = route.isDoubted ? Self.doubtedMapLifetime : isAvoided ? Self.avoidance : Self.mapLifetime
-      guard now >= asked + lifetime else { return false }
+    if let route = tables[Name(table)], let requested = route.mapRequestedAt {
+      let isAvoided = shard != nil && routing(to: table, shard: shard) == .forwarded
+      let lifetime = route.isSuspect ? Self.suspectMapLifetime : isAvoided ? Self.avoidance : Self.mapLifetime
+      guard now >= requested + lifetime else { return false }
     } else if tables.count == Self.tablesMax {
       tables = [:]
     }
-    tables[Name(table), default: Route()].mapAskedAt = now
-    tables[Name(table)]?.isDoubted = false
+    tables[Name(table), default: Route()].mapRequestedAt = now
+    tables[Name(table)]?.isSuspect = false
     return true
   }
 
-  /// What an answer has said of the same range since the map was asked for may be newer, and stays.
-  mutating func take(_ map: Map, of table: String, askedAt: Instant) {
+  /// Installs a shard map. A leader learned from a response after the map was requested may be newer, so it is
+  /// preserved for an unchanged range.
+  mutating func take(_ map: Map, of table: String, requestedAt: Instant) {
     var nodes: [String: Int] = [:]
     for node in map.nodes { nodes[node.id] = learn(node.address) }
     members = Set(nodes.values)
     guard var route = tables[Name(table)], let first = map.shards.first else { return }
-    route.shards = map.shards.map { told in
-      let known = route.shards[route.ranges.position(ofEncoded: Array(told.start))]
-      let leader = told.leader.flatMap { nodes[$0] }
-      if known.start == told.start, known.end == told.end, known.mendedAt > askedAt || leader == nil { return known }
-      return Shard(start: told.start, end: told.end, leader: leader)
+    route.shards = map.shards.map { entry in
+      let known = route.shards[route.ranges.position(ofEncoded: Array(entry.start))]
+      let leader = entry.leader.flatMap { nodes[$0] }
+      if known.start == entry.start, known.end == entry.end, known.leaderUpdatedAt > requestedAt || leader == nil {
+        return known
+      }
+      return Shard(start: entry.start, end: entry.end, leader: leader)
     }
     if route.id != first.id { (route.id, route.ranges) = (first.id, KeyRanges()) }
     route.ranges.cuts = map.shards.dropFirst().map { Array($0.start) }

@@ -1,7 +1,8 @@
 import Foundation
 import Tables
 
-/// Swift's values in the forms of Docs/API.md, section 2. Foundation's JSON has them all but the timestamp's.
+/// Converts Swift values to and from the JSON forms in Docs/API.md, section 2. Only timestamps differ from Foundation's
+/// defaults.
 enum RowCoding {
   static func encode(_ value: some Encodable) throws(FileStoreError) -> [UInt8] {
     let encoder = JSONEncoder()
@@ -20,7 +21,7 @@ enum RowCoding {
     let decoder = JSONDecoder()
     decoder.dateDecodingStrategy = .custom { decoder in
       guard let date = Date(timestampText: try String(from: decoder)) else {
-        throw DecodingError.dataCorrupted(.init(codingPath: decoder.codingPath, debugDescription: "no timestamp"))
+        throw DecodingError.dataCorrupted(.init(codingPath: decoder.codingPath, debugDescription: "invalid timestamp"))
       }
       return date
     }
@@ -28,7 +29,8 @@ enum RowCoding {
   }
 }
 
-/// Any value, or null. It goes through a container, where an encoder knows dates and bytes.
+/// A type-erased value or null. It is encoded through a container, so that the encoder's date and data strategies
+/// apply.
 struct AnyValue: Encodable, Sendable {
   let value: (any Encodable & Sendable)?
 
@@ -39,18 +41,20 @@ struct AnyValue: Encodable, Sendable {
 }
 
 extension Date {
-  /// To the nearest microsecond; nil outside the years 0000 to 9999. A `Date` cannot tell their last one from their end.
+  /// The date as text, rounded to the nearest microsecond; nil outside the years 0000 to 9999. `Date` is too coarse to
+  /// distinguish the last microsecond of that range from its end.
   var timestampText: String? {
     guard (-62_167_219_200...253_402_300_800).contains(timeIntervalSince1970) else { return nil }
     let seconds = timeIntervalSinceReferenceDate.rounded(.down)
     let fraction = Int64(((timeIntervalSinceReferenceDate - seconds) * 1e6).rounded())
     let microseconds = Int64(seconds + Date.timeIntervalBetween1970AndReferenceDate) * 1_000_000 + fraction
     var json: [UInt8] = []
-    Value.timestamp(Moment(microseconds: min(microseconds, 253_402_300_800_000_000 - 1))).appendJSON(to: &json)
+    Value.timestamp(DateTime(microseconds: min(microseconds, 253_402_300_800_000_000 - 1))).appendJSON(to: &json)
     return String(decoding: json.dropFirst().dropLast(), as: UTF8.self)
   }
 
-  /// The one form that nodes write: `2025-01-31T12:00:00.500000Z`. Foundation's calendar would be Julian before 1582.
+  /// Parses the only form that nodes write, `2025-01-31T12:00:00.500000Z`. Foundation's calendar is not used, because
+  /// it is Julian before 1582.
   init?(timestampText text: String) {
     let numbers = text.split { !$0.isNumber }.compactMap { Int32($0) }
     guard text.utf8.count == 27, text.hasSuffix("Z"), numbers.count == 7 else { return nil }
@@ -62,6 +66,6 @@ extension Date {
 }
 
 extension String {
-  /// For a segment of a path or a value in a query.
+  /// The string encoded for use as a path segment or query value.
   var percentEncoded: String { URLText.encoded(self) }
 }

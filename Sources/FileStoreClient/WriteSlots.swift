@@ -1,11 +1,13 @@
 import Transport
 
-/// Idempotency keys that are used again, as the slots of an NFSv4.1 session (RFC 8881, section 2.10.6).
+/// Reusable idempotency keys, modelled on the slots of an NFSv4.1 session (RFC 8881, section 2.10.6).
 ///
-/// A shard keeps one record for each key: a greater sequence replaces it, the same is replayed, a smaller is refused. So a client costs
-/// it as many records as it ever had writes open at once, not one for each write.
+/// A shard stores one record per key. A higher sequence number replaces the record, the same number replays it, and a
+/// lower number is rejected. The number of records per client is therefore its peak number of concurrent writes, not
+/// its total number of writes.
 ///
-/// **Invariants.** A key belongs to one open write. Each use of a key has a greater sequence than all before.
+/// **Invariants.** A key belongs to at most one open write. Each use of a key has a higher sequence number than all
+/// earlier uses.
 struct WriteSlots {
   struct Slot: Equatable {
     let key: String
@@ -19,10 +21,10 @@ struct WriteSlots {
   private var count = 0
   private var sequence: UInt64 = 0
 
-  /// `client`: random bytes that no other client has.
+  /// Creates the slots. `client` is a random, unique client id.
   init(client: [UInt8]) { self.client = String(decoding: Base64URL.encode(client), as: UTF8.self) }
 
-  /// Nil while all are in use.
+  /// Returns a free slot, or nil if all are in use.
   mutating func take() -> Slot? {
     if free.isEmpty, count < Self.countMax {
       free.append("\(client)-\(count)")
@@ -33,5 +35,5 @@ struct WriteSlots {
     return Slot(key: key, sequence: sequence)
   }
 
-  mutating func give(_ slot: Slot) { free.append(slot.key) }
+  mutating func release(_ slot: Slot) { free.append(slot.key) }
 }

@@ -1,25 +1,25 @@
 import Primitives
 import Raft
 
-/// A block whose checksum was verified. Borrows the bytes: use it before they change.
+/// A block with a verified checksum. It borrows its bytes and is valid only while they are unchanged.
 struct BlockView {
   let header: BlockHeader
-  /// All of the block.
+  /// The whole block.
   let bytes: UnsafeRawBufferPointer
 
   enum Failure: Equatable {
-    /// No magic, or a header that no writer writes.
+    /// The magic number is missing or the header is invalid.
     case noBlock
-    /// Or not decrypted.
+    /// The checksum does not match, or the block was not decrypted.
     case checksum
-    /// Whole and unharmed, but of another format version.
+    /// The block is intact but has an unsupported format version.
     case version(UInt16)
   }
 
-  /// The length that the first page claims; nil when it does not begin a block.
+  /// Returns the block length stated in the first page, or nil if the page does not start a block.
   static func claimedLength(_ page: UnsafeRawBufferPointer) -> Int? { BlockPrefix(page)?.length }
 
-  /// Verifies the block that `bytes` begin with.
+  /// Verifies the block at the start of `bytes`.
   static func verify(_ bytes: UnsafeRawBufferPointer) -> Result<BlockView, Failure> {
     guard let prefix = BlockPrefix(bytes), prefix.length <= bytes.count else { return .failure(.noBlock) }
     let block = UnsafeRawBufferPointer(rebasing: bytes[..<prefix.length])
@@ -43,7 +43,7 @@ struct BlockView {
     return try decodeSummaries(region, own: header.sequence)
   }
 
-  /// What a start block names; nil for other kinds.
+  /// The payload of a start block; nil for other kinds.
   var start: StartPayload? {
     guard header.kind == .start, payload.count == JournalFormat.startPayloadBytes else { return nil }
     return StartPayload(
@@ -53,8 +53,8 @@ struct BlockView {
 
 extension BlockView.Failure: Error {}
 
-/// Hands each block in bytes that were read to `open`, which makes it plain in place. Before `Journal.completeRead`, by a
-/// driver that encrypts; what cannot be decrypted is left as it is and found there.
+/// Passes each block in `bytes` to `open`, which decrypts it in place. An encrypting driver calls this before
+/// `Journal.completeRead`. A block that cannot be decrypted is left unchanged and is detected there.
 package func openBlocks(in bytes: UnsafeMutableRawBufferPointer, by open: (UnsafeMutableRawBufferPointer) -> Void) {
   var rest = bytes
   while let length = BlockView.claimedLength(UnsafeRawBufferPointer(rest)), length <= rest.count {
@@ -63,7 +63,7 @@ package func openBlocks(in bytes: UnsafeMutableRawBufferPointer, by open: (Unsaf
   }
 }
 
-/// What a start block says: the last block that recovery accepted.
+/// The payload of a start block, which identifies the last block that recovery accepted.
 package struct StartPayload: Equatable, Sendable {
   package var sequence: UInt64
   package var checksum: UInt32
@@ -79,11 +79,11 @@ package struct StartPayload: Equatable, Sendable {
   }
 }
 
-/// Walks the records of a block's payload. No allocation.
+/// Iterates over the records in a block's payload without allocating.
 struct RecordCursor {
   let payload: UnsafeRawBufferPointer
   private(set) var offset = 0
-  /// True once a record said something that no writer writes; the walk ends there.
+  /// Whether iteration stopped at an invalid record.
   private(set) var isMalformed = false
 
   init(_ payload: UnsafeRawBufferPointer) { self.payload = payload }
@@ -100,7 +100,7 @@ struct RecordCursor {
   }
 }
 
-/// A hard state record's content; nil when malformed.
+/// Decodes a hard state record. Returns nil if it is malformed.
 func decodeHardState(_ header: RecordHeader, _ payload: UnsafeRawBufferPointer) -> HardState? {
   guard header.isFirst, header.isLast, header.bytes == header.total else { return nil }
   let (vote, promise) = (JournalFormat.votePayloadBytes, JournalFormat.promisePayloadBytes)
@@ -118,7 +118,7 @@ func decodeHardState(_ header: RecordHeader, _ payload: UnsafeRawBufferPointer) 
   return hardState
 }
 
-/// What a hard state record says beside the term: the vote, if there is one, then the promise, if there is one.
+/// Returns the payload of a hard state record: the vote, if any, followed by the promise, if any.
 func encodeHardState(_ hardState: HardState) -> [UInt8] {
   guard hardState.vote != nil || hardState.promised != nil else { return [] }
   var writer = ByteWriter(capacity: JournalFormat.votePayloadBytes + JournalFormat.promisePayloadBytes)
@@ -134,8 +134,9 @@ func encodeHardState(_ hardState: HardState) -> [UInt8] {
 }
 
 extension HardState {
-  /// True when a place that holds this needs no copy of `other`: terms never fall, a vote in a term never changes. Of two promises in a
-  /// term one may have been kept since, and nobody knows which: a start finds that out.
+  /// Returns whether this hard state makes a copy of `other` unnecessary. Terms never decrease, and a vote never
+  /// changes within a term. Two different promises in one term do not cover each other, because either may have been
+  /// fulfilled since; startup determines which.
   func covers(_ other: HardState) -> Bool {
     guard term == other.term else { return term > other.term }
     return (vote == other.vote || other.vote == nil) && (promised == other.promised || other.promised == nil)

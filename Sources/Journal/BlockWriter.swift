@@ -1,19 +1,21 @@
 import Primitives
 import Raft
 
-/// Fills one buffer with a block: header room and summaries first, then records, then the finished header and checksum.
+/// Builds a block in a buffer: first the summaries, then the records, and finally the header and checksum.
 struct BlockWriter {
   let base: UnsafeMutableRawPointer
-  /// Where the content ends at the latest: behind it the tail has room.
+  /// The offset at which the content must end to leave space for the tail.
   let capacity: Int
   let payloadStart: Int
   private(set) var end: Int
 
   /// - Parameters:
-  ///   - capacity: bytes that the block may take in all, a multiple of a page.
-  ///   - summaries: encoded; they and the header must leave room in it.
+  ///   - capacity: The maximum size of the block in bytes, a multiple of the page size.
+  ///   - summaries: The encoded summaries, which must fit in the block together with the header.
   init(_ buffer: UnsafeMutableRawBufferPointer, capacity: Int, summaries: [UInt8]) {
-    guard let base = buffer.baseAddress, capacity <= buffer.count else { preconditionFailure("a buffer of the block") }
+    guard let base = buffer.baseAddress, capacity <= buffer.count else {
+      preconditionFailure("the buffer must hold the block")
+    }
     self.base = base
     self.capacity = capacity - JournalFormat.tailBytes
     precondition(JournalFormat.headerBytes + summaries.count <= self.capacity, "header and summaries fit in the block")
@@ -26,14 +28,14 @@ struct BlockWriter {
     }
   }
 
-  var room: Int { capacity - end }
+  var remainingBytes: Int { capacity - end }
   var isEmpty: Bool { end == payloadStart }
 
-  /// Appends a record whose payload is `count` bytes of `payload` from `offset` on.
+  /// Appends a record whose payload is `header.bytes` bytes of `payload`, starting at `offset`.
   mutating func append(_ header: RecordHeader, payload: [UInt8], from offset: Int = 0) {
     let count = Int(header.bytes)
-    precondition(room >= JournalFormat.recordHeaderBytes + count, "a record that fits in the block")
-    precondition(offset + count <= payload.count, "a fragment of the payload")
+    precondition(remainingBytes >= JournalFormat.recordHeaderBytes + count, "the record must fit in the block")
+    precondition(offset + count <= payload.count, "the fragment must lie within the payload")
     header.encode(to: base + end)
     end += JournalFormat.recordHeaderBytes
     payload.withUnsafeBytes { source in
@@ -43,15 +45,15 @@ struct BlockWriter {
   }
 
   mutating func appendRaw(_ bytes: [UInt8]) {
-    precondition(room >= bytes.count, "a payload that fits in the block")
+    precondition(remainingBytes >= bytes.count, "the payload must fit in the block")
     bytes.withUnsafeBytes { source in
       if let from = source.baseAddress { (base + end).copyMemory(from: from, byteCount: source.count) }
     }
     end += bytes.count
   }
 
-  /// Pads with zeros to whole pages and seals the block.
-  /// - Returns: its length and checksum.
+  /// Pads the block with zeros to whole pages and writes its header and checksum.
+  /// - Returns: The block's length and checksum.
   mutating func finish(_ fields: BlockHeader) -> (length: Int, checksum: UInt32) {
     let length = JournalFormat.roundUp(end + JournalFormat.tailBytes)
     (base + end).initializeMemory(as: UInt8.self, repeating: 0, count: length - end)

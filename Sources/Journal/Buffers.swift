@@ -1,7 +1,7 @@
 import Primitives
 
-/// A fixed number of 4096-aligned buffers of one block each. A buffer is taken when a block is formed and comes back when
-/// its write was reported, so its bytes are stable in between.
+/// A fixed pool of 4096-aligned buffers of one block each. A buffer is taken when a block is built and returned when
+/// its write completes, so its bytes are stable during the write.
 final class BufferPool {
   let count: Int
   private let memory: PageMemory
@@ -21,13 +21,13 @@ final class BufferPool {
 
   func take() -> Int? { free.popLast() }
 
-  func giveBack(_ index: Int) {
-    precondition(!free.contains(index), "a buffer comes back once")
+  func release(_ index: Int) {
+    precondition(!free.contains(index), "a buffer is released only once")
     free.append(index)
   }
 
   subscript(index: Int) -> UnsafeMutableRawBufferPointer {
-    precondition(index >= 0 && index < count, "a buffer of the pool")
+    precondition(index >= 0 && index < count, "the buffer index must be in the pool")
     return UnsafeMutableRawBufferPointer(
       start: start + index * JournalFormat.blockBytesMax, count: JournalFormat.blockBytesMax)
   }

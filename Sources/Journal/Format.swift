@@ -1,7 +1,7 @@
 import Primitives
 import Raft
 
-// The bytes of a block's header and of a record's header. Docs/Formats-journal.md has the same with examples.
+// The layout of block and record headers. Docs/Formats-journal.md describes it with examples.
 //
 // Block header, 104 bytes:                              Record header, 36 bytes:
 //    0 u32 magic "FSJB"                                   0 u8  kind
@@ -14,7 +14,7 @@ import Raft
 //   24 u64 boot number                                   20 u64 index, 0 for a hard state
 //   32 u16 lane                                          28 u64 term
 //   34 u16 zero                                          36 payload
-//   36 u32 checksum of the block before
+//   36 u32 checksum of the previous block
 //   40 u64 segment use number                           Payload of a hard state: nothing (no vote) or 12 bytes:
 //   48 u64 block sequence                                 0 u32 node   4 u64 incarnation
 //   56 u64 watermark
@@ -24,69 +24,70 @@ import Raft
 //   84 u32 bytes of the payload                          16 u64 its segment use number
 //   88 u32 size of the segment's file in pages of 4096
 //   92 u32 file of the next segment, 0 while none is ready
-//   96 u64 zero; on disk an encrypted block names its key here
-//   104 summaries, then payload, then zeros up to length, at least 32: on disk an encrypted block has its tail there
+//   96 u64 zero; on disk, the key id of an encrypted block
+//   104 summaries, then payload, then zeros up to length, at least 32; on disk, the tail of an encrypted block
 
 package enum JournalFormat {
-  /// "FSJB" in a dump.
+  /// Reads as "FSJB" in a hex dump.
   package static let magic: UInt32 = 0x424A_5346
   package static let version: UInt16 = 7
-  /// The oldest version that is read. Each one since has a kind of record more: 3 *committed*, 4 *installed*, 5 *carry*; or says more of
-  /// the blocks before: 6; or of a hard state: 7.
+  /// The oldest readable version. Versions 3, 4 and 5 added the *committed*, *installed* and *carry* records, version 6
+  /// extended the block summaries, and version 7 extended the hard state.
   static let oldestVersion: UInt16 = 2
-  /// Since then a block tells of those before it enough to do without one of them.
-  static let versionThatTellsAll: UInt16 = 6
+  /// The first version whose summaries are detailed enough for recovery to skip a lost block.
+  static let firstVersionWithFullSummaries: UInt16 = 6
   package static let pageBytes = 4096
   package static let blockBytesMax = 256 * 1024
   package static let headerBytes = 104
-  /// Bytes at a block's end that stay zero. Whoever encrypts blocks on their way to the disk needs room.
+  /// The bytes at the end of a block that stay zero, reserved for a driver that encrypts blocks.
   package static let tailBytes = 32
-  /// The least size of a segment's file.
+  /// The minimum size of a segment file.
   static let segmentBytesMin: UInt64 = 64 << 10
-  /// The size of the segment that a start begins with, unless all are smaller.
+  /// The size of the first segment after startup, unless regular segments are smaller.
   static let startSegmentBytes: UInt64 = 1 << 20
   package static let recordHeaderBytes = 36
   package static let startPayloadBytes = 24
   package static let votePayloadBytes = 12
   static let promisePayloadBytes = 16
-  /// One entry's payload: 1.2 MiB (a command of at most 1.1 MiB and its framing).
+  /// The maximum payload of an entry: 1.2 MiB (a command of at most 1.1 MiB plus framing).
   package static let entryBytesMax = 1_258_291
-  /// What counts uses and blocks from one on stays below; so do indexes, of which a version holds 44 bits, and terms.
+  /// Exclusive upper bounds for use numbers and block sequences, for indexes (a version stores 44 bits of the index),
+  /// and for terms.
   static let countLimit: UInt64 = 1 << 60
   static let indexLimit: UInt64 = 1 << 44
   static let termLimit: UInt64 = 1 << 48
 
-  /// Of a block's bytes, whatever they are: the data directory that they name.
+  /// Returns the data directory id in a block's header, without verifying the block.
   package static func directory(of block: UnsafeRawBufferPointer) -> UInt64? {
     block.count >= headerBytes ? read64(block, 16) : nil
   }
 
-  /// `count` rounded up to whole pages.
+  /// Returns `count` rounded up to whole pages.
   static func roundUp(_ count: Int) -> Int { (count + pageBytes - 1) / pageBytes * pageBytes }
 }
 
 package enum BlockKind: UInt8, Sendable {
-  /// The first block after recovery, in a fresh segment; names the last block that recovery accepted.
+  /// The first block after recovery, in a new segment. It identifies the last block that recovery accepted.
   case start = 1
   case records = 2
-  /// No records: says that everything before it is durable.
+  /// A block without records, which attests that all earlier blocks are durable.
   case seal = 3
 }
 
-/// What a record says. 5 (moved) is taken and not written yet.
+/// The type of a record. The value 5 (moved) is reserved and not written yet.
 package enum RecordKind: UInt8, Sendable {
-  /// An entry, or a fragment of one. With its last fragment it replaces everything its shard held from its index on.
+  /// An entry or a fragment of one. Once complete, it replaces the shard's entries from its index on.
   case append = 1
-  /// An entry that stands in an older segment too, or a fragment of one: written again, for that segment to go. Such entries come in
-  /// *runs*: all of a shard's log from one entry on. A run counts when it is whole.
+  /// An entry, or a fragment of one, that was copied forward so that an older segment can be freed. Carried entries
+  /// form a *run*, which is a shard's whole log from some entry on. A run takes effect only when complete.
   case carry = 2
-  /// A shard's term and vote; the latest counts.
+  /// A shard's term and vote. The latest record wins.
   case hardState = 3
-  /// The shard's log begins anew behind this index and term: a snapshot of what led there is in every checkpoint that may be
-  /// recovered from. All that stands before this record is void.
+  /// The shard's log restarts after this index and term, and all of its earlier records are void. Every recoverable
+  /// checkpoint holds a snapshot through that position.
   case installed = 4
-  /// The shard's entry of this index and term is committed, and so are all before it. A hint, never the only sign of anything: a
-  /// start that finds it need not wait for a leader to apply what is known.
+  /// The shard's log is committed through this index and term. This is only a hint, which lets startup apply those
+  /// entries without waiting for a leader.
   case committed = 6
 }
 
@@ -106,14 +107,14 @@ package struct BlockHeader: Equatable, Sendable {
   package var offset: UInt64
   package var summariesBytes: UInt32 = 0
   package var payloadBytes: UInt32 = 0
-  /// Size of the segment's file, in pages; zero is not said.
+  /// The size of the segment file in pages; zero if not recorded.
   package var segmentPages: UInt32 = 0
-  /// The file that the next segment will be in: it is there, with its whole size. Zero while none is ready.
+  /// The file of the next segment, which exists at its full size; zero if none is ready.
   package var nextFile: UInt32 = 0
 
   package var segmentBytes: UInt64 { UInt64(segmentPages) * UInt64(JournalFormat.pageBytes) }
 
-  /// Writes all fields but the checksum, which needs the finished block.
+  /// Writes all fields except the checksum, which needs the finished block.
   func encode(to base: UnsafeMutableRawPointer) {
     func put<T: FixedWidthInteger>(_ value: T, _ offset: Int) {
       base.storeBytes(of: value.littleEndian, toByteOffset: offset, as: T.self)
@@ -140,13 +141,13 @@ package struct BlockHeader: Equatable, Sendable {
   }
 }
 
-/// The fields that every version keeps at their place, so that another version can be named.
+/// The header fields that have the same offset in every format version, so that an unsupported version can be reported.
 struct BlockPrefix {
   let checksum: UInt32
   let version: UInt16
   let length: Int
 
-  /// Nil when these bytes do not begin a block.
+  /// Returns nil if the bytes do not start a block.
   init?(_ bytes: UnsafeRawBufferPointer) {
     guard bytes.count >= 16, read32(bytes, 0) == JournalFormat.magic else { return nil }
     checksum = read32(bytes, 4)
@@ -159,7 +160,7 @@ struct BlockPrefix {
 }
 
 extension BlockHeader {
-  /// Nil when a field says something that no writer writes.
+  /// Returns nil if a field is invalid.
   init?(_ bytes: UnsafeRawBufferPointer) {
     guard bytes.count >= JournalFormat.headerBytes, let prefix = BlockPrefix(bytes), bytes[11] == 0,
       let kind = BlockKind(rawValue: bytes[10])
@@ -193,7 +194,7 @@ extension BlockHeader {
 struct RecordHeader: Equatable {
   static let firstFragment: UInt8 = 1
   static let lastFragment: UInt8 = 2
-  /// Of a carry: the run is whole with this record.
+  /// Marks the last carry record of a run.
   static let runEnd: UInt8 = 4
 
   var kind: RecordKind
@@ -223,7 +224,7 @@ struct RecordHeader: Equatable {
 }
 
 extension RecordHeader {
-  /// Nil when the bytes are too few or say something that no writer of this version writes.
+  /// Returns nil if the bytes are truncated or invalid for this format version.
   init?(_ bytes: UnsafeRawBufferPointer, at offset: Int) {
     guard offset + JournalFormat.recordHeaderBytes <= bytes.count, let kind = RecordKind(rawValue: bytes[offset])
     else { return nil }

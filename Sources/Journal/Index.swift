@@ -2,33 +2,33 @@ import DequeModule
 import Primitives
 import Raft
 
-// Where each entry stands on disk, and what holds each segment: in memory only, built by writing and by recovery.
+// The in-memory index of where each entry is stored and which shards pin each segment. Writes and recovery build it.
 
-/// The blocks that hold one entry: from the block with its first fragment through the block with its last. 20 bytes.
+/// The location of an entry: the blocks from its first fragment through its last. 20 bytes.
 struct EntryPlace: Equatable, Sendable {
   var file: UInt32
-  /// First page of the block with the first fragment.
+  /// The first page of the block that holds the first fragment.
   var page: UInt32
   var endFile: UInt32
-  /// The page behind the block with the last fragment; `unfinished` while that block is being formed.
+  /// The page after the block that holds the last fragment; `unfinished` while that block is being built.
   var endPage: UInt32
-  /// Bytes of payload.
+  /// The payload size in bytes.
   var size: UInt32
 
   static let unfinished = UInt32.max
 
-  /// In the place of the last entry before a log that began anew: held by a snapshot, and not in the log.
+  /// The placeholder location of the last entry before a log restart. That entry is in a snapshot and not in the log.
   static let installed = EntryPlace(file: 0, page: .max, endFile: 0, endPage: 0, size: 0)
 }
 
-/// A run of a shard's entries that began in one segment.
+/// A range of a shard's entries that start in the same segment.
 struct Span: Equatable, Sendable {
   let use: UInt64
   let first: UInt64
   var last: UInt64
 }
 
-/// Where entries that were written again stand, from index `first` on.
+/// The new locations of carried entries, from index `first` on.
 struct RunPlaces: Equatable, Sendable {
   let first: UInt64
   private(set) var places: [EntryPlace] = []
@@ -36,7 +36,7 @@ struct RunPlaces: Equatable, Sendable {
 
   init(first: UInt64) { self.first = first }
 
-  /// The index behind the last one.
+  /// The index after the last entry.
   var end: UInt64 { first + UInt64(places.count) }
 
   mutating func append(_ place: EntryPlace, use: UInt64) {
@@ -48,7 +48,7 @@ struct RunPlaces: Equatable, Sendable {
     places.append(place)
   }
 
-  /// As `ShardLog.finishPlaces`.
+  /// Works like `ShardLog.finishPlaces`.
   mutating func finish(endPage page: UInt32) {
     for position in places.indices.reversed() {
       guard places[position].endPage == EntryPlace.unfinished else { return }
@@ -59,28 +59,29 @@ struct RunPlaces: Equatable, Sendable {
 
 /// One shard's part of the log.
 ///
-/// Invariants: `places` are the entries `first` … `last`, contiguous; `spans` cover exactly them, in order, with rising use
-/// numbers; the first `coveredSpans` spans block their segments no more, every other one is counted in its segment once.
+/// Invariants: `places` holds the contiguous entries `first` … `last`. `spans` covers exactly those entries, in order,
+/// with ascending use numbers. The first `coveredSpans` spans no longer pin their segments, and every other span is
+/// counted once in its segment.
 struct ShardLog: Sendable {
   let shard: ShardID
   private(set) var first: UInt64 = 1
   private(set) var places: Deque<EntryPlace> = []
   private(set) var spans: Deque<Span> = []
   private var coveredSpans = 0
-  /// The last one written.
+  /// The last hard state written.
   var hardState: HardState?
-  /// The segment that holds it; zero when a checkpoint covers it.
+  /// The segment that holds `hardState`; zero if a checkpoint covers it.
   var hardStateUse: UInt64 = 0
-  /// What the group last said to be committed, and what of that a block says.
+  /// The commit position last reported by the group, and the commit index last written to a block.
   var committed = TermStart(index: .zero, term: .zero)
   var committedWritten = LogIndex.zero
-  /// It is on the list of those that have something to say of that.
-  var isCommitUntold = false
+  /// Whether the shard is in `Journal.pendingCommits`.
+  var isCommitPending = false
   private(set) var checkpointed = LogIndex.zero
   private(set) var held = LogIndex.zero
-  /// The group is gone: what is still written of it counts for nothing.
+  /// Whether the group was deleted, so that further writes for it are ignored.
   private(set) var isForgotten = false
-  /// The block being formed that has a summary of this shard, and where.
+  /// The sequence of the block under construction that has a summary for this shard, and the summary's position.
   var summarySequence: UInt64 = 0
   var summaryPosition = 0
 
@@ -89,10 +90,10 @@ struct ShardLog: Sendable {
   var isEmpty: Bool { places.isEmpty }
   var last: UInt64 { first + UInt64(places.count) - 1 }
 
-  /// The segment that the last entry began in.
+  /// The segment in which the last entry starts.
   var newestUse: UInt64 { spans.last?.use ?? 0 }
 
-  /// The oldest entry, wherever the log began.
+  /// The index of the oldest actual entry, excluding the placeholder of a snapshot.
   var firstEntry: UInt64 { places.first == .installed ? first + 1 : first }
 
   func place(_ index: UInt64) -> EntryPlace? {
@@ -113,10 +114,10 @@ struct ShardLog: Sendable {
     }
   }
 
-  /// True when an entry at `index` leaves no gap.
+  /// Returns whether an entry at `index` would leave no gap.
   func continues(at index: UInt64) -> Bool { isEmpty || index <= last + 1 }
 
-  /// An entry was written: it replaces everything from `index` on.
+  /// Records a written entry, which replaces all entries from `index` on.
   mutating func append(_ index: UInt64, _ place: EntryPlace, use: UInt64, segments: inout SegmentTable) {
     if isForgotten { return }
     precondition(continues(at: index), "a shard's log has no gap")
@@ -127,24 +128,24 @@ struct ShardLog: Sendable {
       spans[spans.count - 1].last = index
     } else {
       spans.append(Span(use: use, first: index, last: index))
-      segments.addBlocker(use: use)
+      segments.pin(use: use)
     }
   }
 
-  /// The log begins anew behind `index`, as a record in `use` says. The record blocks its segment like the entry that it stands for:
-  /// until every checkpoint has it.
+  /// Restarts the log after `index`, as recorded in segment `use`. The record pins its segment like the entry that it
+  /// represents, until every checkpoint includes that entry.
   @inline(never) mutating func install(_ index: UInt64, use: UInt64, segments: inout SegmentTable) {
     if isForgotten { return }
-    for span in spans.dropFirst(coveredSpans) { segments.removeBlocker(use: span.use) }
+    for span in spans.dropFirst(coveredSpans) { segments.unpin(use: span.use) }
     (first, coveredSpans) = (index, 0)
     places = [.installed]
     spans = [Span(use: use, first: index, last: index)]
-    segments.addBlocker(use: use)
+    segments.pin(use: use)
   }
 
-  /// Nobody needs an entry of it: it goes on wherever the next one is.
+  /// Removes all entries, which are no longer needed. The log may continue at any index.
   mutating func clear(segments: inout SegmentTable) {
-    for span in spans.dropFirst(coveredSpans) { segments.removeBlocker(use: span.use) }
+    for span in spans.dropFirst(coveredSpans) { segments.unpin(use: span.use) }
     (places, spans, coveredSpans) = ([], [], 0)
   }
 
@@ -160,7 +161,7 @@ struct ShardLog: Sendable {
       if coveredSpans > spans.count {
         coveredSpans = spans.count
       } else {
-        segments.removeBlocker(use: end.use)
+        segments.unpin(use: end.use)
       }
     }
   }
@@ -175,46 +176,46 @@ struct ShardLog: Sendable {
     uncover(segments: &segments)
   }
 
-  /// Spans that are in a checkpoint and held by every voter stop blocking their segments.
+  /// Unpins the segments of spans that are both checkpointed and held by every voter.
   private mutating func uncover(segments: inout SegmentTable) {
     let safe = min(checkpointed, held).rawValue
     while coveredSpans < spans.count, spans[coveredSpans].last <= safe {
-      segments.removeBlocker(use: spans[coveredSpans].use)
+      segments.unpin(use: spans[coveredSpans].use)
       coveredSpans += 1
     }
   }
 
-  /// What keeps the oldest segment, `use`, if this shard does: its entries from the first one that a checkpoint or a voter lacks. The
-  /// snapshot that a log began with is no entry.
-  func live(keeping use: UInt64) -> Range<UInt64>? {
+  /// Returns the live entries if this shard pins the oldest segment, `use`. They start at the first entry that a
+  /// checkpoint or a voter lacks, and exclude the placeholder of a snapshot.
+  func live(pinning use: UInt64) -> Range<UInt64>? {
     guard coveredSpans < spans.count, spans[coveredSpans].use == use else { return nil }
     let from = max(spans[coveredSpans].first, min(checkpointed, held).rawValue + 1)
     return max(from, firstEntry)..<last + 1
   }
 
-  /// The log began anew, and a start may still need the record that says so.
+  /// Whether the log has restarted and recovery may still need the record of that restart.
   var awaitsSnapshot: Bool { places.first == .installed && checkpointed.rawValue < first }
 
-  /// The entries of `run` were written again, behind all that the shard had written when its last one was. What is older goes, what
-  /// is newer stays: so places are still in the order of the log.
+  /// Points the index at the carried copies in `run`, which follow everything that the shard had written when the run
+  /// ended. Older entries are dropped and newer ones stay, so locations remain in log order.
   @inline(never) mutating func move(to run: RunPlaces, segments: inout SegmentTable) {
-    for span in spans.dropFirst(coveredSpans) { segments.removeBlocker(use: span.use) }
+    for span in spans.dropFirst(coveredSpans) { segments.unpin(use: span.use) }
     let newer = spans.filter { $0.last >= run.end }
     places = Deque(run.places) + places.suffix(isEmpty || last < run.end ? 0 : Int(last + 1 - run.end))
     spans = Deque(run.spans) + newer.map { Span(use: $0.use, first: max($0.first, run.end), last: $0.last) }
     (first, coveredSpans) = (run.first, 0)
-    for span in spans { segments.addBlocker(use: span.use) }
+    for span in spans { segments.pin(use: span.use) }
     uncover(segments: &segments)
   }
 
-  /// Nobody needs anything of it any more.
+  /// Drops all state of a deleted shard.
   mutating func forget(segments: inout SegmentTable) {
-    for span in spans.dropFirst(coveredSpans) { segments.removeBlocker(use: span.use) }
+    for span in spans.dropFirst(coveredSpans) { segments.unpin(use: span.use) }
     self = ShardLog(shard: shard)
     isForgotten = true
   }
 
-  /// The segment `use` and all before are gone: so are their entries.
+  /// Drops the entries in segment `use` and all earlier segments, which have been freed.
   mutating func drop(through use: UInt64) {
     while let oldest = spans.first, oldest.use <= use {
       let count = oldest.last - first + 1
@@ -225,7 +226,7 @@ struct ShardLog: Sendable {
     }
   }
 
-  /// The block that ends at `page` is finished: entries that end in it know it now.
+  /// Sets the end page of the entries that end in the block just finished.
   mutating func finishPlaces(endPage page: UInt32) {
     var position = places.count - 1
     while position >= 0, places[position].endPage == EntryPlace.unfinished {
@@ -246,7 +247,7 @@ struct ShardLog: Sendable {
   }
 }
 
-/// All shards of the journal; a slot is a shard's position here and never changes.
+/// The logs of all shards. A shard's slot is its position in this table and never changes.
 struct ShardTable: Sendable {
   var logs: [ShardLog] = []
   private var slots = ShardMap<Int>()
@@ -256,7 +257,8 @@ struct ShardTable: Sendable {
     slots[shard]
   }
 
-  /// The shard's slot, made when it is new. That of one that is gone is used again when nothing speaks of slots.
+  /// Returns the shard's slot, allocating one if necessary. A deleted shard's slot is reused only if `mayReuse` is
+  /// true, meaning that no pending work refers to slots.
   mutating func obtain(_ shard: ShardID, mayReuse: Bool = false) -> Int {
     if let slot = slots[shard] { return slot }
     guard mayReuse, let slot = forgotten.popLast() else {

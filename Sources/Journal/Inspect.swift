@@ -1,20 +1,20 @@
 import Primitives
 import Raft
 
-// What stands in a segment file, as values for people to look at. Judges nothing but checksums; needs no other file.
+// Decodes a segment file for human inspection. It verifies only checksums and needs no other file.
 
 package struct InspectedRecord: Equatable, Sendable {
   package var kind: RecordKind
   package var shard: ShardID
   package var index: LogIndex
   package var term: Term
-  /// Of an append and a carry.
+  /// Set for append and carry records.
   package var entryKind: EntryKind?
-  /// Of a hard state.
+  /// Set for hard state records.
   package var vote: Member?
   package var isFirstFragment: Bool
   package var isLastFragment: Bool
-  /// Bytes of payload in this record, and of the whole payload over all fragments.
+  /// The payload size of this record, and of all fragments together, in bytes.
   package var bytes: Int
   package var total: Int
 }
@@ -25,21 +25,21 @@ package struct InspectedBlock: Equatable, Sendable {
   package var start: StartPayload?
   package var summaries: [BlockSummary]
   package var records: [InspectedRecord]
-  /// True when the checksum is right but the content says what no writer writes.
+  /// Whether the content is invalid even though the checksum matches.
   package var isMalformed: Bool
 }
 
 package enum InspectedPart: Equatable, Sendable {
   case block(InspectedBlock)
-  /// Pages that begin with a block's magic but hold no whole block.
+  /// Pages that start with the block magic but do not hold an intact block.
   case badBlock(offset: UInt64, claimedLength: Int?)
   case unknownVersion(offset: UInt64, version: UInt16)
 }
 
-/// Lists all blocks of `file`, of whatever use and boot; pages without a block are passed over.
+/// Returns all blocks in `file`, from any use and boot. Pages without a block are skipped.
 package func inspectSegment(
   _ source: any JournalSource, file: JournalFile
-) throws(JournalRefusal) -> [InspectedPart] {
+) throws(JournalError) -> [InspectedPart] {
   let window = SegmentWindow(source)
   var parts: [InspectedPart] = []
   var offset: UInt64 = 0
@@ -53,7 +53,7 @@ package func inspectSegment(
 
 private func inspectPage(
   _ window: SegmentWindow, file: JournalFile, at offset: UInt64
-) throws(JournalRefusal) -> (InspectedPart?, Int) {
+) throws(JournalError) -> (InspectedPart?, Int) {
   let page = JournalFormat.pageBytes
   switch try window.block(of: file, at: offset) {
   case .success(let block): return (.block(inspect(block, at: offset)), block.bytes.count)

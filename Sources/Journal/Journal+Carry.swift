@@ -1,45 +1,52 @@
 import Primitives
 import Raft
 
-// Carrying: a group that is idle, or whose entries some voter lacks, must not keep the log of all others.
+// Carrying: copying live entries forward, so that an idle group or one with a lagging voter does not pin the shared
+// log.
 //
 //     oldest                                              newest
 //     [ a a a B a a ] [ a a a a a a ] [ a a B a a a ] … [ a a a B B · · · ]
 //               └──────────────────────────┴────────────────────┘
 //
-// Segments are freed oldest first. So when the log is longer than it should be (more than a quarter of the segments that the cap
-// allows, and more than two, or the disk has no room), and little keeps the oldest one (1/16 of a segment), that little is written
-// again at the log's head. A log of many starts may be full though little stands in it, since each takes a segment: then twice
-// as much is written again. Never more than a quarter of the room that is left: terms and votes need it. It is the whole log of
-// each group that keeps the segment, from the first entry that a checkpoint or a voter lacks: so a group's entries always stand in
-// their order, and are carried once for as long as the log then gets, not once a segment.
+// Segments are freed oldest first. Live entries are rewritten at the head of the log when both conditions hold:
 //
-//   reading   The entries are read back, group by group, like those that a follower lacks.
-//   writing   They go into new blocks as one *run* a group, 32 KiB a block at most, before what clients wait for; when nobody
-//             waits, one block at a time.
-//   written   When all is durable, the entries have their new places. Then nothing keeps the oldest segment, and it is freed like any.
+// - The log is too long: it has more than two segments and more than a quarter of those that the cap allows, or the
+//   disk is full.
+// - The live data that pins the oldest segment is at most 1/16 of a segment. The limit doubles if the log is full but
+//   sparse, which happens after many restarts because each takes a segment. It never exceeds a quarter of the free
+//   space, which is needed for terms and votes.
 //
-// Until then a group's log stands where it stood, in memory and for a start, which counts a run only when it is whole. A group that
-// writes between the reading and its run's end, or whose last entry is replaced before the new places count, is passed over: its run
-// is void for a start too. The others are not delayed, and it is tried again when something changes about what keeps segments.
+// For each group that pins the segment, the whole log is carried, from the first entry that a checkpoint or a voter
+// lacks. A group's entries thus stay in order, and are carried once per length of the log and not once per segment. The
+// stages are:
+//
+// 1. *Reading.* The entries are loaded group by group, like those for a lagging follower.
+// 2. *Writing.* They are written as one *run* per group, at most 32 KiB per block, ahead of client writes. If no client
+//    is waiting, one block is written at a time.
+// 3. *Written.* Once all runs are durable, the index points at the copies, and the oldest segment is freed as usual.
+//
+// Until then the original locations remain valid, both in memory and for recovery, which accepts only complete runs. A
+// group is skipped if it writes between the read and the end of its run, or if its last entry is replaced before the
+// copies take effect; recovery ignores that run too. Other groups are not delayed, and the group is retried when the
+// segment pins next change.
 
-/// What is being carried out of the oldest segment.
+/// The state of the carry out of the oldest segment.
 struct Carry {
   enum Stage {
     case idle, reading, writing, written
-    /// A read failed, which was reported: nothing is carried any more.
+    /// A read failed and the fault was reported. Carrying is disabled from now on.
     case failed
   }
 
   var stage = Stage.idle
   var runs: [CarriedRun] = []
-  /// The run that is read, then the one that is written.
+  /// The index of the run being read or written.
   var position = 0
-  /// Of the entry that is written: its bytes so far, and where its first fragment stands.
+  /// The bytes of the current entry written so far, and the location of its first fragment.
   var byte = 0
   var start = EntryPlace.installed
   var startUse: UInt64 = 0
-  /// The block with the last record.
+  /// The sequence of the block with the last record.
   var lastBlock: UInt64 = 0
 
   mutating func finishPlaces(endPage: UInt32) {
@@ -47,31 +54,31 @@ struct Carry {
   }
 }
 
-/// The log of one group from its first live entry on.
+/// One group's log from its first live entry on.
 struct CarriedRun {
   let slot: Int
   let last: UInt64
-  /// Where the last one stood at the beginning. An entry that replaces it stands elsewhere.
+  /// The location of the last entry when the carry started. An entry that replaces it has a different location.
   let lastPlace: EntryPlace
   var entries: [Entry] = []
   var places: RunPlaces
-  /// The group wrote meanwhile.
+  /// Whether the run was invalidated because the group wrote in the meantime.
   var isVoid = false
 
-  /// The next entry to be written; nil at the end.
+  /// The next entry to write; nil at the end.
   var next: Entry? { isVoid || places.end > last ? nil : entries[places.places.count] }
 }
 
 extension Journal {
   // MARK: Reading
 
-  /// Looks whether the oldest segment is worth emptying. Called when something changed about what keeps segments.
+  /// Starts a carry if the oldest segment is worth emptying. Called after the segment pins have changed.
   @inline(never) func maybeCarry(into effects: inout JournalEffects) {
     segments.hasChanged = false
-    guard phase == .open, segments.count > settings.segmentsBeforeCarry || prepareAgainAt != nil,
+    guard phase == .open, segments.count > settings.segmentsBeforeCarry || prepareRetryAt != nil,
       let runs = runsToCarry()
     else { return }
-    // What was just written is durable soon.
+    // Recently written entries will be durable soon, so check again later.
     guard runs.allSatisfy({ isDurable($0.lastPlace) || $0.lastPlace == .installed }) else {
       segments.hasChanged = true
       return
@@ -80,13 +87,13 @@ extension Journal {
     readNextRun(into: &effects)
   }
 
-  /// The logs of all groups that keep the oldest segment; nil when there are none, or too much of them.
+  /// Returns a run for each group that pins the oldest segment, or nil if there are none or they are too large.
   private func runsToCarry() -> [CarriedRun]? {
-    guard segments.count > 1, let oldest = segments.oldest, oldest.blockers > 0 else { return nil }
+    guard segments.count > 1, let oldest = segments.oldest, oldest.pinCount > 0 else { return nil }
     var runs: [CarriedRun] = []
     var rest = carriedBytesMax
     for (slot, log) in shards.logs.enumerated() {
-      guard let live = log.live(keeping: oldest.use), let lastPlace = log.place(log.last) else { continue }
+      guard let live = log.live(pinning: oldest.use), let lastPlace = log.place(log.last) else { continue }
       guard !log.awaitsSnapshot, log.takeCost(of: live, from: &rest) else { return nil }
       runs.append(
         CarriedRun(slot: slot, last: log.last, lastPlace: lastPlace, places: RunPlaces(first: live.lowerBound)))
@@ -96,20 +103,20 @@ extension Journal {
 
   private var carriedBytesMax: Int {
     let written = segments.live.reduce(0) { $0 + $1.end }
-    let isHollow = isFull && written < UInt64(segments.count) * settings.segmentBytes / 4
-    let most = isHollow ? 2 * settings.carriedBytesMax : settings.carriedBytesMax
-    return Int(min(UInt64(most), roomBytes / 4))
+    let isSparse = isFull && written < UInt64(segments.count) * settings.segmentBytes / 4
+    let most = isSparse ? 2 * settings.carriedBytesMax : settings.carriedBytesMax
+    return Int(min(UInt64(most), writableBytes / 4))
   }
 
-  /// Orders the next read, or begins to write when there is none.
+  /// Requests the next read, or starts writing if all runs have been read.
   private func readNextRun(into effects: inout JournalEffects) {
     while carry.position < carry.runs.count {
       let run = carry.runs[carry.position]
       let next = run.places.first + UInt64(run.entries.count)
       if !run.isVoid, next <= run.last {
-        let order = LoadOrder(
+        let request = LoadRequest(
           shard: shards.logs[run.slot].shard, id: 0, from: LogIndex(next), through: LogIndex(run.last), bytesMax: .max)
-        if beginLoad(order, isForCarry: true, into: &effects) != nil { return }
+        if beginLoad(request, isForCarry: true, into: &effects) != nil { return }
         carry.runs[carry.position].isVoid = true
       }
       carry.position += 1
@@ -117,10 +124,10 @@ extension Journal {
     (carry.stage, carry.position) = (.writing, 0)
   }
 
-  /// What was read has come; nil: it is not there any more. A fault ends all carrying, and the segment stays.
-  func takeCarried(_ answer: JournalEffect?, into effects: inout JournalEffects) {
+  /// Handles a completed load; nil means that the entries are gone. A fault disables carrying, and the segment stays.
+  func takeCarried(_ result: JournalEffect?, into effects: inout JournalEffects) {
     guard carry.stage == .reading else { return }
-    switch answer {
+    switch result {
     case .loaded(_, let entries): carry.runs[carry.position].entries += entries
     case .some(let fault):
       carry = Carry(stage: .failed)
@@ -133,13 +140,13 @@ extension Journal {
 
   // MARK: Writing
 
-  /// Writes as much of the runs as the block has for them.
+  /// Writes as much of the runs as fits in the block's share for carried entries.
   @inline(never) func writeCarried(in block: inout FormingBlock) {
-    let others = max(0, block.writer.room - settings.carriedBlockBytesMax)
+    let others = max(0, block.writer.remainingBytes - settings.carriedBlockBytesMax)
     while carry.position < carry.runs.count {
       if !isAsRead(carry.runs[carry.position]) { carry.runs[carry.position].isVoid = true }
       if let entry = carry.runs[carry.position].next {
-        guard writeCarried(entry, room: block.writer.room - others, in: &block) else { return }
+        guard writeCarried(entry, space: block.writer.remainingBytes - others, in: &block) else { return }
       } else {
         carry.position += 1
         carry.byte = 0
@@ -148,21 +155,21 @@ extension Journal {
     (carry.stage, carry.lastBlock) = (.written, block.sequence)
   }
 
-  /// The group wrote nothing since, and has not begun to.
+  /// Returns whether the group has neither written nor started to write an entry since the run was read.
   private func isAsRead(_ run: CarriedRun) -> Bool {
     let log = shards.logs[run.slot]
     let isInsideEntry = cursor.isInsideEntry && waiting.first?.slot == run.slot
     return log.last == run.last && log.place(run.last) == run.lastPlace && !isInsideEntry
   }
 
-  /// Writes what fits of the run's next entry. False when the block's share is used.
-  private func writeCarried(_ entry: Entry, room: Int, in block: inout FormingBlock) -> Bool {
+  /// Writes as much of the run's next entry as fits. Returns false if the block's share is used up.
+  private func writeCarried(_ entry: Entry, space: Int, in block: inout FormingBlock) -> Bool {
     let rest = entry.payload.count - carry.byte
-    let room = room - JournalFormat.recordHeaderBytes
-    guard room >= rest || room >= (block.writer.isEmpty ? 1 : FormingBlock.fragmentBytesMin),
+    let space = space - JournalFormat.recordHeaderBytes
+    guard space >= rest || space >= (block.writer.isEmpty ? 1 : FormingBlock.fragmentBytesMin),
       let position = noteGroup(carry.runs[carry.position].slot, in: &block)
     else { return false }
-    let count = min(rest, room)
+    let count = min(rest, space)
     if carry.byte == 0 { beginCarried(entry, in: block) }
     block.writer.append(
       carriedHeader(entry, count: count, isLast: count == rest), payload: entry.payload, from: carry.byte)
@@ -174,12 +181,12 @@ extension Journal {
     carry.start.endFile = block.file
     carry.runs[carry.position].places.append(carry.start, use: carry.startUse)
     carry.byte = 0
-    // What is known to be committed is said again, too: it may stand in the segment that goes.
+    // Rewrite the commit record too, because it may be in the segment that will be freed.
     let slot = carry.runs[carry.position].slot
     shards.logs[slot].committedWritten = .zero
-    if !shards.logs[slot].isCommitUntold, shards.logs[slot].committed.index > .zero {
-      shards.logs[slot].isCommitUntold = true
-      untold.append(slot)
+    if !shards.logs[slot].isCommitPending, shards.logs[slot].committed.index > .zero {
+      shards.logs[slot].isCommitPending = true
+      pendingCommits.append(slot)
     }
     return true
   }
@@ -203,10 +210,10 @@ extension Journal {
 
   // MARK: Written
 
-  /// Gives the entries their new places once these are durable. Not while somebody reads at the old ones.
+  /// Points the index at the copies once they are durable and no load is reading the originals.
   @inline(never) func maybeFinishCarry() {
     guard watermark >= carry.lastBlock,
-      !loads.contains(where: { load in carry.runs.contains { shards.logs[$0.slot].shard == load.order.shard } })
+      !loads.contains(where: { load in carry.runs.contains { shards.logs[$0.slot].shard == load.request.shard } })
     else { return }
     for run in carry.runs where !run.isVoid && shards.logs[run.slot].place(run.last) == run.lastPlace {
       shards.logs[run.slot].move(to: run.places, segments: &segments)
@@ -218,7 +225,7 @@ extension Journal {
 }
 
 extension ShardLog {
-  /// Takes what these entries take in blocks from `rest`. False when it is more.
+  /// Subtracts the encoded size of these entries from `rest`. Returns false if they exceed it.
   fileprivate func takeCost(of live: Range<UInt64>, from rest: inout Int) -> Bool {
     guard live.count <= rest / JournalFormat.recordHeaderBytes else { return false }
     for index in live {

@@ -2,10 +2,10 @@ import DequeModule
 import Primitives
 import Raft
 
-// What happens when the driver or a group reports a fact.
+// Handling of events from the driver and the groups.
 
 extension Journal {
-  /// Takes in a fact. Orders for writes come from the `flush` that ends the turn.
+  /// Processes one event. Writes are issued only by the `flush` at the end of the turn.
   package func step(_ event: JournalEvent, at now: Instant, into effects: inout JournalEffects) {
     switch event {
     case .written(let id): handleWritten(id, at: now, into: &effects)
@@ -24,12 +24,12 @@ extension Journal {
 
   private func handleWritten(_ id: WriteID, at now: Instant, into effects: inout JournalEffects) {
     guard let first = inFlight.first, id >= first.sequence, id - first.sequence < UInt64(inFlight.count) else {
-      preconditionFailure("a write in flight was reported")
+      preconditionFailure("a reported write must be in flight")
     }
     let position = Int(id - first.sequence)
     precondition(inFlight[position].outcome == .open, "a write is reported once")
     inFlight[position].outcome = .written
-    buffers.giveBack(inFlight[position].write.buffer)
+    buffers.release(inFlight[position].write.buffer)
     lastActivity = now
     while let block = inFlight.first, block.outcome == .written {
       inFlight.removeFirst()
@@ -39,7 +39,7 @@ extension Journal {
     maybeFreeOldest()
   }
 
-  /// The block and all before it are durable.
+  /// Retires a block once it and all earlier blocks are durable.
   private func retire(_ block: BlockInFlight, into effects: inout JournalEffects) {
     watermark = block.sequence
     segments.setDurableEnd(use: block.use, block.write.offset + UInt64(block.write.count))
@@ -56,7 +56,7 @@ extension Journal {
 
   private func handleWriteFailed(_ id: WriteID, errno: Int32, into effects: inout JournalEffects) {
     guard let position = inFlight.firstIndex(where: { $0.sequence == id }) else {
-      preconditionFailure("a write in flight was reported")
+      preconditionFailure("a reported write must be in flight")
     }
     precondition(inFlight[position].outcome == .open, "a write is reported once")
     inFlight[position].outcome = .failed
@@ -64,16 +64,17 @@ extension Journal {
     fail(JournalFault(kind: .write, file: write.file, offset: write.offset, errno: errno), into: &effects)
   }
 
-  /// The first fault counts. Blocks before a bad one may still become durable and be reported; nothing new is formed.
+  /// Fails the journal; only the first fault is recorded. Blocks before the failed one may still become durable and be
+  /// reported, but no new block is built.
   func fail(_ fault: JournalFault, into effects: inout JournalEffects) {
     if case .failed = phase { return }
     phase = .failed(fault)
     waiting.removeAll()
     heads.removeAll()
-    restated.removeAll()
+    hardStatesToRewrite.removeAll()
     carry = Carry()
     waitingBytes = 0
-    prepareAgainAt = nil
+    prepareRetryAt = nil
     effects.add(.failed(fault))
   }
 
@@ -83,7 +84,7 @@ extension Journal {
     hasCheckpointed = true
     let slot = shards.obtain(shard)
     shards.logs[slot].noteCheckpoint(index, segments: &segments)
-    // Even where no segment is free by this: less of the oldest one may be needed now.
+    // Even if this frees no segment, less of the oldest one may be live now.
     segments.hasChanged = true
     if let hardState, shards.logs[slot].hardState.map({ hardState.covers($0) }) ?? true {
       shards.logs[slot].hardStateUse = 0

@@ -2,10 +2,10 @@ import DequeModule
 import Primitives
 import Raft
 
-// Forming blocks: the start block, blocks of records, seals.
+// Building start blocks, record blocks and seals.
 
 extension Journal {
-  /// Ends a turn: forms blocks of all that waits, as many as may be in flight.
+  /// Ends a turn by packing all pending requests into blocks, up to the limit on writes in flight.
   package func flush(at now: Instant, into effects: inout JournalEffects) {
     if fault != nil || phase == .closed { return }
     prepareAhead(at: now, into: &effects)
@@ -13,9 +13,9 @@ extension Journal {
       formStart(into: &effects)
       return
     }
-    skipEmptyOrders(into: &effects)
-    while hasRecordsWaiting, inFlight.count < settings.writesInFlightMax, let room = plannedRoom() {
-      formRecords(in: room, into: &effects)
+    skipEmptyRequests(into: &effects)
+    while hasRecordsWaiting, inFlight.count < settings.writesInFlightMax, let space = plannedSpace() {
+      formRecords(in: space, into: &effects)
       lastActivity = now
       prepareAhead(at: now, into: &effects)
     }
@@ -23,13 +23,14 @@ extension Journal {
     maybeSeal(at: now, into: &effects)
   }
 
-  /// What is carried alone takes one write at a time: whatever comes meanwhile finds the others free.
+  /// Whether there are records to write. A carry alone uses one write at a time, which leaves the others free for new
+  /// requests.
   var hasRecordsWaiting: Bool {
-    !waiting.isEmpty || !restated.isEmpty || (carry.stage == .writing && inFlight.isEmpty)
+    !waiting.isEmpty || !hardStatesToRewrite.isEmpty || (carry.stage == .writing && inFlight.isEmpty)
   }
 
-  /// An order without content is as durable as the order before it.
-  private func skipEmptyOrders(into effects: inout JournalEffects) {
+  /// Completes empty requests, which are durable as soon as the preceding request is.
+  private func skipEmptyRequests(into effects: inout JournalEffects) {
     guard inFlight.isEmpty else { return }
     while let first = waiting.first, !first.hasHead, first.entries.isEmpty {
       waiting.removeFirst()
@@ -37,64 +38,67 @@ extension Journal {
     }
   }
 
-  // MARK: Kinds of blocks
+  // MARK: Block kinds
 
   private func formStart(into effects: inout JournalEffects) {
     guard inFlight.isEmpty, case .ready = files.spare else { return }
     moveToSpare()
     startFile = segments.current?.file ?? 0
     if namedOldest == 0 { namedOldest = segments.oldest?.use ?? 0 }
-    var block = beginBlock(room: JournalFormat.blockBytesMax)
+    var block = beginBlock(space: JournalFormat.blockBytesMax)
     block.writer.appendRaw(accepted.encoded)
     finish(block, kind: .start, into: &effects)
   }
 
-  private func formRecords(in room: BlockRoom, into effects: inout JournalEffects) {
-    if room.needsNextSegment {
+  private func formRecords(in space: BlockSpace, into effects: inout JournalEffects) {
+    if space.needsNextSegment {
       moveToSpare()
       segments.hasChanged = true
     }
-    var block = beginBlock(room: room.bytes)
-    block.reserve(groups: min(waiting.count + untold.count, FormingBlock.groupsMax))
-    while let slot = restated.first, restate(slot, in: &block) { restated.removeFirst() }
-    if restated.isEmpty {
+    var block = beginBlock(space: space.bytes)
+    block.reserve(groups: min(waiting.count + pendingCommits.count, FormingBlock.groupsMax))
+    while let slot = hardStatesToRewrite.first, rewriteHardState(slot, in: &block) { hardStatesToRewrite.removeFirst() }
+    if hardStatesToRewrite.isEmpty {
       advanceNamedOldest()
-      if !room.isForFreeingOnly {
+      if !space.isForFreeingOnly {
         if carry.stage == .writing { writeCarried(in: &block) }
-        while !waiting.isEmpty, writeFirstOrder(in: &block) { endFirstOrder(in: &block) }
+        while !waiting.isEmpty, writeFirstRequest(in: &block) { endFirstRequest(in: &block) }
         writeCommitted(in: &block)
       }
     }
     finish(block, kind: block.writer.isEmpty ? .seal : .records, into: &effects)
   }
 
-  /// Seals after idleness, at shutdown, or when only a durable name of the oldest segment lets the log go on.
+  /// Writes a seal when the journal is idle or shutting down, or when it can continue only after a new oldest segment
+  /// is durably recorded.
   private func maybeSeal(at now: Instant, into effects: inout JournalEffects) {
     if phase == .closing { return sealLast(into: &effects) }
     guard isIdle || (inFlight.isEmpty && mustNameOldest) else { return }
-    if isUnsealed, hasRoomForSeal || mustNameOldest, now >= lastActivity + settings.sealAfter || mustNameOldest {
+    if isUnsealed, hasSpaceForSeal || mustNameOldest, now >= lastActivity + settings.sealAfter || mustNameOldest {
       formSeal(into: &effects)
     }
   }
 
-  /// The next start takes another segment: the seal may have the last room of this one. Should it free a file for orders that
-  /// still wait, they are written, and there is another seal; those that find no room were never durable, and nobody was told so.
+  /// Writes the final seal, which may use the last space in this segment because the next startup takes a new one. If
+  /// the seal frees a file, pending requests are written and another seal follows. Requests that find no space are
+  /// dropped; they were never acknowledged.
   private func sealLast(into effects: inout JournalEffects) {
     guard inFlight.isEmpty else { return }
     if !waiting.isEmpty, case .preparing = files.spare { return }
-    if isUnsealed, plannedRoom(forFreeing: true) != nil { formSeal(into: &effects) } else { close(into: &effects) }
+    if isUnsealed, plannedSpace(forFreeing: true) != nil { formSeal(into: &effects) } else { close(into: &effects) }
   }
 
-  /// Every file that could be the next segment waits for a block that names a newer oldest one. The small one for a start is none.
+  /// Whether every candidate file for the next segment is waiting for a block that records a newer oldest segment. The
+  /// small startup file is not a candidate.
   private var mustNameOldest: Bool {
     files.spare == .none && !files.retiring.isEmpty && durableOldest < namedOldest
       && !files.free.contains { $0.bytes == settings.segmentBytes }
   }
 
   private func formSeal(into effects: inout JournalEffects) {
-    guard let room = plannedRoom(forFreeing: true) else { return }
-    if room.needsNextSegment { moveToSpare() }
-    finish(beginBlock(room: room.bytes), kind: .seal, into: &effects)
+    guard let space = plannedSpace(forFreeing: true) else { return }
+    if space.needsNextSegment { moveToSpare() }
+    finish(beginBlock(space: space.bytes), kind: .seal, into: &effects)
     isUnsealed = false
     statistics.seals += 1
   }
@@ -106,8 +110,8 @@ extension Journal {
 
   // MARK: Records
 
-  /// Writes what fits of the first waiting order. True when it is complete.
-  private func writeFirstOrder(in block: inout FormingBlock) -> Bool {
+  /// Writes as much of the first pending request as fits. Returns true if the request is complete.
+  private func writeFirstRequest(in block: inout FormingBlock) -> Bool {
     let first = waiting[0]
     if first.hasHead, !writeHead(slot: first.slot, in: &block) { return false }
     while cursor.entry < first.entries.count {
@@ -116,7 +120,8 @@ extension Journal {
     return true
   }
 
-  /// Of the first waiting order. Rare, and kept out of the way of entries.
+  /// Writes the hard state and the log restart of the first pending request. This is rare, so it is kept off the hot
+  /// path.
   @inline(never) private func writeHead(slot: Int, in block: inout FormingBlock) -> Bool {
     let head = heads[0]
     if !cursor.hardStateDone, let hardState = head.hardState {
@@ -130,16 +135,16 @@ extension Journal {
     return true
   }
 
-  private func endFirstOrder(in block: inout FormingBlock) {
+  private func endFirstRequest(in block: inout FormingBlock) {
     let done = waiting.removeFirst()
     if done.hasHead { heads.removeFirst() }
     waitingBytes -= done.entries.reduce(0) { $0 + $1.payload.count }
-    cursor = OrderCursor()
+    cursor = RequestCursor()
     block.noteEnd(shards.logs[done.slot].shard, done.id)
   }
 
-  /// Writes a hard state again whose only copy stands in the segment that is to be freed. False when the block is full.
-  private func restate(_ slot: Int, in block: inout FormingBlock) -> Bool {
+  /// Rewrites a hard state whose only copy is in the segment being freed. Returns false if the block is full.
+  private func rewriteHardState(_ slot: Int, in block: inout FormingBlock) -> Bool {
     guard let hardState = shards.logs[slot].hardState, let oldest = segments.oldest,
       shards.logs[slot].hardStateUse == oldest.use
     else { return true }
@@ -148,7 +153,7 @@ extension Journal {
 
   private func writeHardState(_ hardState: HardState, slot: Int, in block: inout FormingBlock) -> Bool {
     let payload = encodeHardState(hardState)
-    guard block.writer.room >= JournalFormat.recordHeaderBytes + payload.count,
+    guard block.writer.remainingBytes >= JournalFormat.recordHeaderBytes + payload.count,
       let position = noteGroup(slot, in: &block)
     else { return false }
     let header = RecordHeader(
@@ -163,7 +168,7 @@ extension Journal {
   }
 
   private func writeInstalled(_ position: LogPosition, slot: Int, in block: inout FormingBlock) -> Bool {
-    guard block.writer.room >= JournalFormat.recordHeaderBytes, let group = noteGroup(slot, in: &block) else {
+    guard block.writer.remainingBytes >= JournalFormat.recordHeaderBytes, let group = noteGroup(slot, in: &block) else {
       return false
     }
     block.groups[group].isInstalled = true
@@ -181,15 +186,15 @@ extension Journal {
     return true
   }
 
-  /// What is committed, as far as there is room, and no block has said it. Entries that are carried are said to be so again.
+  /// Writes as many pending commit records as fit, including those repeated for carried entries.
   private func writeCommitted(in block: inout FormingBlock) {
-    while let slot = untold.last, block.writer.room >= JournalFormat.recordHeaderBytes {
+    while let slot = pendingCommits.last, block.writer.remainingBytes >= JournalFormat.recordHeaderBytes {
       if !shards.logs[slot].isForgotten, shards.logs[slot].committed.index > shards.logs[slot].committedWritten {
         guard noteGroup(slot, in: &block) != nil else { return }
         writeCommitted(slot, in: &block)
       }
-      shards.logs[slot].isCommitUntold = false
-      untold.removeLast()
+      shards.logs[slot].isCommitPending = false
+      pendingCommits.removeLast()
     }
   }
 
@@ -203,15 +208,15 @@ extension Journal {
     statistics.recordsWritten += 1
   }
 
-  /// Writes as much of `entry` as fits. False when the block is full.
+  /// Writes as much of `entry` as fits. Returns false if the block is full.
   private func writeFragment(of entry: Entry, slot: Int, in block: inout FormingBlock) -> Bool {
-    precondition(entry.payload.count <= JournalFormat.entryBytesMax, "an entry of at most 1.2 MiB")
+    precondition(entry.payload.count <= JournalFormat.entryBytesMax, "an entry must be at most 1.2 MiB")
     let rest = entry.payload.count - cursor.byte
-    let room = block.writer.room - JournalFormat.recordHeaderBytes
-    guard room >= rest || room >= (block.writer.isEmpty ? 1 : FormingBlock.fragmentBytesMin),
+    let space = block.writer.remainingBytes - JournalFormat.recordHeaderBytes
+    guard space >= rest || space >= (block.writer.isEmpty ? 1 : FormingBlock.fragmentBytesMin),
       let position = noteGroup(slot, in: &block)
     else { return false }
-    let count = min(rest, room)
+    let count = min(rest, space)
     let isFirst = !cursor.isInsideEntry
     if isFirst { beginEntry(in: block) }
     block.writer.append(
@@ -252,7 +257,8 @@ extension Journal {
     cursor.isInsideEntry = false
   }
 
-  /// The position of the shard's summary in the block, made when new. Nil when the block has as many as it may.
+  /// Returns the position of the shard's summary in the block, adding one if necessary, or nil if the block has reached
+  /// its group limit.
   func noteGroup(_ slot: Int, in block: inout FormingBlock) -> Int? {
     if shards.logs[slot].summarySequence == block.sequence { return shards.logs[slot].summaryPosition }
     guard block.groups.count < FormingBlock.groupsMax else { return nil }
@@ -263,15 +269,15 @@ extension Journal {
     return block.groups.count - 1
   }
 
-  // MARK: A block's beginning and end
+  // MARK: Starting and finishing a block
 
-  private func beginBlock(room: Int) -> FormingBlock {
+  private func beginBlock(space: Int) -> FormingBlock {
     guard let buffer = buffers.take(), let segment = segments.current else {
-      preconditionFailure("a buffer for every write in flight, and a segment")
+      preconditionFailure("a new block needs a free buffer and a segment")
     }
     return FormingBlock(
       sequence: nextSequence, file: segment.file, use: segment.use, offset: segment.end, buffer: buffer,
-      writer: BlockWriter(buffers[buffer], capacity: min(room, Int(segment.room)), summaries: encodedSummaries()))
+      writer: BlockWriter(buffers[buffer], capacity: min(space, Int(segment.space)), summaries: encodedSummaries()))
   }
 
   private func finish(_ formed: FormingBlock, kind: BlockKind, into effects: inout JournalEffects) {
@@ -313,7 +319,8 @@ extension Journal {
 
   // MARK: Summaries
 
-  /// The blocks that the next block repeats: those not durable yet and at least the two before it.
+  /// The summaries that the next block repeats: those of all blocks in flight, and of at least the two preceding
+  /// blocks.
   var summariesToRepeat: Deque<EncodedSummary>.SubSequence {
     let from = min(watermark + 1, nextSequence > 2 ? nextSequence - 2 : 1)
     let start = recent.firstIndex { $0.sequence >= from } ?? recent.endIndex
@@ -334,11 +341,11 @@ extension Journal {
   }
 }
 
-/// A block while it is filled.
+/// A block under construction.
 struct FormingBlock {
-  /// Fewer bytes than this of a larger entry are not put at a block's end.
+  /// The minimum size of a fragment placed at the end of a block.
   static let fragmentBytesMin = 1024
-  /// With six blocks repeated, summaries stay below 200 KiB of a block whatever the numbers are.
+  /// The maximum number of groups per block. It keeps six repeated summaries below 200 KiB in the worst case.
   static let groupsMax = 400
 
   let sequence: UInt64
@@ -349,7 +356,7 @@ struct FormingBlock {
   var writer: BlockWriter
   var groups: [GroupSummary] = []
   var slots: [Int] = []
-  var ends: [OrderEnd] = []
+  var ends: [RequestEnd] = []
 
   var page: UInt32 { UInt32(offset / UInt64(JournalFormat.pageBytes)) }
 
@@ -363,7 +370,7 @@ struct FormingBlock {
     if let last = ends.last, last.shard == shard {
       ends[ends.count - 1].id = id
     } else {
-      ends.append(OrderEnd(shard: shard, id: id))
+      ends.append(RequestEnd(shard: shard, id: id))
     }
   }
 

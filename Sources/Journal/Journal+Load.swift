@@ -1,10 +1,10 @@
 import Primitives
 import Raft
 
-// Entries that Raft no longer holds in memory, read back for a follower that lags.
+// Loading entries that Raft no longer has in memory, for a lagging follower.
 //
-// A load reads the blocks that its entries need, run by run, one read at a time (an entry may go on in the next run).
-// Records are taken as recovery takes them: the last one of an index counts.
+// A load reads the blocks of its entries in contiguous runs, one read at a time; an entry may continue in the next run.
+// As in recovery, the last record for an index wins.
 
 struct LoadInProgress {
   /// Consecutive blocks of one file.
@@ -15,8 +15,8 @@ struct LoadInProgress {
     var count: Int
   }
 
-  let order: LoadOrder
-  /// The journal itself asked, for entries that it carries.
+  let request: LoadRequest
+  /// Whether the journal itself started the load, to carry the entries.
   let isForCarry: Bool
   let places: [EntryPlace]
   let runs: [Run]
@@ -26,46 +26,47 @@ struct LoadInProgress {
 }
 
 extension Journal {
-  /// At most so much is read for one load, so that small entries in many large blocks do not read the whole log.
+  /// The maximum bytes read per load, so that small entries spread over many large blocks do not cause the whole log to
+  /// be read.
   private static let readBytesMax = 4 << 20
 
-  /// Of those that were ordered and have not ended.
+  /// The oldest read in progress.
   package var oldestRead: ReadID? { loads.isEmpty ? nil : loads[0].read }
-  /// Whose entries they are to bring.
-  package var shardsBeingRead: [ShardID] { loads.map(\.order.shard) }
+  /// The shards that have a load in progress.
+  package var shardsBeingRead: [ShardID] { loads.map(\.request.shard) }
 
-  /// Orders the reads for entries of the log on disk. Answered by `.loaded` or `.loadFailed`. Returns through where the answer
-  /// will reach if it is the former.
+  /// Starts reading entries from disk; the result is `.loaded` or `.loadFailed`. Returns the last index that `.loaded`
+  /// will contain.
   @discardableResult
-  package func load(_ order: LoadOrder, into effects: inout JournalEffects) -> LogIndex? {
-    let last = beginLoad(order, isForCarry: false, into: &effects)
-    if last == nil { effects.add(.loadFailed(order, .notHere)) }
+  package func load(_ request: LoadRequest, into effects: inout JournalEffects) -> LogIndex? {
+    let last = beginLoad(request, isForCarry: false, into: &effects)
+    if last == nil { effects.add(.loadFailed(request, .notHere)) }
     return last
   }
 
-  /// Nil when the first entry is not here.
-  func beginLoad(_ order: LoadOrder, isForCarry: Bool, into effects: inout JournalEffects) -> LogIndex? {
-    guard let slot = shards.slot(of: order.shard), case let places = loadable(order, slot: slot), !places.isEmpty
+  /// Starts a load and returns its last index, or nil if the first entry is not available.
+  func beginLoad(_ request: LoadRequest, isForCarry: Bool, into effects: inout JournalEffects) -> LogIndex? {
+    guard let slot = shards.slot(of: request.shard), case let places = loadable(request, slot: slot), !places.isEmpty
     else { return nil }
     let runs = runs(of: places)
     var load = LoadInProgress(
-      order: order, isForCarry: isForCarry, places: places, runs: runs,
-      collector: EntryCollector(shard: order.shard, from: order.from, count: places.count))
-    orderRead(&load, into: &effects)
+      request: request, isForCarry: isForCarry, places: places, runs: runs,
+      collector: EntryCollector(shard: request.shard, from: request.from, count: places.count))
+    requestRead(&load, into: &effects)
     loads.append(load)
-    return order.from + UInt64(places.count - 1)
+    return request.from + UInt64(places.count - 1)
   }
 
-  /// The places of as many entries as are durable, wanted and within the limits, from the first wanted one on.
-  private func loadable(_ order: LoadOrder, slot: Int) -> [EntryPlace] {
+  /// Returns the locations of the longest prefix of the requested entries that is durable and within the limits.
+  private func loadable(_ request: LoadRequest, slot: Int) -> [EntryPlace] {
     var places: [EntryPlace] = []
     var payload = 0
     var blocks = 0
-    var index = order.from
-    while index <= order.through, let place = shards.logs[slot].place(index.rawValue), isDurable(place) {
+    var index = request.from
+    while index <= request.through, let place = shards.logs[slot].place(index.rawValue), isDurable(place) {
       payload += Int(place.size)
       if place.page != places.last?.page || place.file != places.last?.file { blocks += blockBytes(of: place) }
-      if !places.isEmpty, payload > order.bytesMax || blocks > Self.readBytesMax { break }
+      if !places.isEmpty, payload > request.bytesMax || blocks > Self.readBytesMax { break }
       places.append(place)
       index = index.next
     }
@@ -110,36 +111,36 @@ extension Journal {
     return runs
   }
 
-  private func orderRead(_ load: inout LoadInProgress, into effects: inout JournalEffects) {
+  private func requestRead(_ load: inout LoadInProgress, into effects: inout JournalEffects) {
     let run = load.runs[load.nextRun]
     load.read = nextRead
     nextRead += 1
     effects.add(.read(JournalRead(id: load.read, file: run.file, offset: run.offset, count: run.count)))
   }
 
-  /// The bytes of a read have come; they are used before this returns.
+  /// Completes a read. `bytes` is not used after this call returns.
   package func completeRead(_ id: ReadID, bytes: UnsafeRawBufferPointer, into effects: inout JournalEffects) {
     guard let position = loads.firstIndex(where: { $0.read == id }) else {
-      preconditionFailure("a read in progress was reported")
+      preconditionFailure("a reported read must be in progress")
     }
     var load = loads.remove(at: position)
     let run = load.runs[load.nextRun]
-    precondition(bytes.count == run.count, "all bytes of the read")
+    precondition(bytes.count == run.count, "a read must return all requested bytes")
     if let offset = collect(run, bytes, into: &load.collector) {
       let fault = JournalFault(kind: .damage, file: run.file, offset: offset, errno: 0)
-      answer(load, isUnchanged(load) ? .loadFailed(load.order, .fault(fault)) : nil, into: &effects)
+      answer(load, isUnchanged(load) ? .loadFailed(load.request, .fault(fault)) : nil, into: &effects)
       return
     }
     load.nextRun += 1
     if load.nextRun < load.runs.count {
-      orderRead(&load, into: &effects)
+      requestRead(&load, into: &effects)
       loads.append(load)
     } else {
       finish(load, into: &effects)
     }
   }
 
-  /// Takes the wanted records of a run's blocks. Returns the offset of a block that is not what was written there.
+  /// Collects the requested records from a run's blocks. Returns the offset of the first corrupt block, if any.
   private func collect(
     _ run: LoadInProgress.Run, _ bytes: UnsafeRawBufferPointer, into collector: inout EntryCollector
   ) -> UInt64? {
@@ -160,46 +161,48 @@ extension Journal {
     guard let entries = load.collector.complete else {
       let run = load.runs[0]
       let fault = JournalFault(kind: .damage, file: run.file, offset: run.offset, errno: 0)
-      return answer(load, .loadFailed(load.order, .fault(fault)), into: &effects)
+      return answer(load, .loadFailed(load.request, .fault(fault)), into: &effects)
     }
-    answer(load, .loaded(load.order, entries), into: &effects)
+    answer(load, .loaded(load.request, entries), into: &effects)
   }
 
-  /// Tells who asked; nil: the entries are not here any more. A fault is for the group to know, whoever asked.
+  /// Delivers the result of a load; nil means that the entries are gone. A fault is reported to the group even if the
+  /// load was for a carry.
   private func answer(_ load: LoadInProgress, _ answer: JournalEffect?, into effects: inout JournalEffects) {
     if load.isForCarry {
       takeCarried(answer, into: &effects)
     } else {
-      effects.add(answer ?? .loadFailed(load.order, .notHere))
+      effects.add(answer ?? .loadFailed(load.request, .notHere))
     }
     if carry.stage == .written { maybeFinishCarry() }
   }
 
-  /// False when the entries were replaced or their segments freed while they were read.
+  /// Returns false if the entries were replaced or their segments freed during the read.
   private func isUnchanged(_ load: LoadInProgress) -> Bool {
-    guard let slot = shards.slot(of: load.order.shard) else { return false }
+    guard let slot = shards.slot(of: load.request.shard) else { return false }
     return load.places.enumerated().allSatisfy { offset, place in
-      shards.logs[slot].place(load.order.from.rawValue + UInt64(offset)) == place
+      shards.logs[slot].place(load.request.from.rawValue + UInt64(offset)) == place
     }
   }
 
   func handleReadFailed(_ id: ReadID, errno: Int32, into effects: inout JournalEffects) {
     guard let position = loads.firstIndex(where: { $0.read == id }) else {
-      preconditionFailure("a read in progress was reported")
+      preconditionFailure("a reported read must be in progress")
     }
     let load = loads.remove(at: position)
     let run = load.runs[load.nextRun]
     let fault = JournalFault(kind: .read, file: run.file, offset: run.offset, errno: errno)
-    answer(load, isUnchanged(load) ? .loadFailed(load.order, .fault(fault)) : nil, into: &effects)
+    answer(load, isUnchanged(load) ? .loadFailed(load.request, .fault(fault)) : nil, into: &effects)
   }
 }
 
-/// Puts a range of one shard's entries together from blocks in log order.
+/// Reassembles a range of one shard's entries from blocks in log order.
 struct EntryCollector {
   let shard: ShardID
   let from: LogIndex
   private var entries: [Entry?]
-  /// Of which fragments are to come. Those of an appended and of a carried entry may take turns.
+  /// The entries whose remaining fragments are expected. Fragments of an appended and a carried entry may be
+  /// interleaved.
   private var appended: Entry?
   private var carried: Entry?
 
@@ -209,13 +212,13 @@ struct EntryCollector {
     entries = Array(repeating: nil, count: count)
   }
 
-  /// All entries, or nil when one is missing.
+  /// All entries, or nil if one is missing.
   var complete: [Entry]? {
     let found = entries.compactMap { $0 }
     return found.count == entries.count ? found : nil
   }
 
-  /// False when the block holds a record that no writer writes.
+  /// Collects the block's records. Returns false if a record is invalid.
   mutating func collect(_ block: BlockView) -> Bool {
     var cursor = RecordCursor(block.payload)
     while let (header, payload) = cursor.next() {

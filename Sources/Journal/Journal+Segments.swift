@@ -2,55 +2,55 @@ import DequeModule
 import Primitives
 import Raft
 
-// Room for the next block, the spare segment, and freeing of old ones.
+// Space for the next block, preparation of the spare segment, and freeing of old segments.
 
-/// Where the next block goes and how large it may be.
-struct BlockRoom: Equatable {
+/// The segment and maximum size of the next block.
+struct BlockSpace: Equatable {
   let bytes: Int
   var needsNextSegment = false
-  /// Only the tail reserve is left: the block may hold nothing but what frees a segment.
+  /// Whether only the tail reserve is left, so that the block may hold only records that free a segment.
   var isForFreeingOnly = false
 }
 
 extension Journal {
-  /// What a block needs at least: its header, its summaries, some content, its tail.
+  /// The minimum size of a block: header, summaries, some content and tail.
   private var blockBytesMin: UInt64 {
     let summaries = summariesToRepeat.reduce(10) { $0 + $1.bytesMax }
     return UInt64(JournalFormat.roundUp(JournalFormat.headerBytes + summaries + 512 + JournalFormat.tailBytes))
   }
 
-  /// Room for the next block, or nil when it has to wait for a segment.
-  func plannedRoom(forFreeing: Bool = false) -> BlockRoom? {
+  /// Returns the space for the next block, or nil if the block must wait for a segment.
+  func plannedSpace(forFreeing: Bool = false) -> BlockSpace? {
     guard let current = segments.current else { return nil }
     let needed = blockBytesMin
     let isSpareReady = readySpare != nil
     let reserve = isSpareReady ? 0 : settings.tailReserve
-    if current.room >= needed + reserve {
-      return BlockRoom(bytes: blockBytes(in: current.room - reserve))
+    if current.space >= needed + reserve {
+      return BlockSpace(bytes: blockBytes(in: current.space - reserve))
     }
     if case .ready(let spare) = files.spare {
-      // Behind it no other one is ready.
-      return BlockRoom(bytes: blockBytes(in: spare.bytes - settings.tailReserve), needsNextSegment: true)
+      // No further segment is ready after the spare, so keep its tail reserve.
+      return BlockSpace(bytes: blockBytes(in: spare.bytes - settings.tailReserve), needsNextSegment: true)
     }
-    guard forFreeing || !restated.isEmpty, current.room >= needed else { return nil }
-    // What is left is for a block that names the next segment before the first block stands in it.
-    let room = current.room >= 2 * needed ? current.room - needed : current.room
-    return BlockRoom(bytes: blockBytes(in: room), isForFreeingOnly: true)
+    guard forFreeing || !hardStatesToRewrite.isEmpty, current.space >= needed else { return nil }
+    // Leave space for a block that records the next segment's file before anything is written to that file.
+    let space = current.space >= 2 * needed ? current.space - needed : current.space
+    return BlockSpace(bytes: blockBytes(in: space), isForFreeingOnly: true)
   }
 
-  /// The file of the next segment, when it has its size.
+  /// The file of the next segment, once it has its full size.
   var readySpare: UInt32? {
     if case .ready(let file) = files.spare { file.file } else { nil }
   }
 
-  private func blockBytes(in room: UInt64) -> Int {
-    Int(min(UInt64(JournalFormat.blockBytesMax), room / 4096 * 4096))
+  private func blockBytes(in space: UInt64) -> Int {
+    Int(min(UInt64(JournalFormat.blockBytesMax), space / 4096 * 4096))
   }
 
-  /// Seals do not use the tail reserve.
-  var hasRoomForSeal: Bool { plannedRoom() != nil }
+  /// Whether a seal fits without using the tail reserve.
+  var hasSpaceForSeal: Bool { plannedSpace() != nil }
 
-  /// The spare becomes the current segment under a new use number.
+  /// Makes the spare the current segment, with a new use number.
   func moveToSpare() {
     guard case .ready(let file) = files.spare else { preconditionFailure("the next segment is ready") }
     files.spare = .none
@@ -58,7 +58,7 @@ extension Journal {
     nextUse += 1
   }
 
-  /// Orders the preparation of the next segment unless there is one, none is allowed, or the disk was full just now.
+  /// Requests preparation of the next segment, unless one exists, the cap is reached, or the disk was recently full.
   func prepareAhead(at now: Instant, into effects: inout JournalEffects) {
     removeSurplus(into: &effects)
     if files.spare == .none, let extra = files.extra {
@@ -72,16 +72,16 @@ extension Journal {
     effects.add(.prepare(SegmentPreparation(file: file.file, bytes: file.bytes, isFresh: isFresh)))
   }
 
-  /// One file at a time, while nothing more urgent is being made.
+  /// Creates reserve files one at a time, while no more urgent file is being prepared.
   private func makeReserve(at now: Instant, into effects: inout JournalEffects) {
-    guard phase == .open, let bytes = reserveWanted, now >= reserveAgainAt else { return }
+    guard phase == .open, let bytes = reserveWanted, now >= reserveRetryAt else { return }
     let file = JournalFile(file: files.takeNumber(), bytes: bytes)
     files.extra = file
     effects.add(.prepare(SegmentPreparation(file: file.file, bytes: bytes, isFresh: true)))
   }
 
-  /// The size of the next file that is made though nothing needs it yet: the one that the next start begins with, then those that a
-  /// disk which fills leaves to the log.
+  /// The size of the next file to preallocate: first the file for the next startup, then the segments reserved in case
+  /// the disk fills up.
   var reserveWanted: UInt64? {
     guard case .ready = files.spare, files.extra == nil, settings.segmentsReserved > 0 else { return nil }
     if settings.hasStartFiles, files.count(of: settings.startBytes) == 0 { return settings.startBytes }
@@ -89,17 +89,18 @@ extension Journal {
     return isShort && fileCountInCap < settings.segmentsMax ? settings.segmentBytes : nil
   }
 
-  /// The one that lies ready for the next start comes on top of the cap: a log at its cap would make and remove it for ever.
+  /// The number of files that count toward the cap. The startup file is excluded, or a log at its cap would create and
+  /// remove it forever.
   private var fileCountInCap: Int {
-    let isKept = settings.hasStartFiles && files.free.contains { $0.bytes == settings.startBytes }
-    return fileCount - (isKept ? 1 : 0)
+    let hasStartFile = settings.hasStartFiles && files.free.contains { $0.bytes == settings.startBytes }
+    return fileCount - (hasStartFile ? 1 : 0)
   }
 
-  /// A file that is made already needs no room on the disk, so it comes before any that has to be made.
+  /// Returns a file for the next segment. An existing file is preferred because it needs no more disk space.
   private func takeFile(at now: Instant) -> (file: JournalFile, isFresh: Bool)? {
     let bytes = isStarting ? settings.startBytes : settings.segmentBytes
     if let made = files.takeFree(of: bytes) ?? files.takeFree(of: settings.segmentBytes) { return (made, false) }
-    if let again = prepareAgainAt, now < again { return nil }
+    if let again = prepareRetryAt, now < again { return nil }
     if let other = files.takeOdd(besides: bytes, forStart: settings.startBytes) {
       return (JournalFile(file: other, bytes: bytes), true)
     }
@@ -107,11 +108,12 @@ extension Journal {
     return (JournalFile(file: files.takeNumber(), bytes: bytes), true)
   }
 
-  /// The start block needs a fresh segment, even when log and disk are full: so it is a small one, and is there ahead.
+  /// Whether the segment for the start block is needed. It must be available even if the log and the disk are full, so
+  /// it is small and preallocated.
   private var isStarting: Bool { phase == .opening && inFlight.isEmpty && files.spare == .none }
 
-  /// Files beyond the cap, which only restarts of a full log make, go when they are free. Not before the start block is
-  /// durable: the last block before it may name one of them.
+  /// Removes free files beyond the cap, which only restarts of a full log create. This waits until the start block is
+  /// durable, because the preceding block may refer to one of them.
   private func removeSurplus(into effects: inout JournalEffects) {
     guard phase != .opening else { return }
     let startBytes = settings.hasStartFiles ? settings.startBytes : nil
@@ -139,25 +141,25 @@ extension Journal {
       return files.free.append(extra)
     }
     guard case .preparing(let made, _) = files.spare, made.file == file else {
-      preconditionFailure("the segment being prepared")
+      preconditionFailure("the reported file must be the segment being prepared")
     }
     files.spare = .ready(made)
-    prepareAgainAt = nil
+    prepareRetryAt = nil
   }
 
   func handleSegmentFailed(_ file: UInt32, errno: Int32, at now: Instant, into effects: inout JournalEffects) {
-    guard meansNoRoom(errno) else {
+    guard isOutOfSpace(errno) else {
       fail(JournalFault(kind: .prepare, file: file, offset: 0, errno: errno), into: &effects)
       return
     }
     if files.extra?.file == file {
       files.extra = nil
       files.unmade.append(file)
-      reserveAgainAt = now + settings.prepareAgainAfter
+      reserveRetryAt = now + settings.prepareRetryDelay
       return
     }
     guard case .preparing(let unmade, let isFresh) = files.spare, unmade.file == file else {
-      preconditionFailure("the segment being prepared")
+      preconditionFailure("the reported file must be the segment being prepared")
     }
     segments.hasChanged = true
     files.spare = .none
@@ -166,17 +168,20 @@ extension Journal {
     } else {
       files.free.append(unmade)
     }
-    prepareAgainAt = now + settings.prepareAgainAfter
+    prepareRetryAt = now + settings.prepareRetryDelay
   }
 
   // MARK: Freeing
 
-  /// Begins to free the oldest segment when nothing needs it: first its only copies of hard states are queued again.
+  /// Starts freeing the oldest segment if nothing pins it. Hard states whose only copy is there are queued for
+  /// rewriting first.
   func maybeFreeOldest() {
-    guard phase == .open, restated.isEmpty else { return }
+    guard phase == .open, hardStatesToRewrite.isEmpty else { return }
     while canFreeOldest, let oldest = segments.oldest {
-      for slot in shards.logs.indices where shards.logs[slot].hardStateUse == oldest.use { restated.append(slot) }
-      guard restated.isEmpty else { return }
+      for slot in shards.logs.indices where shards.logs[slot].hardStateUse == oldest.use {
+        hardStatesToRewrite.append(slot)
+      }
+      guard hardStatesToRewrite.isEmpty else { return }
       advanceNamedOldest()
     }
   }
@@ -195,10 +200,11 @@ extension Journal {
     guard segments.count > 1, let oldest = segments.oldest else { return false }
     if isNeededByOlderCheckpoint { return false }
     let isInsideEntry = cursor.isInsideEntry && cursor.startUse == oldest.use
-    return oldest.blockers == 0 && oldest.durableEnd == oldest.end && !isInsideEntry
+    return oldest.pinCount == 0 && oldest.durableEnd == oldest.end && !isInsideEntry
   }
 
-  /// The hard states of the oldest segment stand in newer blocks (or in this one): from here on blocks name the next one.
+  /// Retires the oldest segment once its hard states are in newer blocks or the current one. Blocks then record the
+  /// next segment as the oldest.
   func advanceNamedOldest() {
     guard canFreeOldest, let oldest = segments.oldest,
       !shards.logs.contains(where: { $0.hardStateUse == oldest.use })

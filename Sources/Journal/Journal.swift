@@ -2,70 +2,82 @@ import DequeModule
 import Primitives
 import Raft
 
-/// # The journal: the Raft log of all groups of a lane, which is the write-ahead log
+/// # The journal: the write-ahead log that holds the Raft logs of all groups in a lane
 ///
-/// Entries, terms and votes of all groups of a lane go into one sequence of *blocks*: aligned, checksummed, each written by
-/// one durable write. Blocks fill *segments*, files of a fixed size that are prepared ahead and recycled. Nothing else
-/// makes a write durable, and nothing is written twice before it is acknowledged.
+/// The entries, terms and votes of all groups in a lane go into one sequence of *blocks*. Each block is aligned,
+/// checksummed and written with one durable write. Blocks fill *segments*, which are fixed-size files that are
+/// preallocated and recycled. No separate sync is needed, and no data is written twice before it is acknowledged.
 ///
-/// This is a plan, not a driver: it performs no I/O. In go `append`, `load`, `flush` and events (`.written`, …), out come
-/// orders (`.write`, `.prepare`, `.read`) and facts for the groups (`.persisted`, `.loaded`). The driver performs the
-/// orders in any order and with any overlap. Only `flush` forms blocks: call it once at the end of every turn in which
-/// something was appended or an event was stepped.
+/// The journal performs no I/O. Its inputs are `append`, `load`, `flush` and events (`.written`, …). Its outputs are
+/// I/O requests (`.write`, `.prepare`, `.read`) and notifications for the groups (`.persisted`, `.loaded`). The driver
+/// may perform the requests concurrently and in any order. Only `flush` builds blocks: call it once at the end of every
+/// turn that appended something or stepped an event.
 ///
-/// ## How a write goes
-/// `append` queues an order (entries by reference). `flush` packs all that waits into as few blocks as possible. While
-/// the limit of writes in flight is reached, orders wait, and the next flush after a completion packs them together: load
-/// makes blocks fuller, not queues longer. An entry larger than the room left is cut into fragments in consecutive blocks.
-/// `.persisted` is reported when every block up to the one with the order's end is durable, so always in block order.
+/// ## The write path
 ///
-/// ## What makes the log readable after any crash
-/// - A block names data directory, lane, boot, segment use, offset and sequence, and holds the checksum of the block
-///   before: a chain. A block of an older use, boot or directory, or one that was written to a wrong place, does not fit.
-/// - A block holds the *watermark*: the highest sequence that was contiguously durable when it was made. A bad block at or
-///   below a later watermark is damage; above every watermark it is a torn tail, of which nothing was acknowledged.
-/// - After 10 ms of idleness, and at shutdown, a *seal* block is written, which puts everything before it below a
-///   watermark. A sealed journal costs nothing while idle.
-/// - Recovery ends with a durable *start* block in a fresh segment. It names the last block accepted; what stands
-///   behind that one in older segments is dead for ever. That segment is a small one (1 MiB), of which one lies ready: a disk
-///   that is full does not keep a node from starting, and restarts do not fill it.
-/// - A block names the file of the next segment as soon as that is ready, and the size of its own: so a file that is missing
-///   or was cut short at the log's end is told from an end. Which file a start began in is remembered outside the log.
-/// - A block repeats what the blocks before it held (`BlockSummary`), so that a damaged block's contents have names.
+/// `append` queues a persist request, holding its entries by reference. `flush` packs all pending requests into as few
+/// blocks as possible. While the limit on writes in flight is reached, requests wait and are packed together after the
+/// next completion (group commit), so load makes blocks fuller instead of queues longer. An entry that does not fit is
+/// split into fragments in consecutive blocks. `.persisted` is reported once all blocks through the request's last one
+/// are durable, and therefore always in block order.
 ///
-/// ## How a segment is freed
-/// Oldest first, when every entry in it is covered by every checkpoint that a start may begin with, and held by every voter: a
-/// start frees none before the first one is reported. Terms and votes whose only copy it holds are first written again. Then blocks name the next segment as the oldest live one, and when such
-/// a block is durable the file may be used again. So replay starts at the highest name found, and whatever older files
-/// hold is of no account.
+/// ## Crash safety
 ///
-/// When the log is longer than it should be and little keeps its oldest segment, that little is *carried*: written again in new
-/// blocks. A group that is idle, or of which a voter lacks entries, does not keep the log of all others (Journal+Carry.swift).
+/// - A block records its data directory, lane, boot, segment use number, offset and sequence, and the checksum of the
+///   previous block, which forms a chain. A block from an older use, boot or directory, or a misdirected write, does
+///   not fit the chain.
+/// - A block records the *watermark*: the highest contiguously durable sequence when it was built. A bad block at or
+///   below a later watermark is damage. A bad block above every watermark is a torn tail, none of which was
+///   acknowledged.
+/// - After 10 ms of idleness, and at shutdown, the journal writes a *seal* block, whose watermark covers all earlier
+///   blocks. A sealed journal costs nothing while idle.
+/// - Recovery ends with a durable *start* block in a new segment. It identifies the last accepted block, and anything
+///   after that block in older segments is permanently dead. The start segment is small (1 MiB) and preallocated, so a
+///   full disk does not prevent startup and restarts do not fill the disk.
+/// - A block records the size of its own file and, once it is ready, the file of the next segment. A missing or
+///   truncated file can thus be distinguished from the end of the log. The file of the last start block is recorded
+///   outside the log.
+/// - A block repeats summaries of the preceding blocks (`BlockSummary`), which identify the contents of a damaged
+///   block.
 ///
-/// ## Full and failed
-/// The files never exceed the cap. `isFull` turns true while a reserve is left, so that client writes are refused before
-/// Raft's own records have no room; it also turns true when the disk has no room for the next segment. When even the
-/// reserve is used the journal stalls: what waits stays unacknowledged until a segment is freed or the disk has room. Some
-/// segments more than are needed are made as soon as the log is open (`segmentsReserved`), before the disk is full. A
-/// failed write, in contrast, is final: after `.failed` no order is acknowledged but those in blocks before the bad one.
+/// ## Freeing segments
+///
+/// Segments are freed oldest first, once all of their entries are held by every voter and covered by every recoverable
+/// checkpoint. After startup, nothing is freed until the first checkpoint is reported. Terms and votes whose only copy
+/// is in the segment are rewritten first. Blocks then record the next segment as the oldest live one, and the file can
+/// be reused once such a block is durable. Replay starts at the highest such segment and ignores older files.
+///
+/// If the log is too long and only a little live data pins its oldest segment, that data is *carried*: copied into new
+/// blocks. An idle group, or one with a lagging voter, therefore does not pin the shared log (Journal+Carry.swift).
+///
+/// ## Running out of space, and failures
+///
+/// The files never exceed the cap. `isFull` becomes true while a reserve remains, so that client writes are rejected
+/// before Raft's own records run out of space. It also becomes true when the disk has no space for the next segment. If
+/// the reserve is used up too, the journal stalls: pending requests stay unacknowledged until a segment is freed or
+/// disk space is available. Extra segments (`segmentsReserved`) are preallocated as soon as the log opens, before the
+/// disk can fill up. A failed write, in contrast, is fatal: after `.failed`, only requests in blocks before the failed
+/// one are acknowledged.
 ///
 /// ## Invariants (`checkInvariants`)
-/// 1. Blocks in flight have consecutive sequences; the first is `watermark + 1`, the last `nextSequence - 1`.
-/// 2. The oldest live segment's use is at least the named oldest, which is at least the durably named oldest.
-/// 3. A file is in one place: live, retiring, free or spare; retiring files are not written to.
-/// 4. Each shard's index is contiguous, its entries stand in the order of the log, carried or not, and every span blocks a live
+///
+/// 1. Blocks in flight have consecutive sequences from `watermark + 1` through `nextSequence - 1`.
+/// 2. The use number of the oldest live segment >= `namedOldest` >= `durableOldest`.
+/// 3. Each file is in exactly one state: live, retiring, free or spare. Retiring files are not written to.
+/// 4. Each shard's index is contiguous, its entries (carried or not) are stored in log order, and each span pins a live
 ///    segment at most once.
 ///
-/// ## What it does not do
-/// It does not repair damage (recovery reports it and changes nothing), does not share blocks fairly between groups (first come,
-/// first served), and gives files back to the system only beyond the cap.
-/// One owner, hence a class: copies would share the buffers, and a struct inside `Node` was copied at calls into this target.
+/// ## Non-goals
+///
+/// The journal does not repair damage; recovery reports it and changes nothing. It does not share blocks fairly between
+/// groups (first come, first served), and it deletes only files beyond the cap. It is a class because it has a single
+/// owner: copies would share the buffers, and a struct inside `Node` was copied on calls into this target.
 package final class Journal {
   enum Phase: Equatable {
     /// Waiting for the first segment and the start block.
     case opening
     case open
-    /// Shutting down: writes what waits, then a seal.
+    /// Shutting down: writing the pending requests and then a seal.
     case closing
     case closed
     case failed(JournalFault)
@@ -76,62 +88,63 @@ package final class Journal {
   let buffers: BufferPool
   var phase = Phase.opening
 
-  // The chain.
+  // The block chain.
   var nextSequence: UInt64
   var lastChecksum: UInt32
   var nextUse: UInt64
   let accepted: StartPayload
-  /// Where the start block stands; zero before it is formed.
+  /// The file that holds the start block; zero before that block is built.
   var startFile: UInt32 = 0
-  /// This start, once its start block is durable: to be remembered outside the log, which cannot miss its own end.
+  /// This startup, once its start block is durable. The caller records it outside the log, which cannot detect the loss
+  /// of its own tail.
   package internal(set) var openedStart: OpenedStart?
-  /// The highest sequence contiguously durable.
+  /// The highest contiguously durable sequence.
   package internal(set) var watermark: UInt64
   var inFlight: Deque<BlockInFlight> = []
   /// Summaries of blocks that the next block may have to repeat.
   var recent: Deque<EncodedSummary>
-  /// The use that blocks name as the oldest, and the highest such name that is durable.
+  /// The use number that blocks record as the oldest live segment, and the highest such number in a durable block.
   var namedOldest: UInt64
   var durableOldest: UInt64
 
-  // What waits.
-  var waiting: Deque<WaitingOrder> = []
-  /// Of those that have one, in their order.
-  var heads: Deque<OrderHead> = []
-  var cursor = OrderCursor()
-  /// Slots whose hard state must be written again before the oldest segment may be freed.
-  var restated: Deque<Int> = []
-  /// What is written again for the oldest segment to go.
+  // Pending work.
+  var waiting: Deque<PendingRequest> = []
+  /// The heads of the pending requests that have one, in order.
+  var heads: Deque<RequestHead> = []
+  var cursor = RequestCursor()
+  /// The slots whose hard state must be rewritten before the oldest segment can be freed.
+  var hardStatesToRewrite: Deque<Int> = []
+  /// The entries being copied forward so that the oldest segment can be freed.
   var carry = Carry()
   package internal(set) var waitingBytes = 0
 
-  /// Slots of groups of which more is committed than blocks say.
-  var untold: [Int] = []
+  /// The slots of groups whose latest commit index has not been written yet.
+  var pendingCommits: [Int] = []
 
-  /// Since the start a checkpoint has ended.
+  /// Whether a checkpoint has completed since startup.
   var hasCheckpointed = false
   /// Recovery skipped the log of a dropped shard, so nothing counts that log's entries as blocking their segments.
   let hasDroppedShards: Bool
 
-  // Where things stand.
+  // The index and the files.
   var shards: ShardTable
   var segments: SegmentTable
   var files: FilePool
   var loads: [LoadInProgress] = []
   var nextRead: ReadID = 1
 
-  // Time and state of the disk.
+  // Timers and disk state.
   var lastActivity = Instant.zero
-  /// Something was written that no later block seals yet.
+  /// Whether records have been written since the last seal.
   var isUnsealed = false
-  /// The last preparation was refused for want of space; ordered again at this time.
-  var prepareAgainAt: Instant?
-  /// The same of the reserve, without which the log can do.
-  var reserveAgainAt = Instant.zero
+  /// When to retry a segment preparation that failed for lack of disk space.
+  var prepareRetryAt: Instant?
+  /// When to retry the creation of a reserve file, which is optional.
+  var reserveRetryAt = Instant.zero
   package internal(set) var statistics = JournalStatistics()
 
-  /// Goes on behind what recovery accepted. Call `flush` to begin; writes are possible at once and reported after `.opened`.
-  /// Blocks are formed in `blockMemoryBytes` of `memory`.
+  /// Creates a journal that continues after the last recovered block. Call `flush` to start it. Appends are accepted
+  /// immediately and are reported after `.opened`. Blocks are built in `blockMemoryBytes` of `memory`.
   package init(
     recovered: RecoveredJournal, identity: JournalIdentity, settings: JournalSettings, memory: PageMemory = .plain
   ) {
@@ -155,45 +168,45 @@ package final class Journal {
   }
 }
 
-/// A block whose write was ordered and that is not retired yet.
+/// A block whose write has been requested and that is not retired yet.
 struct BlockInFlight {
   let sequence: UInt64
   let kind: BlockKind
   let use: UInt64
   let write: JournalWrite
   let namedOldest: UInt64
-  /// The last order of each shard that ends in this block.
-  let ends: [OrderEnd]
+  /// The last persist request of each shard that ends in this block.
+  let ends: [RequestEnd]
   var outcome = Outcome.open
 
   enum Outcome { case open, written, failed }
 }
 
-struct OrderEnd: Equatable {
+struct RequestEnd: Equatable {
   let shard: ShardID
   var id: PersistID
 }
 
-/// Small, since it is copied for each record; what few orders have stands apart.
-struct WaitingOrder {
+/// A pending persist request. It is copied for each record, so rarely used fields are stored separately.
+struct PendingRequest {
   let slot: Int
   let id: PersistID
   let entries: [Entry]
   let hasHead: Bool
 }
 
-/// What stands before an order's entries.
-struct OrderHead {
+/// The records that precede a persist request's entries.
+struct RequestHead {
   let hardState: HardState?
   let installed: LogPosition?
 }
 
-/// How much of the first waiting order is written.
-struct OrderCursor: Equatable {
+/// The write progress within the first pending request.
+struct RequestCursor: Equatable {
   var hardStateDone = false
   var installedDone = false
   var entry = 0
-  /// Bytes of the entry's payload that are written; its first fragment's place stands beside.
+  /// The payload bytes of the current entry written so far. The following fields locate its first fragment.
   var byte = 0
   var isInsideEntry = false
   var startFile: UInt32 = 0
@@ -201,71 +214,71 @@ struct OrderCursor: Equatable {
   var startUse: UInt64 = 0
 }
 
-// What the outside asks.
+// The interface for callers.
 extension Journal {
-  /// Queues `order` of `shard`. Nothing leaves before `flush`.
-  package func append(shard: ShardID, order: PersistOrder) {
+  /// Queues a persist request for `shard`. Nothing is written before `flush`.
+  package func append(shard: ShardID, request: PersistRequest) {
     if case .failed = phase { return }
-    precondition(phase != .closing && phase != .closed, "no order after shutdown")
-    let isQuiet = waiting.isEmpty && restated.isEmpty && carry.stage == .idle
+    precondition(phase != .closing && phase != .closed, "no request may follow shutdown")
+    let isQuiet = waiting.isEmpty && hardStatesToRewrite.isEmpty && carry.stage == .idle
     let slot = shards.obtain(shard, mayReuse: isQuiet)
-    waitingBytes += order.entries.reduce(0) { $0 + $1.payload.count }
-    let hasHead = order.hardState != nil || order.installed != nil
-    waiting.append(WaitingOrder(slot: slot, id: order.id, entries: order.entries, hasHead: hasHead))
-    if hasHead { heads.append(OrderHead(hardState: order.hardState, installed: order.installed)) }
+    waitingBytes += request.entries.reduce(0) { $0 + $1.payload.count }
+    let hasHead = request.hardState != nil || request.installed != nil
+    waiting.append(PendingRequest(slot: slot, id: request.id, entries: request.entries, hasHead: hasHead))
+    if hasHead { heads.append(RequestHead(hardState: request.hardState, installed: request.installed)) }
   }
 
-  /// The group is gone from this lane, and no checkpoint that a start may begin with has it.
+  /// Drops a group that has left this lane and is in no recoverable checkpoint.
   package func forget(_ shard: ShardID) {
     shards.forget(shard, segments: &segments)
     segments.hasChanged = true
     maybeFreeOldest()
   }
 
-  /// The entry of `shard` at `index`, of `term`, is committed. Written along with the next records of any group, so that a start knows
-  /// it; orders no write by itself.
+  /// Records that the shard's entry at `index` and `term` is committed, for use by recovery. The record is written with
+  /// the next records of any group and does not trigger a write by itself.
   package func noteCommitted(_ shard: ShardID, _ index: LogIndex, _ term: Term) {
     guard let slot = shards.slot(of: shard), index > shards.logs[slot].committed.index else { return }
     shards.logs[slot].committed = TermStart(index: index, term: term)
-    guard !shards.logs[slot].isCommitUntold else { return }
-    shards.logs[slot].isCommitUntold = true
-    untold.append(slot)
+    guard !shards.logs[slot].isCommitPending else { return }
+    shards.logs[slot].isCommitPending = true
+    pendingCommits.append(slot)
   }
 
-  /// Asks the processor for what the shard's next entry will touch here. Changes nothing.
+  /// Prefetches the memory that the shard's next append will touch.
   package func prefetch(_ shard: ShardID, _ depth: PrefetchDepth) {
     if let slot = shards.slot(of: shard) { shards.logs[slot].prefetch(depth) }
   }
 
-  /// The oldest entry of the shard that can be loaded; the one that comes next when there is none.
+  /// Returns the index of the shard's oldest loadable entry, or its next index if there is none.
   package func firstIndex(of shard: ShardID) -> LogIndex {
     guard let slot = shards.slot(of: shard) else { return LogIndex(1) }
     return LogIndex(shards.logs[slot].firstEntry)
   }
 
-  /// The bytes of a write: aligned to 4096, stable until it is reported.
+  /// Returns the bytes of a write, which are aligned to 4096 and stable until its completion is reported.
   package func bytes(of write: JournalWrite) -> UnsafeRawBufferPointer {
     UnsafeRawBufferPointer(rebasing: buffers[write.buffer][..<write.count])
   }
 
-  /// False when so much waits that no new client write should be taken in.
+  /// False if so much data is pending that new client writes should not be admitted.
   package var canAppend: Bool { waitingBytes < waitingBytesMax }
   package var waitingBytesMax: Int { settings.waitingBytesMax }
 
-  /// When to step `.tick`; `never` when nothing is to be done by time.
+  /// When `.tick` is next due; `never` if no timer is running.
   package var nextDeadline: Instant {
     guard phase != .closed else { return .never }
     var deadline = Instant.never
-    if let again = prepareAgainAt, files.spare == .none, phase != .closing || !waiting.isEmpty { deadline = again }
-    if phase == .open, reserveWanted != nil { deadline = min(deadline, reserveAgainAt) }
+    if let again = prepareRetryAt, files.spare == .none, phase != .closing || !waiting.isEmpty { deadline = again }
+    if phase == .open, reserveWanted != nil { deadline = min(deadline, reserveRetryAt) }
     if isSealDue { deadline = min(deadline, lastActivity + settings.sealAfter) }
     return deadline
   }
 
-  /// True when a seal would be written if nothing came until its time.
-  var isSealDue: Bool { phase == .open && isUnsealed && isIdle && hasRoomForSeal }
+  /// Whether a seal will be written if the journal stays idle.
+  var isSealDue: Bool { phase == .open && isUnsealed && isIdle && hasSpaceForSeal }
 
-  var isIdle: Bool { waiting.isEmpty && restated.isEmpty && inFlight.isEmpty }
+  var isIdle: Bool { waiting.isEmpty && hardStatesToRewrite.isEmpty && inFlight.isEmpty }
 
   package var isOpen: Bool { phase == .open }
   package var fault: JournalFault? {
@@ -273,77 +286,77 @@ extension Journal {
     return nil
   }
 
-  /// Bytes of the segments that hold the log.
+  /// The total size of the live segments in bytes.
   package var liveBytes: UInt64 { segments.live.reduce(0) { $0 + $1.bytes } }
   package var segmentCount: Int { segments.count }
-  /// Whether the segments that hold the log take more than so many bytes, as far as their present size tells. Cheap: asked in every step.
+  /// Returns whether the live segments exceed `bytes`, estimated from the configured segment size. It is cheap enough
+  /// for every step.
   package func isLonger(than bytes: UInt64) -> Bool { UInt64(segments.count) * settings.segmentBytes > bytes }
-  /// Nearly half of what it may take is in use, however few of its segments are filled: each start takes a fresh one. Beyond half the
-  /// log would not be kept for who is away.
+  /// Whether nearly half of the cap is in use, even if the segments are sparse because each startup takes a new one.
+  /// Beyond half of the cap, the log is not retained for absent replicas.
   package var isLong: Bool { isFull || isLonger(than: settings.logBytesMax / 16 * 7) }
-  /// All files, with spare and free ones.
+  /// The number of files, including spare and free ones.
   package var fileCount: Int { segments.count + files.count }
   package var fileBytes: UInt64 { liveBytes + files.bytes }
   package var capBytes: UInt64 { settings.logBytesMax }
 
-  /// Bytes that may still be written before a segment must be freed.
+  /// The bytes that can be written before a segment must be freed.
   package var freeBytes: UInt64 {
     let more = max(0, settings.segmentsMax - segments.count - files.retiring.count)
-    return UInt64(more) * settings.segmentBytes + (phase == .opening ? 0 : segments.current?.room ?? 0)
+    return UInt64(more) * settings.segmentBytes + (phase == .opening ? 0 : segments.current?.space ?? 0)
   }
 
-  /// Bytes that may still be written, as far as is known: on a disk without room only what is made already. What waits to be
-  /// written is taken off.
-  package var roomBytes: UInt64 {
-    let there = prepareAgainAt == nil ? freeBytes : madeBytes
+  /// The bytes known to be writable, less the pending bytes. If the disk is full, only preallocated files count.
+  package var writableBytes: UInt64 {
+    let there = prepareRetryAt == nil ? freeBytes : allocatedBytes
     return there - min(there, UInt64(waitingBytes))
   }
 
-  /// All that waits to be written fits into files that are there, with what is written beside it. The rest would perhaps never be
-  /// durable: the disk may have no room for the next file.
-  package var hasPlaceForWaiting: Bool { waiting.isEmpty || hasPlaceForMore }
-  /// The same for what is to come next.
-  package var hasPlaceForMore: Bool { 2 * UInt64(waitingBytes) + settings.tailReserve <= madeBytes }
+  /// Whether all pending requests, including overhead, fit in existing files. Any excess may never become durable,
+  /// because the disk may have no space for the next file.
+  package var hasAllocatedSpaceForPending: Bool { waiting.isEmpty || hasAllocatedSpaceForMore }
+  /// Whether existing files also have space for further requests.
+  package var hasAllocatedSpaceForMore: Bool { 2 * UInt64(waitingBytes) + settings.tailReserve <= allocatedBytes }
 
-  private var madeBytes: UInt64 {
+  private var allocatedBytes: UInt64 {
     let spare: UInt64 = if case .ready(let file) = files.spare { file.bytes } else { 0 }
     let free = files.free.reduce(0) { $0 + ($1.bytes == settings.segmentBytes ? $1.bytes : 0) }
-    return (segments.current?.room ?? 0) + spare + free
+    return (segments.current?.space ?? 0) + spare + free
   }
 
-  /// With less no more entries are taken: what is left is for terms, votes and what frees a segment.
-  private var roomMin: UInt64 { settings.logBytesMax / 64 }
-  package var hasRoomForEntries: Bool { !isStuck && roomBytes >= roomMin }
-  /// Whether there is room for commands that make room. Clients' writes are refused earlier (`shortage`).
-  package var takesDeletes: Bool { canAppend && !isStuck && hasRoomForDeletes }
-  package var hasRoomForDeletes: Bool { roomBytes >= roomMin + settings.segmentBytes / 8 }
+  /// The free space below which no entries are accepted. The rest is for terms, votes and records that free a segment.
+  private var writableBytesMin: UInt64 { settings.logBytesMax / 64 }
+  package var hasSpaceForEntries: Bool { !isStuck && writableBytes >= writableBytesMin }
+  /// Whether there is space for commands that free space. Client writes are rejected earlier (`shortage`).
+  package var acceptsDeletes: Bool { canAppend && !isStuck && hasSpaceForDeletes }
+  package var hasSpaceForDeletes: Bool { writableBytes >= writableBytesMin + settings.segmentBytes / 8 }
 
-  /// The disk had no room for the next segment.
-  package var isDiskFull: Bool { prepareAgainAt != nil }
+  /// Whether the disk had no space for the next segment.
+  package var isDiskFull: Bool { prepareRetryAt != nil }
 
-  /// Why client writes are to be refused with disk-full.
+  /// The reason to reject client writes with disk-full, if any.
   package var shortage: Shortage? {
     if isDiskFull { return .disk }
     return freeBytes < settings.reserveBytes ? .cap : nil
   }
 
   package var isFull: Bool { shortage != nil }
-  /// A whole segment more may be written before that.
-  package var isSegmentBeforeFull: Bool { !isDiskFull && freeBytes >= settings.reserveBytes + settings.segmentBytes }
+  /// Whether another whole segment can be written before the journal is full.
+  package var canWriteAnotherSegment: Bool { !isDiskFull && freeBytes >= settings.reserveBytes + settings.segmentBytes }
 
-  /// Orders wait and cannot be written before a segment is ready.
+  /// Whether pending requests are blocked until a segment is ready.
   package var isStalled: Bool {
     guard fault == nil, !waiting.isEmpty, inFlight.count < settings.writesInFlightMax else { return false }
-    return phase == .opening || plannedRoom() == nil
+    return phase == .opening || plannedSpace() == nil
   }
 
-  /// The same, and no segment is on its way: a slow disk is no full one.
+  /// Whether the journal is stalled and no segment is being prepared. This distinguishes a full disk from a slow one.
   private var isStuck: Bool {
     if case .preparing = files.spare { return false }
     return isStalled
   }
 
-  /// The entries of `shard` on disk (also in flight); nil when there is none.
+  /// Returns the range of the shard's entries on disk or in flight, or nil if there are none.
   package func indexes(of shard: ShardID) -> ClosedRange<LogIndex>? {
     guard let slot = shards.slot(of: shard), !shards.logs[slot].isEmpty else { return nil }
     return LogIndex(shards.logs[slot].first)...LogIndex(shards.logs[slot].last)
@@ -356,10 +369,11 @@ extension Journal {
       next += 1
     }
     precondition(next == nextSequence, "every formed block is in flight or durable")
-    precondition(durableOldest <= namedOldest, "a durable name was named")
-    precondition((segments.oldest?.use ?? .max) >= namedOldest, "the named oldest segment is live or the next one")
+    precondition(durableOldest <= namedOldest, "durableOldest <= namedOldest")
+    precondition((segments.oldest?.use ?? .max) >= namedOldest, "no live segment may be older than namedOldest")
     precondition(inFlight.count <= settings.writesInFlightMax, "writes in flight are limited")
-    precondition(files.retiring.allSatisfy { $0.use >= durableOldest }, "retiring files wait for a durable name")
+    precondition(
+      files.retiring.allSatisfy { $0.use >= durableOldest }, "retiring files must not be older than durableOldest")
     for log in shards.logs { log.checkInvariants() }
   }
 }

@@ -1,25 +1,27 @@
 import Primitives
 
-/// The files of a journal as recovery and inspection read them, synchronously, before the node runs.
+/// Synchronous read access to a journal's files, for recovery and inspection before the node runs.
 ///
-/// Before recovery the driver flushes every segment file (fdatasync): what a killed process wrote may stand in a volatile
-/// cache, and what recovery reads must stay.
+/// The driver syncs every segment file (fdatasync) before recovery. Data written by a killed process may still be in a
+/// volatile cache, and everything that recovery reads must be durable.
 package protocol JournalSource: AnyObject {
   /// All segment files, in any order.
   var files: [JournalFile] { get }
-  /// Fills `target` with the bytes of `file` from `offset` on. Offset and count are multiples of 4096 and inside the file;
-  /// `target` is aligned to 4096.
+  /// Fills `target` with the bytes of `file` starting at `offset`. The offset and count are multiples of 4096 and
+  /// within the file, and `target` is aligned to 4096.
   func read(file: UInt32, offset: UInt64, into target: UnsafeMutableRawBufferPointer) throws(JournalReadError)
-  /// Begins to read the same; true when `finishReading` is to be called for the bytes, and before the next call of any kind.
+  /// Starts an asynchronous `read`. If it returns true, call `finishReading` before using the bytes or making any other
+  /// call.
   func beginReading(file: UInt32, offset: UInt64, into target: UnsafeMutableRawBufferPointer) -> Bool
-  /// Waits until what was begun has ended, one way or the other.
+  /// Waits for the read that `beginReading` started to complete or fail.
   func finishReading() throws(JournalReadError)
-  /// The plain bytes of a block as it stands on disk, header and tail included: the same where it is plain. Valid until the
-  /// next call. Nil when it cannot be decrypted: that counts as a checksum that does not match.
+  /// Returns the plaintext of an on-disk block, including its header and tail; an unencrypted block is returned as is.
+  /// The result is valid until the next call. Nil means that decryption failed, which is treated as a checksum
+  /// mismatch.
   func opened(_ block: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer?
 }
 
-/// For a source that cannot read ahead, and holds nothing encrypted.
+/// Defaults for a source without read-ahead or encryption.
 extension JournalSource {
   package func opened(_ block: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer? { block }
   package func beginReading(file: UInt32, offset: UInt64, into target: UnsafeMutableRawBufferPointer) -> Bool { false }

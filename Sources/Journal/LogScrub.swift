@@ -1,12 +1,13 @@
 import Primitives
 
-// Scrubbing: the blocks of all live segments are read again from the disk, from the oldest one to where the log was durable when
-// the pass came to it, and checked as recovery checks them: checksum, place, and the chain from block to block.
+// Scrubbing rereads the blocks of all live segments from disk and verifies them as recovery does: checksum, location
+// and chain. A pass runs from the oldest segment to the durable end of the log at the time that the pass started.
 //
-// One piece follows the other, since only a block says where the next one begins. Segments that are freed meanwhile are passed
-// over, and so are those with damage that a start has found; blocks that are still being written are behind the end.
+// Chunks are read sequentially, because only a block's header gives the offset of the next block. The pass skips
+// segments that are freed in the meantime and those in which recovery found damage. Blocks still being written are past
+// its end.
 
-/// An order to read a piece of a segment. Hand it back with the bytes (`LogScrub.completed`).
+/// A request to read a chunk of a segment. Pass it to `LogScrub.completed` with the bytes.
 package struct LogScrubRead: Hashable, Sendable {
   package let file: UInt32
   package let offset: UInt64
@@ -15,7 +16,7 @@ package struct LogScrubRead: Hashable, Sendable {
 }
 
 package enum LogScrubVerdict: Equatable, Sendable {
-  /// So many bytes are as they were written.
+  /// This many bytes were verified.
   case sound(bytes: Int)
   /// The segment was freed.
   case outdated
@@ -23,17 +24,17 @@ package enum LogScrubVerdict: Equatable, Sendable {
 }
 
 package struct LogScrub: Sendable {
-  /// The next block: the segment's use, and its place in there.
+  /// The use number and offset of the next block.
   private var use: UInt64 = 0
   private var offset: UInt64 = 0
-  /// The block before it; nil: not known.
+  /// The previous block, or nil if unknown.
   private var before: (sequence: UInt64, checksum: UInt32)?
-  /// Where the pass ends.
+  /// The end of the pass.
   private var end: (use: UInt64, offset: UInt64)?
 
   package init() {}
 
-  /// The next piece; nil at the end of the pass. One at a time.
+  /// Returns the next chunk to read, or nil at the end of the pass. Only one read may be in progress.
   package mutating func next(_ journal: Journal) -> LogScrubRead? {
     guard let last = journal.segments.current else { return nil }
     let end = self.end ?? (last.use, last.durableEnd)
@@ -42,7 +43,7 @@ package struct LogScrub: Sendable {
       if segment.use > use { enter(segment, isNext: isNext(segment, journal)) }
       let limit = segment.use == end.use ? min(end.offset, segment.durableEnd) : segment.durableEnd
       guard offset < limit else {
-        // Behind a segment whose last blocks are being written nothing is durable.
+        // Nothing is durable after a segment whose last blocks are still being written.
         if segment.durableEnd < segment.end { return nil }
         continue
       }
@@ -52,7 +53,7 @@ package struct LogScrub: Sendable {
     return nil
   }
 
-  /// The segment before it was read to its end: the chain goes on.
+  /// Returns whether the preceding segment was read to its end, so that the chain continues.
   private func isNext(_ segment: Segment, _ journal: Journal) -> Bool {
     guard let position = journal.segments.position(use: use) else { return false }
     return offset == journal.segments.live[position].end && journal.segments.position(use: segment.use) == position + 1
@@ -63,16 +64,16 @@ package struct LogScrub: Sendable {
     if !isNext { before = nil }
   }
 
-  /// A piece's bytes have come from the disk, decrypted.
+  /// Verifies the decrypted bytes of a chunk.
   package mutating func completed(
     _ read: LogScrubRead, _ bytes: UnsafeRawBufferPointer, _ journal: Journal
   ) -> LogScrubVerdict {
-    precondition(bytes.count == read.count, "all bytes of the piece")
+    precondition(bytes.count == read.count, "a read must return the whole chunk")
     guard journal.segments.position(use: read.use) != nil else { return .outdated }
     var at = 0
     while at < bytes.count {
       let rest = UnsafeRawBufferPointer(rebasing: bytes[at...])
-      // A block that goes on behind the piece begins the next one.
+      // A block that extends past this chunk starts the next chunk.
       if at > 0, let length = BlockView.claimedLength(rest), length > rest.count { break }
       guard case .success(let block) = BlockView.verify(rest), isNext(block.header, read, at, journal) else {
         return .damaged(JournalFault(kind: .damage, file: read.file, offset: read.offset + UInt64(at), errno: 0))
@@ -92,7 +93,7 @@ package struct LogScrub: Sendable {
     return header.sequence == before.sequence + 1 && header.previousChecksum == before.checksum
   }
 
-  /// The device said no.
+  /// Returns the verdict for a read that failed with an I/O error.
   package func failed(_ read: LogScrubRead, errno: Int32, _ journal: Journal) -> LogScrubVerdict {
     guard journal.segments.position(use: read.use) != nil else { return .outdated }
     return .damaged(JournalFault(kind: .read, file: read.file, offset: read.offset, errno: errno))
@@ -100,6 +101,6 @@ package struct LogScrub: Sendable {
 }
 
 extension Journal {
-  /// Bytes of blocks that scrubbing reads in a pass.
+  /// The number of bytes that a scrub pass reads.
   package var bytesToScrub: UInt64 { segments.live.reduce(0) { $0 + $1.durableEnd } }
 }

@@ -1,16 +1,16 @@
 import Primitives
 import Raft
 
-// Entries that were written again so that an older segment could go (Journal+Carry.swift).
+// Replay of entries that were copied forward to free an older segment (Journal+Carry.swift).
 //
-//     append 5  append 6 │ append 7 │ … │ carry 5  carry 6  carry 7, the run ends │ append 8
-//     [ gone            ] [ oldest …
+//     append 5  append 6 │ append 7 │ … │ carry 5  carry 6  carry 7, end of run │ append 8
+//     [ freed           ] [ oldest …
 //
-// A run is a shard's whole log from its first entry on. It counts when it is whole, since no segment goes before: then it is the
-// shard's log, whatever was met of that so far, and cannot differ from it. Anything else that is written to the shard's log before
-// the run ends makes it void.
+// A run is a shard's whole log from the run's first entry on. It takes effect only when complete, because no segment is
+// freed before then. It then becomes the shard's log, and must agree with the entries replayed so far. Any other write
+// to the shard's log before the end of the run invalidates the run.
 
-/// A run while it is read.
+/// The run being replayed.
 struct RunReader {
   private struct Begun {
     let record: RecordHeader
@@ -22,12 +22,12 @@ struct RunReader {
   private var slot = -1
   private(set) var places = RunPlaces(first: 0)
   private(set) var entries: [Entry] = []
-  /// Of which fragments are to come.
+  /// The entry whose remaining fragments are expected.
   private var begun: Begun?
-  /// Until then fragments may belong to an entry that began in a freed segment.
+  /// Whether a run has started. Before that, fragments may belong to an entry that started in a freed segment.
   private var hasBegun = false
 
-  /// Of the run that is being read: the last entry that was met, and the segment in which it began.
+  /// The last entry seen in the current run, and the segment in which the run started.
   var reached: (slot: Int, last: LogPosition, use: UInt64)? {
     guard slot >= 0, let last = begun?.entry ?? entries.last, let use = places.spans.first?.use ?? begun?.use else {
       return nil
@@ -40,7 +40,7 @@ struct RunReader {
     (self.slot, places, entries, begun) = (-1, RunPlaces(first: 0), [], nil)
   }
 
-  /// Takes one record. False when it does not fit what came before.
+  /// Processes one record. Returns false if it is inconsistent with the preceding records.
   mutating func take(
     _ record: RecordHeader, _ payload: UnsafeRawBufferPointer, slot: Int, block: BlockHeader, file: UInt32
   ) -> Bool {
@@ -82,19 +82,20 @@ struct RunReader {
 }
 
 extension Replay {
-  /// Takes a record of a run; with its last one the run is the shard's log. False when it is not what the shard's log holds.
+  /// Processes a carry record; the last one makes the run the shard's log. Returns false if the run contradicts that
+  /// log.
   mutating func takeCarried(
     _ record: RecordHeader, _ payload: UnsafeRawBufferPointer, slot: Int, block: BlockHeader, file: UInt32
   ) -> Bool {
     guard run.take(record, payload, slot: slot, block: block, file: file) else { return false }
-    // Of a run that began in a freed segment nothing may be here.
+    // A run that started in a freed segment may be entirely missing.
     guard record.endsRun, run.places.end == record.index.rawValue + 1 else { return true }
     defer { run.void(slot) }
     if let lost = lostLogs[slot] {
-      // All that was lost is here again.
+      // The run may restore all of the lost entries.
       guard run.places.first <= applied[slot] + 1, lost.last.index == record.index, installed[slot] == nil else {
         let end = LogPosition(index: record.index, term: record.term)
-        if !lost.last.isAsNew(as: end) { lostLogs[slot]?.last = end }
+        if !lost.last.isAtLeastAsUpToDate(as: end) { lostLogs[slot]?.last = end }
         return true
       }
       lostLogs[slot] = nil
@@ -104,18 +105,18 @@ extension Replay {
       return false
     }
     shards.logs[slot].move(to: run.places, segments: &segments)
-    return keepCarried(slot: slot)
+    return cacheCarried(slot: slot)
   }
 
-  /// Keeps the run's entries after the checkpoint, unless they are all here. False when terms are not those that are known.
-  private mutating func keepCarried(slot: Int) -> Bool {
+  /// Caches the run's entries after the checkpoint, unless they are already known. Returns false if the terms conflict.
+  private mutating func cacheCarried(slot: Int) -> Bool {
     let wanted = run.entries.drop { $0.index.rawValue <= applied[slot] }
     guard let first = wanted.first else { return true }
-    guard kept[slot].lacksBeginning else { return wanted.allSatisfy { kept[slot].term(at: $0.index) == $0.term } }
-    guard kept[slot].cut(from: first.index) else { return false }
+    guard cached[slot].lacksBeginning else { return wanted.allSatisfy { cached[slot].term(at: $0.index) == $0.term } }
+    guard cached[slot].cut(from: first.index) else { return false }
     for entry in wanted {
-      guard entry.term >= kept[slot].lastTerm else { return false }
-      kept[slot].append(entry, bytesMax: entriesBytesMax)
+      guard entry.term >= cached[slot].lastTerm else { return false }
+      cached[slot].append(entry, bytesMax: entriesBytesMax)
     }
     return true
   }

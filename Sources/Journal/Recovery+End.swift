@@ -1,17 +1,18 @@
 import Primitives
 
-// Where the chain ends: a torn tail or damage.
+// Classifying the end of the chain as a torn tail or as damage.
 
 extension Replay {
-  /// Tells a torn tail from damage. Throws when a block was durable that is not there, with the whole blocks behind it in `evidence`.
+  /// Distinguishes a torn tail from damage. Throws if a durable block is missing, and stores the intact blocks after it
+  /// in `evidence`.
   mutating func checkEnd(
     _ end: ChainEnd, survey: Survey, window: SegmentWindow, evidence: inout [Sighting]
-  ) throws(JournalRefusal) {
+  ) throws(JournalError) {
     let segment = survey.segments[end.segment]
     let later = survey.segments[(end.segment + 1)...].filter { !$0.isDead }
     evidence = later.flatMap { ($0.head.map { [$0] } ?? []) + $0.strays }
-    let behind = end.offset + UInt64(JournalFormat.pageBytes)
-    evidence += try Survey.sightings(in: segment.file, from: behind, window: window, identity: identity)
+    let following = end.offset + UInt64(JournalFormat.pageBytes)
+    evidence += try Survey.sightings(in: segment.file, from: following, window: window, identity: identity)
     for other in later {
       evidence += try Survey.sightings(in: other.file, from: 4096, window: window, identity: identity)
     }
@@ -29,15 +30,15 @@ extension Replay {
     throw lost(in: segment.file.file, at: end.offset, evidence)
   }
 
-  /// True when the bytes look like a block of this segment, though a bad one.
+  /// Returns whether the bytes look like a block of this segment, even a corrupt one.
   private func beginsBlock(
     _ segment: FoundSegment, at offset: UInt64, window: SegmentWindow
-  ) throws(JournalRefusal) -> Bool {
+  ) throws(JournalError) -> Bool {
     guard let page = try window.bytes(of: segment.file, at: offset, count: 4096, ahead: 0) else { return false }
     return BlockPrefix(page) != nil && read64(page, 40) == segment.use
   }
 
-  func lost(in file: UInt32, at offset: UInt64, _ evidence: [Sighting]) -> JournalRefusal {
+  func lost(in file: UInt32, at offset: UInt64, _ evidence: [Sighting]) -> JournalError {
     let held = evidence.lazy.flatMap(\.held).first { $0.sequence == expected }?.groups
     return .damage(JournalDamage(kind: .lostBlock, file: file, offset: offset, sequence: expected, held: held))
   }

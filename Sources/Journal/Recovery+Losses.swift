@@ -1,32 +1,35 @@
 import Primitives
 import Raft
 
-// A block that was durable and is lost. The blocks behind it say what it held, but not the bytes.
+// Recovery past a durable block that was lost. Later blocks summarize its contents but do not hold its data.
 //
-//     append 5  append 6 │ ??? (said to have held 7 … 9) │ append 10 │ …
+//     append 5  append 6 │ ??? (summary says 7 … 9) │ append 10 │ …
 //
-// The chain goes on behind it, since the next block names its checksum. Groups of which it held nothing that matters are whole: entries
-// that the checkpoint has, and what was committed. Of any other one the log is lost from there on, whatever follows: all that is told
-// is how far it reached, since the replica has promised others to hold that. A snapshot that reaches as far makes it whole: its record
-// voids what the log held before, the lost block with it.
+// The chain resumes at the next block, which records the lost block's checksum. A group is unaffected if the block held
+// only checkpointed entries or commit records for it. Any other group loses its log from that point on, regardless of
+// what follows. Recovery then reports only how far the log reached, because the replica has promised to hold those
+// entries. A snapshot that reaches that far repairs the group: its record voids the earlier log, including the lost
+// block.
 //
-// Until then the segments that tell so stay, and every start finds the same.
+// Until then, the segments that prove the loss are retained, and every startup gets the same result.
 //
-// What is not done without: a start block; a block that says that a log began anew, since nothing else says where; a block of which
-// nobody speaks, as more than two in a row are lost, or an older program wrote what follows.
+// Recovery cannot skip a start block, a block that records a log restart (no other record gives the position), or a
+// block without a summary. A summary is missing if more than two consecutive blocks are lost, or if an older version
+// wrote the following blocks.
 
-/// A shard's log of which part is lost.
+/// A shard's log that is partly lost.
 struct LostLog {
-  /// It held entries up to here.
+  /// The last position that the log held.
   var last: LogPosition
-  /// Segments that tell so: of the lost blocks, and of what stood before them. The oldest that is left has to stay, and keeps the others.
+  /// The segments that prove the loss: those of the lost blocks and of the preceding entries. The oldest remaining one
+  /// is pinned, which retains the others.
   var uses: Set<UInt64>
-  /// What can be read of its entries: those before what is lost, and behind it.
-  var remains: KeptEntries
-  /// Of which fragments are to come.
+  /// The readable entries before and after the loss.
+  var salvagedEntries: CachedEntries
+  /// The entry whose remaining fragments are expected.
   var begun: Entry?
 
-  /// Its log goes on with this record, which replaces what stood there.
+  /// Continues the log with this record, which replaces any entries from its index on.
   mutating func take(_ record: RecordHeader, _ payload: UnsafeRawBufferPointer, bytesMax: Int) {
     if record.isFirst, let kind = EntryKind(rawValue: record.entryKind) {
       begun = Entry(index: record.index, term: record.term, kind: kind, payload: [])
@@ -34,19 +37,22 @@ struct LostLog {
     begun?.payload.append(contentsOf: payload)
     guard record.isLast else { return }
     last = LogPosition(index: record.index, term: record.term)
-    _ = remains.cut(from: record.index)
-    if let entry = begun.take(), entry.payload.count == Int(record.total) { remains.append(entry, bytesMax: bytesMax) }
+    _ = salvagedEntries.cut(from: record.index)
+    if let entry = begun.take(), entry.payload.count == Int(record.total) {
+      salvagedEntries.append(entry, bytesMax: bytesMax)
+    }
   }
 }
 
 extension Replay {
-  /// Passes over lost blocks at the end of the chain. Returns where it goes on; nil when that is not possible.
-  mutating func pass(
+  /// Skips lost blocks at the end of the chain. Returns where the chain resumes, or nil if the blocks cannot be
+  /// skipped.
+  mutating func skipLostBlocks(
     _ damage: JournalDamage, _ end: ChainEnd, _ survey: Survey, _ evidence: [Sighting]
   ) -> ChainEnd? {
-    let behind = evidence.filter { isLive($0, survey) }.min { $0.header.sequence < $1.header.sequence }
-    guard last != nil, let next = behind, next.header.sequence > expected,
-      next.header.version >= JournalFormat.versionThatTellsAll,
+    let following = evidence.filter { isLive($0, survey) }.min { $0.header.sequence < $1.header.sequence }
+    guard last != nil, let next = following, next.header.sequence > expected,
+      next.header.version >= JournalFormat.firstVersionWithFullSummaries,
       next.header.kind == .start ? next.header.boot > boot : next.header.boot == boot,
       let position = place(of: next, survey)
     else { return nil }
@@ -54,17 +60,18 @@ extension Replay {
     guard lost.count == Int(next.header.sequence - expected),
       !lost.contains(where: { $0.groups.contains(where: \.isInstalled) })
     else { return nil }
-    // At the head of the next segment, or at the end of this one.
+    // The lost blocks are at the start of the next segment or at the end of this one.
     let isHead = next.header.offset == lost.reduce(0) { $0 + UInt64($1.pages) } * UInt64(JournalFormat.pageBytes)
-    goOn(at: next, without: lost, damage, telling: survey.segments[isHead ? position : end.segment].use)
+    resume(at: next, without: lost, damage, evidenceIn: survey.segments[isHead ? position : end.segment].use)
     damagedUses.formUnion([survey.segments[end.segment].use, survey.segments[position].use])
     return ChainEnd(segment: position, offset: next.header.offset)
   }
 
-  /// The same at the beginning of the oldest segment: the blocks there are those that fill the place before the first whole one.
-  mutating func passHead(of position: Int, _ survey: Survey) -> ChainEnd? {
+  /// Skips lost blocks at the start of the oldest segment. They are the blocks whose sizes fill the space before the
+  /// first intact one.
+  mutating func skipLostHead(of position: Int, _ survey: Survey) -> ChainEnd? {
     guard position < survey.segments.count, case let segment = survey.segments[position], segment.head == nil,
-      let next = segment.strays.first, next.header.version >= JournalFormat.versionThatTellsAll,
+      let next = segment.strays.first, next.header.version >= JournalFormat.firstVersionWithFullSummaries,
       next.header.sequence <= segment.limit
     else { return nil }
     var (lost, pages): ([BlockSummary], UInt64) = ([], 0)
@@ -80,17 +87,17 @@ extension Replay {
       kind: .lostBlock, file: segment.file.file, offset: 0, sequence: lost[0].sequence, held: lost[0].groups)
     boot = next.header.boot
     segments.append(Segment(file: segment.file.file, use: segment.use, bytes: segment.file.bytes))
-    goOn(at: next, without: lost, damage, telling: segment.use)
+    resume(at: next, without: lost, damage, evidenceIn: segment.use)
     damagedUses.insert(segment.use)
     return ChainEnd(segment: position, offset: next.header.offset)
   }
 
-  private mutating func goOn(
-    at next: Sighting, without lost: [BlockSummary], _ damage: JournalDamage, telling use: UInt64
+  private mutating func resume(
+    at next: Sighting, without lost: [BlockSummary], _ damage: JournalDamage, evidenceIn use: UInt64
   ) {
-    for broken in breakOff() { lose(broken.group, telling: broken.use) }
+    for broken in abandonIncomplete() { lose(broken.group, evidenceIn: broken.use) }
     for block in lost {
-      for group in block.groups { lose(group, telling: use) }
+      for group in block.groups { lose(group, evidenceIn: use) }
       remember(EncodedSummary(sequence: block.sequence, pages: block.pages, groups: block.groups))
     }
     losses.append(damage)
@@ -101,45 +108,47 @@ extension Replay {
     survey.segments.firstIndex { $0.file.file == block.file && $0.use == block.header.use }
   }
 
-  /// Not behind an end that a start block named.
+  /// Returns whether the block is not past an end recorded by a start block.
   private func isLive(_ block: Sighting, _ survey: Survey) -> Bool {
     place(of: block, survey).map { block.header.sequence <= survey.segments[$0].limit } ?? false
   }
 
-  private mutating func lose(_ group: GroupSummary, telling use: UInt64) {
+  private mutating func lose(_ group: GroupSummary, evidenceIn use: UInt64) {
     let slot = slot(of: group.shard)
     if let hardState = group.hardState {
       (shards.logs[slot].hardState, shards.logs[slot].hardStateUse) = (hardState, use)
     }
     guard group.first > .zero else { return }
     let last = LogPosition(index: group.last, term: group.lastTerm)
-    let before = lostLogs[slot]?.last ?? kept[slot].lastPosition
+    let before = lostLogs[slot]?.last ?? cached[slot].lastPosition
     var uses = lostLogs[slot]?.uses ?? []
-    var remains = lostLogs[slot]?.remains ?? kept[slot]
-    // Beside entries that were written again there may have been new ones, which replaced others: the last one tells.
-    let hasAll = group.isCarried && remains.holds(group.last, group.lastTerm)
-    if !hasAll { _ = remains.cut(from: group.first) }
-    let isNeeded = { [applied = applied[slot], isAnew = installed[slot] != nil] (span: Span) in
-      isAnew || span.last > applied
+    var salvagedEntries = lostLogs[slot]?.salvagedEntries ?? cached[slot]
+    // The block may have held new entries in addition to carried ones, replacing others. The last entry shows whether
+    // it did.
+    let hasAll = group.isCarried && salvagedEntries.holds(group.last, group.lastTerm)
+    if !hasAll { _ = salvagedEntries.cut(from: group.first) }
+    let isNeeded = { [applied = applied[slot], hasRestarted = installed[slot] != nil] (span: Span) in
+      hasRestarted || span.last > applied
     }
     if let oldest = shards.logs[slot].spans.first(where: isNeeded) { uses.insert(oldest.use) }
     if !shards.logs[slot].isEmpty { uses.insert(shards.logs[slot].newestUse) }
     shards.logs[slot].clear(segments: &segments)
-    kept[slot] = KeptEntries(applied: LogIndex(applied[slot]))
-    // What is carried is the log from some entry on, so more may stand behind it. Where a snapshot began the log, the record that says so
-    // may be needed.
+    cached[slot] = CachedEntries(applied: LogIndex(applied[slot]))
+    // A carried run may be incomplete, so the log may extend past it. If a snapshot restarted the log, its record may
+    // still be needed.
     let isWhole = group.last.rawValue <= applied[slot] && installed[slot] == nil && (!group.isCarried || before == nil)
     if isWhole, lostLogs[slot] == nil { return }
-    let isBehind = group.isCarried && before?.isAsNew(as: last) == true
-    lostLogs[slot] = LostLog(last: isBehind ? before ?? last : last, uses: uses.union([use]), remains: remains)
+    let isBehind = group.isCarried && before?.isAtLeastAsUpToDate(as: last) == true
+    lostLogs[slot] = LostLog(
+      last: isBehind ? before ?? last : last, uses: uses.union([use]), salvagedEntries: salvagedEntries)
   }
 
-  /// True when the record adds nothing but how far its lost log reached.
+  /// Returns true if the record belongs to a lost log and only updates how far that log reached.
   mutating func isOfLostLog(_ record: RecordHeader, _ payload: UnsafeRawBufferPointer, slot: Int) -> Bool {
     guard lostLogs[slot] != nil else { return false }
     switch record.kind {
     case .append:
-      // It replaces all that no checkpoint has.
+      // This record replaces all entries after the checkpoint.
       if record.isFirst, record.index.rawValue <= applied[slot] + 1, installed[slot] == nil {
         lostLogs[slot] = nil
         return false
@@ -152,10 +161,10 @@ extension Replay {
     }
   }
 
-  /// The record of a snapshot would keep its segment until checkpoints have it. So do these, in its place.
-  mutating func keepPlacesOfLosses() throws(JournalRefusal) {
+  /// Pins the segments that prove each loss, as a snapshot's record pins its segment until it is checkpointed.
+  mutating func pinSegmentsOfLosses() throws(JournalError) {
     for use in damagedUses { segments.noteDamage(use: use) }
-    // What was lost may have been replaced since, and that be in the checkpoint.
+    // The lost entries may have been replaced and checkpointed since.
     for (slot, log) in lostLogs where log.last.index.rawValue <= applied[slot] && installed[slot] == nil {
       lostLogs[slot] = nil
     }
@@ -169,7 +178,7 @@ extension Replay {
         let file = segments.live.last?.file ?? 0
         throw .damage(JournalDamage(kind: .lostEntries, file: file, offset: 0, sequence: expected, held: nil))
       }
-      // Its table is gone, and the segments with it.
+      // The shard's table was dropped and its segments were freed.
       shards.forget(shard, segments: &segments)
     }
   }

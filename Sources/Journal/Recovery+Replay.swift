@@ -2,7 +2,7 @@ import DequeModule
 import Primitives
 import Raft
 
-/// An entry of which fragments are still to come.
+/// An entry whose remaining fragments are expected.
 private struct PendingEntry {
   let slot: Int
   let header: RecordHeader
@@ -10,17 +10,17 @@ private struct PendingEntry {
   let page: UInt32
   let use: UInt64
   var bytes: Int
-  /// Empty when the entry is in the checkpoint.
+  /// The payload so far; empty if the checkpoint covers the entry.
   var payload: [UInt8]
 
-  /// The first fragment. The others find room.
+  /// Stores the first fragment and reserves capacity for the rest.
   mutating func begin(_ fragment: UnsafeRawBufferPointer) {
     payload.reserveCapacity(Int(header.total))
     payload.append(contentsOf: fragment)
   }
 }
 
-/// Where the chain ended.
+/// The location at which the chain ended.
 struct ChainEnd: Equatable {
   let segment: Int
   let offset: UInt64
@@ -32,31 +32,32 @@ struct Replay {
   let checkpoints: [ShardCheckpoint]
   var shards = ShardTable()
   var segments = SegmentTable()
-  /// By slot: what the checkpoint holds, and what is kept of the entries after it.
+  /// By slot: the checkpoint's applied index, and the cached entries after it.
   private(set) var applied: [UInt64] = []
-  var kept: [KeptEntries] = []
-  /// By slot: where the log began anew above the checkpoint.
+  var cached: [CachedEntries] = []
+  /// By slot: the position above the checkpoint at which the log restarted.
   private(set) var installed: [LogPosition?] = []
   let entriesBytesMax: Int
-  /// Lost blocks are done without, where that is possible.
-  private let doesWithout: Bool
+  /// Whether lost blocks are skipped where possible.
+  private let skipsLostBlocks: Bool
   var losses: [JournalDamage] = []
-  /// By slot: shards of whose logs something was lost.
+  /// By slot: the logs that are partly lost.
   var lostLogs: [Int: LostLog] = [:]
-  /// Uses of the segments in which those blocks stood.
+  /// The use numbers of the segments that held lost blocks.
   var damagedUses: Set<UInt64> = []
-  /// Takes an entry that is known to be committed; false when it and all behind it are for later.
+  /// Receives an entry that is known to be committed. Returns false to defer that entry and all later ones.
   private let take: ((ShardID, Entry) -> Bool)?
-  /// By slot: more is taken of the shard.
+  /// By slot: whether `take` still accepts entries of the shard.
   private var isTaking: [Bool] = []
   private(set) var hasTaken = false
   private var pending: PendingEntry?
-  /// Entries that were written again.
+  /// The run of carried entries being replayed.
   var run = RunReader()
-  /// Until the first record that begins something, fragments may belong to an entry that began in a freed segment.
+  /// Whether a fragment may belong to an entry that started in a freed segment. True until the first record that starts
+  /// something.
   private var mayBeOrphan = true
 
-  /// The segment last looked at: if the walk throws, the one that is damaged.
+  /// The segment examined last, which is the damaged one if the walk throws.
   private(set) var failedAt: Int?
   var last: StartPayload?
   var boot: UInt64 = 0
@@ -66,24 +67,24 @@ struct Replay {
   private var recordCount: UInt64 = 0
   private var bytesReplayed: UInt64 = 0
   var tornTail: TornTail?
-  /// The file that the last block names for the next segment; zero for none.
+  /// The file that the last block records for the next segment; zero if none.
   private(set) var nextFile: UInt32 = 0
-  /// The highest use of a whole block behind an older first block.
+  /// The highest use number of an intact block found after an older first block.
   private var newestUse: UInt64 = 0
 
   init(
-    identity: JournalIdentity, checkpoints: [ShardCheckpoint], entriesBytesMax: Int, doesWithout: Bool = false,
+    identity: JournalIdentity, checkpoints: [ShardCheckpoint], entriesBytesMax: Int, skipsLostBlocks: Bool = false,
     take: ((ShardID, Entry) -> Bool)? = nil
   ) {
     self.identity = identity
     self.entriesBytesMax = entriesBytesMax
     self.take = take
-    self.doesWithout = doesWithout
+    self.skipsLostBlocks = skipsLostBlocks
     self.checkpoints = checkpoints.sorted { $0.shard < $1.shard }
     for checkpoint in self.checkpoints {
       _ = slot(of: checkpoint.shard)
       applied[applied.count - 1] = checkpoint.appliedIndex.rawValue
-      kept[kept.count - 1] = KeptEntries(applied: checkpoint.appliedIndex)
+      cached[cached.count - 1] = CachedEntries(applied: checkpoint.appliedIndex)
     }
   }
 
@@ -93,7 +94,7 @@ struct Replay {
       applied.append(0)
       installed.append(nil)
       isTaking.append(take != nil)
-      kept.append(KeptEntries(applied: .zero))
+      cached.append(CachedEntries(applied: .zero))
     }
     return slot
   }
@@ -102,14 +103,18 @@ struct Replay {
 
   // MARK: Chain
 
-  /// Replays all accepted blocks, beginning with the segment at `from`, and checks that they end where they may.
-  mutating func walk(_ survey: Survey, from: Int, window: SegmentWindow) throws(JournalRefusal) {
-    var place: ChainEnd? = (doesWithout ? passHead(of: from, survey) : nil) ?? ChainEnd(segment: from, offset: 0)
+  /// Replays all accepted blocks, starting with the segment at `from`, and checks that the chain ends at a valid
+  /// location.
+  mutating func walk(_ survey: Survey, from: Int, window: SegmentWindow) throws(JournalError) {
+    var place: ChainEnd? =
+      (skipsLostBlocks ? skipLostHead(of: from, survey) : nil) ?? ChainEnd(segment: from, offset: 0)
     while let begin = place, let end = try follow(survey, from: begin, window: window) {
       place = nil
       var evidence: [Sighting] = []
-      do throws(JournalRefusal) { try checkEnd(end, survey: survey, window: window, evidence: &evidence) } catch {
-        guard doesWithout, case .damage(let damage) = error, let next = pass(damage, end, survey, evidence) else {
+      do throws(JournalError) { try checkEnd(end, survey: survey, window: window, evidence: &evidence) } catch {
+        guard skipsLostBlocks, case .damage(let damage) = error,
+          let next = skipLostBlocks(damage, end, survey, evidence)
+        else {
           throw error
         }
         place = next
@@ -117,10 +122,10 @@ struct Replay {
     }
   }
 
-  /// Follows the chain from there on, over the ends of segments. Returns where it ends; nil when there is none.
+  /// Follows the chain from `from` across segments. Returns where it ends, or nil if there is no chain.
   private mutating func follow(
     _ survey: Survey, from: ChainEnd, window: SegmentWindow
-  ) throws(JournalRefusal) -> ChainEnd? {
+  ) throws(JournalError) -> ChainEnd? {
     var end: ChainEnd?
     for position in survey.segments.indices where position >= from.segment && !survey.segments[position].isDead {
       let segment = survey.segments[position]
@@ -135,7 +140,7 @@ struct Replay {
     return end
   }
 
-  /// True when the segment's first block continues the chain.
+  /// Returns whether the segment's first block continues the chain.
   private func links(_ segment: FoundSegment) -> Bool {
     guard let head = segment.head?.header, let last else { return false }
     return follows(head, after: last)
@@ -146,10 +151,10 @@ struct Replay {
       && (header.boot == boot ? header.kind != .start : header.boot > boot && header.kind == .start)
   }
 
-  /// Replays one segment to its end, its named end or its first bad block. Returns the offset there.
+  /// Replays one segment up to its end, the end recorded by a start block, or its first bad block. Returns that offset.
   private mutating func walk(
     _ segment: FoundSegment, from: UInt64, window: SegmentWindow
-  ) throws(JournalRefusal) -> UInt64 {
+  ) throws(JournalError) -> UInt64 {
     if segments.current?.use != segment.use {
       segments.append(Segment(file: segment.file.file, use: segment.use, bytes: segment.file.bytes))
     }
@@ -173,7 +178,7 @@ struct Replay {
     return follows(header, after: last)
   }
 
-  private mutating func accept(_ block: BlockView, file: JournalFile) throws(JournalRefusal) {
+  private mutating func accept(_ block: BlockView, file: JournalFile) throws(JournalError) {
     let header = block.header
     if header.kind == .start { (pending, run) = (nil, RunReader()) }
     boot = header.boot
@@ -191,8 +196,9 @@ struct Replay {
     if recent.count > 2 { recent.removeFirst() }
   }
 
-  /// What began before a block that is lost has no end, though it holds nothing of that: returns that, and the segment that tells so.
-  mutating func breakOff() -> [(group: GroupSummary, use: UInt64)] {
+  /// Abandons the entry and the run that were incomplete before a lost block, even if that block held none of their
+  /// records. Returns their summaries and the segments in which they started.
+  mutating func abandonIncomplete() -> [(group: GroupSummary, use: UInt64)] {
     defer { (pending, run, mayBeOrphan) = (nil, RunReader(), true) }
     var broken: [(GroupSummary, UInt64)] = []
     if let pending {
@@ -211,16 +217,16 @@ struct Replay {
 
   // MARK: Records
 
-  private mutating func apply(_ block: BlockView, file: JournalFile) throws(JournalRefusal) -> [GroupSummary] {
+  private mutating func apply(_ block: BlockView, file: JournalFile) throws(JournalError) -> [GroupSummary] {
     let header = block.header
     guard header.kind != .start || block.start?.sequence == header.sequence - 1 else { throw malformed(header, file) }
     guard header.kind == .records else { return [] }
     var groups = SummaryBuilder()
     var cursor = RecordCursor(block.payload)
-    var met: [Int] = []
+    var seenSlots: [Int] = []
     while let (record, payload) = cursor.next() {
       let slot = slot(of: record.shard)
-      if met.last != slot { met.append(slot) }
+      if seenSlots.last != slot { seenSlots.append(slot) }
       if !lostLogs.isEmpty, isOfLostLog(record, payload, slot: slot) {
         if record.kind != .committed { groups.note(record) }
         recordCount += 1
@@ -249,20 +255,20 @@ struct Replay {
         groups.noteInstalled(record.shard)
         lostLogs[slot] = nil
         install(LogPosition(index: record.index, term: record.term), slot: slot, use: header.use)
-      case .committed: kept[slot].noteCommitted(record.index, record.term)
+      case .committed: cached[slot].noteCommitted(record.index, record.term)
       }
       recordCount += 1
     }
     if cursor.isMalformed { throw malformed(header, file) }
-    // Shards come into being by what those before them hold.
+    // Apply in shard order, because a shard is created by an entry of a lower-numbered shard.
     if take != nil {
-      for slot in met.sorted(by: { shards.logs[$0].shard < shards.logs[$1].shard }) { takeCommitted(slot) }
+      for slot in seenSlots.sorted(by: { shards.logs[$0].shard < shards.logs[$1].shard }) { takeCommitted(slot) }
     }
     return groups.groups
   }
 
-  /// What the log held of the shard is void. A checkpoint that was made since has the snapshot and more; an older one has it
-  /// beside the shard, and nothing more is taken for what it holds in the shard's place.
+  /// Voids the shard's log at a snapshot. A later checkpoint includes the snapshot. An earlier one stores the snapshot
+  /// next to the shard's old state, so no more entries are taken for that state.
   private mutating func install(_ position: LogPosition, slot: Int, use: UInt64) {
     shards.logs[slot].install(position.index.rawValue, use: use, segments: &segments)
     run.void(slot)
@@ -271,36 +277,38 @@ struct Replay {
       installed[slot] = position
       isTaking[slot] = false
     }
-    kept[slot] = KeptEntries(applied: LogIndex(applied[slot]), term: position.term)
+    cached[slot] = CachedEntries(applied: LogIndex(applied[slot]), term: position.term)
   }
 
-  /// A log of which part was lost begins anew at the checkpoint of that time. What stood behind the loss may have been taken by now,
-  /// if the replay began there: no snapshot takes the place of that, and the new log may end before it.
+  /// Returns whether a log restart voids entries that were already taken. A partly lost log restarts at the checkpoint
+  /// of that time. If replay began after the loss, later entries may have been taken; no snapshot replaces them, and
+  /// the new log may end before them.
   private func voidsTaken(_ position: LogIndex, slot: Int) -> Bool {
     guard take != nil, installed[slot] == nil, position.rawValue <= applied[slot] else { return false }
-    return kept[slot].taken.rawValue > applied[slot] || !isTaking[slot]
+    return cached[slot].taken.rawValue > applied[slot] || !isTaking[slot]
   }
 
   private mutating func takeCommitted(_ slot: Int) {
     guard let take else { return }
-    while isTaking[slot], let entry = kept[slot].nextCommitted {
-      // Part of it may be applied even if it is for later as a whole.
+    while isTaking[slot], let entry = cached[slot].nextCommitted {
+      // An entry may be partly applied even if `take` defers it.
       hasTaken = true
       isTaking[slot] = take(shards.logs[slot].shard, entry)
       guard isTaking[slot] else { return }
-      kept[slot].takeNext()
+      cached[slot].takeNext()
     }
   }
 
-  private func malformed(_ header: BlockHeader, _ file: JournalFile) -> JournalRefusal {
+  private func malformed(_ header: BlockHeader, _ file: JournalFile) -> JournalError {
     damage(.malformed, header, file)
   }
 
-  private func damage(_ kind: JournalDamage.Kind, _ header: BlockHeader, _ file: JournalFile) -> JournalRefusal {
+  private func damage(_ kind: JournalDamage.Kind, _ header: BlockHeader, _ file: JournalFile) -> JournalError {
     .damage(JournalDamage(kind: kind, file: file.file, offset: header.offset, sequence: header.sequence, held: nil))
   }
 
-  /// Takes one fragment; with its last one the entry is in. False when it does not fit what came before.
+  /// Processes one fragment; the last one completes the entry. Returns false if it is inconsistent with the preceding
+  /// records.
   private mutating func takeFragment(
     _ record: RecordHeader, _ payload: UnsafeRawBufferPointer, slot: Int, block: BlockHeader, file: UInt32
   ) -> Bool {
@@ -343,20 +351,20 @@ struct Replay {
       file: entry.file, page: entry.page, endFile: endFile, endPage: endPage, size: record.total)
     shards.logs[slot].append(index, place, use: entry.use, segments: &segments)
     run.void(slot)
-    return keep(record, kind, entry.payload, lastFragment, slot: slot)
+    return cache(record, kind, entry.payload, lastFragment, slot: slot)
   }
 
-  /// Keeps an entry after the checkpoint, in place of those from its index on. False when its term is below that of the
-  /// entry before.
-  private mutating func keep(
+  /// Caches an entry after the checkpoint, replacing those from its index on. Returns false if its term is lower than
+  /// the previous entry's.
+  private mutating func cache(
     _ record: RecordHeader, _ kind: EntryKind, _ begun: [UInt8], _ lastFragment: UnsafeRawBufferPointer, slot: Int
   ) -> Bool {
-    guard kept[slot].cut(from: record.index) else { return false }
+    guard cached[slot].cut(from: record.index) else { return false }
     guard isWanted(record, slot: slot) else { return true }
-    guard record.term >= kept[slot].lastTerm else { return false }
+    guard record.term >= cached[slot].lastTerm else { return false }
     var payload = begun
     if payload.isEmpty { payload = Array(lastFragment) } else { payload.append(contentsOf: lastFragment) }
-    kept[slot].append(
+    cached[slot].append(
       Entry(index: record.index, term: record.term, kind: kind, payload: payload), bytesMax: entriesBytesMax)
     return true
   }
@@ -365,12 +373,12 @@ struct Replay {
 
   mutating func result(
     _ survey: Survey, window: SegmentWindow
-  ) throws(JournalRefusal) -> RecoveredJournal {
+  ) throws(JournalError) -> RecoveredJournal {
     try dropFreed()
     try checkIdleFiles(survey, window: window)
-    forgetGone()
+    dropDeletedShards()
     try checkAgainstCheckpoints()
-    try keepPlacesOfLosses()
+    try pinSegmentsOfLosses()
     for position in checkpoints.indices { cover(checkpoints[position]) }
     let live = segments.live.map(\.file)
     var pool = FilePool()
@@ -388,8 +396,8 @@ struct Replay {
       files: pool, recent: recent)
   }
 
-  /// Segments older than the highest name found are free, whatever they hold.
-  private mutating func dropFreed() throws(JournalRefusal) {
+  /// Drops the segments older than the highest recorded oldest segment, regardless of their contents.
+  private mutating func dropFreed() throws(JournalError) {
     guard let first = segments.oldest else { return }
     guard first.use <= oldestUse else {
       throw .damage(
@@ -401,9 +409,9 @@ struct Replay {
     }
   }
 
-  /// A file without a live segment may hold blocks of a newer use behind an old first block, when the new first block was
-  /// lost. They count like any other evidence, and their use number is not given again.
-  private mutating func checkIdleFiles(_ survey: Survey, window: SegmentWindow) throws(JournalRefusal) {
+  /// Searches the files without a live segment. If a reused file's first block was lost, blocks of the newer use may
+  /// follow an old first block. They count as evidence, and their use number is not assigned again.
+  private mutating func checkIdleFiles(_ survey: Survey, window: SegmentWindow) throws(JournalError) {
     let current = segments.current?.use ?? 0
     for idle in survey.segments where idle.head != nil && segments.position(use: idle.use) == nil {
       let found = try Survey.sightings(in: idle.file, from: 4096, window: window, identity: identity)
@@ -416,18 +424,20 @@ struct Replay {
     }
   }
 
-  /// A shard whose log lacks its beginning, or all of it, was in a checkpoint once. When the present one does not have it, it is gone.
-  private mutating func forgetGone() {
+  /// Drops deleted shards. A shard whose log lacks its beginning was once in a checkpoint, so it was deleted if the
+  /// current checkpoint does not have it.
+  private mutating func dropDeletedShards() {
     for (slot, log) in shards.logs.enumerated() where log.first > installed[slot]?.index.rawValue ?? 1 {
       guard !checkpoints.contains(where: { $0.shard == log.shard }) else { continue }
       shards.forget(log.shard, segments: &segments)
     }
   }
 
-  /// What the log must hold by the rule that frees segments: everything after each checkpoint, or nothing.
-  private func checkAgainstCheckpoints() throws(JournalRefusal) {
+  /// Checks that each shard's log holds either all entries after its checkpoint or none, as the rule for freeing
+  /// segments guarantees.
+  private func checkAgainstCheckpoints() throws(JournalError) {
     for (slot, log) in shards.logs.enumerated()
-    where !log.isForgotten && (!log.isEmpty || !kept[slot].isEmpty) && lostLogs[slot] == nil {
+    where !log.isForgotten && (!log.isEmpty || !cached[slot].isEmpty) && lostLogs[slot] == nil {
       guard !log.isEmpty, log.first <= applied[slot] + 1, log.last >= applied[slot] else {
         let file = segments.live.last?.file ?? 0
         throw .damage(
@@ -436,7 +446,8 @@ struct Replay {
     }
   }
 
-  /// The higher term and vote counts. No segment may go yet: an older checkpoint may need it, until the next one is durable.
+  /// Takes the newer hard state of the log and the checkpoint. No segment is unpinned yet, because an older checkpoint
+  /// may need it until the next one is durable.
   private mutating func cover(_ checkpoint: ShardCheckpoint) {
     let slot = slot(of: checkpoint.shard)
     guard let held = checkpoint.hardState else { return }
@@ -452,16 +463,16 @@ struct Replay {
         RecoveredShard(
           shard: log.shard, hardState: hardState, logStart: LogIndex(isEmpty ? applied[slot] + 1 : log.first),
           lastIndex: LogIndex(isEmpty ? applied[slot] : log.last), installed: installed[slot],
-          taken: kept[slot].taken, committed: kept[slot].committed, lostThrough: lostLogs[slot]?.last,
-          remains: lostLogs[slot].map { Array($0.remains.entries) } ?? [],
-          entries: Array(kept[slot].entries), terms: kept[slot].terms, configurations: kept[slot].configurations))
-      kept[slot] = KeptEntries(applied: kept[slot].taken)
+          taken: cached[slot].taken, committed: cached[slot].committed, lostThrough: lostLogs[slot]?.last,
+          salvagedEntries: lostLogs[slot].map { Array($0.salvagedEntries.entries) } ?? [],
+          entries: Array(cached[slot].entries), terms: cached[slot].terms, configurations: cached[slot].configurations))
+      cached[slot] = CachedEntries(applied: cached[slot].taken)
     }
     return result.sorted { $0.shard < $1.shard }
   }
 }
 
-/// The summary of a block's records, made when it is read.
+/// Builds the summary of a block's records while the block is replayed.
 struct SummaryBuilder {
   private(set) var groups: [GroupSummary] = []
 

@@ -1,6 +1,6 @@
 import Primitives
 
-/// A whole block met outside the chain.
+/// An intact block found outside the chain.
 struct Sighting: Equatable {
   let file: UInt32
   let header: BlockHeader
@@ -13,33 +13,34 @@ struct Sighting: Equatable {
   }
 }
 
-/// A file that holds a segment of ours, of whatever age.
+/// A file that holds a segment of this journal, live or not.
 struct FoundSegment {
   let file: JournalFile
   let use: UInt64
-  /// The first block; nil when it is bad.
+  /// The first block; nil if it is corrupt.
   let head: Sighting?
-  /// When the first block is bad: whole blocks of the same use behind it.
+  /// If the first block is corrupt, the later intact blocks with the same use number.
   let strays: [Sighting]
   /// The last sequence in this segment that a later start block accepted.
   var limit = UInt64.max
 
-  /// The size that its blocks give the file; zero when none says it.
-  var saidBytes: UInt64 { ([head].compactMap { $0 } + strays).map(\.header.segmentBytes).max() ?? 0 }
+  /// The file size that the blocks record; zero if none records it.
+  var recordedBytes: UInt64 { ([head].compactMap { $0 } + strays).map(\.header.segmentBytes).max() ?? 0 }
   var firstSequence: UInt64 { head?.header.sequence ?? strays.first?.header.sequence ?? 0 }
-  /// Wholly behind a named end: never part of the log again.
+  /// Whether the segment lies entirely past an end recorded by a start block, and so can never be part of the log
+  /// again.
   var isDead: Bool { firstSequence > limit }
 }
 
-/// The segments by use number, with the ends that start blocks name.
+/// The segments in order of use number, with the ends that start blocks record.
 struct Survey {
   let files: [JournalFile]
   private(set) var segments: [FoundSegment] = []
 
-  init(_ files: [JournalFile], window: SegmentWindow, identity: JournalIdentity) throws(JournalRefusal) {
+  init(_ files: [JournalFile], window: SegmentWindow, identity: JournalIdentity) throws(JournalError) {
     self.files = files
     for file in files {
-      if let found = try Self.look(at: file, window: window, identity: identity) { segments.append(found) }
+      if let found = try Self.survey(at: file, window: window, identity: identity) { segments.append(found) }
     }
     segments.sort { ($0.use, $0.firstSequence) < ($1.use, $1.firstSequence) }
     setLimits()
@@ -50,19 +51,19 @@ struct Survey {
     }
   }
 
-  /// The segment that replay begins with.
+  /// The position of the segment at which replay starts.
   var firstPosition: Int {
     let from = replayFrom
     return segments.firstIndex { !$0.isDead && $0.use >= from } ?? segments.count
   }
 
-  /// No segment behind that position has gone. Where one has, a replay may have to begin again behind it.
+  /// Returns whether no segment after `position` is missing. If one is, replay may have to restart after it.
   func isWhole(from position: Int) -> Bool {
     let uses = segments[position...].map(\.use)
     return zip(uses, uses.dropFirst()).allSatisfy { $0 + 1 == $1 }
   }
 
-  /// The next segment that replay could begin with.
+  /// Returns the position of the next segment at which replay could start.
   func position(after position: Int) -> Int? {
     guard position < segments.count else { return nil }
     return segments[(position + 1)...].firstIndex { !$0.isDead && $0.head != nil }
@@ -78,9 +79,9 @@ struct Survey {
     }
   }
 
-  private static func look(
+  private static func survey(
     at file: JournalFile, window: SegmentWindow, identity: JournalIdentity
-  ) throws(JournalRefusal) -> FoundSegment? {
+  ) throws(JournalError) -> FoundSegment? {
     switch try window.block(of: file, at: 0, ahead: 0) {
     case .success(let block):
       try admit(block.header, file: file, identity: identity)
@@ -96,21 +97,21 @@ struct Survey {
     return FoundSegment(file: file, use: use, head: nil, strays: strays)
   }
 
-  /// Refuses a block of another directory, lane or of a boot that is not over.
+  /// Rejects a block from another directory or lane, or whose boot number is not below the current one.
   private static func admit(
     _ header: BlockHeader, file: JournalFile, identity: JournalIdentity
-  ) throws(JournalRefusal) {
+  ) throws(JournalError) {
     guard header.directory == identity.directory, header.lane == identity.lane else {
       throw .foreign(file: file.file, directory: header.directory, lane: header.lane)
     }
     guard header.boot < identity.boot else { throw .bootNotRaised(file: file.file, found: header.boot) }
   }
 
-  /// All whole blocks from `offset` on, at any page. A place inside of a block may hold what a client wrote, which can look like one:
-  /// what names another directory is not ours.
+  /// Returns all intact blocks from `offset` on, checking every page. Client data inside a block can look like a block,
+  /// so blocks with another directory id are ignored.
   static func sightings(
     in file: JournalFile, from offset: UInt64, window: SegmentWindow, identity: JournalIdentity
-  ) throws(JournalRefusal) -> [Sighting] {
+  ) throws(JournalError) -> [Sighting] {
     var found: [Sighting] = []
     var at = offset
     while at + UInt64(JournalFormat.pageBytes) <= file.bytes {
@@ -127,7 +128,8 @@ struct Survey {
     return found
   }
 
-  /// Where replay begins: the highest name of an oldest live segment in a block that is known to be durable.
+  /// The use number at which replay starts: the highest oldest live segment recorded by a block that is known to be
+  /// durable.
   private var replayFrom: UInt64 {
     let heads = segments.filter { !$0.isDead }.flatMap { [$0.head].compactMap { $0?.header } + $0.strays.map(\.header) }
     let durable = heads.map(\.watermark).max() ?? 0

@@ -2,27 +2,28 @@ import DequeModule
 import Primitives
 import Raft
 
-// Reading the log back at start. See the essay in Journal.swift for what the parts of a block are for.
+// Recovery of the log at startup. The overview in Journal.swift explains the fields of a block.
 //
-// 1. Survey: the first block of every file. It gives the file's use number and the start blocks. A file whose first
-//    block is bad is searched for whole blocks behind it.
-// 2. A start block names the last block accepted by its recovery: segments of lower use are read up to there and no
-//    further, and those that lie wholly behind it are dead.
-// 3. Replay: from the segment that durable blocks name as the oldest live one, block by block along the chain.
-//    If a damaged segment turns out to be older than the oldest live one, replay begins again behind it.
-// 4. Where the chain ends: when any whole block of the same or a newer use says by its watermark that the missing block was
-//    durable, or a start block names it or a later one, it is damage. Otherwise it is the torn tail of the crash.
-// 5. No block can say that one behind it is missing: so the last block names the file in which the log may go on, which must
-//    be there, every file must have the size that its segment has, and the last start known from outside must be in the log.
-// 6. Files that hold no live segment are searched too: a newer segment's first block may be lost behind which others are
-//    whole.
-// 7. Entries may come a second time, written again for an older segment to go (Recovery+Carry.swift).
-// Nothing is changed on disk. The next `Journal` writes a start block in a fresh segment, before anything else.
+// 1. Survey: read the first block of every file to get the use numbers and the start blocks. If a file's first block is
+//    corrupt, search the file for later intact blocks.
+// 2. A start block identifies the last block that its recovery accepted. Segments with lower use numbers are read only
+//    up to that block, and those entirely past it are dead.
+// 3. Replay: follow the chain from the segment that durable blocks record as the oldest live one. If a damaged segment
+//    turns out to be older than the oldest live one, restart replay after it.
+// 4. Classify the end of the chain. It is damage if the watermark of an intact block with the same or a newer use
+//    number covers the missing block, or if a start block identifies that block or a later one. Otherwise it is a torn
+//    tail.
+// 5. No block can show that a later block is missing, so check the files. The next file recorded by the last block must
+//    exist, every file must have its segment's size, and the last startup recorded outside the log must be in the log.
+// 6. Search the files without a live segment too, because a newer segment may have lost only its first block.
+// 7. Entries may appear twice if they were copied forward to free a segment (Recovery+Carry.swift).
 //
-// Files are read in large pieces, the next one while those before are followed (`SegmentWindow`). Of the entries only the newest
-// are kept in memory, within a budget (`KeptEntries`); of the others, where they stand.
+// Recovery changes nothing on disk. The next `Journal` first writes a start block in a new segment.
+//
+// Files are read in large chunks with read-ahead (`SegmentWindow`). Only the newest entries are cached in memory, up to
+// a limit (`CachedEntries`); for the others, only the location is kept.
 
-/// The term and vote and the position that a shard's durable checkpoint holds.
+/// The hard state and applied index in a shard's durable checkpoint.
 package struct ShardCheckpoint: Equatable, Sendable {
   package var shard: ShardID
   package var appliedIndex: LogIndex
@@ -34,76 +35,76 @@ package struct ShardCheckpoint: Equatable, Sendable {
   }
 }
 
-/// A place where the log is not what was written, and durable.
+/// A location at which the log differs from what was durably written.
 package struct JournalDamage: Equatable, Sendable {
   package enum Kind: Equatable, Sendable {
-    /// A later block says that this one was durable; it is missing or its checksum is wrong.
+    /// A later block shows that this block was durable, but it is missing or fails its checksum.
     case lostBlock
-    /// The checksum is right but a record says what no writer writes (or a gap in a shard's entries).
+    /// The checksum matches, but a record is invalid or leaves a gap in a shard's entries.
     case malformed
-    /// A shard's log does not reach from its checkpoint on, or ends before it.
+    /// A shard's log starts after its checkpoint or ends before it.
     case lostEntries
-    /// The file ends here, before its segment does: it was cut short.
+    /// The file was truncated at this offset, before the end of its segment.
     case shortFile
-    /// The log names this file as the one that it goes on in, and it is not there.
+    /// The log records this file as its next segment, but the file does not exist.
     case missingFile
-    /// A start is known to have written its start block to this file, and the log ends before that start.
+    /// A startup is known to have written its start block to this file, but the log ends before that block.
     case missingStart
   }
   package var kind: Kind
   package var file: UInt32
   package var offset: UInt64
-  /// The sequence of the block that should be there.
+  /// The sequence of the expected block.
   package var sequence: UInt64
-  /// What it held, if a later block tells.
+  /// The summary of the block's contents, if a later block has one.
   package var held: [GroupSummary]?
 }
 
-/// Why a journal is not opened. Nothing was changed.
-package enum JournalRefusal: Error, Equatable, Sendable {
+/// The reason why a journal could not be opened. Nothing was changed.
+package enum JournalError: Error, Equatable, Sendable {
   case damage(JournalDamage)
   /// The file belongs to another data directory or lane.
   case foreign(file: UInt32, directory: UInt64, lane: LaneID)
   case unknownVersion(file: UInt32, version: UInt16)
-  /// The boot number was not raised above the one found.
+  /// The current boot number is not greater than the one found in the log.
   case bootNotRaised(file: UInt32, found: UInt64)
   case unreadable(file: UInt32, offset: UInt64, errno: Int32)
 }
 
 package struct RecoveredShard: Equatable, Sendable {
   package var shard: ShardID
-  /// The highest of log and checkpoint.
+  /// The newer of the hard states in the log and the checkpoint.
   package var hardState: HardState
   /// The oldest entry in the log, or the index after the checkpoint when there is none.
   package var logStart: LogIndex
   package var lastIndex: LogIndex
-  /// The log began anew behind this position, above the checkpoint: a snapshot of it is in the checkpoint too, and is to take the
-  /// shard's place.
+  /// The position above the checkpoint after which the log restarted. The checkpoint also holds a snapshot through this
+  /// position, which must replace the shard's state.
   package var installed: LogPosition?
-  /// The last entry that was taken while the log was read; the checkpoint's if none was.
+  /// The last entry taken during replay, or the checkpoint's index if none was.
   package var taken: LogIndex
-  /// The last one that a block calls committed. It may lie before `taken`, and the log need not have it.
+  /// The latest position in a commit record. It may be before `taken`, and the log may not contain it.
   package var committed: LogPosition
-  /// Part of the log was lost: it held entries up to here, none of which are told. The replica knows no more than its checkpoint, and
-  /// has promised to hold all this.
+  /// The last position of a partly lost log, whose entries are not returned in `entries`. The replica has only its
+  /// checkpoint, but has promised to hold the log through this position.
   package var lostThrough: LogPosition?
-  /// What can be read of that: with gaps, and within the budget.
-  package var remains: [Entry] = []
-  /// Entries after that: the last ones, contiguous, within the budget.
+  /// The readable entries of the lost log, with gaps and within the byte limit.
+  package var salvagedEntries: [Entry] = []
+  /// The contiguous tail of the entries after `taken`, within the byte limit.
   package var entries: [Entry]
-  /// Where terms begin among all entries after the checkpoint, in memory or not, and those that name the members.
+  /// The term boundaries and configuration entries among all entries after the checkpoint, cached or not.
   package var terms: [TermStart]
   package var configurations: [Entry]
 }
 
-/// What a crash left behind the end of the log, for the report: the first bad block.
+/// The location of the first bad block that a crash left after the end of the log, for reporting.
 package struct TornTail: Equatable, Sendable {
   package var file: UInt32
   package var offset: UInt64
 }
 
 package struct RecoveredJournal {
-  /// In the order of shard ids; also shards of which only a checkpoint knows.
+  /// The shards in id order, including those known only from a checkpoint.
   package var shards: [RecoveredShard]
   /// The last block accepted; sequence zero in a new journal.
   package var accepted: StartPayload
@@ -112,9 +113,9 @@ package struct RecoveredJournal {
   package var blockCount: UInt64
   package var recordCount: UInt64
   package var bytesReplayed: UInt64
-  /// Set when something whole or torn stood behind the end.
+  /// Set if an intact or torn block followed the end of the log.
   package var tornTail: TornTail?
-  /// Blocks that are lost, and were done without.
+  /// The lost blocks that were skipped.
   package var losses: [JournalDamage]
 
   /// The log holds entries of a shard that the checkpoint does not have. The previous checkpoint may still need them.
@@ -127,37 +128,39 @@ package struct RecoveredJournal {
   package var segmentCount: Int { segments.count }
 }
 
-/// Reads the journal of `identity` back. Synchronous; changes nothing.
+/// Recovers the journal of `identity`. It is synchronous and changes nothing on disk.
+///
 /// - Parameters:
-///   - checkpoints: what each shard's durable checkpoint holds; entries up to there are indexed, not returned.
-///   - opened: the last start that is known, from outside the log, to have written its start block.
-///   - entriesBytesMax: what the returned entries of a shard cost at most. Older ones are indexed and on disk.
-///   - doesWithout: a block that is lost is no reason to refuse, if those behind it say what it held: its groups have lost their logs.
-///   - take: is given the entries that the log itself calls committed, in order, each once, while those behind them are still being
-///     read; false when it has no use for this one and all that follow. What it did is void when this throws.
+///   - checkpoints: Each shard's durable checkpoint. Entries that it covers are indexed but not returned.
+///   - opened: The last startup that is known, from outside the log, to have written its start block.
+///   - entriesBytesMax: The maximum cost of the entries returned per shard. Older entries are only indexed.
+///   - skipsLostBlocks: Whether to continue past a lost block if later blocks summarize it. The affected groups
+///     lose their logs.
+///   - take: Receives each entry that the log marks as committed, once and in order, while later entries are still
+///     being read. It returns false to decline that entry and all later ones. Discard its work if recovery throws.
 package func recoverJournal(
   _ source: any JournalSource, identity: JournalIdentity, checkpoints: [ShardCheckpoint], opened: OpenedStart? = nil,
-  entriesBytesMax: Int = .max, doesWithout: Bool = false, take: ((ShardID, Entry) -> Bool)? = nil
-) throws(JournalRefusal) -> RecoveredJournal {
+  entriesBytesMax: Int = .max, skipsLostBlocks: Bool = false, take: ((ShardID, Entry) -> Bool)? = nil
+) throws(JournalError) -> RecoveredJournal {
   let window = SegmentWindow(source)
   let files = source.files.sorted { $0.file < $1.file }
   let survey = try Survey(files, window: window, identity: identity)
-  var refusal: JournalRefusal?
+  var firstError: JournalError?
   var from = survey.firstPosition
   while true {
     var replay = Replay(
-      identity: identity, checkpoints: checkpoints, entriesBytesMax: entriesBytesMax, doesWithout: doesWithout,
+      identity: identity, checkpoints: checkpoints, entriesBytesMax: entriesBytesMax, skipsLostBlocks: skipsLostBlocks,
       take: survey.isWhole(from: from) ? take : nil)
-    do throws(JournalRefusal) {
+    do throws(JournalError) {
       try replay.walk(survey, from: from, window: window)
       try replay.checkFiles(survey, opened: opened)
       return try replay.result(survey, window: window)
     } catch {
-      // What is wrong in a segment that later blocks call freed is of no account: try without it.
+      // Damage does not matter in a segment that later blocks record as freed, so retry without that segment.
       guard case .damage = error, !replay.hasTaken, let next = survey.position(after: replay.failedAt ?? from) else {
-        throw refusal ?? error
+        throw firstError ?? error
       }
-      refusal = refusal ?? error
+      firstError = firstError ?? error
       from = next
     }
   }

@@ -1,34 +1,34 @@
-/// One file's bytes, read in large pieces: while one is used, the next is on its way.
+/// A double-buffered reader of one file: the next chunk is read while the current one is in use.
 ///
-///      lead             piece 0                   piece 1
+///      lead             chunk 0                   chunk 1
 ///     [      tail ] [ ·················· ] [ ·················· ]
 ///
-/// The pieces take turns, so that behind piece 0 stands what follows it. Behind piece 1 comes piece 0 again: what is left of
-/// piece 1 moves to the end of the lead, and a block over both is in one run again. Returned pointers are valid until the
-/// next call.
+/// The chunks alternate, so the data after chunk 0 is contiguous with it. When chunk 0 follows chunk 1, the rest of
+/// chunk 1 moves to the end of the lead, so a block that spans both is contiguous too. Returned pointers are valid
+/// until the next call.
 final class SegmentWindow {
-  static let pieceBytes = 4 << 20
+  static let chunkBytes = 4 << 20
   private static let leadBytes = JournalFormat.blockBytesMax
-  /// The source may want to read into huge pages, which are taken for the disk in a fraction of the time.
+  /// The buffer's alignment. The source may use huge pages, which are much faster to map for disk I/O.
   private static let hugePageBytes = 2 << 20
 
   private let source: any JournalSource
-  private let pieceBytes: Int
+  private let chunkBytes: Int
   private let buffer: UnsafeMutableRawBufferPointer
   private var file: JournalFile?
-  /// What is there of `file`: from `start` on `count` bytes, at `position` of the buffer; they end in `piece`.
+  /// The buffered part of `file`: `count` bytes from offset `start`, stored at `position` and ending in `chunk`.
   private var start: UInt64 = 0
   private var count = 0
   private var position = 0
-  private var piece = 0
-  /// Bytes of `file` that are on their way into the other piece: those that follow.
-  private var coming = 0
+  private var chunk = 0
+  /// The number of following bytes that are being read into the other chunk.
+  private var pendingBytes = 0
 
-  init(_ source: any JournalSource, pieceBytes: Int = pieceBytes) {
-    precondition(pieceBytes >= JournalFormat.blockBytesMax, "a block is in two pieces at most")
+  init(_ source: any JournalSource, chunkBytes: Int = chunkBytes) {
+    precondition(chunkBytes >= JournalFormat.blockBytesMax, "a block must span at most two chunks")
     self.source = source
-    self.pieceBytes = pieceBytes
-    buffer = .allocate(byteCount: Self.leadBytes + 2 * pieceBytes, alignment: Self.hugePageBytes)
+    self.chunkBytes = chunkBytes
+    buffer = .allocate(byteCount: Self.leadBytes + 2 * chunkBytes, alignment: Self.hugePageBytes)
   }
 
   deinit {
@@ -36,42 +36,43 @@ final class SegmentWindow {
     buffer.deallocate()
   }
 
-  /// `count` bytes at `offset`, or nil when the file is shorter. Reads `ahead` more if it has to read.
+  /// Returns `count` bytes at `offset`, or nil if the file is too short. If a read is needed, it fetches `ahead` more
+  /// bytes.
   func bytes(
     of file: JournalFile, at offset: UInt64, count wanted: Int, ahead: Int
-  ) throws(JournalRefusal) -> UnsafeRawBufferPointer? {
+  ) throws(JournalError) -> UnsafeRawBufferPointer? {
     let size = file.bytes / 4096 * 4096
     guard offset + UInt64(wanted) <= size else { return nil }
-    if self.file != file || offset < start || offset > end || offset + UInt64(wanted) > end + UInt64(coming) {
-      let amount = min(UInt64(min(pieceBytes, wanted + ahead)), size - offset)
-      try readAnew(file, at: offset, count: Int(amount))
+    if self.file != file || offset < start || offset > end || offset + UInt64(wanted) > end + UInt64(pendingBytes) {
+      let amount = min(UInt64(min(chunkBytes, wanted + ahead)), size - offset)
+      try readFresh(file, at: offset, count: Int(amount))
     } else if offset + UInt64(wanted) > end {
-      try takeComing(keepingFrom: offset)
+      try finishPendingRead(keepingFrom: offset)
     }
-    if ahead > 0, coming == 0 { readAhead(file, size: size, from: offset) }
+    if ahead > 0, pendingBytes == 0 { readAhead(file, size: size, from: offset) }
     let at = position + Int(offset - start)
     return UnsafeRawBufferPointer(rebasing: UnsafeRawBufferPointer(buffer)[at..<at + wanted])
   }
 
   private var end: UInt64 { start + UInt64(count) }
 
-  private func place(of piece: Int) -> Int { Self.leadBytes + piece * pieceBytes }
+  private func place(of chunk: Int) -> Int { Self.leadBytes + chunk * chunkBytes }
 
-  private func target(_ piece: Int, _ count: Int) -> UnsafeMutableRawBufferPointer {
-    UnsafeMutableRawBufferPointer(rebasing: buffer[place(of: piece)..<place(of: piece) + count])
+  private func target(_ chunk: Int, _ count: Int) -> UnsafeMutableRawBufferPointer {
+    UnsafeMutableRawBufferPointer(rebasing: buffer[place(of: chunk)..<place(of: chunk) + count])
   }
 
-  /// Whatever is on its way must have come before the memory is used for something else.
+  /// Discards the buffered data. A pending read must complete before its memory is reused.
   private func forget() {
     file = nil
-    guard coming > 0 else { return }
-    coming = 0
+    guard pendingBytes > 0 else { return }
+    pendingBytes = 0
     do throws(JournalReadError) { try source.finishReading() } catch {
-      // Nobody wants these bytes.
+      // The bytes are not needed, so the error is irrelevant.
     }
   }
 
-  private func readAnew(_ file: JournalFile, at offset: UInt64, count: Int) throws(JournalRefusal) {
+  private func readFresh(_ file: JournalFile, at offset: UInt64, count: Int) throws(JournalError) {
     forget()
     do throws(JournalReadError) {
       if source.beginReading(file: file.file, offset: offset, into: target(0, count)) {
@@ -81,17 +82,17 @@ final class SegmentWindow {
       }
     } catch { throw .unreadable(file: file.file, offset: offset, errno: error.errno) }
     self.file = file
-    (start, self.count, position, piece) = (offset, count, place(of: 0), 0)
+    (start, self.count, position, chunk) = (offset, count, place(of: 0), 0)
   }
 
-  /// Begins to read what follows, once nothing before `offset` is needed and the other piece is free.
+  /// Starts reading the next chunk once nothing before `offset` is needed and the other chunk is free.
   private func readAhead(_ file: JournalFile, size: UInt64, from offset: UInt64) {
-    let inPiece = position + count - place(of: piece)
-    guard inPiece == pieceBytes, piece == 0 || offset >= end - UInt64(inPiece) else { return }
-    let amount = Int(min(UInt64(pieceBytes), size - end))
-    guard amount > 0, source.beginReading(file: file.file, offset: end, into: target(1 - piece, amount)) else { return }
-    drop(before: piece == 0 ? start : end - UInt64(inPiece))
-    coming = amount
+    let inChunk = position + count - place(of: chunk)
+    guard inChunk == chunkBytes, chunk == 0 || offset >= end - UInt64(inChunk) else { return }
+    let amount = Int(min(UInt64(chunkBytes), size - end))
+    guard amount > 0, source.beginReading(file: file.file, offset: end, into: target(1 - chunk, amount)) else { return }
+    drop(before: chunk == 0 ? start : end - UInt64(inChunk))
+    pendingBytes = amount
   }
 
   private func drop(before offset: UInt64) {
@@ -100,28 +101,28 @@ final class SegmentWindow {
     start = offset
   }
 
-  private func takeComing(keepingFrom offset: UInt64) throws(JournalRefusal) {
-    let amount = coming
-    coming = 0
+  private func finishPendingRead(keepingFrom offset: UInt64) throws(JournalError) {
+    let amount = pendingBytes
+    pendingBytes = 0
     do throws(JournalReadError) { try source.finishReading() } catch {
       let file = self.file?.file ?? 0
       self.file = nil
       throw .unreadable(file: file, offset: end, errno: error.errno)
     }
     drop(before: offset)
-    if piece == 1 {
+    if chunk == 1 {
       let lead = place(of: 0) - count
       buffer.baseAddress.map { ($0 + lead).copyMemory(from: $0 + position, byteCount: count) }
       position = lead
     }
     count += amount
-    piece = 1 - piece
+    chunk = 1 - chunk
   }
 
-  /// The block at `offset`, verified.
+  /// Returns the verified block at `offset`.
   func block(
-    of file: JournalFile, at offset: UInt64, ahead: Int = pieceBytes
-  ) throws(JournalRefusal) -> Result<BlockView, BlockView.Failure> {
+    of file: JournalFile, at offset: UInt64, ahead: Int = chunkBytes
+  ) throws(JournalError) -> Result<BlockView, BlockView.Failure> {
     guard let page = try bytes(of: file, at: offset, count: JournalFormat.pageBytes, ahead: ahead),
       let length = BlockView.claimedLength(page),
       let block = try bytes(of: file, at: offset, count: length, ahead: ahead)

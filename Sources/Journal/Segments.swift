@@ -1,27 +1,27 @@
 import DequeModule
 
-/// A segment that holds part of the log: one use of a file.
+/// A live segment, which is one use of a file.
 struct Segment: Equatable, Sendable {
   let file: UInt32
-  /// Raised with each use of any file; orders segments.
+  /// The use number, which increases with each use of any file and orders the segments.
   let use: UInt64
   let bytes: UInt64
-  /// Where the next block goes.
+  /// The offset of the next block.
   var end: UInt64 = 0
   /// Blocks before this offset are durable.
   var durableEnd: UInt64 = 0
-  /// Shards with entries here that no checkpoint covers or that some voter lacks.
-  var blockers = 0
-  /// A start has found a block in it that is lost, and did without.
+  /// The number of pins by shards with entries here that are not checkpointed or that some voter lacks.
+  var pinCount = 0
+  /// Whether recovery skipped a lost block in this segment.
   var isDamaged = false
 
-  var room: UInt64 { bytes - end }
+  var space: UInt64 { bytes - end }
 }
 
 /// The live segments, oldest first; the last one is being written.
 struct SegmentTable: Sendable {
   private(set) var live: Deque<Segment> = []
-  /// Since it was last asked what is worth carrying, something changed about what keeps segments.
+  /// Whether the segment pins have changed since carrying was last considered.
   var hasChanged = false
 
   var oldest: Segment? { live.first }
@@ -29,7 +29,7 @@ struct SegmentTable: Sendable {
   var count: Int { live.count }
 
   mutating func append(_ segment: Segment) {
-    precondition(live.last.map { $0.use < segment.use } ?? true, "use numbers rise")
+    precondition(live.last.map { $0.use < segment.use } ?? true, "use numbers must increase")
     live.append(segment)
   }
 
@@ -43,15 +43,15 @@ struct SegmentTable: Sendable {
   func position(file: UInt32) -> Int? { live.lastIndex { $0.file == file } }
   func segment(file: UInt32) -> Segment? { position(file: file).map { live[$0] } }
 
-  mutating func addBlocker(use: UInt64) {
+  mutating func pin(use: UInt64) {
     guard let position = position(use: use) else { preconditionFailure("an entry goes into a live segment") }
-    live[position].blockers += 1
+    live[position].pinCount += 1
   }
 
-  mutating func removeBlocker(use: UInt64) {
-    guard let position = position(use: use) else { preconditionFailure("a blocked segment is live") }
-    precondition(live[position].blockers > 0, "a blocker is removed once")
-    live[position].blockers -= 1
+  mutating func unpin(use: UInt64) {
+    guard let position = position(use: use) else { preconditionFailure("a pinned segment must be live") }
+    precondition(live[position].pinCount > 0, "a pin is removed only once")
+    live[position].pinCount -= 1
     hasChanged = true
   }
 
@@ -59,7 +59,7 @@ struct SegmentTable: Sendable {
     if let position = position(use: use) { live[position].isDamaged = true }
   }
 
-  /// The current segment grew by a block.
+  /// Extends the current segment by one block of `count` bytes.
   mutating func extendCurrent(by count: Int) { live[live.count - 1].end += UInt64(count) }
 
   mutating func setDurableEnd(use: UInt64, _ end: UInt64) {
@@ -73,9 +73,9 @@ struct SegmentTable: Sendable {
   }
 }
 
-/// Files that hold nothing of the log any more.
+/// The files that hold no live part of the log.
 struct FilePool: Sendable {
-  /// The next segment, prepared ahead.
+  /// The next segment, which is prepared in advance.
   enum Spare: Equatable, Sendable {
     case none
     case preparing(JournalFile, isFresh: Bool)
@@ -89,7 +89,7 @@ struct FilePool: Sendable {
     }
   }
 
-  /// A freed segment: reusable once a durable block names a newer one as the oldest.
+  /// A freed segment. It is reusable once a durable block records a newer segment as the oldest.
   struct Retiring: Equatable, Sendable {
     let file: UInt32
     let use: UInt64
@@ -97,20 +97,20 @@ struct FilePool: Sendable {
   }
 
   var spare = Spare.none
-  /// A file that is being made while there is a spare: part of the reserve.
+  /// A reserve file that is being created in addition to the spare.
   var extra: JournalFile?
   var retiring: Deque<Retiring> = []
-  /// Reusable files, longest free first.
+  /// The reusable files, least recently freed first.
   var free: Deque<JournalFile> = []
-  /// Numbers of files that the disk had no room for: the next ones to be made.
+  /// The numbers of files that could not be created for lack of disk space. They are reused first.
   var unmade: Deque<UInt32> = []
-  /// The file number that a new file gets after those.
+  /// The next new file number.
   var nextFile: UInt32 = 0
 
-  /// All files but the live ones.
+  /// The number of files that are not live.
   var count: Int { (spare == .none ? 0 : 1) + (extra == nil ? 0 : 1) + retiring.count + free.count }
 
-  /// Bytes of all of them.
+  /// The total size of those files in bytes.
   var bytes: UInt64 {
     let made = (spare.file?.bytes ?? 0) + (extra?.bytes ?? 0)
     return made + retiring.reduce(0) { $0 + $1.bytes } + free.reduce(0) { $0 + $1.bytes }
@@ -121,32 +121,32 @@ struct FilePool: Sendable {
     return made + retiring.count { $0.bytes == bytes } + free.count { $0.bytes == bytes }
   }
 
-  /// The longest free file of that size.
+  /// Removes and returns the least recently freed file of this size.
   mutating func takeFree(of bytes: UInt64) -> JournalFile? {
     free.firstIndex { $0.bytes == bytes }.map { free.remove(at: $0) }
   }
 
-  /// The number of a free file of another size, which is to be made anew; one for a start stays.
+  /// Removes a free file of another size and returns its number, so that it can be recreated. One startup file is kept.
   mutating func takeOdd(besides bytes: UInt64, forStart startBytes: UInt64) -> UInt32? {
-    let kept = free.firstIndex { $0.bytes == startBytes }
-    guard let place = free.indices.first(where: { $0 != kept && free[$0].bytes != bytes }) else { return nil }
+    let startFile = free.firstIndex { $0.bytes == startBytes }
+    guard let place = free.indices.first(where: { $0 != startFile && free[$0].bytes != bytes }) else { return nil }
     return free.remove(at: place).file
   }
 
-  /// A free file that can go; one for a start stays.
+  /// Removes and returns a free file that can be deleted. One startup file is kept.
   mutating func takeSurplus(forStart startBytes: UInt64?) -> JournalFile? {
-    let kept = free.firstIndex { $0.bytes == startBytes }
-    return free.indices.last { $0 != kept }.map { free.remove(at: $0) }
+    let startFile = free.firstIndex { $0.bytes == startBytes }
+    return free.indices.last { $0 != startFile }.map { free.remove(at: $0) }
   }
 
-  /// For a file that is to be made.
+  /// Returns the number for a new file.
   mutating func takeNumber() -> UInt32 {
     if let number = unmade.popFirst() { return number }
     defer { nextFile += 1 }
     return nextFile
   }
 
-  /// Files whose use is below the oldest that is durably named become reusable.
+  /// Makes the retiring files with a use number below `durableOldest` reusable.
   mutating func recycle(below durableOldest: UInt64) {
     while let first = retiring.first, first.use < durableOldest {
       retiring.removeFirst()

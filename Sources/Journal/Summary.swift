@@ -1,30 +1,31 @@
 import Primitives
 import Raft
 
-// What a block held, told by the blocks after it: so that a damaged block's contents are known by name.
+// Block summaries, which later blocks repeat so that the contents of a damaged block can be identified.
 //
-// A block repeats the summaries of all blocks still in flight when it was made and of at least the two before it:
+// A block repeats the summaries of all blocks in flight when it was built, and of at least the two preceding blocks:
 //   varint  number of blocks, then for each, oldest first:
 //   varint  own sequence minus the block's sequence        varint  the block's length in pages of 4096
 //   varint  number of groups, then for each:
-//     varint shard    u8 flags: 1 entries, 2 hard state, 4 vote, 8 the log began anew, 16 entries that were carried,
-//                        32 a promise
+//     varint shard    u8 flags: 1 entries, 2 hard state, 4 vote, 8 log restart, 16 carried entries,
+//                        32 promise
 //     entries:    varint first index, varint last index - first index, varint first term, varint last term
 //     hard state: varint term;   vote: u32 node, u64 incarnation;   promise: varint index, varint term
 
-/// What one block said about one group. An entry of which the block holds only a fragment counts.
+/// The summary of one group's records in a block. It includes entries of which the block holds only a fragment.
 package struct GroupSummary: Equatable, Sendable {
   package var shard: ShardID
   /// The lowest index appended or carried in the block; zero when it holds no entry of the group.
   package var first = LogIndex.zero
-  /// The last one: the end of the group's log after the block, but where a run of carries goes on in the next.
+  /// The last index, which is the end of the group's log after the block unless a carried run continues in the next
+  /// block.
   package var last = LogIndex.zero
   package var firstTerm = Term.zero
   package var lastTerm = Term.zero
   package var hardState: HardState?
-  /// The block says that a snapshot took the place of the log before it.
+  /// Whether the block records that a snapshot replaced the earlier log.
   package var isInstalled = false
-  /// Some of the entries were written again for an older segment to go.
+  /// Whether some of the entries were copied forward to free an older segment.
   package var isCarried = false
 
   init(shard: ShardID) { self.shard = shard }
@@ -45,7 +46,7 @@ package struct BlockSummary: Equatable, Sendable {
   package var groups: [GroupSummary]
 }
 
-/// A summary ready to be repeated: the groups are encoded once.
+/// A block summary whose groups are encoded once, ready to be repeated in later blocks.
 struct EncodedSummary: Equatable, Sendable {
   let sequence: UInt64
   let pages: UInt32
@@ -61,7 +62,7 @@ struct EncodedSummary: Equatable, Sendable {
     self.groups = writer.bytes
   }
 
-  /// The most bytes it takes in a block.
+  /// The maximum encoded size in bytes.
   var bytesMax: Int { groups.count + 15 }
 
   func encode(to writer: inout ByteWriter, by own: UInt64) {
@@ -73,7 +74,7 @@ struct EncodedSummary: Equatable, Sendable {
 }
 
 extension GroupSummary {
-  /// The most bytes that a group's summary takes, whatever its numbers are.
+  /// The maximum encoded size of a group's summary in bytes.
   static let encodedBytesMax = 10 + 1 + 4 * 10 + 10 + 12 + 20
 
   func encode(to writer: inout ByteWriter) {
@@ -101,12 +102,12 @@ extension GroupSummary {
   init(from reader: inout ByteReader) throws(DecodeError) {
     shard = ShardID(try reader.readVarint())
     let flags: UInt8 = try reader.read()
-    guard flags <= 63, flags & 6 != 4, flags & 34 != 32 else { throw .invalid("a group summary's flags") }
+    guard flags <= 63, flags & 6 != 4, flags & 34 != 32 else { throw .invalid("invalid flags in a group summary") }
     (isInstalled, isCarried) = (flags & 8 != 0, flags & 16 != 0)
     if flags & 1 != 0 {
       first = LogIndex(try reader.readVarint())
       let (end, overflow) = first.rawValue.addingReportingOverflow(try reader.readVarint())
-      guard !overflow else { throw .invalid("a group summary's last index") }
+      guard !overflow else { throw .invalid("last index of a group summary overflows") }
       last = LogIndex(end)
       firstTerm = Term(try reader.readVarint())
       lastTerm = Term(try reader.readVarint())
@@ -122,19 +123,19 @@ extension GroupSummary {
   }
 }
 
-/// The summaries in a block of sequence `own`.
+/// Decodes the summaries in the block with sequence `own`.
 func decodeSummaries(_ bytes: UnsafeRawBufferPointer, own: UInt64) throws(DecodeError) -> [BlockSummary] {
   var reader = ByteReader(bytes)
   var result: [BlockSummary] = []
   for _ in 0..<(try reader.readVarint()) {
     let back = try reader.readVarint()
-    guard back > 0, back <= own else { throw .invalid("a summary of a later block") }
+    guard back > 0, back <= own else { throw .invalid("summary does not refer to an earlier block") }
     let pages = try reader.readVarint()
-    guard pages <= 64 else { throw .invalid("a summary of too long a block") }
+    guard pages <= 64 else { throw .invalid("summarized block is too long") }
     var groups: [GroupSummary] = []
     for _ in 0..<(try reader.readVarint()) { groups.append(try GroupSummary(from: &reader)) }
     result.append(BlockSummary(sequence: own - back, pages: UInt32(pages), groups: groups))
   }
-  guard reader.isAtEnd else { throw .invalid("bytes behind the summaries") }
+  guard reader.isAtEnd else { throw .invalid("trailing bytes after the summaries") }
   return result
 }

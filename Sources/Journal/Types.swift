@@ -1,14 +1,14 @@
 import Primitives
 import Raft
 
-// What goes in and comes out of the journal: settings, events (facts), effects (orders), faults.
+// The journal's inputs and outputs: settings, events, effects and faults.
 
-/// Whose journal this is. Each block carries it, so that a block of another directory, lane or start is told.
+/// The owner of a journal. Every block records it, so that blocks from another directory, lane or boot are detected.
 package struct JournalIdentity: Equatable, Sendable {
   /// The random id that the data directory got when it was formatted.
   package var directory: UInt64
   package var lane: LaneID
-  /// The number of this start, durably raised before the journal is recovered.
+  /// The boot number, which is durably incremented before the journal is recovered.
   package var boot: UInt64
 
   package init(directory: UInt64, lane: LaneID, boot: UInt64) {
@@ -21,42 +21,42 @@ package struct JournalIdentity: Equatable, Sendable {
 package struct JournalSettings: Equatable, Sendable {
   /// The size of a segment file: a multiple of 4096, at least 64 KiB and at most 2 GiB.
   package var segmentBytes: UInt64 = 64 << 20
-  /// The hard cap of all segment files together; at least four segments. A restart of a full log exceeds it by
+  /// The hard cap on the total size of the segment files; at least four segments. Restarting a full log exceeds it by
   /// one segment until segments are freed.
   package var logBytesMax: UInt64 = 1 << 30
-  /// `isFull` says so when less than this is free: what is left is for Raft's own records.
+  /// The free space below which `isFull` is true. The reserve is for Raft's own records.
   package var reserveBytes: UInt64 = 128 << 20
-  /// So many files are made as soon as the log is open, though it does not need them yet: what a disk that fills leaves to it.
+  /// The number of segment files to preallocate when the log opens, so that the log has space if the disk fills up.
   package var segmentsReserved = 0
-  /// Block writes in flight, 1 to 4.
+  /// The maximum number of block writes in flight, from 1 to 4.
   package var writesInFlightMax = 4
-  /// Bytes of orders that may wait before `canAppend` is false.
+  /// The pending bytes at which `canAppend` becomes false.
   package var waitingBytesMax = 64 << 20
-  /// A seal block is written after so much idleness.
+  /// The idle time after which a seal block is written.
   package var sealAfter = Nanoseconds.milliseconds(10)
-  /// A refused preparation (disk full) is ordered again after so long.
-  package var prepareAgainAfter = Nanoseconds.seconds(1)
+  /// The delay before retrying a segment preparation that failed because the disk was full.
+  package var prepareRetryDelay = Nanoseconds.seconds(1)
 
   package init() {}
 
   var segmentsMax: Int { Int(logBytesMax / segmentBytes) }
 
-  /// Memory for the blocks that are being written.
+  /// The memory needed for the blocks in flight, in bytes.
   package var blockMemoryBytes: Int { writesInFlightMax * JournalFormat.blockBytesMax }
 
-  /// With more segments than these the log is longer than it should be: what little keeps the oldest one is carried. Never with two,
-  /// since the log of a single group, however short, stands in both when a new one begins.
+  /// The segment count above which the live entries in the oldest segment are carried. It is at least two, because even
+  /// a short log spans two segments when a new one starts.
   var segmentsBeforeCarry: Int { max(2, segmentsMax / 4) }
-  /// Little is so much, of all groups together.
+  /// The maximum bytes to carry, over all groups.
   var carriedBytesMax: Int { Int(segmentBytes / 16) }
-  /// What a block has for it at most. In small segments, too, it may take several blocks.
+  /// The maximum carried bytes per block. A carry may span several blocks even with small segments.
   var carriedBlockBytesMax: Int { min(32 << 10, carriedBytesMax / 2) }
 
-  /// Of the segment that a start begins with.
+  /// The size of the first segment after startup.
   var startBytes: UInt64 { min(segmentBytes, JournalFormat.startSegmentBytes) }
   var hasStartFiles: Bool { startBytes < segmentBytes }
 
-  /// While no next segment is ready, records leave so much of the current one to blocks that free segments.
+  /// The space in the current segment that is reserved for blocks that free segments, while no next segment is ready.
   var tailReserve: UInt64 {
     UInt64(JournalFormat.roundUp(min(JournalFormat.blockBytesMax, Int(segmentBytes / 8))))
   }
@@ -64,14 +64,14 @@ package struct JournalSettings: Equatable, Sendable {
   func check() {
     precondition(segmentBytes % UInt64(JournalFormat.pageBytes) == 0, "a segment is a multiple of 4096 bytes")
     precondition(segmentBytes >= 64 << 10 && segmentBytes <= 2 << 30, "a segment has 64 KiB to 2 GiB")
-    precondition(segmentsMax >= 4, "the log has room for four segments")
-    precondition(segmentsReserved <= segmentsMax, "what is reserved may be there")
-    precondition(reserveBytes < logBytesMax, "the reserve is a part of the log")
+    precondition(segmentsMax >= 4, "the log cap must allow four segments")
+    precondition(segmentsReserved <= segmentsMax, "reserved segments must fit within the cap")
+    precondition(reserveBytes < logBytesMax, "the reserve must be smaller than the log cap")
     precondition(writesInFlightMax >= 1 && writesInFlightMax <= 4, "1 to 4 writes are in flight")
   }
 }
 
-/// A block's write is named by the block's sequence.
+/// The id of a write, which is the block's sequence.
 package typealias WriteID = UInt64
 package typealias ReadID = UInt64
 
@@ -79,16 +79,16 @@ package enum JournalEvent: Equatable, Sendable {
   /// The block is durable (a completed O_DIRECT and O_DSYNC write of all its bytes).
   case written(WriteID)
   case writeFailed(WriteID, errno: Int32)
-  /// The file has its size and its blocks allocated, durably, with its directory entry.
+  /// The file has its full size, and its disk blocks and directory entry are durable.
   case segmentReady(file: UInt32)
   case segmentFailed(file: UInt32, errno: Int32)
   case readFailed(ReadID, errno: Int32)
-  /// Every checkpoint that may be recovered from holds the shard through this index, and this term and vote.
+  /// Every recoverable checkpoint holds the shard through this index, with this term and vote.
   case checkpointed(ShardID, LogIndex, HardState?)
   /// Every voter holds the shard's log durably through this index.
   case held(ShardID, LogIndex)
   case tick
-  /// Write what waits, seal, then `.closed`.
+  /// Write the pending requests and a seal, then emit `.closed`.
   case shutdown
 }
 
@@ -96,19 +96,19 @@ package enum JournalEffect: Equatable, Sendable {
   /// Write `bytes(of:)` durably, then report `.written` or `.writeFailed`.
   case write(JournalWrite)
   case prepare(SegmentPreparation)
-  /// Delete the file; it holds nothing.
+  /// Delete the file, which holds no live data.
   case remove(file: UInt32)
   case read(JournalRead)
-  /// Every order of the shard up to this one is durable.
+  /// All of the shard's persist requests through this id are durable.
   case persisted(ShardID, PersistID)
-  /// A prefix of what was asked for, at least one entry.
-  case loaded(LoadOrder, [Entry])
-  case loadFailed(LoadOrder, LoadFailure)
+  /// A prefix of the requested entries, with at least one entry.
+  case loaded(LoadRequest, [Entry])
+  case loadFailed(LoadRequest, LoadFailure)
   /// The start block is durable.
   case opened
-  /// All that was appended before `.shutdown` is durable and sealed, but for what found no room in a full log.
+  /// Everything appended before `.shutdown` is durable and sealed, except requests that did not fit in a full log.
   case closed
-  /// Nothing more is written or acknowledged in this process.
+  /// The journal has failed, and writes and acknowledges nothing more in this process.
   case failed(JournalFault)
 }
 
@@ -128,7 +128,7 @@ package struct JournalWrite: Equatable, Sendable {
   package var count: Int
 }
 
-/// One aligned read; its bytes go to `completeRead`.
+/// One aligned read. Pass its bytes to `completeRead`.
 package struct JournalRead: Equatable, Sendable {
   package var id: ReadID
   package var file: UInt32
@@ -136,41 +136,42 @@ package struct JournalRead: Equatable, Sendable {
   package var count: Int
 }
 
-/// Make `file` be `bytes` long with all blocks allocated. A fresh one is filled with zeros (so that a later durable
-/// write changes no metadata) and must not appear under its name before it is complete; a recycled one keeps its bytes.
+/// A request to make `file` `bytes` long with all disk blocks allocated. A new file is filled with zeros, so that later
+/// durable writes change no metadata, and must not appear under its name until complete. A recycled file keeps its
+/// contents.
 package struct SegmentPreparation: Equatable, Sendable {
   package var file: UInt32
   package var bytes: UInt64
   package var isFresh: Bool
 }
 
-/// What writes wait for.
+/// The resource whose shortage blocks writes.
 package enum Shortage: Equatable, Sendable {
-  /// Only the reserve is left of what the log may take: a node lacks its entries.
+  /// The log has reached its cap except for the reserve, because a node lacks its entries.
   case cap
-  /// The disk has no room for what must grow.
+  /// The disk has no space for a file that must grow.
   case disk
-  /// The pages fill what they may take. Said by who keeps pages; the journal never does.
+  /// The store's pages have reached their limit. The store reports this; the journal never does.
   case pages
 }
 
-/// Where and how the world failed the journal.
+/// An I/O failure or corruption, with its location.
 package struct JournalFault: Error, Equatable, Sendable {
   package enum Kind: Equatable, Sendable { case write, prepare, read, damage }
   package var kind: Kind
   package var file: UInt32
   package var offset: UInt64
-  /// Zero when the system reported success but the bytes are not what was written.
+  /// The system error; zero if the call succeeded but the bytes differ from what was written.
   package var errno: Int32
 }
 
 package enum LoadFailure: Equatable, Sendable {
-  /// The first entry asked for is not in the log on disk: older than its start, replaced, or not durable yet.
+  /// The first requested entry is not on disk: it was compacted or replaced, or is not durable yet.
   case notHere
   case fault(JournalFault)
 }
 
-/// A start whose start block became durable, and the file that this one was written to.
+/// A startup whose start block became durable, and the file that holds that block.
 package struct OpenedStart: Equatable, Sendable {
   package var boot: UInt64
   package var file: UInt32
@@ -197,6 +198,6 @@ package struct JournalStatistics: Equatable, Sendable {
   package var payloadBytesWritten: UInt64 = 0
   package var seals: UInt64 = 0
   package var segmentsFreed: UInt64 = 0
-  /// Entries that were written again for an old segment to go.
+  /// The number of entries copied forward to free old segments.
   package var entriesCarried: UInt64 = 0
 }

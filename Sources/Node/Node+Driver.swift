@@ -18,18 +18,18 @@ extension Node {
   package static func open(
     _ settings: NodeSettings, identity: StoreIdentity, start: NumberedStart, files: some LaneFiles,
     storeLimits: StoreLimits, journalSettings: JournalSettings, now: Instant
-  ) throws(OpenRefusal) -> Node {
+  ) throws(OpenError) -> Node {
     if let node = start.peers.refusedBy { throw .outdated(by: node, me: identity.node) }
-    func open(doesWithout: Bool) throws(OpenRefusal) -> Node {
+    func open(skipsLostBlocks: Bool) throws(OpenError) -> Node {
       let opened = try Startup.open(
-        settings, identity, start, files, storeLimits, journalSettings, doesWithout: doesWithout, now)
+        settings, identity, start, files, storeLimits, journalSettings, skipsLostBlocks: skipsLostBlocks, now)
       return Node(opened, start: start, now: now)
     }
-    do throws(OpenRefusal) { return try open(doesWithout: false) } catch {
+    do throws(OpenError) { return try open(skipsLostBlocks: false) } catch {
       guard case .journal(.damage) = error else { throw error }
       // Whatever was applied meanwhile is gone with the store.
-      storeLimits.memory.startAgain()
-      guard let node = try? open(doesWithout: true), node.replicaSet.canGetLostLogs else { throw error }
+      storeLimits.memory.reset()
+      guard let node = try? open(skipsLostBlocks: true), node.replicaSet.canGetLostLogs else { throw error }
       return node
     }
   }
@@ -96,7 +96,7 @@ extension Node {
   package var logBytes: UInt64 { lane.journal.liveBytes }
   package var logBytesMax: UInt64 { lane.journal.capBytes }
   package var storeStatistics: StoreStatistics { lane.store.statistics }
-  package var storeRoom: StoreRoom { lane.store.room }
+  package var storeRoom: StoreFreeSpace { lane.store.freeSpace }
   /// How near the memory of pages is to the processor that asks.
   package var frameNearness: (near: Int, resident: Int) { lane.store.limits.memory.nearness() }
 

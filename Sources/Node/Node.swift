@@ -278,7 +278,7 @@ package final class Node {
   private var choresDeadline: Instant {
     let due = min(reporter.reporting.dueAt, lane.system.isLeader ? jobRunner.jobs.dueAt : .never, compactor.dueAt)
     let canWait = jobRunner.jobs.progress.isEmpty && !compactor.isMovingPages
-    return due > lane.now && canWait ? due + lane.settings.raft.restingInterval : due
+    return due > lane.now && canWait ? due + lane.settings.raft.idleHeartbeatInterval : due
   }
 
   /// Whether `/readyz` says yes: there is a leader, and nothing failed.
@@ -474,7 +474,7 @@ extension Node: NodeHooks {
 
   func entriesCommitted(_ replica: Replica) { applier.applyCommitted(replica) }
 
-  func takeToReplay(_ entries: [Entry], _ order: LoadOrder, _ replica: Replica) -> Bool {
+  func takeToReplay(_ entries: [Entry], _ order: LoadRequest, _ replica: Replica) -> Bool {
     salvager.takeToReplay(entries, order, replica)
   }
 
@@ -488,7 +488,7 @@ extension Node: NodeHooks {
 
   func listJobs(_ query: JobQuery) -> Reply { statusCollector.jobs(query) }
 
-  func encodeCatalogChange(_ replica: Replica, _ operation: Operation, _ catalog: Catalog) throws(Refusal) {
+  func encodeCatalogChange(_ replica: Replica, _ operation: Operation, _ catalog: Catalog) throws(Rejection) {
     try requestDispatcher.encodeCatalogChange(replica, operation, catalog)
   }
 

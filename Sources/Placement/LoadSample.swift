@@ -1,4 +1,4 @@
-/// The keys of some of a shard's latest requests.
+/// A sample of the keys in a shard's recent requests.
 package struct LoadSample: Sendable {
   private static let countMax = 128
   private var keys: [[UInt8]] = []
@@ -13,9 +13,9 @@ package struct LoadSample: Sendable {
     seen += 1
   }
 
-  /// The key that divides them most evenly, leaving a fifth on either side at least. It is chosen by the older half and has to hold for the
-  /// newer one: nil for one hot key, and for keys that only grow.
-  package var divider: [UInt8]? {
+  /// The key that splits the sample most evenly, with at least a fifth on each side. It is chosen from the older half
+  /// and validated against the newer half, so it is nil for a single hot key and for sequential keys.
+  package var splitKey: [UInt8]? {
     guard isFull else { return nil }
     let ordered = keys.indices.map { keys[(seen + $0) % Self.countMax] }
     let (older, newer) = (ordered.prefix(Self.countMax / 2), ordered.suffix(Self.countMax / 2))

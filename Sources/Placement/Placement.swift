@@ -1,72 +1,77 @@
-// Placement: where shards should be. A pure function from what nodes and leaders have said to decisions, each with its reason:
+// Placement decides where shards belong. It is a pure function from the reports of nodes and leaders to decisions, each
+// with a reason:
 //
 //     Scheduler(nodes:shards:settings:).decisions()
 //
-// In this order, one decision for a shard at most: repair (count of replicas, nodes that left or died, datacenters and zones), leaders off drained nodes,
-// split, merge, leaders to preferred nodes, replicas off nearly full disks, then balance of replicas, bytes, load and leaders.
+// It makes at most one decision per shard, in this order of priority: repair (replica count, removed or dead nodes,
+// datacenter and zone diversity), moving leaders off drained nodes, splits, merges, moving leaders to preferred nodes,
+// moving replicas off nearly full disks, and then balancing replicas, bytes, load and leaders.
 //
-// # Why it comes to rest
+// # Why it converges
 //
-// Jobs under way count as done, and each decision is carried out on the scheduler's own picture before the next one is taken. Each kind of
-// balance makes the difference between two nodes smaller and leaves alone what the kinds before it look at: bytes are evened by swaps, load by
-// busy shards, the count of leaders by quiet ones. Shards merge far below where they split, and not soon after anything happened to them.
-// A disk gets no more replicas well before it gives some up.
+// Running jobs count as finished, and each decision is applied to the scheduler's model before the next one is made.
+// Each kind of balancing reduces the difference between two nodes without disturbing the earlier kinds: bytes are
+// balanced by swapping replicas, load by moving the leaders of busy shards, and leader counts by moving the leaders of
+// quiet shards. The merge threshold is far below the split threshold, and shards do not merge soon after a change. A
+// disk stops receiving replicas well before it starts shedding them.
 //
-// # What it does not do
+// # Limitations
 //
-// All nodes count as equally fast, and as equally large until a disk is nearly full. Load and preference move leaders, not replicas.
+// All nodes are assumed to be equally fast, and equally large until a disk is nearly full. Load and leader preference
+// move leaders, not replicas.
 
 import Primitives
 import Raft
 
 package struct PlacementSettings: Sendable {
-  /// False: only what is broken is mended; nothing is split, merged or evened out.
+  /// Whether to split, merge and rebalance shards. If false, only repairs are made.
   package var balances = true
-  /// The replicas of a node that was silent for so long are made anew elsewhere.
+  /// How long a node must be silent before its replicas are re-replicated elsewhere.
   package var deadAfter = Nanoseconds.seconds(300)
-  /// A node that falls silent again within this time of its return is suspect, until it has answered for so long.
+  /// A node that goes silent again within this time of returning is suspect until it has been responsive for this long.
   package var suspectFor = Nanoseconds.seconds(30)
-  /// Bytes of rows, and requests a second, from which a shard is split.
+  /// The row bytes and the requests per second at which a shard is split.
   package var splitBytes: UInt64 = 64 << 20
   package var splitLoad: UInt64 = 10_000
-  /// A shard is merged into its left neighbour up to so many bytes: it serves nobody while they go there.
+  /// The maximum size of a shard that is merged into its left neighbor. It is unavailable while its data moves.
   package var mergeBytes: UInt64 = 4 << 20
-  /// Requests a second from which a shard counts as busy.
+  /// The requests per second at which a shard counts as busy.
   package var busyLoad: UInt64 = 500
-  /// Time since its last job before a shard is split or evened out; and since that, or being busy, before it is merged.
+  /// The minimum time since a shard's last job before it is split or rebalanced, and since it last had a job or was
+  /// busy before it is merged.
   package var coolDown = Nanoseconds.seconds(3)
   package var mergeAfter = Nanoseconds.seconds(300)
-  /// Moves to one node at a time, of small shards; each 4 MiB count as one more.
+  /// The maximum number of concurrent moves of small shards to one node. Every 4 MiB counts as an additional move.
   package var movesPerNode = 48
-  /// Percent of a disk up to which it is given replicas, and from which it gives some up.
+  /// The disk usage, in percent, up to which a node receives replicas, and at which it sheds them.
   package var diskTakesUpTo = 80
   package var diskShedsFrom = 90
-  /// Differences up to these are left alone, however large a share they are.
+  /// Absolute differences up to these values are ignored, however large they are in relative terms.
   package var leadersSlack = 16
   package var bytesSlack: UInt64 = 4 << 20
 
   package init() {}
 }
 
-/// What a node says of itself.
+/// The placement labels that a node reports.
 package struct NodeLabels: Equatable, Sendable {
-  /// Nodes of one zone may fail together, and so may the zones of a datacenter: a shard's replicas are in as many datacenters as can be,
-  /// and then in as many zones.
+  /// The node's failure domains. A shard's replicas are spread over as many datacenters as possible, and then over as
+  /// many zones.
   package var datacenter: String
   package var zone: String
-  /// It leads the shards that it has, rather than a node that does not say so.
+  /// Whether this node is preferred as the leader of its shards.
   package var prefersLeading: Bool
 
   package init(datacenter: String = "", zone: String = "", prefersLeading: Bool = false) {
     (self.datacenter, self.zone, self.prefersLeading) = (datacenter, zone, prefersLeading)
   }
 
-  func isBeside(_ other: NodeLabels) -> Bool { (datacenter, zone) == (other.datacenter, other.zone) }
-  /// No preference speaks against a leader going from here to there.
-  func mayHandOver(to other: NodeLabels) -> Bool { other.prefersLeading || !prefersLeading }
+  func isInSameZone(_ other: NodeLabels) -> Bool { (datacenter, zone) == (other.datacenter, other.zone) }
+  /// Returns whether the leader preferences allow a leadership transfer from this node to `other`.
+  func mayTransferLeadership(to other: NodeLabels) -> Bool { other.prefersLeading || !prefersLeading }
 }
 
-/// Over how much of what may fail together replicas are spread. Greater is better.
+/// The number of failure domains that a set of replicas covers. Greater is better.
 struct Spread: Comparable, CustomStringConvertible {
   var datacenters: Int
   var zones: Int
@@ -76,7 +81,7 @@ struct Spread: Comparable, CustomStringConvertible {
     zones = Set(labels.map { [$0.datacenter, $0.zone] }).count
   }
 
-  /// What so many replicas can have of it.
+  /// Returns the part of this spread that `count` replicas can achieve.
   func limited(to count: Int) -> Spread {
     var spread = self
     (spread.datacenters, spread.zones) = (min(datacenters, count), min(zones, count))
@@ -88,16 +93,16 @@ struct Spread: Comparable, CustomStringConvertible {
   static func < (a: Spread, b: Spread) -> Bool { a.score < b.score }
 }
 
-/// How full the room for a node's data is. It is coarse, so that it seldom changes.
+/// The usage of a node's disk space. It is coarse so that it rarely changes.
 package struct DiskUse: Equatable, Sendable {
   /// 0 to 100.
   package var percent: UInt8
-  /// One percent is at least 2 to this power in bytes, and less than twice that.
+  /// The base-2 logarithm, rounded down, of the number of bytes in one percent.
   package var scale: UInt8
 
   package init(percent: UInt8, scale: UInt8) { (self.percent, self.scale) = (percent, scale) }
 
-  /// In bytes.
+  /// Creates a value from byte counts.
   package init(used: UInt64, free: UInt64) {
     let onePercent = max(1, (used + free) / 100)
     self.init(percent: UInt8(min(100, used / onePercent)), scale: UInt8(63 - onePercent.leadingZeroBitCount))
@@ -108,18 +113,18 @@ package struct DiskUse: Equatable, Sendable {
 package struct NodeView: Equatable, Sendable {
   package enum State: Comparable, Sendable {
     case up
-    /// It answers, and was silent more than once of late. It gets what has to go somewhere, and nothing for the sake of balance.
+    /// The node responds but was recently silent more than once. It receives replicas for repair but not for balancing.
     case suspect
-    /// It answers, and is short of room, slow or stopping; or is drained. It gets nothing more.
-    case strained, drained
-    /// It does not answer; for too long.
+    /// The node responds but receives nothing new. It is either degraded (low on space, slow or stopping) or drained.
+    case degraded, drained
+    /// The node does not respond. It is dead if that has lasted too long.
     case down, dead
   }
 
   package var member: Member
   package var state: State
   package var labels: NodeLabels
-  /// Nil: it has not said.
+  /// The disk usage; nil if not reported.
   package var disk: DiskUse?
 
   package init(_ member: Member, _ state: State = .up, labels: NodeLabels = NodeLabels(), disk: DiskUse? = nil) {
@@ -127,40 +132,40 @@ package struct NodeView: Equatable, Sendable {
   }
 }
 
-/// A shard, as it will be when its job is done.
+/// A shard as it will be when its job has finished.
 package struct ShardView: Equatable, Sendable {
   package var id: ShardID
   package var voters: [Member]
-  /// Nil: nobody who answers.
+  /// The leader; nil if there is no responsive leader.
   package var leader: NodeID?
   package var replicasWanted = 3
-  /// Of rows; requests a second, of which a large one counts once more for each KiB.
+  /// The size of the rows in bytes, and the requests per second. A large request counts once more for each KiB.
   package var bytes: UInt64 = 0
   package var load: UInt64 = 0
-  /// Of older versions, and of outcomes of writes.
-  package var keptBytes: UInt64 = 0
+  /// The size of the retained versions and the recorded write outcomes, in bytes.
+  package var retainedBytes: UInt64 = 0
   package var hasJob = false
-  /// Those of `voters` that its job is bringing it to, and those that it takes it from.
+  /// The voters that the shard's job is adding, and those that it is removing.
   package var arriving: [Member] = []
   package var leaving: [Member] = []
-  /// Its members are changing.
+  /// Whether a membership change is in progress.
   package var isUnsettled = false
   package var sinceJob = Nanoseconds(.max)
   package var sinceBusy = Nanoseconds(.max)
-  /// Where its leader would have it split; empty: nowhere.
+  /// The split key that the leader proposes; empty if none.
   package var splitKey: [UInt8] = []
-  /// Where its table's description has it split, whatever its size; empty: nowhere.
+  /// The split key that the table's definition requires regardless of size; empty if none.
   package var plannedKey: [UInt8] = []
-  /// It may be merged into the shard that stands before it in the list.
+  /// Whether the shard may be merged into the preceding shard in the list.
   package var mayMerge = false
 
   package init(_ id: ShardID, voters: [Member], leader: NodeID?) {
     (self.id, self.voters, self.leader) = (id, voters, leader)
   }
 
-  var storedBytes: UInt64 { bytes + keptBytes }
+  var storedBytes: UInt64 { bytes + retainedBytes }
 
-  /// A job is bringing it to these.
+  /// Records that a job is moving the shard to the voters in `goal`.
   package mutating func move(to goal: [Member]) {
     (arriving, leaving, voters) = (goal.filter { !voters.contains($0) }, voters.filter { !goal.contains($0) }, goal)
   }
@@ -176,7 +181,7 @@ package struct Decision: Equatable, Sendable {
 
   package var shard: ShardID
   package var action: Action
-  /// With the figures that decided it.
+  /// The reason, including the measurements that led to the decision.
   package var reason: String
 
   package init(shard: ShardID, action: Action, reason: String) {

@@ -3,19 +3,21 @@ import Raft
 
 extension Scheduler {
   mutating func balance() {
-    let before = room
+    let before = budget
     for member in shares.map(\.member) { shed(member) }
-    even(\.replicas, slack: 1, percent: 4) { $0.moveReplica(from: $1, to: $2) }
-    // Swaps and leaders go by where the replicas are in the end.
-    let isSettled = room == before && shares.allSatisfy { $0.arriving == 0 }
-    if isSettled { even(\.bytes, slack: Int(settings.bytesSlack), percent: 6) { $0.swapReplicas(from: $1, to: $2) } }
-    even(\.load, slack: 2 * Int(settings.busyLoad), percent: 25) { $0.moveLoad(from: $1, to: $2) }
-    if isSettled { even(\.leaders, slack: settings.leadersSlack, percent: 4) { $0.moveLeader(from: $1, to: $2) } }
+    equalize(\.replicas, slack: 1, percent: 4) { $0.moveReplica(from: $1, to: $2) }
+    // Swaps and leader balancing depend on the final replica placement, so they wait for moves to finish.
+    let isSettled = budget == before && shares.allSatisfy { $0.arriving == 0 }
+    if isSettled {
+      equalize(\.bytes, slack: Int(settings.bytesSlack), percent: 6) { $0.swapReplicas(from: $1, to: $2) }
+    }
+    equalize(\.load, slack: 2 * Int(settings.busyLoad), percent: 25) { $0.moveLoad(from: $1, to: $2) }
+    if isSettled { equalize(\.leaders, slack: settings.leadersSlack, percent: 4) { $0.moveLeader(from: $1, to: $2) } }
   }
 
-  /// A nearly full disk gives up its largest replicas, to the emptiest ones that have room for them.
+  /// Moves the largest replicas off a nearly full disk, to the emptiest disks that have space for them.
   private mutating func shed(_ member: Member) {
-    while room > 0, let from = share(member), from.diskPercent >= settings.diskShedsFrom {
+    while budget > 0, let from = share(member), from.diskPercent >= settings.diskShedsFrom {
       let targets = shares.filter { $0.node.state <= .suspect }.sorted { $0.diskPercent < $1.diskPercent }
       let moves = targets.compactMap { to in movable(from: from, to: to, near: .max).map { (shard: $0, to: to) } }
       guard let (i, to) = moves.first(where: { shards[$0.shard].storedBytes > 0 }) else { return }
@@ -25,27 +27,28 @@ extension Scheduler {
     }
   }
 
-  /// Tries `move` between two nodes that are more than `slack` apart, one of them more than `percent` from the mean: the furthest first,
-  /// until it finds nothing to move between any.
-  private mutating func even(
+  /// Repeatedly tries `move` between two nodes that differ by more than `slack`, one of which is more than `percent`
+  /// from the mean. It starts with the most distant pair and stops when no pair has anything to move.
+  private mutating func equalize(
     _ measure: (Share) -> Int, slack: Int, percent: Int, _ move: (inout Scheduler, Share, Share) -> Bool
   ) {
-    while room > 0 {
+    while budget > 0 {
       let nodes = shares.filter { $0.node.state == .up }.sorted { measure($0) > measure($1) }
       let sum = nodes.reduce(0) { $0 + measure($1) }
       func isOff(_ share: Share) -> Bool { abs(measure(share) * nodes.count - sum) * 100 > sum * percent }
-      let (before, roomBefore) = (imbalance(measure), room)
+      let (before, budgetBefore) = (imbalance(measure), budget)
       let hasMoved = nodes.contains { from in
         nodes.reversed().contains { to in
           measure(from) - measure(to) > slack && (isOff(from) || isOff(to)) && move(&self, from, to)
         }
       }
       guard hasMoved else { return }
-      explain(last: roomBefore - room, " (imbalance \(before) %, then \(imbalance(measure)) %)")
+      explain(last: budgetBefore - budget, " (imbalance \(before) %, then \(imbalance(measure)) %)")
     }
   }
 
-  /// The score of a decision for balance: the standard deviation among the nodes that are up, in percent of their mean, with one decimal.
+  /// Returns the score for a balancing decision: the standard deviation over the nodes that are up, as a percentage of
+  /// the mean, with one decimal.
   private func imbalance(_ measure: (Share) -> Int) -> String {
     let values = shares.filter { $0.node.state == .up }.map { Double(measure($0)) }
     let mean = values.reduce(0, +) / Double(values.count)
@@ -59,16 +62,17 @@ extension Scheduler {
     shards[i].voters.map { $0 == from.member ? to.member : $0 }.sorted()
   }
 
-  /// Of the shards whose replica may go that way, the one whose size is nearest to `bytes`; rather one that is not led there.
+  /// Returns the shard closest in size to `bytes` whose replica may move between these nodes, preferring one that
+  /// `from` does not lead.
   private func movable(from: Share, to: Share, near bytes: Int) -> Int? {
-    guard takesMore(to.member) else { return nil }
+    guard acceptsMoves(to.member) else { return nil }
     func rank(_ i: Int) -> (Int, Int) {
       (abs(Int(shards[i].bytes) - bytes), shards[i].leader == from.member.node ? 1 : 0)
     }
     return shards.indices.filter { i in
-      shards[i].voters.contains(from.member) && !shards[i].voters.contains(to.member) && isRested(i)
-        && hasRoom(to, for: shards[i].storedBytes)
-        && (from.node.labels.isBeside(to.node.labels) || spread(voters(i, from, to)) >= spread(shards[i].voters))
+      shards[i].voters.contains(from.member) && !shards[i].voters.contains(to.member) && isCooledDown(i)
+        && hasSpace(to, for: shards[i].storedBytes)
+        && (from.node.labels.isInSameZone(to.node.labels) || spread(voters(i, from, to)) >= spread(shards[i].voters))
     }.min { rank($0) < rank($1) }
   }
 
@@ -84,32 +88,33 @@ extension Scheduler {
 
   private mutating func swapReplicas(from: Share, to: Share) -> Bool {
     let gap = from.bytes - to.bytes
-    guard room > 1, let small = movable(from: to, to: from, near: 0),
+    guard budget > 1, let small = movable(from: to, to: from, near: 0),
       let large = movable(from: from, to: to, near: Int(shards[small].bytes) + gap / 2),
       case let gain = Int(shards[large].bytes) - Int(shards[small].bytes), gain > shards[large].bytes / 4,
       gain < gap / 4 * 3
     else { return false }
-    let reason = "\(from.member) has \(from.bytes) bytes, \(to.member) has \(to.bytes): they swap two replicas"
+    let reason = "\(from.member) has \(from.bytes) bytes, \(to.member) has \(to.bytes): swapping two replicas"
     decide(large, .move(voters: voters(large, from, to)), reason)
     decide(small, .move(voters: voters(small, to, from)), reason)
     return true
   }
 
   private func mayLead(_ i: Int, from: Share, to: Share) -> Bool {
-    shards[i].leader == from.member.node && shards[i].voters.contains(to.member) && isRested(i)
-      && from.node.labels.mayHandOver(to: to.node.labels)
+    shards[i].leader == from.member.node && shards[i].voters.contains(to.member) && isCooledDown(i)
+      && from.node.labels.mayTransferLeadership(to: to.node.labels)
   }
 
   private mutating func moveLoad(from: Share, to: Share) -> Bool {
     let loads = settings.busyLoad...UInt64(from.load - to.load) * 2 / 3
     let busy = shards.indices.filter { loads.contains(shards[$0].load) && mayLead($0, from: from, to: to) }
     guard let i = busy.max(by: { shards[$0].load < shards[$1].load }) else { return false }
-    decide(i, .lead(to.member), "\(from.member) gets \(from.load) requests a second, \(to.member) gets \(to.load)")
+    decide(i, .lead(to.member), "\(from.member) gets \(from.load) requests per second, \(to.member) gets \(to.load)")
     return true
   }
 
-  /// Shards that were made together are mostly used together, and may be a load together that none of them is alone. So leaders leave in an
-  /// order that scatters neighbours evenly (Fibonacci hashing; Knuth, volume 3, section 6.4).
+  /// Returns a rank that scatters neighboring shards evenly (Fibonacci hashing; Knuth, volume 3, section 6.4). Shards
+  /// created together tend to be used together, and may add up to a load that none shows alone, so leaders are moved in
+  /// this order.
   private static func rank(_ shard: ShardID) -> UInt64 { shard.rawValue &* 0x9e37_79b9_7f4a_7c15 }
 
   private mutating func moveLeader(from: Share, to: Share) -> Bool {

@@ -1,27 +1,28 @@
 import Primitives
 import Raft
 
-/// One look at the cluster.
+/// One scheduling pass over the cluster.
 package struct Scheduler {
-  /// What a node has, or will have.
+  /// A node's totals, including the effect of running jobs.
   struct Share {
     let node: NodeView
     var replicas = 0
     var bytes = 0
     var leaders = 0
     var load = 0
-    /// Weight of the moves to it.
+    /// The total weight of the moves to this node.
     var arriving = 0
-    /// Bytes that moves will bring, and take away.
+    /// The bytes that moves will add and remove.
     var bytesArriving = 0
     var bytesLeaving = 0
 
     var member: Member { node.member }
 
-    /// Of its disk when what is leaving has left. What is arriving is partly in it already.
+    /// The disk usage after outgoing moves finish. Incoming moves are already partly included.
     var diskPercent: Int { diskPercent(after: -bytesLeaving) }
 
-    /// At most, when all moves are done and one of `more` bytes. Pages may be half empty.
+    /// Returns an upper bound on the disk usage after all moves and one of `more` bytes, given that pages may be half
+    /// empty.
     func diskPercent(with more: UInt64) -> Int { diskPercent(after: 2 * (bytesArriving + Int(more)) - bytesLeaving) }
 
     private func diskPercent(after change: Int) -> Int {
@@ -30,81 +31,82 @@ package struct Scheduler {
   }
 
   let settings: PlacementSettings
-  /// That of all nodes.
+  /// The spread of the whole cluster.
   private let widest: Spread
   private(set) var shares: [Share]
   private(set) var shards: [ShardView]
   private var taken: [Decision] = []
-  private(set) var room = 0
+  private(set) var budget = 0
 
-  /// `shards` by table, then by key.
+  /// Creates a scheduler. `shards` must be sorted by table and then by key.
   package init(nodes: [NodeView], shards: [ShardView], settings: PlacementSettings) {
     (self.settings, self.shards, shares) = (settings, shards, nodes.map { Share(node: $0) })
     widest = Spread(nodes.map(\.labels))
     for shard in shards { count(shard, 1) }
   }
 
-  /// At most `countMax`, the most urgent first.
+  /// Returns at most `countMax` decisions, most urgent first.
   package consuming func decisions(countMax: Int) -> [Decision] {
-    room = countMax
+    budget = countMax
     for i in shards.indices where isFree(i) { repair(i) }
     for i in shards.indices where isFree(i) { drain(i) }
     for i in shards.indices
     where !shards[i].plannedKey.isEmpty && isFree(i) && !shards[i].isUnsettled && shards[i].sinceJob > .zero {
       if shards[i].voters.allSatisfy({ state($0) != .dead }) {
-        decide(i, .split(at: shards[i].plannedKey), "its table is to have more shards")
+        decide(i, .split(at: shards[i].plannedKey), "its table requires more shards")
       }
     }
     guard settings.balances else { return taken }
-    for i in shards.indices where isRested(i) { reshape(i) }
+    for i in shards.indices where isCooledDown(i) { splitOrMerge(i) }
     if shares.contains(where: \.node.labels.prefersLeading) {
-      for i in shards.indices where isRested(i) { prefer(i) }
+      for i in shards.indices where isCooledDown(i) { prefer(i) }
     }
     balance()
     return taken
   }
 
-  /// Whether no replica and no leader is to go elsewhere, now or when the shards have cooled down. Splits and merges do not count.
+  /// Returns whether no replica or leader would move, now or after the cool-down. Splits and merges are ignored.
   package static func isBalanced(_ shards: [ShardView], among nodes: [NodeView], settings: PlacementSettings) -> Bool {
-    let rested = shards.map { shard in
+    let cooledDown = shards.map { shard in
       var shard = shard
       (shard.sinceJob, shard.splitKey, shard.plannedKey, shard.mayMerge) = (settings.coolDown, [], [], false)
       return shard
     }
-    // A swap takes two.
-    return Scheduler(nodes: nodes, shards: rested, settings: settings).decisions(countMax: 2).isEmpty
+    // A swap takes two decisions.
+    return Scheduler(nodes: nodes, shards: cooledDown, settings: settings).decisions(countMax: 2).isEmpty
   }
 
-  /// The replicas of a new table: the `turn`th one begins with the next node, so that many at once are spread too.
-  package static func founders(_ count: Int, among nodes: [NodeView], turn: Int) -> [Member] {
+  /// Returns the voters for a new table. `turn` rotates the starting node, so that tables created together are spread
+  /// out too.
+  package static func initialVoters(_ count: Int, among nodes: [NodeView], turn: Int) -> [Member] {
     let rotated = nodes.indices.map { nodes[($0 + turn) % nodes.count] }
     return Scheduler(nodes: rotated, shards: [], settings: PlacementSettings()).filled(
       [], to: count, bytes: 0, isEager: true)
   }
 
-  /// Whether those of `voters` that are not among `nodes` can be done without now: others have room and take their place, or there are so few
-  /// nodes that the shard is to have fewer replicas.
+  /// Returns whether the `voters` that are not in `nodes` can be removed now, either because other nodes have space to
+  /// replace them or because the cluster is so small that the shard should have fewer replicas.
   package static func hasPlace(for voters: [Member], wanted: Int, among nodes: [NodeView]) -> Bool {
     let able = nodes.count { voters.contains($0.member) || $0.state <= .suspect || $0.state == .drained }
     return able >= min(wanted, nodes.count, voters.count)
   }
 
-  // MARK: The picture
+  // MARK: The cluster model
 
   func share(_ member: Member) -> Share? { shares.first { $0.member == member } }
   func state(_ member: Member) -> NodeView.State { share(member)?.node.state ?? .dead }
   func spread(_ voters: [Member]) -> Spread { Spread(voters.compactMap { share($0)?.node.labels }) }
-  func isFree(_ i: Int) -> Bool { room > 0 && !shards[i].hasJob && shards[i].leader != nil }
+  func isFree(_ i: Int) -> Bool { budget > 0 && !shards[i].hasJob && shards[i].leader != nil }
 
-  /// Nothing is wrong with it, and nothing was done to it just now.
-  func isRested(_ i: Int) -> Bool {
+  /// Returns whether the shard is healthy and past its cool-down.
+  func isCooledDown(_ i: Int) -> Bool {
     isFree(i) && !shards[i].isUnsettled && shards[i].sinceJob >= settings.coolDown
       && shards[i].voters.allSatisfy { state($0) < .down }
   }
 
-  func takesMore(_ member: Member) -> Bool { share(member).map { $0.arriving < settings.movesPerNode } ?? false }
+  func acceptsMoves(_ member: Member) -> Bool { share(member).map { $0.arriving < settings.movesPerNode } ?? false }
 
-  func hasRoom(_ share: Share, for bytes: UInt64) -> Bool { share.diskPercent(with: bytes) < settings.diskTakesUpTo }
+  func hasSpace(_ share: Share, for bytes: UInt64) -> Bool { share.diskPercent(with: bytes) < settings.diskTakesUpTo }
 
   private func wouldShed(_ share: Share, with bytes: UInt64) -> Bool {
     share.diskPercent(with: bytes) >= settings.diskShedsFrom
@@ -138,46 +140,49 @@ package struct Scheduler {
     shards[i].hasJob = true
     count(shards[i], 1)
     taken.append(Decision(shard: shards[i].id, action: action, reason: reason))
-    room -= 1
+    budget -= 1
   }
 
-  /// Adds to the reasons of the last `count` decisions.
+  /// Appends `text` to the reasons of the last `count` decisions.
   mutating func explain(last count: Int, _ text: String) {
     for index in taken.indices.suffix(count) { taken[index].reason += text }
   }
 
-  // MARK: What is broken
+  // MARK: Repair
 
   private mutating func repair(_ i: Int) {
     let shard = shards[i]
     let (lost, wanted) = (shard.voters.filter { state($0) == .dead }, min(shard.replicasWanted, shares.count))
     guard !lost.isEmpty || shard.voters.count != wanted || shard.isUnsettled else { return diversify(i) }
     var goal = filled(shard.voters.filter { !lost.contains($0) }, to: wanted, bytes: shard.storedBytes, isEager: false)
-    // A dead member that nobody can replace may yet return.
+    // Keep a dead member that cannot be replaced, because it may still return.
     goal += lost.filter { share($0) != nil }.prefix(max(0, wanted - goal.count))
     while goal.count > wanted, let spare = mostDispensable(of: goal) { goal.removeAll { $0 == spare } }
     goal.sort()
     guard goal.count >= min(wanted, shard.voters.count), goal != shard.voters || shard.isUnsettled,
-      goal.allSatisfy({ shard.voters.contains($0) || takesMore($0) })
+      goal.allSatisfy({ shard.voters.contains($0) || acceptsMoves($0) })
     else { return }
     var reasons = lost.map {
       share($0) == nil
         ? "\($0) has left the cluster" : "\($0) has been silent for \(settings.deadAfter.wholeMilliseconds / 1000) s"
     }
-    if shard.voters.count != wanted { reasons.append("it has \(shard.voters.count) replicas and is to have \(wanted)") }
+    if shard.voters.count != wanted {
+      reasons.append("it has \(shard.voters.count) replicas and should have \(wanted)")
+    }
     decide(
       i, .move(voters: goal),
-      reasons.isEmpty ? "a change of its members was left unfinished" : reasons.joined(separator: "; "))
+      reasons.isEmpty ? "a membership change was left unfinished" : reasons.joined(separator: "; "))
   }
 
-  /// With the best nodes that answer, for a shard of so many bytes; an eager caller takes others too.
+  /// Returns `voters` filled up to `count` with the best responsive nodes for a shard of `bytes`. If `isEager`,
+  /// unresponsive nodes are used too.
   private func filled(_ voters: [Member], to count: Int, bytes: UInt64, isEager: Bool) -> [Member] {
     var goal = voters
     func rank(_ share: Share) -> (NodeView.State, Int, Int, Int, Int) {
       let isSuspect = share.node.state == .suspect
       return (
         isSuspect ? .up : share.node.state, wouldShed(share, with: bytes) ? 1 : 0,
-        -spread(goal + [share.member]).score, hasRoom(share, for: bytes) && !isSuspect ? 0 : 1, share.replicas
+        -spread(goal + [share.member]).score, hasSpace(share, for: bytes) && !isSuspect ? 0 : 1, share.replicas
       )
     }
     while goal.count < count {
@@ -197,12 +202,13 @@ package struct Scheduler {
 
   private mutating func diversify(_ i: Int) {
     let voters = shards[i].voters
-    guard shares.count > voters.count, widest.zones > 1, isRested(i), spread(voters) < widest.limited(to: voters.count),
+    guard shares.count > voters.count, widest.zones > 1, isCooledDown(i),
+      spread(voters) < widest.limited(to: voters.count),
       let spare = mostDispensable(of: voters)
     else { return }
     let goal = filled(voters.filter { $0 != spare }, to: voters.count, bytes: shards[i].storedBytes, isEager: false)
     let new = goal.filter { !voters.contains($0) }.compactMap(share)
-    guard spread(goal) > spread(voters), goal.allSatisfy(takesMore),
+    guard spread(goal) > spread(voters), goal.allSatisfy(acceptsMoves),
       new.allSatisfy({ $0.node.state != .suspect && !wouldShed($0, with: shards[i].storedBytes) })
     else { return }
     decide(i, .move(voters: goal), "its replicas are in \(spread(voters)) and can be in \(spread(goal))")
@@ -222,27 +228,27 @@ package struct Scheduler {
     guard !preferred.contains(where: { $0.member.node == shards[i].leader }),
       let to = preferred.filter({ $0.node.state == .up }).min(by: { $0.leaders < $1.leaders })
     else { return }
-    decide(i, .lead(to.member), "\(to.member) has the setting prefer-leading, and its leader has not")
+    decide(i, .lead(to.member), "\(to.member) has prefer-leading set and the current leader does not")
   }
 
   // MARK: Splits and merges
 
-  private mutating func reshape(_ i: Int) {
+  private mutating func splitOrMerge(_ i: Int) {
     let shard = shards[i]
     guard !shard.splitKey.isEmpty || i + 1 < shards.count && shards[i + 1].mayMerge,
-      shard.voters.allSatisfy({ state($0) != .strained })
+      shard.voters.allSatisfy({ state($0) != .degraded })
     else { return }
     if !shard.splitKey.isEmpty {
       let reason =
         shard.bytes >= settings.splitBytes
         ? "it has \(shard.bytes) bytes, the limit is \(settings.splitBytes)"
-        : "it gets \(shard.load) requests a second, the limit is \(settings.splitLoad)"
+        : "it gets \(shard.load) requests per second, the limit is \(settings.splitLoad)"
       return decide(i, .split(at: shard.splitKey), reason)
     }
     let right = shards[i + 1]
-    guard isRested(i + 1), right.bytes <= settings.mergeBytes, shard.bytes + right.bytes <= settings.splitBytes / 2,
+    guard isCooledDown(i + 1), right.bytes <= settings.mergeBytes, shard.bytes + right.bytes <= settings.splitBytes / 2,
       min(shard.sinceJob, shard.sinceBusy, right.sinceJob, right.sinceBusy) >= settings.mergeAfter
     else { return }
-    decide(i, .merge(right: right.id), "both are quiet, and have \(shard.bytes + right.bytes) bytes together")
+    decide(i, .merge(right: right.id), "both shards are quiet and have \(shard.bytes + right.bytes) bytes together")
   }
 }

@@ -1,13 +1,13 @@
-// Byte cursors for every format: little-endian, bounds checked. What a ByteWriter writes, a ByteReader reads.
+// Little-endian, bounds-checked byte cursors for all formats. `ByteReader` reads what `ByteWriter` writes.
 
-/// Bytes ended early, or said something impossible. Every decoder of bytes from disk or wire throws this.
+/// The input was truncated or invalid. Every decoder of disk or wire formats throws this error.
 @usableFromInline package enum DecodeError: Error, Equatable, Sendable {
   case truncated
   case invalid(String)
 
   package var message: String {
     switch self {
-    case .truncated: "the bytes end too early"
+    case .truncated: "unexpected end of data"
     case .invalid(let what): what
     }
   }
@@ -19,11 +19,11 @@
 
   @inlinable package init(capacity: Int = 0) {
     bytes = []
-    // Reserving nothing would allocate, too.
+    // Reserving zero capacity would still allocate.
     if capacity > 0 { bytes.reserveCapacity(capacity) }
   }
 
-  /// Goes on behind bytes that were written before.
+  /// Creates a writer that appends to existing bytes.
   @inlinable package init(continuing bytes: [UInt8]) { self.bytes = bytes }
 
   @inlinable package var count: Int { bytes.count }
@@ -32,7 +32,7 @@
     writeFields(bytesMax: MemoryLayout<T>.size) { $0.write(value) }
   }
 
-  /// LEB128, 1 to 10 bytes.
+  /// Writes LEB128, 1 to 10 bytes.
   @inlinable package mutating func writeVarint(_ value: UInt64) {
     var rest = value
     while rest >= 0x80 {
@@ -42,12 +42,12 @@
     bytes.append(UInt8(rest))
   }
 
-  /// Several numbers at the price of one: room is made once. Traps when `body` writes more than `bytesMax`.
+  /// Writes several numbers with a single capacity check. Traps if `body` writes more than `bytesMax`.
   @inlinable @inline(__always)
   package mutating func writeFields(bytesMax: Int, _ body: (inout FieldWriter) -> Void) {
     bytes.append(addingCapacity: bytesMax) { span in
-      span.withUnsafeMutableBufferPointer { room, count in
-        var fields = FieldWriter(UnsafeMutableRawBufferPointer(room))
+      span.withUnsafeMutableBufferPointer { buffer, count in
+        var fields = FieldWriter(UnsafeMutableRawBufferPointer(buffer))
         body(&fields)
         count = fields.count
       }
@@ -58,7 +58,7 @@
   @inlinable package mutating func writeBytes(_ source: [UInt8]) { bytes.append(contentsOf: source) }
   @inlinable package mutating func writeBytes(_ source: ArraySlice<UInt8>) { bytes.append(contentsOf: source) }
 
-  /// A varint length, then the bytes.
+  /// Writes a varint length followed by the bytes.
   @inlinable package mutating func writeSized(_ source: [UInt8]) {
     writeVarint(UInt64(source.count))
     bytes.append(contentsOf: source)
@@ -74,24 +74,25 @@
 
   /// Overwrites the integer at `offset`, which must have been written before.
   @inlinable package mutating func patch<T: FixedWidthInteger & BitwiseCopyable>(_ value: T, at offset: Int) {
-    precondition(offset >= 0 && offset + MemoryLayout<T>.size <= bytes.count, "patch inside what was written")
+    precondition(
+      offset >= 0 && offset + MemoryLayout<T>.size <= bytes.count, "a patch must lie within the written bytes")
     bytes.withUnsafeMutableBytes { $0.storeBytes(of: value.littleEndian, toByteOffset: offset, as: T.self) }
   }
 }
 
-/// Writes numbers as `ByteWriter` does, into the room that its `writeFields` has made.
+/// Writes numbers in the format of `ByteWriter` into the buffer that `writeFields` reserved.
 @usableFromInline package struct FieldWriter {
-  /// The most that a varint takes.
+  /// The maximum size of a varint.
   @inlinable package static var varintBytesMax: Int { 10 }
 
-  @usableFromInline let room: UnsafeMutableRawBufferPointer
+  @usableFromInline let buffer: UnsafeMutableRawBufferPointer
   @usableFromInline var count = 0
 
-  @inlinable init(_ room: UnsafeMutableRawBufferPointer) { self.room = room }
+  @inlinable init(_ buffer: UnsafeMutableRawBufferPointer) { self.buffer = buffer }
 
   @inlinable @inline(__always) package mutating func write<T: FixedWidthInteger & BitwiseCopyable>(_ value: T) {
-    precondition(count &+ MemoryLayout<T>.size <= room.count, "fields fit into their room")
-    room.storeBytes(of: value.littleEndian, toByteOffset: count, as: T.self)
+    precondition(count &+ MemoryLayout<T>.size <= buffer.count, "fields must fit in the reserved buffer")
+    buffer.storeBytes(of: value.littleEndian, toByteOffset: count, as: T.self)
     count &+= MemoryLayout<T>.size
   }
 
@@ -105,13 +106,13 @@
   }
 }
 
-/// Reads what a `ByteWriter` wrote. Holds a borrowed pointer: use it only inside the `withUnsafeBytes` that gave it.
+/// Reads what a `ByteWriter` wrote. It borrows a pointer, so use it only inside the `withUnsafeBytes` that provided it.
 @usableFromInline package struct ByteReader {
   @usableFromInline package let base: UnsafeRawBufferPointer
   @usableFromInline package var offset: Int
 
   @inlinable package init(_ base: UnsafeRawBufferPointer, offset: Int = 0) {
-    precondition(offset >= 0 && offset <= base.count, "a reader starts inside its bytes")
+    precondition(offset >= 0 && offset <= base.count, "a reader must start within its buffer")
     self.base = base
     self.offset = offset
   }
@@ -138,15 +139,15 @@
     var shift: UInt64 = 0
     while true {
       let byte: UInt8 = try read()
-      if shift == 63, byte > 1 { throw .invalid("a varint of more than 64 bits") }
+      if shift == 63, byte > 1 { throw .invalid("varint exceeds 64 bits") }
       value |= UInt64(byte & 0x7F) << shift
       if byte < 0x80 { return value }
       shift += 7
-      if shift > 63 { throw .invalid("a varint of more than 10 bytes") }
+      if shift > 63 { throw .invalid("varint exceeds 10 bytes") }
     }
   }
 
-  /// The next `count` bytes, not copied.
+  /// Returns the next `count` bytes without copying.
   @inlinable @inline(__always)
   package mutating func readBytes(_ count: Int) throws(DecodeError) -> UnsafeRawBufferPointer {
     guard count >= 0, remaining >= count else { throw .truncated }
@@ -155,22 +156,22 @@
     return slice
   }
 
-  /// A varint length of at most `limit`, then so many bytes, not copied.
+  /// Reads a varint length of at most `limit` and returns that many bytes without copying.
   @inlinable package mutating func readSized(limit: Int) throws(DecodeError) -> UnsafeRawBufferPointer {
     let count = try readVarint()
-    guard count <= UInt64(limit) else { throw .invalid("a length over its limit") }
+    guard count <= UInt64(limit) else { throw .invalid("length exceeds its limit") }
     return try readBytes(Int(count))
   }
 
-  /// A sized UTF-8 text; invalid UTF-8 is refused.
+  /// Reads a length-prefixed string. Throws if it is not valid UTF-8.
   package mutating func readText(limit: Int) throws(DecodeError) -> String {
     let raw = try readSized(limit: limit)
-    guard let text = String(validating: raw, as: UTF8.self) else { throw .invalid("a text that is not UTF-8") }
+    guard let text = String(validating: raw, as: UTF8.self) else { throw .invalid("text is not valid UTF-8") }
     return text
   }
 }
 
-/// Reads all of `bytes` with `body`; bytes left over are refused.
+/// Decodes all of `bytes` with `body`. Throws if bytes are left over.
 @inlinable package func decode<T>(
   _ bytes: [UInt8], _ body: (inout ByteReader) throws(DecodeError) -> T
 ) throws(DecodeError) -> T {
@@ -178,7 +179,7 @@
     var reader = ByteReader(raw)
     do throws(DecodeError) {
       let value = try body(&reader)
-      return reader.isAtEnd ? .success(value) : .failure(.invalid("bytes behind the end"))
+      return reader.isAtEnd ? .success(value) : .failure(.invalid("unexpected trailing bytes"))
     } catch { return .failure(error) }
   }
   return try result.get()

@@ -1,6 +1,7 @@
 import CLinux
 
-/// CRC-32C of `bytes`, going on from the checksum of the bytes before. By the processor's instruction where it has one.
+/// Returns the CRC-32C of `bytes`, continuing from the checksum of the preceding bytes. Uses the CPU instruction if
+/// available.
 @inlinable package func crc32c(_ bytes: UnsafeRawBufferPointer, after previous: UInt32 = 0) -> UInt32 {
   fs_crc32c(previous, bytes.baseAddress, bytes.count)
 }
@@ -9,10 +10,10 @@ package func crc32c(_ bytes: [UInt8], after previous: UInt32 = 0) -> UInt32 {
   bytes.withUnsafeBytes { crc32c($0, after: previous) }
 }
 
-/// A 64-bit hash that is the same in every process, for ever: sums of it are compared between replicas.
+/// Returns a 64-bit hash that is stable across processes and releases, because replicas compare sums of it.
 ///
-/// Two 64 x 64 -> 128 bit multiplications a 16-byte step, folded (the construction of wyhash by Wang Yi). Not for
-/// defence against an adversary.
+/// It uses folded 64 x 64 -> 128 bit multiplications over 16-byte steps (the construction of wyhash by Wang Yi). It
+/// does not resist an adversary.
 @inlinable package func stableHash(_ bytes: UnsafeRawBufferPointer, seed: UInt64 = 0) -> UInt64 {
   var state = seed ^ 0x2d35_8dcc_aa6c_78a5
   var offset = 0

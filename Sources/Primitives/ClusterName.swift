@@ -1,7 +1,8 @@
-/// The name that people give a cluster. It ends up in certificates, file names and metrics, so it is kept plain.
+/// The rules for a cluster's name. The name appears in certificates, file names and metrics, so its characters are
+/// restricted.
 package enum ClusterName {
-  /// Completes "a name is …".
-  package static let rule = "1 to 63 lower-case letters, digits and hyphens, the first of them no hyphen"
+  /// A description of valid names, for error messages.
+  package static let rule = "1 to 63 lower-case letters, digits and hyphens, not starting with a hyphen"
 
   package static func isValid(_ name: String) -> Bool {
     let isPlain = name.utf8.allSatisfy {

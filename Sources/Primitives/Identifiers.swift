@@ -1,6 +1,6 @@
-// Numbers that are not numbers. Each has a raw value in a fixed width, because each stands in a format.
+// Strongly typed identifiers and quantities. Each has a fixed-width raw value because it is stored in a format.
 
-/// A Raft term: raised by each election, never falls.
+/// A Raft term. It increases with each election and never decreases.
 @usableFromInline package struct Term: Hashable, Comparable, Sendable, CustomStringConvertible {
   @usableFromInline package var rawValue: UInt64
   @inlinable package init(_ rawValue: UInt64) { self.rawValue = rawValue }
@@ -10,16 +10,17 @@
   @inlinable package var description: String { "t\(rawValue)" }
 }
 
-/// How often a cluster has gone on without its majority. It is the upper part of terms, and so as durable as they are.
+/// The number of times that a cluster has recovered from losing its majority. It is stored in the upper bits of terms,
+/// and is therefore as durable as they are.
 @usableFromInline package struct Generation: Hashable, Comparable, Sendable, CustomStringConvertible {
   @usableFromInline package var rawValue: UInt8
   @inlinable package init(_ rawValue: UInt8) { self.rawValue = rawValue }
   @inlinable package init(of term: Term) { rawValue = UInt8(clamping: term.rawValue >> 32) }
-  /// That of the oracle which gave it out.
+  /// Creates the generation of the oracle that issued `timestamp`.
   @inlinable package init(of timestamp: Timestamp) { rawValue = UInt8(clamping: timestamp.rawValue >> 52) }
 
   @inlinable package static var zero: Generation { Generation(0) }
-  /// Timestamps have 18 digits until here.
+  /// The last generation whose timestamps fit in 18 digits.
   @inlinable package static var last: Generation { Generation(200) }
   @inlinable package var firstTerm: Term { Term(UInt64(rawValue) << 32) }
   @inlinable package var description: String { String(rawValue) }
@@ -34,26 +35,26 @@
   @inlinable package static func < (a: LogIndex, b: LogIndex) -> Bool { a.rawValue < b.rawValue }
   @inlinable package static func + (a: LogIndex, n: UInt64) -> LogIndex { LogIndex(a.rawValue + n) }
   @inlinable package var next: LogIndex { LogIndex(rawValue + 1) }
-  /// The index before this one; before the first stands zero.
+  /// The previous index, saturating at zero.
   @inlinable package var previous: LogIndex { LogIndex(rawValue == 0 ? 0 : rawValue - 1) }
   @inlinable package var description: String { "i\(rawValue)" }
 }
 
-/// A node of the cluster. Shown to people as its name, `n1`, `n2`, …
+/// The id of a node, displayed as its name: `n1`, `n2`, …
 @usableFromInline package struct NodeID: Hashable, Comparable, Sendable, CustomStringConvertible {
   @usableFromInline package var rawValue: UInt32
   @inlinable package init(_ rawValue: UInt32) { self.rawValue = rawValue }
   @inlinable package static func < (a: NodeID, b: NodeID) -> Bool { a.rawValue < b.rawValue }
   @inlinable package var description: String { "n\(rawValue)" }
 
-  /// Reads a name as `description` writes it; nil for anything else.
+  /// Parses a name in the format of `description`. Returns nil for any other text.
   package init?(name: some StringProtocol) {
     guard name.first == "n", let value = UInt32(name.dropFirst()), value > 0, "n\(value)" == name else { return nil }
     rawValue = value
   }
 }
 
-/// A shard: a range of keys, kept by one Raft group.
+/// A shard: a key range replicated by one Raft group.
 @usableFromInline package struct ShardID: Hashable, Comparable, Sendable, CustomStringConvertible {
   @usableFromInline package var rawValue: UInt64
   @inlinable package init(_ rawValue: UInt64) { self.rawValue = rawValue }
@@ -67,20 +68,20 @@
   @inlinable package init(_ rawValue: UInt16) { self.rawValue = rawValue }
 }
 
-/// A random number given to a data directory when it is formatted. A wiped or copied directory is told by it.
+/// A random number assigned to a data directory when it is formatted. It identifies a wiped or copied directory.
 @usableFromInline package struct Incarnation: Hashable, Comparable, Sendable, CustomStringConvertible {
   @usableFromInline package var rawValue: UInt64
   @inlinable package init(_ rawValue: UInt64) { self.rawValue = rawValue }
   @inlinable package static func < (a: Incarnation, b: Incarnation) -> Bool { a.rawValue < b.rawValue }
   @inlinable package var description: String { String(rawValue, radix: 16) }
 
-  /// 16 hexadecimal digits, as the API and files have it.
+  /// The 16 hexadecimal digits used in the API and in files.
   package var digits: String {
     let text = String(rawValue, radix: 16)
     return String(repeating: "0", count: 16 - text.count) + text
   }
 
-  /// Reads `digits`; nil for anything else, and for zero, which no directory has.
+  /// Parses `digits`. Returns nil for any other text and for zero, which no directory has.
   package init?(digits text: some StringProtocol) {
     guard text.utf8.count == 16, text.first?.isHexDigit == true, let raw = UInt64(text, radix: 16), raw > 0 else {
       return nil
@@ -89,7 +90,8 @@
   }
 }
 
-/// When a command took effect, as the oracle counts it: a row's version and etag. It says nothing about clocks.
+/// The oracle's logical time at which a command took effect, used as a row's version and etag. It is unrelated to
+/// clocks.
 @usableFromInline package struct Timestamp: Hashable, Comparable, Sendable, CustomStringConvertible {
   @usableFromInline package var rawValue: UInt64
   @inlinable package init(_ rawValue: UInt64) { self.rawValue = rawValue }
@@ -99,19 +101,19 @@
   @inlinable package var description: String { String(rawValue) }
 }
 
-/// A moment of CLOCK_BOOTTIME in nanoseconds. Never compared between machines.
+/// A CLOCK_BOOTTIME reading in nanoseconds. Never compared between machines.
 @usableFromInline package struct Instant: Hashable, Comparable, Sendable, CustomStringConvertible {
   @usableFromInline package var nanoseconds: UInt64
   @inlinable package init(nanoseconds: UInt64) { self.nanoseconds = nanoseconds }
   @inlinable package static var zero: Self { Instant(nanoseconds: 0) }
   @inlinable package static var never: Self { Instant(nanoseconds: .max) }
   @inlinable package static func < (a: Instant, b: Instant) -> Bool { a.nanoseconds < b.nanoseconds }
-  /// Later by `duration`; saturates at `never`.
+  /// Returns the instant `duration` later, saturating at `never`.
   @inlinable package static func + (a: Instant, duration: Nanoseconds) -> Instant {
     let (sum, overflow) = a.nanoseconds.addingReportingOverflow(duration.rawValue)
     return overflow ? .never : Instant(nanoseconds: sum)
   }
-  /// The time from `b` to `a`; zero when `a` is the earlier one.
+  /// Returns the time from `b` to `a`, or zero if `a` is earlier.
   @inlinable package static func - (a: Instant, b: Instant) -> Nanoseconds {
     Nanoseconds(a.nanoseconds > b.nanoseconds ? a.nanoseconds - b.nanoseconds : 0)
   }
@@ -120,7 +122,7 @@
   }
 }
 
-/// A length of time, never negative.
+/// A non-negative duration.
 @usableFromInline package struct Nanoseconds: Hashable, Comparable, Sendable {
   @usableFromInline package var rawValue: UInt64
   @inlinable package init(_ rawValue: UInt64) { self.rawValue = rawValue }
@@ -132,6 +134,6 @@
   @inlinable package static func + (a: Nanoseconds, b: Nanoseconds) -> Nanoseconds {
     Nanoseconds(a.rawValue + b.rawValue)
   }
-  /// Rounded down, and at most what 32 bits hold (49 days).
+  /// The duration in milliseconds, rounded down and clamped to 32 bits (49 days).
   package var wholeMilliseconds: UInt32 { UInt32(min(rawValue / 1_000_000, UInt64(UInt32.max))) }
 }

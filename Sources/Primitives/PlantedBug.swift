@@ -1,18 +1,18 @@
 #if PLANTED_BUGS
-  // Bugs planted on purpose, to show that the simulator finds such bugs. A build of its own has them (`-DPLANTED_BUGS`,
-  // see Docs/Testing.md and Tests/run); without the flag neither this file nor a place that asks it is compiled.
+  // Deliberate bugs that prove that the simulator can find them. They exist only in a special build (`-DPLANTED_BUGS`;
+  // see Docs/Testing.md and Tests/run). Without the flag, neither this file nor the code that checks it is compiled.
 
-  /// One way to be wrong. The raw value is what `simulate --bug` takes.
+  /// A deliberate bug. The raw value is the argument of `simulate --bug`.
   package enum PlantedBug: String, CaseIterable, Sendable {
-    /// The journal reports an order as durable when its write is ordered, not when it has completed.
+    /// The journal reports a request as durable when its write is issued instead of when it completes.
     case ackBeforeFlush = "ack-before-flush"
-    /// The vote is left out of what is written, and taken for durable.
+    /// The vote is not written but is treated as durable.
     case voteNotPersisted = "vote-not-persisted"
-    /// A leader serves reads without looking at its lease.
+    /// A leader serves reads without checking its lease.
     case staleRead = "stale-read"
-    /// The lease counts from the receipt of an answer instead of the sending of what it answers.
+    /// The lease is measured from the receipt of a reply instead of the send time of the request.
     case leaseFromReceipt = "lease-from-receipt"
-    /// A leader counts its own copy of an entry before its disk has it.
+    /// A leader counts its own copy of an entry before it is durable.
     case leaderCountsUnflushed = "leader-counts-unflushed"
     /// A forwarded write that the network delivers twice is executed twice.
     case forwardTwice = "forward-twice"
@@ -20,45 +20,45 @@
     case checkpointNotSynced = "checkpoint-not-synced"
     /// A snapshot is installed before checkpoints hold it.
     case snapshotNotDurable = "snapshot-not-durable"
-    /// Pages of a tree that is being sent are given out again.
+    /// The pages of a tree that is being sent as a snapshot are reused.
     case snapshotTreeNotKept = "snapshot-tree-not-kept"
-    /// A log that begins anew behind a snapshot does not say so on disk.
+    /// A log restart after a snapshot is not recorded on disk.
     case snapshotNotLogged = "snapshot-not-logged"
 
-    /// A follower acknowledges all of its log, also what this leader has not shown to be in its own.
+    /// A follower acknowledges its whole log, including entries not verified against this leader's log.
     case acknowledgeUnverified = "acknowledge-unverified"
-    /// A follower applies what it has, not only what the leader calls committed.
+    /// A follower applies entries beyond the leader's commit index.
     case applyPastCommit = "apply-past-commit"
     /// A leader commits by counting copies of an entry of an older term.
     case commitOlderTerm = "commit-older-term"
-    /// The voters change in one step, without a joint configuration between.
+    /// The voters change in one step, without a joint configuration.
     case singleStepChange = "single-step-change"
-    /// Who installs a snapshot goes on by the configuration that it had.
+    /// A replica keeps its old configuration after installing a snapshot.
     case snapshotWithoutConfiguration = "snapshot-without-configuration"
-    /// What is damaged in the middle of the log is taken for its torn end.
+    /// Damage in the middle of the log is treated as a torn tail.
     case damageAsTornTail = "damage-as-torn-tail"
-    /// A replica that has lost part of its log goes on with what the checkpoint has, as if it had never held more.
+    /// A replica that lost part of its log continues from the checkpoint as if it had never held more.
     case lostLogForgotten = "lost-log-forgotten"
-    /// An empty disk comes back as what was on it before.
+    /// A wiped disk rejoins with its previous incarnation.
     case reuseIncarnation = "reuse-incarnation"
-    /// A start applies the first commands of an entry again, of which a checkpoint holds them, and not the last ones.
+    /// Startup reapplies the first commands of an entry that the checkpoint holds only in part.
     case applyTwice = "apply-twice"
-    /// A follower of a quiescent group never doubts its leader.
+    /// A follower in a quiescent group never suspects its leader.
     case lostWakeUp = "lost-wake-up"
-    /// Whoever has the incarnation of a member is heard, though it runs on an old copy of its disk.
+    /// A node with a member's incarnation is accepted even though it runs on an old copy of its disk.
     case oldCopyAdmitted = "old-copy-admitted"
-    /// The outcome of a write with an idempotency key is not kept.
+    /// The outcome of a write with an idempotency key is not recorded.
     case keyNotRecorded = "key-not-recorded"
-    /// A node that has sent a write twice takes the refusal of the second for that of both.
+    /// A node that sent a write twice treats the rejection of the second attempt as a rejection of both.
     case resendForgotten = "resend-forgotten"
-    /// A shard takes writes to rows that a split or merge has taken from it.
+    /// A shard accepts writes to rows that a split or merge has moved away.
     case spanIgnored = "span-ignored"
-    /// A merge leaves the outcomes of writes behind.
+    /// A merge drops the recorded outcomes of writes.
     case mergeForgetsKeys = "merge-forgets-keys"
     /// After a restart, the log of a dropped or merged shard is freed although the older superblock still needs it.
     case droppedLogFreedEarly = "dropped-log-freed-early"
 
-    /// The bug of this process. Set once, before anything runs.
+    /// The bug planted in this process. Set once, before anything runs.
     nonisolated(unsafe) package static var planted: PlantedBug?
 
     /// Whether this is the bug that was planted.

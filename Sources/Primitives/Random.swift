@@ -1,4 +1,4 @@
-/// xoshiro256** (Blackman and Vigna, 2018), seeded through SplitMix64. The only source of chance in pure code.
+/// xoshiro256** (Blackman and Vigna, 2018), seeded through SplitMix64. The only source of randomness in pure code.
 package struct SeededRandom: RandomNumberGenerator, Sendable {
   private var state: (UInt64, UInt64, UInt64, UInt64)
 
@@ -26,16 +26,17 @@ package struct SeededRandom: RandomNumberGenerator, Sendable {
     return result
   }
 
-  /// Uniform in 0 ..< `bound` (Lemire's multiplication; the bias is below 2^-32 for the bounds used here).
+  /// Returns a uniform value in 0 ..< `bound` (Lemire's multiplication; the bias is below 2^-32 for the bounds used
+  /// here).
   package mutating func below(_ bound: UInt64) -> UInt64 {
-    precondition(bound > 0, "a bound above zero")
+    precondition(bound > 0, "the bound must be positive")
     return next().multipliedFullWidth(by: bound).high
   }
 
-  /// True `share` of `outOf` times.
+  /// Returns true with probability `share` / `outOf`.
   package mutating func chance(_ share: UInt64, outOf: UInt64) -> Bool { below(outOf) < share }
 
-  /// A generator of its own for a part, so that one part's draws do not shift another's.
+  /// Returns an independent generator for a component, so that its draws do not affect those of other components.
   package mutating func fork() -> SeededRandom { SeededRandom(seed: next()) }
 
   private func rotate(_ x: UInt64, _ k: UInt64) -> UInt64 { (x << k) | (x >> (64 - k)) }

@@ -1,17 +1,18 @@
-/// A value for each of thousands of shards, in the order of their numbers.
+/// A map from shard id to value, sorted by id and designed for thousands of shards.
 ///
-/// Numbers are given out one after the other, so a shard mostly stands as far from the end as its number says: a lookup then touches one
-/// place in memory, where `Dictionary` hashes and touches three. Below a gap it is a binary search.
+/// Ids are assigned sequentially, so a shard's distance from the end can usually be computed from its id. A lookup then
+/// touches one memory location, whereas `Dictionary` hashes and touches three. Below a gap in the ids, it falls back to
+/// binary search.
 @usableFromInline package struct ShardMap<Value> {
-  /// Ascending.
+  /// The entries, sorted by shard.
   @usableFromInline var entries: [(shard: ShardID, value: Value)] = []
 
   @inlinable package init() {}
 
-  /// By ascending shard.
+  /// The values in shard order.
   @inlinable package var values: [Value] { entries.map { $0.value } }
 
-  /// Nil where there is none; setting nil removes it.
+  /// The value for `shard`, or nil if there is none. Assigning nil removes it.
   @inlinable package subscript(shard: ShardID) -> Value? {
     get {
       let place = place(of: shard)
@@ -24,7 +25,7 @@
     }
   }
 
-  /// Of the first entry that is not below `shard`.
+  /// Returns the position of the first entry that is not below `shard`.
   @inlinable func place(of shard: ShardID) -> Int {
     var high = entries.count - 1
     guard high >= 0, shard <= entries[high].shard else { return entries.count }

@@ -1,8 +1,8 @@
-// Who belongs to a group, and the bytes of a configuration entry.
+// Group membership and the encoding of a configuration entry.
 
 import Primitives
 
-/// A replica's identity: the node, and the data directory that it had when it became a member.
+/// A replica's identity: its node, and the incarnation of the node's data directory when it became a member.
 package struct Member: Hashable, Comparable, Sendable, CustomStringConvertible {
   package var node: NodeID
   package var incarnation: Incarnation
@@ -16,22 +16,22 @@ package struct Member: Hashable, Comparable, Sendable, CustomStringConvertible {
   package var description: String { "\(node)" }
 }
 
-/// The members of a group, and where it is going.
+/// The members of a group and any membership change in progress.
 ///
-///     settled ──► preparing: `goal` names the voters to be, the new ones learn
-///        ▲  ▲         │ all of them have caught up (at once if there are none)
+///     settled ──► preparing: `goal` lists the future voters; the new ones are learners
+///        ▲  ▲         │ all of them have caught up (immediately if there are none)
 ///        │  └ cancel ─┤
 ///        │            ▼
-///        └─────── joint: `voters` are the goal, `outgoing` those before; decisions need both majorities
+///        └─────── joint: `voters` is the new set, `outgoing` the old; decisions need both majorities
 package struct Configuration: Equatable, Sendable {
-  /// Those who vote, ascending.
+  /// The voters, sorted.
   package var voters: [Member]
-  /// The voters of the configuration that is being left, ascending; empty when no change is under way.
+  /// The voters of the old configuration during joint consensus, sorted; otherwise empty.
   package var outgoing: [Member]
-  /// Those who get the log and do not vote, ascending.
+  /// The members that receive the log but do not vote, sorted.
   package var learners: [Member]
-  /// The voters that the group is to have as soon as those of them that learn have caught up, ascending; empty when it has
-  /// the voters that it is to have, and while it is joint.
+  /// The voters that the group will have once the learners among them have caught up, sorted. Empty when no change is
+  /// pending and during joint consensus.
   package var goal: [Member]
 
   package init(voters: [Member], outgoing: [Member] = [], learners: [Member] = [], goal: [Member] = []) {
@@ -41,41 +41,41 @@ package struct Configuration: Equatable, Sendable {
     self.goal = goal.sorted()
   }
 
-  /// What a replica goes by that was made to join a group and has not heard of it yet.
+  /// The configuration of a joining replica that has not yet heard from its group.
   package static let unknown = Configuration(voters: [])
 
   package var isKnown: Bool { !voters.isEmpty }
-  /// No change is under way.
+  /// Whether no change is in progress.
   package var isSettled: Bool { outgoing.isEmpty && goal.isEmpty }
 
   package func isVoter(_ member: Member) -> Bool { voters.contains(member) || outgoing.contains(member) }
   package func contains(_ member: Member) -> Bool { isVoter(member) || learners.contains(member) }
 
-  /// All that are in some list, ascending, each once.
+  /// All members, sorted and without duplicates.
   package var members: [Member] {
     var members: [Member] = []
     for member in (voters + outgoing + learners).sorted() where member != members.last { members.append(member) }
     return members
   }
 
-  /// All members but `me`, each once, ascending.
+  /// Returns all members except `me`, sorted and without duplicates.
   package func peers(of me: Member) -> [Member] { members.filter { $0 != me } }
 }
 
-// MARK: Bytes: the payload of a configuration entry
+// MARK: Encoding of a configuration entry's payload
 
 extension Configuration {
-  /// The most members that one of the three lists may have.
+  /// The maximum number of members in each list.
   package static let membersMax = 64
   package static let encodedBytesMax = 5 + 12 * 4 * membersMax
 
-  /// Format 2: u8 = 2, then for voters, outgoing, learners and goal: u8 count, and of each member u32 node, u64 incarnation.
-  /// Format 1 ends before the goal.
+  /// Returns the encoding in format 2: u8 = 2, then for each of voters, outgoing, learners and goal a u8 count,
+  /// followed by u32 node and u64 incarnation per member. Format 1 ends before the goal.
   package func encoded() -> [UInt8] {
     var writer = ByteWriter(capacity: 5 + 12 * (voters.count + outgoing.count + learners.count + goal.count))
     writer.write(UInt8(2))
     for list in [voters, outgoing, learners, goal] {
-      precondition(list.count <= Configuration.membersMax, "a configuration within its limit")
+      precondition(list.count <= Configuration.membersMax, "too many members in a configuration")
       writer.write(UInt8(list.count))
       for member in list {
         writer.write(member.node.rawValue)
@@ -85,12 +85,12 @@ extension Configuration {
     return writer.bytes
   }
 
-  /// Reads what `encoded` wrote. Refuses lists that are unsorted or repeat a member, and what no group can be in; without
-  /// voters only all of it may be empty.
+  /// Decodes the output of `encoded`. Rejects unsorted lists, duplicate members and impossible configurations. If there
+  /// are no voters, all lists must be empty.
   package init(decoding bytes: [UInt8]) throws(DecodeError) {
     self = try decode(bytes) { (reader: inout ByteReader) throws(DecodeError) -> Configuration in
       let format = try reader.read(UInt8.self)
-      guard format == 1 || format == 2 else { throw .invalid("a configuration of an unknown format") }
+      guard format == 1 || format == 2 else { throw .invalid("unknown configuration format") }
       let voters = try Configuration.readMembers(&reader)
       let outgoing = try Configuration.readMembers(&reader)
       let learners = try Configuration.readMembers(&reader)
@@ -102,15 +102,15 @@ extension Configuration {
   }
 
   private func check() throws(DecodeError) {
-    guard isKnown || self == .unknown else { throw .invalid("a configuration without voters") }
-    guard outgoing.isEmpty || goal.isEmpty else { throw .invalid("a joint configuration with a goal") }
-    guard !learners.contains(where: isVoter) else { throw .invalid("a member that votes and learns") }
-    guard goal.allSatisfy(contains) else { throw .invalid("a goal with somebody who is no member") }
+    guard isKnown || self == .unknown else { throw .invalid("configuration has no voters") }
+    guard outgoing.isEmpty || goal.isEmpty else { throw .invalid("joint configuration has a goal") }
+    guard !learners.contains(where: isVoter) else { throw .invalid("member is both a voter and a learner") }
+    guard goal.allSatisfy(contains) else { throw .invalid("goal contains a non-member") }
   }
 
   private static func readMembers(_ reader: inout ByteReader) throws(DecodeError) -> [Member] {
     let count = Int(try reader.read(UInt8.self))
-    guard count <= membersMax else { throw .invalid("a configuration over its limit") }
+    guard count <= membersMax else { throw .invalid("configuration has too many members") }
     var members: [Member] = []
     for _ in 0..<count {
       let member = Member(node: NodeID(try reader.read()), incarnation: Incarnation(try reader.read()))

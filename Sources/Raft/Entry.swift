@@ -1,18 +1,18 @@
-// What the log holds, and what must be durable.
+// Log entries and durable state.
 
 import Primitives
 
-/// What an entry's payload means to Raft. The raw value stands in formats.
+/// The type of an entry's payload. The raw value is part of the disk and wire formats.
 package enum EntryKind: UInt8, Sendable {
   /// The first entry of a term. No payload.
   case noop = 0
   /// Opaque bytes for the state machine.
   case command = 1
-  /// A `Configuration`; in force from the moment it is appended.
+  /// A `Configuration`, which takes effect as soon as it is appended.
   case configuration = 2
 }
 
-/// One position of the log. The payload is shared by reference, never copied.
+/// A log entry. The payload is shared by reference and never copied.
 package struct Entry: Equatable, Sendable {
   package var index: LogIndex
   package var term: Term
@@ -26,17 +26,17 @@ package struct Entry: Equatable, Sendable {
     self.payload = payload
   }
 
-  /// What an entry counts for in every budget, in bytes: its payload and a share for the rest.
+  /// The entry's size for all limits, in bytes: the payload plus a fixed overhead.
   package var cost: Int { payload.count + 48 }
 }
 
-/// The part of a replica's state, beside the log, that must survive every crash.
+/// The state other than the log that must survive a crash.
 package struct HardState: Equatable, Sendable {
   package var term: Term
-  /// Who got this replica's vote in `term`.
+  /// The candidate that this replica voted for in `term`.
   package var vote: Member?
-  /// It has told others that it holds the log up to here, and a damaged disk took some of that from it. Until it has as much again it
-  /// votes only for those who have.
+  /// The position through which this replica had acknowledged the log before disk damage destroyed some of it. Until
+  /// its log is that up to date again, it votes only for candidates whose logs are.
   package var promised: LogPosition?
 
   package init(term: Term = .zero, vote: Member? = nil, promised: LogPosition? = nil) {
@@ -46,18 +46,18 @@ package struct HardState: Equatable, Sendable {
   }
 }
 
-/// Numbers a group's persist orders: 1, 2, 3, … from each start of the process.
+/// The sequence number of a group's persist request. It restarts at 1 with each process.
 package typealias PersistID = UInt64
 
-/// Makes the hard state and the entries durable, in the order of ids.
+/// A request to make hard state and entries durable. Requests must be performed in id order.
 ///
-/// The entries are contiguous; the first one's index cuts off whatever the log held from there on. What is given must not be
-/// lost where what stands behind it here survives: write it in this order.
-package struct PersistOrder: Equatable, Sendable {
+/// The entries are contiguous and replace any existing entries from the first one's index on. Write the fields in the
+/// order declared: a later one must not survive a crash that loses an earlier one.
+package struct PersistRequest: Equatable, Sendable {
   package var id: PersistID
   package var hardState: HardState?
-  /// The log begins anew behind this position: the state machine holds what led to it, from a snapshot. Whatever the log held
-  /// is void.
+  /// The position after which the log restarts, because the state machine holds a snapshot through it. All existing
+  /// entries are discarded.
   package var installed: LogPosition?
   package var entries: [Entry]
 
@@ -69,7 +69,7 @@ package struct PersistOrder: Equatable, Sendable {
   }
 }
 
-/// An entry's place, which no two entries share.
+/// An index and a term, which together identify an entry.
 package struct LogPosition: Equatable, Sendable {
   package var index: LogIndex
   package var term: Term
@@ -79,15 +79,16 @@ package struct LogPosition: Equatable, Sendable {
     self.term = term
   }
 
-  /// A log that ends here is as good as one that ends there: who votes goes by that.
-  package func isAsNew(as other: LogPosition) -> Bool { (term, index) >= (other.term, other.index) }
+  /// Returns whether a log that ends here is at least as up to date as one that ends at `other`, as compared in
+  /// elections.
+  package func isAtLeastAsUpToDate(as other: LogPosition) -> Bool { (term, index) >= (other.term, other.index) }
 }
 
-/// What a snapshot of the state machine holds, as far as it matters to the group.
+/// The Raft metadata of a state machine snapshot.
 package struct SnapshotMark: Equatable, Sendable {
-  /// The last entry applied in it.
+  /// The last entry applied to the snapshot.
   package var position: LogPosition
-  /// In force at that entry, and where it stands.
+  /// The configuration that was active at that entry, and its index.
   package var configurationIndex: LogIndex
   package var configuration: Configuration
 
@@ -98,12 +99,13 @@ package struct SnapshotMark: Equatable, Sendable {
   }
 }
 
-/// Reads entries that are no longer in memory, for a follower that lags. Answered by `RaftEvent.entriesLoaded`.
+/// A request to read entries that are no longer in memory, for a lagging follower. The reply is
+/// `RaftEvent.entriesLoaded`.
 ///
-/// The answer starts at `from` and is contiguous: as many entries as fit into `bytesMax`, at least one, at most through
-/// `through`. An empty answer says that they could not be read; it is ordered again later. `RaftEvent.entriesGone` says that
-/// the log has them no more.
-package struct LoadOrder: Equatable, Sendable {
+/// The reply holds contiguous entries from `from` through at most `through`: as many as fit in `bytesMax`, but at least
+/// one. An empty reply means that the read failed; it is retried later. `RaftEvent.entriesGone` means that the log no
+/// longer has the entries.
+package struct LoadRequest: Equatable, Sendable {
   package var shard: ShardID
   package var id: UInt64
   package var from: LogIndex
@@ -119,7 +121,7 @@ package struct LoadOrder: Equatable, Sendable {
   }
 }
 
-/// From this index on, up to the next such, entries have this term.
+/// The first index of a run of entries with the same term.
 package struct TermStart: Equatable, Sendable {
   package var index: LogIndex
   package var term: Term
@@ -130,31 +132,31 @@ package struct TermStart: Equatable, Sendable {
   }
 }
 
-/// What recovery found of one group.
+/// The recovered state of one group.
 package struct RestoredGroup: Sendable {
   package var hardState: HardState
-  /// The configuration as of `configurationIndex`, at or below `appliedIndex`. Entries above may hold newer ones.
+  /// The configuration as of `configurationIndex`, which is at most `appliedIndex`. Later entries may hold newer ones.
   package var configuration: Configuration
   package var configurationIndex: LogIndex
-  /// What the checkpoint holds applied, and that entry's term.
+  /// The last entry applied to the checkpoint, and its term.
   package var appliedIndex: LogIndex
   package var appliedTerm: Term
-  /// Through here entries are known to be committed, and are applied already: at or above `appliedIndex`.
+  /// The last entry known to be committed and already applied. At least `appliedIndex`.
   package var committedIndex: LogIndex
-  /// The last entry; all after `appliedIndex` are durable.
+  /// The last entry. All entries after `appliedIndex` are durable.
   package var lastIndex: LogIndex
-  /// Where terms begin among the entries after `appliedIndex`, and those of them that are configurations.
+  /// The term boundaries and the configuration entries after `appliedIndex`.
   package var terms: [TermStart]
   package var configurations: [Entry]
-  /// The last of them, contiguous: what is kept in memory.
+  /// The contiguous tail of those entries that is cached in memory.
   package var entries: [Entry]
-  /// It is only now made, so it has promised nobody anything.
+  /// Whether the replica was just created, and so cannot have supported a lease.
   package var isNew = false
-  package var room = RoomLevel.ample
-  /// The log is damaged: it went on behind `appliedIndex`, up to here, and nothing of that is among `entries`.
+  package var capacity = CapacityLevel.ample
+  /// The last position of a damaged log that continued past `appliedIndex`. None of those entries are in `entries`.
   package var lostThrough: LogPosition?
-  /// What can be read of that: ascending, with gaps.
-  package var remains: [Entry] = []
+  /// The readable entries of the damaged log, sorted by index, with gaps.
+  package var salvagedEntries: [Entry] = []
 
   package init(
     hardState: HardState, configuration: Configuration, configurationIndex: LogIndex, appliedIndex: LogIndex,
@@ -173,7 +175,7 @@ package struct RestoredGroup: Sendable {
     self.entries = entries
   }
 
-  /// No other member votes, or did when an entry of the log was written.
+  /// Returns whether `member` is the only voter in every configuration of the log.
   func hasOnlyVoter(_ member: Member) -> Bool {
     func isAlone(_ configuration: Configuration) -> Bool {
       configuration.voters == [member] && configuration.outgoing.isEmpty
@@ -182,11 +184,12 @@ package struct RestoredGroup: Sendable {
     return configurations.allSatisfy { (try? Configuration(decoding: $0.payload)).map(isAlone) ?? false }
   }
 
-  /// A replica that is to join a group: it has nothing, and learns from the group's leader who belongs to it.
-  package static var joining: RestoredGroup { founding(.unknown) }
+  /// The state of a replica that joins an existing group. It is empty and learns the membership from the leader.
+  package static var joining: RestoredGroup { bootstrap(.unknown) }
 
-  /// A new group on one of its founders: an empty log, and the configuration not yet in it (index zero).
-  package static func founding(_ configuration: Configuration) -> RestoredGroup {
+  /// Returns the state of a new group on one of its initial voters. The log is empty, so the configuration has index
+  /// zero.
+  package static func bootstrap(_ configuration: Configuration) -> RestoredGroup {
     RestoredGroup(
       hardState: HardState(), configuration: configuration, configurationIndex: .zero, appliedIndex: .zero,
       appliedTerm: .zero, lastIndex: .zero, terms: [], configurations: [], entries: [])

@@ -1,62 +1,64 @@
-// The one door: facts that go in, orders that come out.
+// The interface of a group: events in, effects out.
 
 import Primitives
 
-/// What happened to a group.
+/// An input to a group.
 package enum RaftEvent: Equatable, Sendable {
-  /// Time has passed; due at `nextDeadline`, harmless at any time.
+  /// Time has passed. Required at `nextDeadline` and harmless at any other time.
   case tick
   case received(RaftMessage)
-  /// All persist orders up to this one are durable.
+  /// All persist requests through this id are durable.
   case persisted(PersistID)
-  /// The state machine holds everything up to this index.
+  /// The state machine has applied all entries through this index.
   case applied(LogIndex)
-  /// The answer to a load order; empty when reading failed.
-  case entriesLoaded(LoadOrder, [Entry])
-  /// The other answer: the log begins behind the first entry of the order. Only a snapshot helps the follower.
-  case entriesGone(LoadOrder)
-  /// The state machine holds a snapshot instead of what it held, and will after every crash, as soon as the order that
-  /// follows is durable. Only if `wantsSnapshot`.
+  /// The reply to a load request; empty if the read failed.
+  case entriesLoaded(LoadRequest, [Entry])
+  /// The reply to a load request whose first entry has been compacted. The follower needs a snapshot.
+  case entriesGone(LoadRequest)
+  /// A snapshot has replaced the state machine's contents, and will survive a crash once the resulting persist request
+  /// is durable. Valid only if `wantsSnapshot` returned true.
   case snapshotInstalled(SnapshotMark)
-  /// A linearizable read wants to know when and at what index it may run. Ids are the caller's.
+  /// A linearizable read needs a read index. The caller chooses the id.
   case readRequested(UInt64)
-  /// Hand leadership to this voter.
+  /// Transfer leadership to this voter.
   case transferRequested(Member)
-  /// This entry is committed, as who offers a snapshot that ends with it knows. Of use if the log has it.
+  /// The sender of a snapshot that ends with this entry knows that it is committed. Has an effect only if the log has
+  /// the entry.
   case knownCommitted(LogPosition)
-  /// How much room this replica has from now on.
-  case roomChanged(RoomLevel)
-  /// The link to this member broke; what was in flight is probably lost.
+  /// This replica's capacity has changed.
+  case capacityChanged(CapacityLevel)
+  /// The connection to this member broke, so in-flight messages are probably lost.
   case unreachable(Member)
-  /// The node of this member gives no sign of life. Only for groups that may be quiescent, as the next one.
+  /// Node heartbeats from this member have stopped. This event and `reachable` apply only to groups that can quiesce.
   case silent(Member)
-  /// It gives some again, or the link to it is new.
+  /// Node heartbeats from this member have resumed, or the connection to it is new.
   case reachable(Member)
-  /// Each of `followersHeldBack` may gain on the leader by one message.
+  /// Each follower counted by `throttledFollowerCount` may reduce its lag by one message.
   case catchUpAllowed
-  /// All members are to learn now what is committed, and not with the next heartbeat.
+  /// Broadcast the commit index now instead of with the next heartbeat.
   case commitUrgent
-  /// This former member is to get the log, or a snapshot, for twice `quorumTimeout` from now on. It counts for nothing.
+  /// Keep sending the log, or a snapshot, to this former member for twice `quorumTimeout`. It counts toward no quorum.
   case stillNeeded(Member)
-  /// Nobody has led this group yet, and this replica is the one to begin.
+  /// The group has never had a leader, and this replica should campaign first.
   case leaderWanted
-  /// No other members than these will ever be heard again. Each of them is told the same, and a generation has one such list.
+  /// All members other than the survivors are permanently lost. Every survivor receives the same event, and a
+  /// generation has only one list of survivors.
   case majorityLost(Generation, survivors: [Member])
-  /// This replica's terms are of that generation from now on.
+  /// This replica's terms belong to this generation from now on.
   case generationBegan(Generation)
 }
 
-/// What a group wants done. Filled by `step` and `propose`, emptied by the caller.
+/// The work that a group asks its caller to perform. `step` and `propose` append to it, and the caller empties it.
 package struct RaftEffects: Equatable, Sendable {
   package enum Change: Equatable, Sendable {
     case becameLeader(Term)
-    /// Who leads, as far as is known; nil when nobody is known to.
+    /// The leader or the term changed. The leader is nil if unknown.
     case leaderKnown(Member?, Term)
-    /// This replica was the leader of this term.
+    /// This replica is no longer the leader of this term.
     case steppedDown(Term)
-    /// A transfer to this member did not succeed in time; proposals are accepted again.
+    /// A transfer to this member timed out, and proposals are accepted again.
     case transferAbandoned(Member)
-    /// This replica is no member any more; the configuration that says so is committed at this index.
+    /// This replica was removed by the configuration committed at this index.
     case removed(LogIndex)
   }
 
@@ -66,78 +68,78 @@ package struct RaftEffects: Equatable, Sendable {
     package var index: LogIndex
   }
 
-  /// Perform in this order. Messages given out together with an order do not wait for it.
-  package var persist: [PersistOrder] = []
+  /// The persist requests, to be performed in order. Messages emitted with a request need not wait for it.
+  package var persist: [PersistRequest] = []
   package var messages: [RaftMessage] = []
-  /// To be applied, in order, each once in the life of this `RaftGroup`. Without those that were not in memory when it began:
-  /// the caller reads what it has not applied up to `cacheFloor` from its log, as far as it is committed.
+  /// Committed entries to apply, in order. Each appears once in the lifetime of the `RaftGroup`. Entries that were not
+  /// in memory at startup are omitted: the caller reads unapplied committed entries through `cacheFloor` from its log.
   package var committed: [Entry] = []
-  package var loads: [LoadOrder] = []
+  package var loads: [LoadRequest] = []
   package var readsReady: [ReadyRead] = []
-  /// This replica cannot answer: ask the leader.
-  package var readsRefused: [UInt64] = []
+  /// The reads that this replica cannot serve. Retry them on the leader.
+  package var readsRejected: [UInt64] = []
   package var changes: [Change] = []
 
   package init() {}
 
   package var isEmpty: Bool {
     persist.isEmpty && messages.isEmpty && committed.isEmpty && loads.isEmpty && readsReady.isEmpty
-      && readsRefused.isEmpty && changes.isEmpty
+      && readsRejected.isEmpty && changes.isEmpty
   }
 
-  /// Mostly there is little to remove, and asking is cheaper.
+  /// Empties all lists. Most are already empty, and checking is cheaper than clearing.
   package mutating func removeAll() {
     if !persist.isEmpty { persist.removeAll(keepingCapacity: true) }
     if !messages.isEmpty { messages.removeAll(keepingCapacity: true) }
     if !committed.isEmpty { committed.removeAll(keepingCapacity: true) }
     if !loads.isEmpty { loads.removeAll(keepingCapacity: true) }
     if !readsReady.isEmpty { readsReady.removeAll(keepingCapacity: true) }
-    if !readsRefused.isEmpty { readsRefused.removeAll(keepingCapacity: true) }
+    if !readsRejected.isEmpty { readsRejected.removeAll(keepingCapacity: true) }
     if !changes.isEmpty { changes.removeAll(keepingCapacity: true) }
   }
 }
 
-/// Where a proposal stands in the log. It takes effect if the entry that commits at `index` has this `term`.
+/// The log position of a proposal. The proposal takes effect if the entry committed at `index` has this `term`.
 package struct Proposal: Equatable, Sendable {
   package var index: LogIndex
   package var term: Term
 }
 
-/// Why a proposal was not appended. It had no effect.
-package enum ProposeRefusal: Error, Equatable, Sendable {
-  /// Another replica may know better; the leader as far as known.
+/// The reason why a proposal was not appended. The proposal had no effect.
+package enum ProposalError: Error, Equatable, Sendable {
+  /// This replica is not the leader. Carries the leader, if known.
   case notLeader(Member?)
-  /// Leadership is being handed over; ask again in a moment, or the new leader.
+  /// A leadership transfer is in progress. Retry shortly, possibly on the new leader.
   case transferring
-  /// Too many bytes are not applied yet.
+  /// Too many bytes are waiting to be applied.
   case overloaded
-  /// The payload is over `RaftSettings.entryBytesMax`.
+  /// The payload exceeds `RaftSettings.entryBytesMax`.
   case tooLarge
 }
 
-/// A change of the members of a group, as an operator asks for it.
+/// A membership change as requested by an operator.
 package enum MemberChange: Equatable, Sendable {
-  /// These are to be the voters. Who is none yet learns first; who is none any more leaves.
+  /// Make these members the voters. New voters join as learners first, and voters that are not listed leave.
   case voters([Member])
-  /// This one gets the log and does not vote. A voter stays what it is.
+  /// Add a member that receives the log but does not vote. An existing voter is not demoted.
   case addLearner(Member)
   case removeLearner(Member)
-  /// The change that is under way is given up: the voters stay those before it.
+  /// Cancel the change in progress and keep the previous voters.
   case cancel
 }
 
-/// Why the members are not changed. Nothing was appended.
-package enum MemberRefusal: Error, Equatable, Sendable {
-  /// Another replica may know better; the leader as far as known.
+/// The reason why a membership change was rejected. Nothing was appended.
+package enum MemberChangeError: Error, Equatable, Sendable {
+  /// This replica is not the leader. Carries the leader, if known.
   case notLeader(Member?)
-  /// Leadership is being handed over, or this leader has committed nothing yet: ask again in a moment.
+  /// A leadership transfer is in progress, or the leader has not committed an entry in its term. Retry shortly.
   case notReady
-  /// Another change is under way. It can be cancelled.
+  /// Another change is in progress. It can be cancelled.
   case changing
-  /// Things are as they were asked to be.
+  /// The configuration already matches the request.
   case unchanged
-  /// A group has voters, no more than `Configuration.membersMax` of any kind.
+  /// A group needs at least one voter, and has at most `Configuration.membersMax` members of each kind.
   case outOfRange
-  /// With these voters there would be no quorum: only so many of them that have the log are heard from.
+  /// The new voters would have no quorum: only `heard` of them have the log and are responsive.
   case quorumAtRisk(heard: Int, of: Int)
 }

@@ -1,31 +1,32 @@
-// What the replicas of one group say to each other.
+// The messages between the replicas of a group.
 
 import Primitives
 
-/// One message. It is for the incarnation that it names. Whoever leads a term or asks for a vote is answered, known or not: its
-/// configuration may be the newer one. Answers count only from members of the configuration by which they are counted.
+/// A Raft message, addressed to one incarnation of a node. Appends and vote requests get a reply even from a replica
+/// that does not know the sender, whose configuration may be newer. Replies count only from members of the receiver's
+/// configuration.
 ///
-/// `term` is the sender's term, except in a pre-vote and in its granting reply: there it is the term that the candidate
-/// would campaign in.
+/// `term` is the sender's term, except in a pre-vote request and a granted pre-vote reply, where it is the term in
+/// which the candidate would campaign.
 package struct RaftMessage: Equatable, Sendable {
   package enum Body: Equatable, Sendable {
-    /// Would you vote for me? Promises and changes nothing.
+    /// Asks whether the receiver would grant a vote. It changes no state and binds the receiver to nothing.
     case preVote(VoteRequest)
     case preVoteReply(granted: Bool)
     case vote(VoteRequest)
     case voteReply(granted: Bool)
-    /// Entries to append, or none: a heartbeat.
+    /// Entries to append. An append without entries is a heartbeat.
     case append(Append)
     case appendReply(AppendReply)
-    /// The leader of `term` asks `target` to campaign at once.
+    /// The leader of `term` asks `target` to campaign immediately.
     case timeoutNow(target: Member)
-    /// To somebody who asked for a pre-vote: the configuration that is committed at this index, later than the one it goes by, is
-    /// without it.
+    /// The reply to a pre-vote from a removed member: the configuration committed at this index is newer than the
+    /// member's own and excludes it.
     case removed(LogIndex, by: Configuration)
-    /// Entries from this index on through this one are missing here, and nobody leads (Raft+Losses.swift).
+    /// Requests the entries in this range, which the sender lost, while the group has no leader (Raft+LogRepair.swift).
     indirect case wanted(from: LogIndex, through: LogPosition)
-    /// The last of them, whoever has them, as an answer to those that were wanted through this one. Only the entries mean something, and the
-    /// term before them.
+    /// The reply to a request for lost entries ending at `through`, with the last of them that the sender has. Only the
+    /// entries and the previous term of the append are meaningful.
     indirect case found(Append, through: LogPosition)
   }
 
@@ -35,13 +36,13 @@ package struct RaftMessage: Equatable, Sendable {
   package var term: Term
   package var body: Body
 
-  /// What it brings wants room.
+  /// Whether the message carries entries, for which the receiver needs capacity.
   package var carriesEntries: Bool {
     if case .append(let append) = body { !append.entries.isEmpty } else { false }
   }
 
-  package var tellsOfLittleRoom: Bool {
-    if case .appendReply(let reply) = body { !reply.room.isEnough } else { false }
+  package var reportsLowCapacity: Bool {
+    if case .appendReply(let reply) = body { !reply.capacity.isEnough } else { false }
   }
 
   package init(shard: ShardID, from: Member, to: Member, term: Term, body: Body) {
@@ -57,9 +58,9 @@ package struct VoteRequest: Equatable, Sendable {
   /// The end of the candidate's log.
   package var lastIndex: LogIndex
   package var lastTerm: Term
-  /// The leader asked for this election, so nobody's recent heartbeat speaks against it.
+  /// Whether the leader requested this election, which overrides leader stickiness.
   package var transfer: Bool
-  /// Where the configuration stands that the candidate counts by.
+  /// The index of the configuration that the candidate uses to count votes.
   package var configurationIndex: LogIndex
 
   package init(lastIndex: LogIndex, lastTerm: Term, transfer: Bool, configurationIndex: LogIndex) {
@@ -76,13 +77,13 @@ package struct Append: Equatable, Sendable {
   package var previousTerm: Term
   package var entries: [Entry]
   package var commit: LogIndex
-  /// Every member had the log durably through here.
+  /// The index through which the log was durable on every member.
   package var heldByAll: LogIndex
-  /// The leader's clock when it sent this; echoed, and meaningless to others.
+  /// The send time on the leader's clock. The follower echoes it without interpreting it.
   package var sentAt: Instant
-  /// The newest round of read confirmations; echoed.
+  /// The latest ReadIndex round. The follower echoes it.
   package var readRound: UInt64
-  /// Whoever has and knows everything need not hear from the leader any more.
+  /// Whether a follower whose log is complete and committed may quiesce.
   package var quiesces: Bool
 
   package init(
@@ -100,48 +101,49 @@ package struct Append: Equatable, Sendable {
   }
 }
 
-/// How much room a replica has for what the leader would send it. Full is a state: it is said, and it passes.
-package enum RoomLevel: UInt8, Equatable, Sendable {
+/// A replica's capacity to accept entries from the leader. Being full is a temporary state that is reported, not a
+/// failure.
+package enum CapacityLevel: UInt8, Equatable, Sendable {
   case ample = 0
-  /// For what is in the log already, and for what makes room.
+  /// There is space only for entries that are already in the log and for commands that free space.
   case scarce
-  /// For no entry at all; heartbeats are answered.
+  /// There is no space for any entry. Heartbeats still get a reply.
   case exhausted
-  /// It has room, and as much to do as it can take: no entry until it is through with that.
+  /// There is space, but the replica accepts no entries until it has worked off its backlog.
   case busy
-  /// It has room, and no state or no log to lead with: it is getting one.
+  /// There is space, but the replica is still restoring the state or log that it needs to lead.
   case restoring
 
   package var takesEntries: Bool { self != .exhausted && self != .busy }
-  /// Writes of clients need not be refused on its account.
+  /// Whether this level allows client writes.
   package var isEnough: Bool { self == .ample || self == .busy || self == .restoring }
 }
 
 package struct AppendReply: Equatable, Sendable {
   package enum Outcome: Equatable, Sendable {
-    /// The log equals the leader's through `received`, and is durable through `match` of that.
+    /// The follower's log matches the leader's through `received` and is durable through `match`.
     case accepted(match: LogIndex, received: LogIndex)
-    /// No entry at `previousIndex` with the term the leader named. The logs can agree at most through `hintIndex`, which
-    /// has `hintTerm` here.
+    /// The follower has no entry at `previousIndex` with the leader's term. The logs can match at most through
+    /// `hintIndex`, which has `hintTerm` on the follower.
     case rejected(previousIndex: LogIndex, hintIndex: LogIndex, hintTerm: Term)
   }
 
   package var outcome: Outcome
-  /// Of the newest append of this term that was received.
+  /// Echoed from the newest append received in this term.
   package var sentAt: Instant
   package var readRound: UInt64
-  /// With `exhausted` and `busy` the leader sends no entries until it hears something else.
-  package var room: RoomLevel
-  /// The sender does not expect to hear from the leader.
+  /// The follower's capacity. After `exhausted` or `busy`, the leader sends no entries until it receives another level.
+  package var capacity: CapacityLevel
+  /// Whether the sender has quiesced and expects no more heartbeats.
   package var quiesces: Bool
 
   package init(
-    outcome: Outcome, sentAt: Instant, readRound: UInt64, room: RoomLevel = .ample, quiesces: Bool = false
+    outcome: Outcome, sentAt: Instant, readRound: UInt64, capacity: CapacityLevel = .ample, quiesces: Bool = false
   ) {
     self.outcome = outcome
     self.sentAt = sentAt
     self.readRound = readRound
-    self.room = room
+    self.capacity = capacity
     self.quiesces = quiesces
   }
 }

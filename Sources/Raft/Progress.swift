@@ -1,25 +1,24 @@
-// What the leader knows about one follower.
+// The leader's view of one follower's replication progress.
 //
 //     1 … match | match+1 … next-1 | next … lastIndex
-//     durable   |   on the way     |  to be sent
-//     there     |   (inflight)     |
+//     durable   |    in flight     |  not sent yet
 //
 //            ┌── accepted ──────────────► replicate   pipelined, `next` runs ahead
 //     probe ─┤                                │
-//        ▲   └── rejected: `next` back        │ rejected, or the link broke
+//        ▲   └── rejected: `next` back        │ rejected, or the connection broke
 //        └────────────────────────────────────┘       one message at a time
 //
-//     Either one becomes *snapshot* when the log lacks what comes next, and *probe* when the follower has got ahead since.
+// Either state changes to *snapshot* when the next entry has been compacted, and back to *probe* once `match` advances.
 
 import DequeModule
 import Primitives
 
 struct Progress: Sendable {
   enum State: Equatable, Sendable {
-    /// Looking for the place where the logs part. `waiting`: the one message that may be out is out.
+    /// Searching for the index at which the logs diverge. `waiting` is true while the single probe is in flight.
     case probe(waiting: Bool)
     case replicate
-    /// Only a snapshot helps. It had `match` when that was found.
+    /// The follower needs a snapshot. `match` is its match index on entering this state.
     case snapshot(match: LogIndex)
   }
 
@@ -30,40 +29,42 @@ struct Progress: Sendable {
 
   let member: Member
   private(set) var state = State.probe(waiting: false)
-  /// The follower's log is durable and equal to ours through here.
+  /// The index through which the follower's log is durable and matches the leader's.
   private(set) var match: LogIndex
-  /// The first entry to be sent next.
+  /// The index of the next entry to send.
   private(set) var next: LogIndex
   private var inflight: Deque<Sent> = []
   private(set) var inflightBytes = 0
-  /// The newest of our times of sending that it answered in this term; zero before the first.
-  private(set) var answeredSentAt = Instant.zero
-  /// The newest round of read confirmations that it answered.
-  private(set) var answeredRound: UInt64 = 0
-  /// What it last said of its room.
-  private(set) var room = RoomLevel.ample
-  /// Entries for it are being read from disk.
-  var load: LoadOrder?
-  /// The term of an entry that is no longer in memory, known from the last load.
+  /// The send time of the newest message that the follower acknowledged in this term; zero before the first reply.
+  private(set) var ackedSentAt = Instant.zero
+  /// The latest ReadIndex round that the follower acknowledged.
+  private(set) var ackedRound: UInt64 = 0
+  /// The capacity that the follower last reported.
+  private(set) var capacity = CapacityLevel.ample
+  /// The disk read in progress for this follower.
+  var load: LoadRequest?
+  /// The term of an entry that is no longer in memory, taken from the last load.
   var loadedPrevious: (index: LogIndex, term: Term)?
-  /// A member no more, by a configuration that was committed then, or will be: it is told for a while.
-  var leftAt: Instant?
-  /// Though it has left, as the caller has said.
+  /// When the follower was removed from the configuration, committed or not. It receives appends for a while longer so
+  /// that it learns of its removal.
+  var removedSince: Instant?
+  /// Whether the caller reported that this removed follower is still needed.
   var isStillNeeded = false
-  /// It came back so many entries behind, less what it has been allowed to gain since (Raft+CatchingUp.swift).
+  /// The follower's lag in entries when it returned, minus what it has been allowed to make up since
+  /// (Raft+CatchingUp.swift).
   var lagAllowed: UInt64 = 0
-  /// Its next message may shorten that.
+  /// Whether the next message may reduce `lagAllowed`.
   var hasAllowance = false
-  /// Its node is silent, or the link to it broke, and it has not answered since.
-  var isAway = false
-  /// It sleeps by the offer that stands.
+  /// Whether the follower's node heartbeats stopped or its connection broke, and it has not replied since.
+  var isUnreachable = false
+  /// Whether the follower has accepted the current offer to quiesce.
   var isQuiescent = false
-  /// What it has to have by when, to count as caught up: a round in which it got all that there was.
+  /// The current catch-up round: the last index when the round started, and the start time.
   private var round: (target: LogIndex, startedAt: Instant)?
-  /// The last round took less than an election timeout.
+  /// Whether the last round took less than an election timeout.
   private var isCaughtUp = false
 
-  /// Nothing is taken for granted of it: it begins by probing before `next`.
+  /// Creates a progress that assumes nothing about the follower and probes the entry before `next`.
   init(member: Member, next: LogIndex) {
     self.member = member
     match = .zero
@@ -73,16 +74,16 @@ struct Progress: Sendable {
   var inflightCount: Int { inflight.count }
   var isProbing: Bool { if case .replicate = state { false } else { true } }
   var awaitsSnapshot: Bool { if case .snapshot = state { true } else { false } }
-  var isAbsent: Bool { isAway || isProbing }
-  var wantsAllowance: Bool { lagAllowed > 0 && !hasAllowance && !isAway }
-  /// Who is only told that it has left gets none.
-  var getsSnapshots: Bool { leftAt == nil || isStillNeeded }
-  var isToGetSnapshot: Bool { awaitsSnapshot && getsSnapshots }
+  var isAbsent: Bool { isUnreachable || isProbing }
+  var wantsAllowance: Bool { lagAllowed > 0 && !hasAllowance && !isUnreachable }
+  /// Whether the follower may receive snapshots. A follower that is only being notified of its removal does not.
+  var getsSnapshots: Bool { removedSince == nil || isStillNeeded }
+  var shouldSendSnapshot: Bool { awaitsSnapshot && getsSnapshots }
 
   @inline(__always) mutating func prefetchInflight() { prefetch(list: &inflight) }
 
   @inline(__always) func maySend(messagesMax: Int, bytesMax: Int) -> Bool {
-    if !room.takesEntries { return false }
+    if !capacity.takesEntries { return false }
     return switch state {
     case .probe(let waiting): !waiting
     case .snapshot: false
@@ -90,9 +91,9 @@ struct Progress: Sendable {
     }
   }
 
-  /// An append with `entries` has left; it is the probe, or one more in the pipeline.
+  /// Records that an append with `entries` was sent, either as the probe or in the pipeline.
   mutating func sent(_ entries: [Entry]) {
-    precondition(!awaitsSnapshot, "nothing is sent while a snapshot is awaited")
+    precondition(!awaitsSnapshot, "no append may be sent while a follower awaits a snapshot")
     if isProbing { state = .probe(waiting: true) }
     guard !isProbing, let last = entries.last else { return }
     let bytes = entries.reduce(0) { $0 + $1.cost }
@@ -101,18 +102,18 @@ struct Progress: Sendable {
     next = last.index.next
   }
 
-  /// It has said so in an answer to what was sent then.
-  func isRestoring(asOf sentAt: Instant) -> Bool { room == .restoring && answeredSentAt == sentAt }
+  /// Returns whether the follower reported `restoring` in a reply to the message sent at `sentAt`.
+  func isRestoring(asOf sentAt: Instant) -> Bool { capacity == .restoring && ackedSentAt == sentAt }
 
-  /// It answered something that was sent at `sentAt`; late and repeated answers move nothing back.
-  mutating func heard(sentAt: Instant, readRound: UInt64, room newRoom: RoomLevel) {
-    isAway = false
-    if sentAt >= answeredSentAt { room = newRoom }
-    answeredSentAt = max(answeredSentAt, sentAt)
-    answeredRound = max(answeredRound, readRound)
+  /// Records a reply to a message sent at `sentAt`. Late and duplicate replies never move the state backward.
+  mutating func recordReply(sentAt: Instant, readRound: UInt64, capacity newCapacity: CapacityLevel) {
+    isUnreachable = false
+    if sentAt >= ackedSentAt { capacity = newCapacity }
+    ackedSentAt = max(ackedSentAt, sentAt)
+    ackedRound = max(ackedRound, readRound)
   }
 
-  /// Its log equals ours through `received`, durably through `match`.
+  /// Records that the follower's log matches through `received` and is durable through `match`.
   mutating func accepted(match newMatch: LogIndex, received: LogIndex) {
     match = max(match, newMatch)
     while let first = inflight.first, first.last <= match {
@@ -128,37 +129,38 @@ struct Progress: Sendable {
     }
   }
 
-  /// The log lacks what comes next.
+  /// Records that the next entry has been compacted.
   mutating func needsSnapshot() {
     probe(from: match.next)
     state = .snapshot(match: match)
     isCaughtUp = false
   }
 
-  /// How fast it catches up (Raft's dissertation, section 4.2.1): round by round, each up to where the log ended at its start.
+  /// Measures catch-up speed in rounds (Raft dissertation, section 4.2.1). Each round replicates the log up to its last
+  /// index at the start of the round.
   mutating func measure(lastIndex: LogIndex, at clock: Instant, roundMax: Nanoseconds) {
     if let round, match < round.target { return }
     if let round { isCaughtUp = clock <= round.startedAt + roundMax }
     round = (lastIndex, clock)
   }
 
-  /// It got all that there was within a round, and is in time with the present one.
+  /// Returns whether the last round finished within `roundMax` and the current round has not exceeded it.
   func hasCaughtUp(at clock: Instant, roundMax: Nanoseconds) -> Bool {
     guard let round else { return false }
     return isCaughtUp && clock <= round.startedAt + roundMax
   }
 
-  /// It has not what stood before a message. Old news changes nothing, but that it lacks the last entry that it had: a damaged disk took
-  /// it, and perhaps more.
+  /// Records a rejected append. Stale rejections are ignored, except one at the match index, which means that disk
+  /// damage destroyed that entry and possibly more.
   ///
-  /// - Parameter agreed: the last index at which the logs may agree, by its hint and our log.
+  /// - Parameter agreed: The last index at which the logs may match, according to the hint and the leader's log.
   mutating func rejected(previousIndex: LogIndex, agreed: LogIndex) {
     switch state {
     case .probe:
       guard previousIndex == next.previous, previousIndex >= match else { return }
       if previousIndex == match { match = min(agreed, match.previous) }
     case .replicate:
-      // With nothing in flight only this tells that something was lost: a probe will see.
+      // With nothing in flight, this rejection is the only sign of lost entries. A probe will confirm it.
       let isOfMatch = previousIndex == match && next == match.next
       guard previousIndex > match || isOfMatch, previousIndex < next else { return }
     case .snapshot: return
@@ -166,7 +168,7 @@ struct Progress: Sendable {
     probe(from: max(match, min(agreed, previousIndex.previous)).next)
   }
 
-  /// The link broke: begin again behind what is surely there, or where it was probed if nothing is known.
+  /// Records a broken connection. Probing restarts after `match`, or at the current index if nothing has matched yet.
   mutating func unreachable() { if !awaitsSnapshot { probe(from: match == .zero ? next : match.next) } }
 
   private mutating func probe(from index: LogIndex) {
@@ -181,7 +183,7 @@ struct Progress: Sendable {
 extension [Progress] {
   func position(of member: Member) -> Int? { indices.first { self[$0].member == member } }
 
-  /// Something that is known of a member; zero of any other.
+  /// Returns a field of the member's progress, or zero if the member has none.
   @inline(__always) func value(of member: Member, _ read: (borrowing Progress) -> UInt64) -> UInt64 {
     for i in indices where self[i].member == member { return read(self[i]) }
     return 0

@@ -1,9 +1,9 @@
-// Quorum arithmetic: a leaf that knows configurations and numbers, nothing of terms or logs.
+// Quorum arithmetic over configurations and numbers, independent of terms and logs.
 //
-// Every decision of a group is "a majority of the voters, and while the configuration is joint also a majority of the
-// outgoing voters". Groups are small, so the n-squared selection without allocation beats sorting.
+// Every decision needs a majority of the voters and, in a joint configuration, also a majority of the outgoing voters.
+// Groups are small, so quadratic selection without allocation is faster than sorting.
 
-/// What a count of votes says so far.
+/// The result of a vote count so far.
 package enum VoteOutcome: Equatable, Sendable {
   case won
   case lost
@@ -11,18 +11,18 @@ package enum VoteOutcome: Equatable, Sendable {
 }
 
 extension Configuration {
-  /// The largest value that a quorum has reached: a majority of each list has this value or a larger one.
+  /// Returns the largest value that a quorum has reached: a majority of each voter list has at least this value.
   ///
-  /// With match indexes it is the index that may be committed; with times of sending it is the time since when a quorum
-  /// is known to follow.
+  /// For match indexes, this is the index that may be committed. For send times, it is the latest time at which a
+  /// quorum is known to have followed the leader.
   ///
-  /// Whoever needs only larger values than `known` gets that one instead of any smaller one, sooner.
+  /// The result is never less than `known`. A caller that needs only larger values can pass it to save work.
   package func quorumValue(above known: UInt64 = 0, _ value: (Member) -> UInt64) -> UInt64 {
     let incoming = Configuration.majorityValue(of: voters, above: known, value)
     return outgoing.isEmpty ? incoming : min(incoming, Configuration.majorityValue(of: outgoing, above: known, value))
   }
 
-  /// The smallest value of any member.
+  /// Returns the minimum value over all members.
   package func allMembersValue(_ value: (Member) -> UInt64) -> UInt64 {
     var smallest = UInt64.max
     for member in voters { smallest = min(smallest, value(member)) }
@@ -31,11 +31,11 @@ extension Configuration {
     return smallest
   }
 
-  /// Won when a quorum granted, lost when the rest of some majority can no longer be had.
-  package func outcome(granted: [Member], refused: [Member]) -> VoteOutcome {
-    let incoming = Configuration.majorityOutcome(of: voters, granted, refused)
+  /// Returns `won` if a quorum granted the vote, and `lost` if a required majority can no longer be reached.
+  package func outcome(granted: [Member], rejected: [Member]) -> VoteOutcome {
+    let incoming = Configuration.majorityOutcome(of: voters, granted, rejected)
     guard !outgoing.isEmpty else { return incoming }
-    let leaving = Configuration.majorityOutcome(of: outgoing, granted, refused)
+    let leaving = Configuration.majorityOutcome(of: outgoing, granted, rejected)
     if incoming == .lost || leaving == .lost { return .lost }
     return incoming == .won && leaving == .won ? .won : .pending
   }
@@ -59,11 +59,11 @@ extension Configuration {
     return best
   }
 
-  private static func majorityOutcome(of list: [Member], _ granted: [Member], _ refused: [Member]) -> VoteOutcome {
+  private static func majorityOutcome(of list: [Member], _ granted: [Member], _ rejected: [Member]) -> VoteOutcome {
     let majority = list.count / 2 + 1
     var (yes, no) = (0, 0)
     for member in list {
-      if granted.contains(member) { yes += 1 } else if refused.contains(member) { no += 1 }
+      if granted.contains(member) { yes += 1 } else if rejected.contains(member) { no += 1 }
     }
     if yes >= majority { return .won }
     return list.count - no < majority ? .lost : .pending

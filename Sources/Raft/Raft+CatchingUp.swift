@@ -1,25 +1,26 @@
-// A follower that comes back far behind gains on the leader no faster than the caller allows (Decision 0033).
+// Catch-up throttling: a follower that returns far behind catches up only as fast as the caller allows (Decision 0033).
 //
 //     … next-1 | next … lastIndex
-//       sent   | ◄── its lag ──►     what keeps the lag from growing leaves at once; each `.catchUpAllowed` is good for one
-//                                    message that shortens it
+//       sent   | ◄──── lag ────►     entries that keep the lag from growing are sent immediately;
+//                                    each `.catchUpAllowed` permits one message that reduces it
 //
-// Nobody waits for that: while commits or a transfer do, it gets all that it can take.
+// The throttle is lifted while a commit or a leadership transfer is waiting for the follower.
 
 import Primitives
 
 extension RaftGroup {
-  /// So many followers wait for `.catchUpAllowed`; each then gets one message of `RaftSettings.appendBytesMax`.
-  package var followersHeldBack: Int {
+  /// The number of followers waiting for `.catchUpAllowed`. Each then gets one message of
+  /// `RaftSettings.appendBytesMax`.
+  package var throttledFollowerCount: Int {
     var count = 0
     for i in progresses.indices where progresses[i].wantsAllowance && maySend(i) { count += 1 }
     return count
   }
 
-  /// This replica follows a leader that has committed much more than it has got.
+  /// Whether this replica is a follower that is far behind the leader's commit index.
   package var isCatchingUp: Bool { if case .follower(let following) = state { following.isFarBehind } else { false } }
 
-  /// At the leader: that member has come back, and has not got what is committed yet.
+  /// On the leader, returns whether `member` has returned and has not yet received all committed entries.
   package func isCatchingUp(_ member: Member) -> Bool { progress(of: member)?.lagAllowed ?? 0 > 0 }
 
   func isFarBehind(by append: Append) -> Bool {
@@ -30,25 +31,25 @@ extension RaftGroup {
   func handleCatchUpAllowed(into effects: inout RaftEffects) {
     for i in progresses.indices where progresses[i].wantsAllowance {
       progresses[i].hasAllowance = true
-      feed(i, into: &effects)
+      sendAppends(i, into: &effects)
     }
   }
 
-  /// Follower `i` takes entries again after a probe or a silence.
-  func followerCameBack(_ i: Int) {
+  /// Starts throttling follower `i`, if necessary, when it accepts entries again after a probe or an outage.
+  func followerReturned(_ i: Int) {
     guard let least = settings.pacedLagMin, !progresses[i].isProbing else { return }
     let progress = progresses[i]
     let lag = lag(before: progress.next)
     progresses[i].lagAllowed = lag >= least && progress.next <= log.commitIndex ? lag : 0
   }
 
-  /// Whether what comes next for follower `i` has to wait for an allowance.
-  func isHeldBack(_ i: Int, next: LogIndex) -> Bool {
+  /// Returns whether the next message to follower `i` must wait for an allowance.
+  func isThrottled(_ i: Int, next: LogIndex) -> Bool {
     let allowed = progresses[i].lagAllowed
     return allowed > 0 && lag(before: next) <= allowed && !progresses[i].hasAllowance && !needsLaggards
   }
 
-  /// A message with entries has left for follower `i`, which lags.
+  /// Records that a message with entries was sent to the lagging follower `i`.
   func noteGain(_ i: Int, entries: Int) {
     let progress = progresses[i]
     let gain = progress.hasAllowance || needsLaggards ? min(UInt64(entries), progress.lagAllowed) : 0
@@ -58,7 +59,8 @@ extension RaftGroup {
 
   private func lag(before next: LogIndex) -> UInt64 { log.lastIndex.next.rawValue - next.rawValue }
 
-  /// The others have not committed within a heartbeat's interval, or not yet in this term; or one may be about to lead.
+  /// Whether lagging followers are needed: the others have not committed within a heartbeat interval or in this term,
+  /// or a leadership transfer is in progress.
   private var needsLaggards: Bool {
     log.commitIndex < leadership?.endAtHeartbeats.older ?? .zero || !hasCommittedInTerm || isTransferring
   }

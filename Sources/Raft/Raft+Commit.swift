@@ -1,20 +1,20 @@
-// Commit: by a quorum of durable logs, and only by an entry of the leader's own term (Raft, section 5.4.2).
+// Commitment: an entry of the leader's current term commits once it is durable on a quorum (Raft paper, section 5.4.2).
 
 import Primitives
 
 extension RaftGroup {
-  /// Commits what a quorum holds durably, this replica's own disk being one of them.
+  /// Advances the commit index to the entry that is durable on a quorum, counting the leader's own disk.
   func maybeCommit(into effects: inout RaftEffects) {
     guard isLeader, heldByAll < log.lastIndex else { return }
     if log.commitIndex < log.lastIndex {
       let reached = LogIndex(configuration.quorumValue(above: log.commitIndex.rawValue) { match(of: $0) })
       if reached > log.commitIndex, mayCommit(log.term(at: reached)) {
         commit(through: reached, into: &effects)
-        maybeAnswerReads(into: &effects)
+        maybeReleaseReads(into: &effects)
       }
     }
     guard heldByAll < log.commitIndex else { return }
-    // Learners too: while one gets a snapshot, what follows it is kept.
+    // Learners count too, so that the entries after a snapshot are retained while a learner receives it.
     let held = LogIndex(configuration.allMembersValue { match(of: $0) })
     heldByAll = max(heldByAll, min(held, log.commitIndex))
   }
@@ -33,11 +33,11 @@ extension RaftGroup {
     return member == me ? log.durableIndex.rawValue : progresses.value(of: member) { $0.match.rawValue }
   }
 
-  /// Hands out everything up to `index` that is in memory for applying.
+  /// Commits through `index` and emits the newly committed entries that are in memory.
   func commit(through index: LogIndex, into effects: inout RaftEffects) {
     log.appendEntries(from: max(log.commitIndex, log.floor).next, through: index, to: &effects.committed)
-    // Of what others have found since, nobody knows any more whether it follows.
-    if !remains.isEmpty, index > log.commitIndex { remains = [] }
+    // The salvaged entries may not follow from the new commit index, so discard them.
+    if !salvagedEntries.isEmpty, index > log.commitIndex { salvagedEntries = [] }
     log.commit(through: index)
   }
 }

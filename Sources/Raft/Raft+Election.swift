@@ -1,25 +1,26 @@
-// Elections: timers, pre-votes, votes.
+// Elections: timers, pre-votes and votes.
 //
-// Why a voter is sticky: a leader serves reads for `leaseDuration` after sending what a quorum answered. Every member of
-// that quorum votes for nobody for `electionTimeoutMin` after it received that, which is later and longer. Any quorum that
-// elects another leader shares a member with it. The promise outlives changes of role and term, and a restart (there by
-// the quarantine); only an election that the leader asked for passes it, and that leader gave up its lease first.
+// Leader stickiness protects the lease. A leader serves reads for `leaseDuration` after sending a message that a quorum
+// acknowledged. Each member of that quorum grants no vote for `electionTimeoutMin` after receiving the message, an
+// interval that starts later and lasts longer. Any quorum that elects another leader includes one of those members.
+// Stickiness survives changes of role and term, and the startup quarantine extends it across restarts. Only a
+// leadership transfer bypasses it, and in that case the leader has already released its lease.
 
 import Primitives
 
-/// What a candidate counts.
+/// A candidate's vote tally.
 struct Candidacy: Sendable {
   var granted: [Member]
-  var refused: [Member] = []
-  /// When unanswered requests are repeated.
+  var rejected: [Member] = []
+  /// When to resend requests that have no reply.
   var resendAt: Instant
   var transfer = false
 }
 
-// MARK: Time
+// MARK: Timers
 
 extension RaftGroup {
-  /// When `.tick` is due at the latest.
+  /// The time by which the caller must deliver `.tick`.
   package var nextDeadline: Instant {
     switch state {
     case .follower: electionDeadline
@@ -44,8 +45,8 @@ extension RaftGroup {
     }
   }
 
-  /// Draws a new timeout and starts it. An election takes two disks one write each: where they are so slow that one after the other
-  /// comes to nothing, there is more time for the next: enough for writes of about a second.
+  /// Restarts the election timer with a new random timeout. An election needs one write on each of two disks. If
+  /// elections keep failing, the disks may be slow, so the timeout grows enough to allow writes of about a second.
   func resetElectionTimer() {
     let range = settings.electionTimeoutMax.rawValue - settings.electionTimeoutMin.rawValue
     let doublings = min(max(0, elections - 3), 2)
@@ -54,8 +55,9 @@ extension RaftGroup {
   }
 
   private var mayVote: Bool { clock >= quarantineUntil }
-  /// Also by a configuration that is without it and may not be committed: perhaps nobody else has that one, and a log as good as
-  /// this is needed to be elected. Its own vote does not count then (Raft's dissertation, section 4.2.2).
+  /// Whether this replica may campaign. It may do so even if an uncommitted configuration excludes it, because it may
+  /// be the only replica whose log is up to date enough to win. Its own vote does not count in that case (Raft
+  /// dissertation, section 4.2.2).
   private var mayCampaign: Bool {
     guard Generation(of: term.next) == Generation(of: term) else { return false }
     if isRecovering { return survivorsGeneration == Generation(of: term) && survivors.contains(me) }
@@ -72,19 +74,19 @@ extension RaftGroup {
     if mayCampaign, mayVote {
       state = .preCandidate(Candidacy(granted: [me], resendAt: clock + settings.heartbeatInterval))
     } else if leader != nil || role != .follower {
-      // Nor does one that was removed, or only learns, believe for ever in a leader that it does not hear.
+      // A learner or a removed replica also forgets a leader that it no longer hears from.
       becomeFollower(in: term, leader: nil, into: &effects)
     }
-    if hardState.promised != nil { askForEntries(into: &effects) }
+    if hardState.promised != nil { requestLostEntries(into: &effects) }
     guard role == .preCandidate else { return }
     requestPreVotes(into: &effects)
     checkTally(into: &effects)
   }
 
-  /// Starts an election in the next term. Requests leave once term and vote are durable, and with them all of the log,
-  /// because orders are persisted in order.
+  /// Starts an election in the next term. The requests are sent once the term and vote are durable. The whole log is
+  /// then durable too, because persist requests complete in order.
   private func campaign(transfer: Bool, into effects: inout RaftEffects) {
-    precondition(mayVote && mayCampaign, "only a voter past its quarantine campaigns")
+    precondition(mayVote && mayCampaign, "only a voter past its quarantine may campaign")
     elections += 1
     resetElectionTimer()
     setHardState(HardState(term: term.next, vote: me))
@@ -96,13 +98,13 @@ extension RaftGroup {
   private func requestPreVotes(into effects: inout RaftEffects) {
     guard case .preCandidate(let candidacy) = state else { return }
     let request = voteRequest(transfer: false)
-    for peer in unanswered(candidacy) { send(.preVote(request), to: peer, in: term.next, into: &effects) }
+    for peer in pendingVoters(candidacy) { send(.preVote(request), to: peer, in: term.next, into: &effects) }
   }
 
   private func requestVotes(into effects: inout RaftEffects) {
     guard case .candidate(let candidacy) = state else { return }
     let request = voteRequest(transfer: candidacy.transfer)
-    for peer in unanswered(candidacy) { send(.vote(request), to: peer, into: &effects) }
+    for peer in pendingVoters(candidacy) { send(.vote(request), to: peer, into: &effects) }
   }
 
   private func voteRequest(transfer: Bool) -> VoteRequest {
@@ -110,14 +112,14 @@ extension RaftGroup {
       lastIndex: log.lastIndex, lastTerm: log.lastTerm, transfer: transfer, configurationIndex: configurationIndex)
   }
 
-  private func unanswered(_ candidacy: Candidacy) -> [Member] {
+  private func pendingVoters(_ candidacy: Candidacy) -> [Member] {
     let electorate = electorate
     return electorate.peers(of: me).filter {
-      electorate.isVoter($0) && !candidacy.granted.contains($0) && !candidacy.refused.contains($0)
+      electorate.isVoter($0) && !candidacy.granted.contains($0) && !candidacy.rejected.contains($0)
     }
   }
 
-  /// The leader of this term asked this replica to take over.
+  /// Handles the current leader's request to take over leadership.
   func handleTimeoutNow(_ message: RaftMessage, target: Member, into effects: inout RaftEffects) {
     guard target == me, message.term == term, leader == message.from else { return }
     guard mayVote, mayCampaign, hardState.promised == nil else { return }
@@ -125,11 +127,11 @@ extension RaftGroup {
   }
 }
 
-// MARK: Answering
+// MARK: Granting votes
 
 extension RaftGroup {
   func handlePreVote(_ message: RaftMessage, _ request: VoteRequest, into effects: inout RaftEffects) {
-    if !isRecovering, refuseRemoved(message, request, into: &effects) { return }
+    if !isRecovering, notifyIfRemoved(message, request, into: &effects) { return }
     guard mayVote, !isSticky else { return }
     let granted = message.term > term && isUpToDate(request)
     send(
@@ -137,10 +139,11 @@ extension RaftGroup {
     if granted, role == .preCandidate, yields(to: message.from, request) {
       becomeFollower(in: term, leader: nil, into: &effects)
     }
-    if !granted, hardState.promised != nil { askForHelp(of: message.from, into: &effects) }
+    if !granted, hardState.promised != nil { addRepairPeer(of: message.from, into: &effects) }
   }
 
-  /// Of two that ask at the same time one does not campaign: each would get its own vote, and nobody a quorum.
+  /// Returns whether to yield to a simultaneous pre-candidate. If both campaigned, each would vote for itself and split
+  /// the vote.
   private func yields(to other: Member, _ request: VoteRequest) -> Bool {
     (request.lastTerm, request.lastIndex, other) > (log.lastTerm, log.lastIndex, me)
   }
@@ -162,7 +165,7 @@ extension RaftGroup {
   }
 }
 
-// MARK: Counting
+// MARK: Counting votes
 
 extension RaftGroup {
   func handlePreVoteReply(_ message: RaftMessage, granted: Bool, into effects: inout RaftEffects) {
@@ -181,12 +184,12 @@ extension RaftGroup {
     checkTally(into: &effects)
   }
 
-  /// Acts on a decided vote. The candidate's own counts with its durability.
+  /// Acts on the tally if it is decided. The candidate's own vote counts only once it is durable.
   func checkTally(into effects: inout RaftEffects) {
     switch state {
     case .preCandidate(let candidacy):
       switch tally(candidacy) {
-      // One that lacks what it has promised to hold only makes itself heard by this: a leader who sleeps wakes.
+      // A replica that lacks promised entries does not campaign. Its pre-vote serves only to wake a quiescent leader.
       case .won: if hardState.promised == nil { campaign(transfer: false, into: &effects) }
       case .lost: becomeFollower(in: term, leader: nil, into: &effects)
       case .pending: break
@@ -203,35 +206,36 @@ extension RaftGroup {
 }
 
 extension Candidacy {
-  /// A member's first answer stands.
+  /// Records a vote. Only a member's first reply counts.
   mutating func count(_ member: Member, granted yes: Bool) {
-    guard !granted.contains(member), !refused.contains(member) else { return }
-    if yes { granted.append(member) } else { refused.append(member) }
+    guard !granted.contains(member), !rejected.contains(member) else { return }
+    if yes { granted.append(member) } else { rejected.append(member) }
   }
 }
 
-// MARK: Changing role
+// MARK: Role transitions
 
 extension RaftGroup {
-  /// Follows `leader` in `newTerm`, or nobody known yet.
+  /// Becomes a follower in `newTerm`. `leader` is nil if unknown.
   func becomeFollower(in newTerm: Term, leader: Member?, into effects: inout RaftEffects) {
     let wasFollower = role == .follower
     endLeadership(into: &effects)
     held.removeAll { $0.body.isElectionRequest }
     if newTerm > term { setHardState(HardState(term: newTerm)) }
-    state = .follower(Following(leader: leader, verified: log.commitIndex))
+    state = .follower(FollowerState(leader: leader, verified: log.commitIndex))
     if leader != nil { elections = 0 }
-    // A follower that only learned of a term keeps its timer: the sender of a worse log must not hold up a better one.
+    // A follower that only learned of a new term keeps its timer, so that a candidate with a stale log cannot delay a
+    // better one.
     if !wasFollower || leader != nil || electionDeadline == .never { resetElectionTimer() }
   }
 
   private func becomeLeader(into effects: inout RaftEffects) {
-    precondition(vote == me && isHardStateDurable, "a leader's vote is its own and durable")
+    precondition(vote == me && isHardStateDurable, "a leader must have a durable vote for itself")
     elections = 0
     let (next, electorate) = (log.lastIndex.next, electorate)
     leadership = Leadership(awakeSince: clock, firstIndex: next, heartbeatAt: clock + settings.heartbeatInterval)
     (isLeader, progresses) = (true, electorate.peers(of: me).map { Progress(member: $0, next: next) })
-    // One that is to leave was elected by those who stay: their answers to it are no lease.
+    // A leader that is being removed was elected by the remaining voters, whose replies do not grant it a lease.
     leadership?.leaseEnded = !electorate.isVoter(me)
     state = .leader
     refreshQuorumSentAt()
@@ -241,7 +245,7 @@ extension RaftGroup {
     } else {
       appendOwn(.noop, [])
     }
-    feedAll(into: &effects)
+    broadcastAppends(into: &effects)
     maybeCommit(into: &effects)
   }
 
@@ -249,6 +253,6 @@ extension RaftGroup {
     guard let ended = leadership else { return }
     (leadership, isLeader, progresses) = (nil, false, [])
     effects.changes.append(.steppedDown(term))
-    effects.readsRefused.append(contentsOf: ended.reads.all)
+    effects.readsRejected.append(contentsOf: ended.reads.all)
   }
 }

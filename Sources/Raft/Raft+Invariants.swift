@@ -1,23 +1,25 @@
-// The invariants listed in Raft.swift, checked.
+// Checks of the invariants listed in Raft.swift.
 
 import Primitives
 
 extension RaftGroup {
-  /// Traps when an invariant does not hold. Cheap enough for every step, except for the walk through the log.
+  /// Traps if an invariant does not hold. It is cheap enough to run on every step if `walkingLog` is false.
   package func checkInvariants(walkingLog: Bool = true) {
     precondition(log.appliedIndex <= log.commitIndex && log.commitIndex <= log.lastIndex, "applied <= commit <= last")
-    precondition(heldByAll <= log.commitIndex, "what all voters hold is known to be committed")
+    precondition(heldByAll <= log.commitIndex, "heldByAll <= commit")
     precondition(log.durableIndex <= log.lastIndex, "durable <= last")
-    precondition(log.floor <= log.durableIndex || log.awaitsRestart, "floor <= durable, but for a snapshot")
-    precondition(log.floor <= max(log.appliedIndex, log.floorAtStart), "entries leave memory after they were applied")
-    precondition(term >= log.lastTerm, "no entry is of a later term")
+    precondition(log.floor <= log.durableIndex || log.awaitsRestart, "floor <= durable, except after a snapshot")
+    precondition(log.floor <= max(log.appliedIndex, log.floorAtStart), "only applied entries may be evicted")
+    precondition(term >= log.lastTerm, "no entry may have a later term")
     precondition(vote == nil || term > .zero, "votes are cast in terms above zero")
-    precondition(configuration.isKnown || log.lastIndex == .zero, "a group has voters")
-    precondition(isMembershipMoving || configuration.voters.contains(me) && configuration.isSettled, "a change moves")
-    precondition(persistedOrder <= lastOrder, "orders are numbered")
-    if lastOrder > 0 {
-      precondition(unsaved.isEmpty && !hardStateChanged, "each step orders what it changed")
-      precondition(hardStateOrder <= lastOrder, "the hard state is in an order")
+    precondition(configuration.isKnown || log.lastIndex == .zero, "a non-empty log needs voters")
+    precondition(
+      isMembershipChanging || configuration.voters.contains(me) && configuration.isSettled,
+      "a pending membership change must be flagged")
+    precondition(durablePersistID <= lastPersistID, "durablePersistID <= lastPersistID")
+    if lastPersistID > 0 {
+      precondition(unsaved.isEmpty && !hardStateChanged, "each step must request persistence of its changes")
+      precondition(hardStatePersistID <= lastPersistID, "the hard state must be in a persist request")
     }
     checkRole()
     checkHeld()
@@ -29,19 +31,20 @@ extension RaftGroup {
     precondition(isLeader == (leadership != nil) && (isLeader || progresses.isEmpty), "only a leader tracks others")
     switch state {
     case .follower(let following):
-      precondition(leadership == nil, "only a leader leads")
-      precondition(following.verified <= log.lastIndex, "what is verified is in the log")
-      precondition(following.isQuiescent == (electionDeadline == .never), "only who sleeps has no election timer")
-      precondition(!following.isQuiescent || log.isSettled, "who sleeps has and knows everything")
+      precondition(leadership == nil, "only a leader has leadership state")
+      precondition(following.verified <= log.lastIndex, "verified <= last")
+      precondition(
+        following.isQuiescent == (electionDeadline == .never), "only a quiescent follower has no election timer")
+      precondition(!following.isQuiescent || log.isSettled, "a quiescent log must be durable and committed")
     case .preCandidate(let candidacy):
-      precondition(leadership == nil && candidacy.granted.first == me, "a candidate is for itself")
+      precondition(leadership == nil && candidacy.granted.first == me, "a candidate counts its own vote first")
     case .candidate(let candidacy):
-      precondition(leadership == nil && candidacy.granted.first == me, "a candidate is for itself")
-      precondition(vote == me, "a candidate's vote is its own")
-      precondition(hardState.promised == nil, "a candidate lacks nothing that it has promised to hold")
+      precondition(leadership == nil && candidacy.granted.first == me, "a candidate counts its own vote first")
+      precondition(vote == me, "a candidate must vote for itself")
+      precondition(hardState.promised == nil, "a candidate must have all promised entries")
     case .leader:
-      guard let leadership else { preconditionFailure("a leader leads") }
-      precondition(vote == me && isHardStateDurable, "a leader's vote is its own and durable")
+      guard let leadership else { preconditionFailure("a leader must have leadership state") }
+      precondition(vote == me && isHardStateDurable, "a leader must have a durable vote for itself")
       checkLeadership(leadership)
     }
   }
@@ -55,7 +58,7 @@ extension RaftGroup {
       precondition(
         follower.inflightBytes < settings.inflightBytesMax + settings.messageCostMax, "bytes in flight within the limit"
       )
-      precondition(!follower.isProbing || follower.inflightCount == 0, "a probe has no pipeline")
+      precondition(!follower.isProbing || follower.inflightCount == 0, "a probed follower has no appends in flight")
     }
     checkProgress(of: configuration.voters)
     checkProgress(of: configuration.outgoing)
@@ -63,8 +66,10 @@ extension RaftGroup {
     precondition(leadership.reads.count <= settings.readsWaitingMax, "waiting reads within the limit")
     precondition(
       !leadership.isQuiescent || log.isSettled && leadership.reads.count == 0 && leadership.transfer == nil,
-      "a leader sleeps with nothing to do")
-    if let transfer = leadership.transfer, transfer.isSent { precondition(leadership.leaseEnded, "no lease after it") }
+      "a quiescent leader must have no pending work")
+    if let transfer = leadership.transfer, transfer.isSent {
+      precondition(leadership.leaseEnded, "TimeoutNow must end the lease")
+    }
   }
 
   private func checkProgress(of members: [Member]) {
@@ -74,21 +79,21 @@ extension RaftGroup {
   }
 
   private func checkHeld() {
-    precondition(held.isEmpty || !isHardStateDurable, "messages wait only for the hard state")
+    precondition(held.isEmpty || !isHardStateDurable, "messages are held only until the hard state is durable")
     for i in held.indices {
       for j in held.indices where j > i {
         precondition(
           held[i].to != held[j].to || !held[i].body.isSameKind(as: held[j].body),
-          "one waiting message of a kind to a member")
+          "at most one held message per kind and member")
       }
     }
   }
 
   private func checkLastConfiguration(_ walkingLog: Bool) {
-    precondition(configurationIndex <= log.lastIndex, "the configuration in force is in the log")
+    precondition(configurationIndex <= log.lastIndex, "the active configuration must be in the log")
     guard walkingLog, log.floor < log.lastIndex else { return }
     let entries = log.entries(from: log.floor.next, through: log.lastIndex)
     guard let last = entries.last(where: { $0.kind == .configuration }) else { return }
-    precondition(configurationIndex == last.index, "the last configuration entry is in force")
+    precondition(configurationIndex == last.index, "the last configuration entry must be active")
   }
 }

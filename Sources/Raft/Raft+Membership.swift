@@ -1,28 +1,30 @@
-// Changes of membership, by joint consensus (Raft's dissertation, section 4.3).
+// Membership changes by joint consensus (Raft dissertation, section 4.3).
 //
-//     voters 1 2 3 ── .voters([1, 2, 4]) ──► 1 2 3, learner 4, goal 1 2 4      4 gets the log
-//                                                 │ 4 has caught up, and a quorum of the goal is heard from
+//     voters 1 2 3 ── .voters([1, 2, 4]) ──► 1 2 3, learner 4, goal 1 2 4      4 receives the log
+//                                                 │ 4 has caught up, and a quorum of the goal is responsive
 //                                                 ▼
-//     voters 1 2 4 ◄── committed ──── voters 1 2 4, outgoing 1 2 3             both majorities decide
+//     voters 1 2 4 ◄── committed ──── voters 1 2 4, outgoing 1 2 3             decisions need both majorities
 //
-// The goal is part of the configuration, so whoever leads goes on with the change. A step is taken only when the configuration
-// in force is committed, and an entry of the leader's own term with it: so at any time the logs of a group hold at most two
-// configurations by which somebody may be elected, and any two quorums of those meet.
+// The goal is part of the configuration, so any leader can continue the change. The leader takes a step only after the
+// active configuration and an entry of its own term are committed. The group's logs thus hold at most two
+// configurations under which a leader can be elected, and any two of their quorums intersect.
 //
-// *Cancel*. While learners catch up nothing was decided yet. A joint configuration that is not committed may be left for the
-// one before it: each configuration in any log then has that one's majority in its quorum. Once it is committed, the
-// new voters alone follow in the same step.
+// *Cancellation.* Nothing has been decided while learners catch up. An uncommitted joint configuration can be reverted
+// to the previous one, because every configuration in any log then requires a majority of the previous voters. Once the
+// joint configuration is committed, the leader appends the final configuration in the same step.
 //
-// *Who leaves* is told for a while after the configuration without it was committed, and for as long as the caller says that it is needed. If it does not hear of it, everybody whom it
-// asks for a pre-vote tells it. A leader that leaves hands over to a voter that has everything.
+// *Removal.* A removed member receives appends for a while after its removal is committed, and for as long as the
+// caller reports that it is needed. If it misses them, it learns of its removal from any replica that it asks for a
+// pre-vote. A leader that removes itself transfers leadership to an up-to-date voter.
 
 import Primitives
 
 extension RaftGroup {
-  /// Appends the first step of a change at the leader; the others follow by themselves, at whoever leads.
+  /// Appends the first step of a membership change on the leader. The remaining steps follow automatically, under any
+  /// leader.
   package func changeMembers(
     _ change: MemberChange, at now: Instant, into effects: inout RaftEffects
-  ) throws(MemberRefusal) -> Proposal {
+  ) throws(MemberChangeError) -> Proposal {
     clock = max(clock, now)
     if isQuiescent, isLeader {
       wakeAll(into: &effects)
@@ -30,12 +32,12 @@ extension RaftGroup {
     }
     let next = try configuration(after: change)
     let index = appendOwn(.configuration, next.encoded())
-    feedAll(into: &effects)
+    broadcastAppends(into: &effects)
     finish(into: &effects)
     return Proposal(index: index, term: term)
   }
 
-  /// Takes the next step of a change that is under way, if it may be taken now.
+  /// Takes the next step of the change in progress, if it is safe to do so.
   func advanceMembership(into effects: inout RaftEffects) {
     guard let leadership, leadership.transfer == nil, hasCommittedInTerm, configurationIndex <= log.commitIndex else {
       return
@@ -45,14 +47,14 @@ extension RaftGroup {
       appendOwn(.configuration, Configuration(voters: current.voters, learners: current.learners).encoded())
     } else if !current.goal.isEmpty {
       guard isReady(current) else { return }
-      appendOwn(.configuration, afterLearning(current).encoded())
+      appendOwn(.configuration, jointConfiguration(current).encoded())
     } else {
       return leave(into: &effects)
     }
-    feedAll(into: &effects)
+    broadcastAppends(into: &effects)
   }
 
-  private func afterLearning(_ current: Configuration) -> Configuration {
+  private func jointConfiguration(_ current: Configuration) -> Configuration {
     let learners = current.learners.filter { !current.goal.contains($0) }
     #if PLANTED_BUGS
       if PlantedBug.singleStepChange.isPlanted { return Configuration(voters: current.goal, learners: learners) }
@@ -60,22 +62,23 @@ extension RaftGroup {
     return Configuration(voters: current.goal, outgoing: current.voters, learners: learners)
   }
 
-  /// A configuration was adopted.
+  /// Updates derived state after the active configuration has changed.
   func configurationChanged() {
-    isMembershipMoving = !configuration.isSettled || !configuration.voters.contains(me)
+    isMembershipChanging = !configuration.isSettled || !configuration.voters.contains(me)
     if configuration.contains(me) { (removedAt, wasMember) = (nil, true) }
     guard isLeader else { return }
-    // Who is voter alone from here on may lead at once when it starts, without waiting for a lease to pass (Decisions/0013).
+    // A sole remaining voter may lead immediately after a restart, without waiting for a lease to expire (Decision
+    // 0013).
     if !configuration.isVoter(me) { leadership?.leaseEnded = true }
     refreshFollowers()
     refreshQuorumSentAt()
   }
 }
 
-// MARK: What is asked for
+// MARK: Validating requests
 
 extension RaftGroup {
-  private func configuration(after change: MemberChange) throws(MemberRefusal) -> Configuration {
+  private func configuration(after change: MemberChange) throws(MemberChangeError) -> Configuration {
     guard isLeader else { throw .notLeader(leader) }
     guard !isTransferring, hasCommittedInTerm, let leadership, leadership.quorumSentAt >= leadership.awakeSince else {
       throw .notReady
@@ -84,7 +87,7 @@ extension RaftGroup {
     if change == .cancel { return try beforeChange(current) }
     guard current.isSettled, configurationIndex <= log.commitIndex else { throw .changing }
     switch change {
-    case .voters(let wanted): return try onTheWay(to: wanted, from: current)
+    case .voters(let wanted): return try firstStep(to: wanted, from: current)
     case .addLearner(let member):
       guard !current.contains(member) else { throw .unchanged }
       guard current.learners.count < Configuration.membersMax else { throw .outOfRange }
@@ -92,11 +95,11 @@ extension RaftGroup {
     case .removeLearner(let member):
       guard current.learners.contains(member) else { throw .unchanged }
       return Configuration(voters: current.voters, learners: current.learners.filter { $0 != member })
-    case .cancel: preconditionFailure("answered above")
+    case .cancel: preconditionFailure("handled above")
     }
   }
 
-  private func beforeChange(_ current: Configuration) throws(MemberRefusal) -> Configuration {
+  private func beforeChange(_ current: Configuration) throws(MemberChangeError) -> Configuration {
     if current.isSettled { throw .unchanged }
     if current.outgoing.isEmpty {
       return Configuration(voters: current.voters, learners: current.learners.filter { !current.goal.contains($0) })
@@ -105,44 +108,44 @@ extension RaftGroup {
     return Configuration(voters: current.outgoing, learners: current.learners)
   }
 
-  private func onTheWay(to wanted: [Member], from current: Configuration) throws(MemberRefusal) -> Configuration {
+  private func firstStep(to wanted: [Member], from current: Configuration) throws(MemberChangeError) -> Configuration {
     let goal = Array(Set(wanted)).sorted()
     let new = goal.filter { !current.contains($0) }
     guard !goal.isEmpty, Set(goal.map(\.node)).count == goal.count, goal.count <= Configuration.membersMax,
       current.learners.count + new.count <= Configuration.membersMax
     else { throw .outOfRange }
     guard goal != current.voters else { throw .unchanged }
-    // Those who have yet to learn count: without them the change goes no further, and can be cancelled.
-    let heard = goal.count { isHeard($0) || !current.voters.contains($0) }
+    // Future learners count as responsive. If they are not, the change stalls and can be cancelled.
+    let heard = goal.count { isResponsive($0) || !current.voters.contains($0) }
     guard heard > goal.count / 2 else { throw .quorumAtRisk(heard: heard, of: goal.count) }
     let preparing = Configuration(voters: current.voters, learners: current.learners + new, goal: goal)
-    return isReady(preparing) ? afterLearning(preparing) : preparing
+    return isReady(preparing) ? jointConfiguration(preparing) : preparing
   }
 
-  /// All that have to learn have caught up, and a quorum of the goal is there.
+  /// Returns whether all new voters have caught up and a quorum of the goal is responsive.
   private func isReady(_ preparing: Configuration) -> Bool {
     let roundMax = settings.electionTimeoutMin
     for member in preparing.goal where preparing.learners.contains(member) {
-      // One that has the log and no state, or no room, is not to take the place of one that has. Who left a moment ago may give its
-      // state up until it knows that it is back: only what it has said since then counts.
+      // A learner that has the log but no state or no free space must not replace a healthy voter. A recently removed
+      // member may discard its state until it learns that it was added back, so only its later replies count.
       guard configuration.contains(member), let learner = progress(of: member), learner.match >= configurationIndex,
-        learner.hasCaughtUp(at: clock, roundMax: roundMax), learner.room == .ample
+        learner.hasCaughtUp(at: clock, roundMax: roundMax), learner.capacity == .ample
       else { return false }
     }
-    return preparing.goal.count(where: isHeard) > preparing.goal.count / 2
+    return preparing.goal.count(where: isResponsive) > preparing.goal.count / 2
   }
 
-  private func isHeard(_ member: Member) -> Bool {
+  private func isResponsive(_ member: Member) -> Bool {
     if member == me { return true }
     guard let progress = progress(of: member) else { return false }
-    return progress.answeredSentAt > .zero && progress.answeredSentAt + settings.electionTimeoutMin >= clock
+    return progress.ackedSentAt > .zero && progress.ackedSentAt + settings.electionTimeoutMin >= clock
   }
 }
 
-// MARK: Coming and leaving
+// MARK: Joining and leaving
 
 extension RaftGroup {
-  /// A progress for everybody who gets the log.
+  /// Ensures that every member that receives the log has a `Progress`.
   private func refreshFollowers() {
     let peers = configuration.peers(of: me)
     for peer in peers where progresses.position(of: peer) == nil {
@@ -150,61 +153,62 @@ extension RaftGroup {
     }
     progresses.sort { $0.member < $1.member }
     for i in progresses.indices {
-      progresses[i].leftAt = peers.contains(progresses[i].member) ? nil : progresses[i].leftAt ?? clock
+      progresses[i].removedSince = peers.contains(progresses[i].member) ? nil : progresses[i].removedSince ?? clock
     }
   }
 
-  /// For observers: by some configuration that may be in force this one is a member.
+  /// Returns whether `member` is in any configuration that may be active. For observers.
   package func mayCount(_ member: Member) -> Bool { configurations.contains { $0.configuration.contains(member) } }
 
-  /// The next heartbeat probes one that was forgotten.
+  /// Keeps replicating to a removed member. If its progress was already dropped, the next heartbeat probes it.
   func handleStillNeeded(_ member: Member) {
     guard isLeader, member != me, !configuration.contains(member) else { return }
     let i = progresses.firstIndex { $0.member >= member } ?? progresses.count
     if progresses.position(of: member) == nil {
       progresses.insert(Progress(member: member, next: log.lastIndex.next), at: i)
     }
-    (progresses[i].leftAt, progresses[i].isStillNeeded) = (clock, true)
+    (progresses[i].removedSince, progresses[i].isStillNeeded) = (clock, true)
   }
 
-  /// Who left has been told long enough.
-  func forgetThoseWhoLeft() {
+  /// Drops the progress of removed members that have had enough time to learn of their removal.
+  func dropRemovedFollowers() {
     guard configurationIndex <= log.commitIndex else { return }
-    let told = Nanoseconds(settings.quorumTimeout.rawValue * 2)
-    progresses.removeAll { $0.leftAt.map { clock >= $0 + told } ?? false }
+    let gracePeriod = Nanoseconds(settings.quorumTimeout.rawValue * 2)
+    progresses.removeAll { $0.removedSince.map { clock >= $0 + gracePeriod } ?? false }
   }
 
-  /// This leader is no voter any more, which is committed: somebody who has everything is to lead.
+  /// Transfers leadership to the most up-to-date voter after this leader's removal from the voters is committed.
   private func leave(into effects: inout RaftEffects) {
     let voters = progresses.filter { configuration.voters.contains($0.member) }
-    let heard = voters.filter { isHeard($0.member) }
+    let heard = voters.filter { isResponsive($0.member) }
     guard let best = (heard.isEmpty ? voters : heard).max(by: { $0.match < $1.match }) else { return }
     leadership?.transfer = Transfer(target: best.member, deadline: clock + settings.transferTimeout)
-    maybeHandOver(into: &effects)
+    maybeSendTimeoutNow(into: &effects)
   }
 
-  /// The configuration that is applied is without this replica, and none after it has it. One that joins passes by those before it
-  /// was a member.
+  /// Reports removal if neither the applied configuration nor a later one contains this replica. A joining replica
+  /// ignores the configurations from before it became a member.
   func noticeRemoval(into effects: inout RaftEffects) {
-    guard removedAt == nil, wasMember, isLeftOut else { return }
+    guard removedAt == nil, wasMember, isExcluded else { return }
     if role == .preCandidate || role == .candidate { becomeFollower(in: term, leader: nil, into: &effects) }
     (removedAt, successors) = (configurationIndex, configuration.voters)
     effects.changes.append(.removed(configurationIndex))
   }
 
-  /// The log that was found is without this replica. If it is still on its way to those that have it, that is taken back.
-  func beginLeftOut() {
-    if removedAt == nil, isLeftOut { (removedAt, successors) = (configurationIndex, configuration.voters) }
+  /// Marks the replica as removed if its recovered log excludes it. The mark is cleared if a later configuration
+  /// includes it.
+  func markRemovedIfExcluded() {
+    if removedAt == nil, isExcluded { (removedAt, successors) = (configurationIndex, configuration.voters) }
   }
 
-  /// By what is committed.
-  var isLeftOut: Bool {
+  /// Whether the active configuration is committed and excludes this replica.
+  var isExcluded: Bool {
     configuration.isKnown && configurationIndex <= log.commitIndex && !configuration.contains(me)
   }
 
-  /// Somebody who goes by a configuration no newer than is applied here, in which it is no more, is told so. It may have that one too,
-  /// and not know that it is committed.
-  func refuseRemoved(_ message: RaftMessage, _ request: VoteRequest, into effects: inout RaftEffects) -> Bool {
+  /// Notifies a pre-candidate of its removal if the applied configuration excludes it and is at least as new as its
+  /// own. It may have the same configuration without knowing that it is committed.
+  func notifyIfRemoved(_ message: RaftMessage, _ request: VoteRequest, into effects: inout RaftEffects) -> Bool {
     let applied = configurations[0]
     guard applied.index > .zero, request.configurationIndex <= applied.index,
       !applied.configuration.contains(message.from),

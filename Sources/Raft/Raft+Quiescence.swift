@@ -1,22 +1,24 @@
-// Quiescence: a group in which nothing happens says nothing.
+// Quiescence: an idle group exchanges no messages.
 //
-//     nothing for `quiesceAfter`, and everybody has and knows the last entry
-//     leader ── heartbeat that offers it ──► follower: no election timer any more
-//     leader ◄── accepted ────────────────── all who can be reached, and a quorum: no heartbeats any more
+//     idle for `quiesceAfter`, and every replica has and has committed the last entry
+//     leader ── heartbeat offering to quiesce ──► follower: stops its election timer
+//     leader ◄── accepted ─────────────────────── all reachable followers, and a quorum: heartbeats stop
 //
-// From then on no time passes for the group. One sign of life between two nodes stands in for the heartbeats of all their groups:
-// the caller watches it, and says `silent` of a node that gives none, `reachable` of one that is back.
+// A quiescent group has no timers. One node heartbeat between two nodes replaces the heartbeats of all their groups.
+// The caller monitors it, and reports `silent` when it stops and `reachable` when it resumes.
 //
-// *Waking*. The leader wakes when something is wanted of it, and its next message wakes the others. A follower wakes when its leader's
-// node is silent or the link to it breaks, and when somebody asks for its vote: it doubts its leader, tells it so, and campaigns
-// without an answer. So a leader that is none any more is missed, and one that still leads hears of every doubt.
+// *Waking.* The leader wakes when it receives work, and its next message wakes the followers. A follower wakes when the
+// leader's node goes silent, when the connection to it breaks, or when it receives a vote request. It then notifies the
+// leader and campaigns if it gets no response. A failed leader is thus detected, and a live one learns whenever it is
+// suspected.
 //
-// The lease runs out meanwhile: the first read waits for a round. What a follower promised its leader stands as long as it sleeps.
+// The lease expires during quiescence, so the first read waits for a ReadIndex round. A follower remains sticky while
+// it is quiescent.
 
 import Primitives
 
 extension RaftGroup {
-  /// No time passes for it until something happens.
+  /// Whether the group is quiescent and has no timers running.
   package var isQuiescent: Bool {
     switch state {
     case .follower(let following): following.isQuiescent
@@ -25,14 +27,14 @@ extension RaftGroup {
     }
   }
 
-  // MARK: The leader
+  // MARK: Leader
 
-  /// With each heartbeat: whether it offers to be the last one.
+  /// Decides whether the next heartbeat offers to quiesce.
   func considerQuiescence() {
     guard let quiesceAfter = settings.quiesceAfter, let idle = leadership?.idle else { return }
     guard idle.index == log.lastIndex, !isInUse, mayQuiesce else {
       isInUse = false
-      return beginIdleAnew()
+      return restartIdlePeriod()
     }
     guard clock >= idle.since + quiesceAfter else { return }
     if leadership?.offeredAt == nil { leadership?.offeredAt = clock }
@@ -41,15 +43,16 @@ extension RaftGroup {
 
   private var mayQuiesce: Bool {
     guard let leadership, hasCommittedInTerm, log.commitIndex == log.lastIndex, log.durableIndex == log.lastIndex,
-      !isMembershipMoving, leadership.transfer == nil, leadership.reads.count == 0
+      !isMembershipChanging, leadership.transfer == nil, leadership.reads.count == 0
     else { return false }
     return progresses.allSatisfy {
-      $0.leftAt == nil && ($0.isAway || $0.match == log.lastIndex && !$0.isProbing && $0.room.takesEntries)
+      $0.removedSince == nil
+        && ($0.isUnreachable || $0.match == log.lastIndex && !$0.isProbing && $0.capacity.takesEntries)
     }
   }
 
-  /// An answer says whether its sender sleeps.
-  func heardOfQuiescence(_ i: Int, _ reply: AppendReply, into effects: inout RaftEffects) {
+  /// Records whether the sender of a reply has quiesced.
+  func recordQuiescence(_ i: Int, _ reply: AppendReply, into effects: inout RaftEffects) {
     guard let offeredAt = leadership?.offeredAt, reply.sentAt >= offeredAt else { return }
     progresses[i].isQuiescent = reply.quiesces
     if reply.quiesces { return maybeQuiesce() }
@@ -57,51 +60,51 @@ extension RaftGroup {
   }
 
   private func maybeQuiesce() {
-    guard leadership?.isQuiescent == false, !isInUse, progresses.allSatisfy({ $0.isQuiescent || $0.isAway }),
+    guard leadership?.isQuiescent == false, !isInUse, progresses.allSatisfy({ $0.isQuiescent || $0.isUnreachable }),
       configuration.quorumValue({ $0 == me || progress(of: $0)?.isQuiescent == true ? 1 : 0 }) == 1
     else { return }
     leadership?.isQuiescent = true
-    rest()
+    releaseMemory()
   }
 
-  /// Gives back memory that the next entry would use again.
-  private func rest() {
-    log.rest()
+  /// Releases memory that was being kept for the next entry.
+  private func releaseMemory() {
+    log.releaseMemory()
     if held.isEmpty { held = [] }
     if configurations.capacity >= 2 * configurations.count { configurations = configurations.map { $0 } }
   }
 
-  /// Something is wanted of the group: heartbeats go on.
+  /// Resumes heartbeats because the group has work to do.
   func wakeLeader() {
-    if leadership?.offeredAt != nil { beginIdleAnew() }
+    if leadership?.offeredAt != nil { restartIdlePeriod() }
   }
 
-  /// An offer of quiescence is taken back.
-  private func beginIdleAnew() {
+  /// Withdraws any offer to quiesce and restarts the idle period.
+  private func restartIdlePeriod() {
     if leadership?.offeredAt != nil { for i in progresses.indices { progresses[i].isQuiescent = false } }
     leadership?.wake(at: clock, settings, lastIndex: log.lastIndex)
   }
 
-  /// The same, and everybody is to know at once.
+  /// Wakes the leader and immediately sends a heartbeat to all followers.
   func wakeAll(into effects: inout RaftEffects) {
     wakeLeader()
-    heartbeatAll(into: &effects)
+    broadcastHeartbeat(into: &effects)
   }
 
-  // MARK: A follower
+  // MARK: Follower
 
-  /// The newest message of its leader offers quiescence: it sleeps if it has and knows everything.
-  func maybeSleep(_ append: Append) {
+  /// Quiesces if the leader's newest message offers it and the whole log is verified, committed and durable.
+  func maybeQuiesceFollower(_ append: Append) {
     guard append.quiesces, case .follower(var following) = state, append.sentAt == following.newestSentAt,
       following.verified == log.lastIndex, log.commitIndex == log.lastIndex, log.durableIndex == log.lastIndex
     else { return }
     following.isQuiescent = true
     state = .follower(following)
     electionDeadline = .never
-    rest()
+    releaseMemory()
   }
 
-  /// It doubts its leader.
+  /// Wakes a follower that suspects its leader.
   func wakeFollower(into effects: inout RaftEffects) {
     #if PLANTED_BUGS
       if PlantedBug.lostWakeUp.isPlanted { return }
@@ -113,10 +116,10 @@ extension RaftGroup {
     acknowledge(into: &effects)
   }
 
-  // MARK: Both
+  // MARK: Any role
 
-  /// Somebody asks for a vote, and does not hear the leader that the others sleep by. That one is to show itself; until it had the
-  /// time to, nobody votes against it.
+  /// Wakes the replica on a vote request from a candidate that has lost contact with the quiescent leader. A follower
+  /// grants no vote until the leader has had time to respond.
   func wakeForCandidate(into effects: inout RaftEffects) {
     guard isQuiescent else { return }
     if isLeader { return wakeAll(into: &effects) }
@@ -126,7 +129,7 @@ extension RaftGroup {
 
   func handleSilent(_ member: Member, into effects: inout RaftEffects) {
     if let i = progresses.position(of: member) {
-      progresses[i].isAway = true
+      progresses[i].isUnreachable = true
       wakeLeader()
     } else if leader == member {
       wakeFollower(into: &effects)
@@ -149,7 +152,7 @@ extension Leadership {
     offeredAt = nil
     guard isQuiescent else { return }
     isQuiescent = false
-    // Nobody was asked for anything meanwhile.
+    // No messages were sent while quiescent, so the quorum check restarts now.
     awakeSince = now
     heartbeatAt = now + settings.heartbeatInterval
   }

@@ -1,4 +1,4 @@
-// Linearizable reads: under the leader's lease at once, otherwise by a round of confirmations (read-index).
+// Linearizable reads: immediate under the leader's lease, and otherwise after a ReadIndex round.
 //
 //     read A ──┐                     ┌── A ready at the commit index of round 7
 //              ├ round 7 ── quorum ──┤
@@ -7,21 +7,21 @@
 
 import Primitives
 
-/// Reads that wait at a leader.
+/// The reads waiting on a leader.
 struct ReadQueue: Sendable {
-  /// For the next round.
+  /// The reads waiting for the next round.
   var waiting: [UInt64] = []
-  /// For the round that is under way.
+  /// The reads in the current round.
   var confirming: [UInt64] = []
   /// The number of the last round that was started.
   var round: UInt64 = 0
-  /// The commit index when it was started.
+  /// The commit index at the start of that round.
   var roundIndex = LogIndex.zero
 
   var all: [UInt64] { confirming + waiting }
   var count: Int { confirming.count + waiting.count }
 
-  /// Starts a round for all that wait; nil if none does.
+  /// Starts a round for all waiting reads and returns its number, or nil if no read is waiting.
   mutating func start(at commitIndex: LogIndex) -> UInt64? {
     if waiting.isEmpty { return nil }
     swap(&confirming, &waiting)
@@ -37,7 +37,7 @@ struct ReadQueue: Sendable {
 }
 
 extension RaftGroup {
-  /// True while this replica leads, has committed an entry of its term, and nobody else can have been elected. A read
+  /// Returns whether this replica is the leader, has committed an entry in its term, and holds a valid lease. A read
   /// may then run once `commitIndex` is applied.
   package func canServeRead(at now: Instant) -> Bool {
     guard let lease = sharedSettings.lease, hasCommittedInTerm, leadership?.leaseEnded == false,
@@ -49,51 +49,51 @@ extension RaftGroup {
     return max(now, clock) < quorumSentAt + lease
   }
 
-  /// A new leader knows all that is committed only when something of its own term is.
+  /// Whether the leader has committed an entry in its term. Only then does it know the full commit index.
   var hasCommittedInTerm: Bool {
     guard let first = leadership?.firstIndex else { return false }
     return log.commitIndex >= first
   }
 
-  /// The last entry that is committed, if this replica leads and it is of this term.
+  /// The commit index, if this replica is the leader and has committed an entry in its term.
   package var committedInTerm: LogIndex? { hasCommittedInTerm ? log.commitIndex : nil }
 
   func handleReadRequested(_ id: UInt64, into effects: inout RaftEffects) {
     guard let count = leadership?.reads.count, count < settings.readsWaitingMax else {
-      effects.readsRefused.append(id)
+      effects.readsRejected.append(id)
       return
     }
     leadership?.reads.waiting.append(id)
-    maybeAnswerReads(into: &effects)
+    maybeReleaseReads(into: &effects)
   }
 
-  /// Answers all under the lease, or those whose round a quorum confirmed; then starts the next round.
-  func maybeAnswerReads(into effects: inout RaftEffects) {
+  /// Releases all reads if the lease is valid. Otherwise releases those of a confirmed round and starts the next round.
+  func maybeReleaseReads(into effects: inout RaftEffects) {
     guard leadership?.reads.count != 0, let reads = leadership?.reads, hasCommittedInTerm else { return }
     if canServeRead(at: clock) {
       leadership?.reads.removeAll()
-      return answer(reads.all, at: log.commitIndex, into: &effects)
+      return release(reads.all, at: log.commitIndex, into: &effects)
     }
     if !reads.confirming.isEmpty {
       guard isConfirmed(reads.round) else { return }
       leadership?.reads.confirming.removeAll()
-      answer(reads.confirming, at: reads.roundIndex, into: &effects)
+      release(reads.confirming, at: reads.roundIndex, into: &effects)
     }
     startRound(into: &effects)
   }
 
   private func isConfirmed(_ round: UInt64) -> Bool {
-    configuration.quorumValue { $0 == me ? .max : (progress(of: $0)?.answeredRound ?? 0) } >= round
+    configuration.quorumValue { $0 == me ? .max : (progress(of: $0)?.ackedRound ?? 0) } >= round
   }
 
   private func startRound(into effects: inout RaftEffects) {
     guard let round = leadership?.reads.start(at: log.commitIndex) else { return }
     wakeLeader()
-    if isConfirmed(round) { return maybeAnswerReads(into: &effects) }
-    heartbeatAll(into: &effects)
+    if isConfirmed(round) { return maybeReleaseReads(into: &effects) }
+    broadcastHeartbeat(into: &effects)
   }
 
-  private func answer(_ ids: [UInt64], at index: LogIndex, into effects: inout RaftEffects) {
+  private func release(_ ids: [UInt64], at index: LogIndex, into effects: inout RaftEffects) {
     for id in ids { effects.readsReady.append(RaftEffects.ReadyRead(id: id, index: index)) }
   }
 }

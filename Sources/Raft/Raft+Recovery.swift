@@ -1,29 +1,32 @@
-// A group whose majority is gone for good, by somebody's word. What only that majority had is given up.
+// Loss-of-quorum recovery, after a majority has been declared permanently lost. Entries that only that majority had are
+// lost.
 //
-//     each survivor: a term of the next generation ──► an election that needs all of them ──► first entry: they are the voters
+//     each survivor enters the next generation's term ──► unanimous election ──► first entry makes them the voters
 //
-// All have to vote, so the best of their logs wins, and nothing is cut off that one of them knows to be committed. Whoever has that first
-// entry is an ordinary voter again; any majority of the survivors meets all of them, so a term still has one leader.
+// Every survivor must vote, so the most up-to-date log wins and no entry that a survivor knows to be committed is
+// truncated. A replica that has the first entry is an ordinary voter again. Any majority of the survivors intersects
+// the full set, so a term still has at most one leader.
 //
-// Who the survivors are is not durable before that entry. A replica that has the term and does not know them votes and follows, and does
-// not campaign; if its log is the best, the recovery has to be asked for again.
+// The list of survivors is not durable before that entry. A replica that has the term but not the list votes and
+// follows, but does not campaign. If its log is the most up to date, the recovery must be requested again.
 
 import Primitives
 
 extension RaftGroup {
-  /// It has heard of a generation of which its log has no entry.
+  /// Whether the current term belongs to a generation that has no entry in the log yet.
   package var isRecovering: Bool { Generation(of: log.lastTerm) < Generation(of: term) }
 
-  /// Whose votes are asked for and counted.
+  /// The members whose votes are requested and counted.
   var electorate: Configuration { isRecovering ? Configuration(voters: survivors) : configuration }
 
   func tally(_ candidacy: Candidacy) -> VoteOutcome {
-    guard isRecovering else { return configuration.outcome(granted: candidacy.granted, refused: candidacy.refused) }
-    if candidacy.refused.contains(where: survivors.contains) { return .lost }
+    guard isRecovering else { return configuration.outcome(granted: candidacy.granted, rejected: candidacy.rejected) }
+    if candidacy.rejected.contains(where: survivors.contains) { return .lost }
     return survivors.allSatisfy(candidacy.granted.contains) ? .won : .pending
   }
 
-  /// A group that has no other members goes on as it is, unless another survivor knows better.
+  /// Starts recovery. A group whose members have all survived continues unchanged, unless another survivor knows of
+  /// other members.
   func handleMajorityLost(_ generation: Generation, _ survivors: [Member], into effects: inout RaftEffects) {
     guard Generation(of: log.lastTerm) < generation, Generation(of: term) <= generation else { return }
     (self.survivors, survivorsGeneration) = (survivors, generation)
@@ -32,10 +35,10 @@ extension RaftGroup {
     }
     handleGenerationBegan(generation, into: &effects)
     guard hardState.promised != nil else { return }
-    // What damage has taken from this log is lost with the rest.
-    adoptRemainsBeforeGap()
-    (hardState.promised, remains, helpers) = (nil, [], [])
-    (hardStateChanged, hardStateOrder) = (true, lastOrder + 1)
+    // The entries that this log lost to damage are now unrecoverable too.
+    adoptSalvagedBeforeGap()
+    (hardState.promised, salvagedEntries, repairPeers) = (nil, [], [])
+    (hardStateChanged, hardStatePersistID) = (true, lastPersistID + 1)
   }
 
   func handleGenerationBegan(_ generation: Generation, into effects: inout RaftEffects) {

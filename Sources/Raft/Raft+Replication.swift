@@ -1,26 +1,26 @@
-// The leader's side of replication: what to send to whom, and what the answers mean.
+// The leader's side of replication: sending appends and handling their replies.
 
 import Primitives
 
-/// What only a leader has.
+/// The state that only a leader has.
 struct Leadership: Sendable {
-  /// It leads since then, or woke up.
+  /// When the replica became leader or last woke from quiescence.
   var awakeSince: Instant
-  /// The entry that began the term.
+  /// The index of the first entry of the term.
   let firstIndex: LogIndex
   var heartbeatAt: Instant
-  /// A quorum follows since this time at least; zero before a quorum answered in this term.
+  /// The latest send time that a quorum has acknowledged; zero before a quorum has replied in this term.
   var quorumSentAt = Instant.zero
-  /// Told somebody to campaign: no lease for the rest of the term.
+  /// Whether the lease is disabled for the rest of the term, for example after sending TimeoutNow.
   var leaseEnded = false
   var reads = ReadQueue()
   var transfer: Transfer?
-  /// Where the log ended since when, with nothing else to do.
+  /// The last index of the log, and the time since which the leader has been idle at that index.
   var idle: (index: LogIndex, since: Instant)
-  /// Heartbeats offer quiescence since then.
+  /// When heartbeats began offering to quiesce.
   var offeredAt: Instant?
   var isQuiescent = false
-  /// Where the log ended at the last two heartbeats.
+  /// The last index of the log at each of the last two heartbeats.
   var endAtHeartbeats = (older: LogIndex.zero, newer: LogIndex.zero)
 
   init(awakeSince: Instant, firstIndex: LogIndex, heartbeatAt: Instant) {
@@ -33,7 +33,7 @@ struct Leadership: Sendable {
   mutating func noteHeartbeat(logEnd: LogIndex) { endAtHeartbeats = (endAtHeartbeats.newer, logEnd) }
 }
 
-// MARK: Time
+// MARK: Timers
 
 extension RaftGroup {
   var leaderDeadline: Instant {
@@ -46,32 +46,33 @@ extension RaftGroup {
     if clock >= quorumDeadline { return becomeFollower(in: term, leader: nil, into: &effects) }
     if let transfer = leadership?.transfer, clock >= transfer.deadline { abandonTransfer(into: &effects) }
     guard let due = leadership?.heartbeatAt, clock >= due else { return }
-    leadership?.heartbeatAt = clock + (isResting ? settings.restingInterval : settings.heartbeatInterval)
+    leadership?.heartbeatAt = clock + (usesIdleHeartbeats ? settings.idleHeartbeatInterval : settings.heartbeatInterval)
     leadership?.noteHeartbeat(logEnd: log.lastIndex)
-    forgetThoseWhoLeft()
+    dropRemovedFollowers()
     considerQuiescence()
     if leadership?.isQuiescent == true { return }
-    heartbeatAll(into: &effects)
+    broadcastHeartbeat(into: &effects)
   }
 
-  /// Entries stand in for a heartbeat as long as everybody answers them as soon as one. Who left is to be forgotten with the next.
-  private var areAnswersFresh: Bool {
+  /// Whether appends can replace the next heartbeat, because all followers have replied recently. They cannot while a
+  /// removed member is tracked, because heartbeats drop its progress.
+  private var areRepliesFresh: Bool {
     let since = settings.pauseAfterEntries
-    return progresses.allSatisfy { $0.leftAt == nil && !$0.isProbing && $0.answeredSentAt + since >= clock }
+    return progresses.allSatisfy { $0.removedSince == nil && !$0.isProbing && $0.ackedSentAt + since >= clock }
   }
 
-  /// When the leader steps down unless a quorum answers. Counted from the time of sending, so that answers which lay
-  /// around while this process was stopped prove nothing.
+  /// The CheckQuorum deadline, at which the leader steps down unless a quorum replies. It is measured from the send
+  /// time, so replies that were queued while this process was paused do not extend it.
   private var quorumDeadline: Instant {
     guard let quorumSentAt = leadership?.quorumSentAt, let awakeSince = leadership?.awakeSince else { return .never }
     return max(quorumSentAt, awakeSince) + settings.quorumTimeout
   }
 
-  /// A quorum has answered something sent at this time or later; the leader itself always has. Kept, since every leased
-  /// read asks for it.
+  /// Recomputes the latest send time acknowledged by a quorum, which always includes the leader. The value is cached
+  /// because every lease read needs it.
   func refreshQuorumSentAt() {
     let sentAt = configuration.quorumValue { member in
-      member == me ? Instant.never.nanoseconds : progresses.value(of: member) { $0.answeredSentAt.nanoseconds }
+      member == me ? Instant.never.nanoseconds : progresses.value(of: member) { $0.ackedSentAt.nanoseconds }
     }
     leadership?.quorumSentAt = Instant(nanoseconds: sentAt)
   }
@@ -92,39 +93,39 @@ extension RaftGroup {
     return entry.index
   }
 
-  func feedAll(into effects: inout RaftEffects) {
+  func broadcastAppends(into effects: inout RaftEffects) {
     let before = effects.messages.count
-    for i in progresses.indices { feed(i, into: &effects) }
-    guard effects.messages.count - before >= progresses.count, areAnswersFresh else { return }
+    for i in progresses.indices { sendAppends(i, into: &effects) }
+    guard effects.messages.count - before >= progresses.count, areRepliesFresh else { return }
     leadership?.heartbeatAt = clock + settings.pauseAfterEntries
   }
 
-  /// Sends follower `i` all that it may be sent now; orders from disk what is not in memory.
-  func feed(_ i: Int, into effects: inout RaftEffects) {
+  /// Sends follower `i` as much as flow control allows, and requests entries that are not in memory from disk.
+  func sendAppends(_ i: Int, into effects: inout RaftEffects) {
     while let next = nextToSend(i) {
-      guard let previousTerm = previousTerm(i), next > log.floor else { return feedFromDisk(i, into: &effects) }
+      guard let previousTerm = previousTerm(i), next > log.floor else { return loadForFollower(i, into: &effects) }
       let isNewest = unsaved.count == 1 && next == log.lastIndex
       let entries = isNewest ? unsaved : log.entries(from: next, bytesMax: settings.appendBytesMax)
       sendAppend(i, previousTerm, entries, into: &effects)
     }
   }
 
-  /// The next index for follower `i`, if something may and need be sent.
+  /// Returns the next index for follower `i` if there is something to send and it may be sent now.
   private func nextToSend(_ i: Int) -> LogIndex? {
     let next = progresses[i].next
     guard next <= log.lastIndex || progresses[i].isProbing, progresses[i].load == nil, maySend(i) else {
       return nil
     }
-    return isHeldBack(i, next: next) ? nil : next
+    return isThrottled(i, next: next) ? nil : next
   }
 
   func maySend(_ i: Int) -> Bool {
-    // Read first: the progress would be copied to outlast a look at the settings.
+    // Read the settings first. Otherwise the compiler copies the progress to keep it alive across that access.
     let (messagesMax, bytesMax) = (settings.inflightMessagesMax, settings.inflightBytesMax)
     return progresses[i].maySend(messagesMax: messagesMax, bytesMax: bytesMax)
   }
 
-  /// The term of the entry before the next one for follower `i`, if it is known.
+  /// Returns the term of the entry before follower `i`'s next index, if known.
   private func previousTerm(_ i: Int) -> Term? {
     let previous = progresses[i].next.previous
     if let term = log.term(at: previous) { return term }
@@ -139,22 +140,23 @@ extension RaftGroup {
     send(i, after: next.previous, previousTerm, entries, into: &effects)
   }
 
-  func heartbeatAll(into effects: inout RaftEffects) {
+  func broadcastHeartbeat(into effects: inout RaftEffects) {
     for i in progresses.indices { heartbeat(i, into: &effects) }
   }
 
-  /// An append without entries, whatever is in flight: it carries commit, lease and read round, is answered at once, and
-  /// a rejection of it shows that something was lost. Then what else may be sent. A new probe takes its place.
+  /// Sends an empty append regardless of flow control, followed by any entries that may be sent. It carries the commit
+  /// index, lease time and read round, and gets an immediate reply; a rejection reveals a lost append. A new probe
+  /// replaces it.
   private func heartbeat(_ i: Int, into effects: inout RaftEffects) {
     let sent = effects.messages.count
-    if progresses[i].isProbing { feed(i, into: &effects) }
+    if progresses[i].isProbing { sendAppends(i, into: &effects) }
     if effects.messages.count > sent { return }
     if let previousTerm = previousTerm(i) {
       send(i, after: progresses[i].next.previous, previousTerm, [], into: &effects)
     } else {
       send(i, after: .zero, .zero, [], into: &effects)
     }
-    feed(i, into: &effects)
+    sendAppends(i, into: &effects)
   }
 
   private func send(
@@ -172,31 +174,31 @@ extension RaftGroup {
 // MARK: Entries from disk
 
 extension RaftGroup {
-  /// Orders the next entries, with the one before them when its term is not known.
-  private func feedFromDisk(_ i: Int, into effects: inout RaftEffects) {
-    // Until it is durable that the log began anew, the journal still has what is void.
+  /// Requests the next entries from disk, including the preceding entry if its term is unknown.
+  private func loadForFollower(_ i: Int, into effects: inout RaftEffects) {
+    // Until the log restart is durable, the journal still returns discarded entries.
     guard !log.awaitsRestart else { return }
     let next = progresses[i].next
     let from = previousTerm(i) == nil ? next.previous : next
     precondition(from <= log.floor, "terms are known from the floor on")
     lastLoad += 1
-    let order = LoadOrder(
+    let request = LoadRequest(
       shard: shard, id: lastLoad, from: from, through: log.floor, bytesMax: settings.appendBytesMax)
-    progresses[i].load = order
-    effects.loads.append(order)
+    progresses[i].load = request
+    effects.loads.append(request)
   }
 
-  func handleLoaded(_ order: LoadOrder, _ entries: [Entry], into effects: inout RaftEffects) {
-    if !answering.isEmpty, answersWanted(order, entries, into: &effects) { return }
-    guard let i = progresses.firstIndex(where: { $0.load == order }) else { return }
+  func handleLoaded(_ request: LoadRequest, _ entries: [Entry], into effects: inout RaftEffects) {
+    if !repairLoads.isEmpty, continueRepairLoad(request, entries, into: &effects) { return }
+    guard let i = progresses.firstIndex(where: { $0.load == request }) else { return }
     progresses[i].load = nil
-    // An empty answer is asked for again with the next heartbeat, not at once: the disk has trouble.
-    guard let first = entries.first, first.index == order.from else { return }
+    // An empty reply means a disk problem, so retry with the next heartbeat instead of immediately.
+    guard let first = entries.first, first.index == request.from else { return }
     sendLoaded(i, entries[...], into: &effects)
-    feed(i, into: &effects)
+    sendAppends(i, into: &effects)
   }
 
-  /// Sends loaded entries if they are still what comes next; what is stale is dropped.
+  /// Sends loaded entries if they still start at the follower's next index, and drops them otherwise.
   private func sendLoaded(_ i: Int, _ loaded: ArraySlice<Entry>, into effects: inout RaftEffects) {
     let next = progresses[i].next
     var rest = loaded
@@ -212,7 +214,7 @@ extension RaftGroup {
   }
 }
 
-// MARK: Answers
+// MARK: Replies
 
 extension RaftGroup {
   func handleAppendReply(_ message: RaftMessage, _ reply: AppendReply, into effects: inout RaftEffects) {
@@ -221,32 +223,34 @@ extension RaftGroup {
     guard reply.sentAt <= clock else { return }
     let provenAt = provenTime(reply)
     let wasAbsent = progresses[i].isAbsent
-    // Answers to the same message may overtake each other: of those, the one that keeps a learner from voting counts.
-    let isDoubted = isMembershipMoving && progresses[i].isRestoring(asOf: provenAt)
-    progresses[i].heard(
-      sentAt: provenAt, readRound: reply.readRound, room: isDoubted ? .restoring : reply.room)
+    // Replies to the same message may be reordered. If they disagree, use the one that keeps a learner from being
+    // promoted.
+    let keepsRestoring = isMembershipChanging && progresses[i].isRestoring(asOf: provenAt)
+    progresses[i].recordReply(
+      sentAt: provenAt, readRound: reply.readRound, capacity: keepsRestoring ? .restoring : reply.capacity)
     if provenAt > leadership?.quorumSentAt ?? .zero { refreshQuorumSentAt() }
-    heardOfQuiescence(i, reply, into: &effects)
+    recordQuiescence(i, reply, into: &effects)
     switch reply.outcome {
     case .accepted(let match, let received):
       guard match <= received, received <= log.lastIndex else { return }
       progresses[i].accepted(match: match, received: received)
-      if wasAbsent { followerCameBack(i) }
-      if isMembershipMoving {
+      if wasAbsent { followerReturned(i) }
+      if isMembershipChanging {
         progresses[i].measure(
           lastIndex: log.lastIndex, at: clock, roundMax: settings.electionTimeoutMin)
       }
       maybeCommit(into: &effects)
-      maybeHandOver(into: &effects)
+      maybeSendTimeoutNow(into: &effects)
     case .rejected(let previousIndex, let hintIndex, let hintTerm):
       let agreed = log.terms.lastIndex(atOrBefore: hintIndex, termAtMost: hintTerm)
       progresses[i].rejected(previousIndex: previousIndex, agreed: agreed)
     }
-    maybeAnswerReads(into: &effects)
-    feed(i, into: &effects)
+    maybeReleaseReads(into: &effects)
+    sendAppends(i, into: &effects)
   }
 
-  /// The time at which the sender of an answer certainly followed: when what it answers was sent.
+  /// Returns the time at which the replying follower is known to have followed this leader: the send time of the
+  /// append.
   private func provenTime(_ reply: AppendReply) -> Instant {
     #if PLANTED_BUGS
       if PlantedBug.leaseFromReceipt.isPlanted { return clock }

@@ -1,68 +1,69 @@
-// Snapshots: what a group has to know of them. Who makes them, sends them and puts them in place of a state is the caller.
+// Raft's part of snapshot transfer. The caller creates, sends and installs the snapshots.
 //
 //     leader                                          follower
-//     entriesGone ─► member awaits a snapshot    …    wantsSnapshot? ─► (the state is there, durably)
-//                                                     snapshotInstalled ─► the log begins anew, persist order
-//     match has moved ─► probe behind it         ◄──  persisted ─► acknowledges the snapshot's last entry
+//     entriesGone ─► member awaits a snapshot    …    wantsSnapshot? ─► (the state is stored durably)
+//                                                     snapshotInstalled ─► log restarts, persist request
+//     match advanced ─► probe after it           ◄──  persisted ─► acknowledges the snapshot's last entry
 //
-// A snapshot holds only what is committed, so it is right whoever sent it, and however late it comes. It may be of no use any
-// more: when the log has its last entry, by that entry's term, the log has all before it too.
+// A snapshot holds only committed state, so it is valid regardless of who sent it or how late it arrives. It may no
+// longer be needed: a log that has the snapshot's last index and term also has all earlier entries.
 
 import Primitives
 
 extension RaftGroup {
-  /// The members that get no further without a snapshot, and through where they have the log; empty at anybody but the leader.
+  /// The members that need a snapshot, with their match indexes; empty on a non-leader.
   package var membersAwaitingSnapshot: [(member: Member, match: LogIndex)] {
-    progresses.filter(\.isToGetSnapshot).map { ($0.member, $0.match) }
+    progresses.filter(\.shouldSendSnapshot).map { ($0.member, $0.match) }
   }
 
-  /// At the leader: it is a member, or one that has left and is still needed.
+  /// On the leader, returns whether `node` is a member, or a former member that is still needed.
   package func getsSnapshots(_ node: NodeID) -> Bool {
     progresses.contains { $0.member.node == node && $0.getsSnapshots }
   }
 
-  package var isAnyoneAwaitingSnapshot: Bool {
-    progresses.contains(where: \.isToGetSnapshot)
+  package var hasFollowerAwaitingSnapshot: Bool {
+    progresses.contains(where: \.shouldSendSnapshot)
   }
 
-  /// Those who answer are no quorum without somebody who awaits a snapshot: nothing is committed before it has that.
+  /// Whether the responsive members form a quorum only with one that awaits a snapshot, so that commits are blocked
+  /// until it is installed.
   package var needsSnapshotToCommit: Bool {
-    guard isAnyoneAwaitingSnapshot else { return false }
+    guard hasFollowerAwaitingSnapshot else { return false }
     func isQuorum(_ counts: (Progress) -> Bool) -> Bool {
-      let others = progresses.filter { $0.answeredSentAt + settings.quorumTimeout >= clock && counts($0) }.map(\.member)
-      return configuration.outcome(granted: [me] + others, refused: []) == .won
+      let others = progresses.filter { $0.ackedSentAt + settings.quorumTimeout >= clock && counts($0) }.map(\.member)
+      return configuration.outcome(granted: [me] + others, rejected: []) == .won
     }
     return !isQuorum { !$0.awaitsSnapshot } && isQuorum { _ in true }
   }
 
-  /// The smallest index through which a follower has the log that answered lately and needs no snapshot; nil without one.
-  package var matchOfLive: LogIndex? {
+  /// The minimum match index of the followers that replied recently and need no snapshot; nil if there are none.
+  package var minLiveMatchIndex: LogIndex? {
     let since = settings.quorumTimeout
     return
       progresses
-      .filter { !$0.awaitsSnapshot && $0.leftAt == nil }
-      .filter { $0.answeredSentAt > .zero && $0.answeredSentAt + since >= clock }
+      .filter { !$0.awaitsSnapshot && $0.removedSince == nil }
+      .filter { $0.ackedSentAt > .zero && $0.ackedSentAt + since >= clock }
       .map(\.match).min()
   }
 
-  /// Whether this replica gets further by a snapshot that ends with this entry.
+  /// Returns whether a snapshot ending at `position` would advance this replica.
   package func wantsSnapshot(endingAt position: LogPosition) -> Bool {
     !isLeader && position.index > log.commitIndex && position.term <= term
       && (position.index > log.lastIndex || log.term(at: position.index) != position.term)
   }
 
-  func handleGone(_ order: LoadOrder) {
-    answering.removeAll { $0.order == order }
-    guard let i = progresses.firstIndex(where: { $0.load == order }) else { return }
+  func handleGone(_ request: LoadRequest) {
+    repairLoads.removeAll { $0.request == request }
+    guard let i = progresses.firstIndex(where: { $0.load == request }) else { return }
     progresses[i].load = nil
-    // An acknowledgement may have come meanwhile: then something else comes next.
+    // An acknowledgement may have changed the next index in the meantime.
     let next = progresses[i].next
-    guard order.from == next || order.from == next.previous else { return }
+    guard request.from == next || request.from == next.previous else { return }
     progresses[i].needsSnapshot()
   }
 
-  /// A log that has a committed entry, by its term, has all before it too, as every leader's log does: the leader did not know how much
-  /// of it is here, and thought that only a snapshot would help.
+  /// Commits through `position` if the log has that entry, and therefore all earlier ones. The leader offered a
+  /// snapshot only because it did not know how much of the log this follower has.
   func handleKnownCommitted(_ position: LogPosition, into effects: inout RaftEffects) {
     guard case .follower(var following) = state, position.index > log.commitIndex, position.index <= log.lastIndex,
       log.term(at: position.index) == position.term
@@ -74,15 +75,16 @@ extension RaftGroup {
     maybeAcknowledge(into: &effects)
   }
 
-  /// Entries behind the snapshot that the log may hold are of another history, as it lacks the snapshot's last one.
+  /// Restarts the log after an installed snapshot. The log lacks the snapshot's last entry, so any later entries belong
+  /// to another history.
   func handleInstalled(_ mark: SnapshotMark, into effects: inout RaftEffects) {
-    // Who had lost its log has heard of no election since.
+    // A replica that lost its log may have missed later elections.
     if mark.position.term > term { becomeFollower(in: mark.position.term, leader: nil, into: &effects) }
-    precondition(wantsSnapshot(endingAt: mark.position), "a snapshot that is of use")
-    precondition(mark.configurationIndex <= mark.position.index, "the configuration is of the snapshot")
-    log.restart(at: mark.position, order: lastOrder + 1)
+    precondition(wantsSnapshot(endingAt: mark.position), "an installed snapshot must advance the log")
+    precondition(mark.configurationIndex <= mark.position.index, "the configuration must be from the snapshot")
+    log.restart(at: mark.position, request: lastPersistID + 1)
     adoptConfiguration(of: mark)
-    (unsavedInstalled, beginsAnew, remains) = (mark.position, nil, [])
+    (unsavedInstalled, pendingRestart, salvagedEntries) = (mark.position, nil, [])
     noticeRemoval(into: &effects)
     guard case .follower(var following) = state else { return }
     following.verified = mark.position.index

@@ -1,9 +1,9 @@
-// The one door, and what every way through it shares: dispatch, sending, the persist order at the end.
+// The entry points and their shared code: event dispatch, sending, and the persist request that ends each step.
 
 import Primitives
 
 extension RaftGroup {
-  /// Takes one fact. Appends to `effects`; never empties them.
+  /// Processes one event. Appends to `effects` and never empties it.
   package func step(_ event: RaftEvent, at now: Instant, into effects: inout RaftEffects) {
     clock = max(clock, now)
     switch event {
@@ -11,19 +11,19 @@ extension RaftGroup {
     case .received(let message): handleMessage(message, into: &effects)
     case .persisted(let id): handlePersisted(id, into: &effects)
     case .applied(let index): handleApplied(index, into: &effects)
-    case .entriesLoaded(let order, let entries): handleLoaded(order, entries, into: &effects)
-    case .entriesGone(let order): handleGone(order)
+    case .entriesLoaded(let request, let entries): handleLoaded(request, entries, into: &effects)
+    case .entriesGone(let request): handleGone(request)
     case .snapshotInstalled(let mark): handleInstalled(mark, into: &effects)
     case .knownCommitted(let position): handleKnownCommitted(position, into: &effects)
     case .readRequested(let id): handleReadRequested(id, into: &effects)
     case .transferRequested(let target): handleTransferRequested(target, into: &effects)
-    case .roomChanged(let level):
-      let hasRoomAgain = !room.isEnough && level.isEnough
-      room = level
-      // A leader that sleeps would go on to refuse writes by what it heard last.
-      if hasRoomAgain { wakeFollower(into: &effects) }
-      // The journal keeps no damaged log any more when that is in its way.
-      if !level.isEnough, let position = beginsAnew { (unsavedInstalled, beginsAnew) = (position, nil) }
+    case .capacityChanged(let level):
+      let hasCapacityAgain = !capacity.isEnough && level.isEnough
+      capacity = level
+      // A quiescent leader would keep rejecting writes based on the last capacity that it received.
+      if hasCapacityAgain { wakeFollower(into: &effects) }
+      // Let the journal discard the damaged log when space is short.
+      if !level.isEnough, let position = pendingRestart { (unsavedInstalled, pendingRestart) = (position, nil) }
       maybeTakeEntriesAgain(into: &effects)
     case .unreachable(let member): handleUnreachable(member, into: &effects)
     case .silent(let member): handleSilent(member, into: &effects)
@@ -41,20 +41,20 @@ extension RaftGroup {
     finish(into: &effects)
   }
 
-  /// Appends a command at the leader; this call's effects persist it and send it. Larger batches are the caller's doing.
+  /// Appends a command on the leader and emits the effects that persist and replicate it. Batching is up to the caller.
   package func propose(
     _ payload: [UInt8], at now: Instant, into effects: inout RaftEffects
-  ) throws(ProposeRefusal) -> Proposal {
+  ) throws(ProposalError) -> Proposal {
     clock = max(clock, now)
-    if let refusal = refusal(payload) { throw refusal }
+    if let proposalError = proposalError(payload) { throw proposalError }
     let index = appendOwn(.command, payload)
-    feedAll(into: &effects)
+    broadcastAppends(into: &effects)
     maybeCommit(into: &effects)
     finish(into: &effects)
     return Proposal(index: index, term: term)
   }
 
-  private func refusal(_ payload: [UInt8]) -> ProposeRefusal? {
+  private func proposalError(_ payload: [UInt8]) -> ProposalError? {
     if !isLeader { return .notLeader(leader) }
     if isTransferring { return .transferring }
     if payload.count > settings.entryBytesMax { return .tooLarge }
@@ -62,7 +62,7 @@ extension RaftGroup {
     return nil
   }
 
-  // MARK: Events that concern every role
+  // MARK: Events common to all roles
 
   private func handleMessage(_ message: RaftMessage, into effects: inout RaftEffects) {
     guard message.shard == shard, message.to == me, message.from != me else { return }
@@ -77,14 +77,14 @@ extension RaftGroup {
     case .timeoutNow(let target): handleTimeoutNow(message, target: target, into: &effects)
     case .removed(let index, let configuration): handleRemoved(at: index, by: configuration, into: &effects)
     case .wanted(let index, let position):
-      handleWanted(from: index, through: position, by: message.from, into: &effects)
-    case .found(let found, let asked): handleFound(found, through: asked, by: message.from, into: &effects)
-    case .preVoteReply, .voteReply, .appendReply: handleAnswer(message, into: &effects)
+      handleRepairRequest(from: index, through: position, by: message.from, into: &effects)
+    case .found(let found, let asked): handleRepairReply(found, through: asked, by: message.from, into: &effects)
+    case .preVoteReply, .voteReply, .appendReply: handleReply(message, into: &effects)
     }
   }
 
-  /// An answer counts only from a member, or from one that has just left and is still told.
-  private func handleAnswer(_ message: RaftMessage, into effects: inout RaftEffects) {
+  /// Dispatches a reply if it comes from a member, or from a removed member that is still tracked.
+  private func handleReply(_ message: RaftMessage, into effects: inout RaftEffects) {
     guard progresses.position(of: message.from) != nil || electorate.contains(message.from) else { return }
     switch message.body {
     case .preVoteReply(let granted): handlePreVoteReply(message, granted: granted, into: &effects)
@@ -95,9 +95,9 @@ extension RaftGroup {
   }
 
   private func handlePersisted(_ id: PersistID, into effects: inout RaftEffects) {
-    precondition(id <= lastOrder, "only what was ordered is persisted")
-    guard id > persistedOrder else { return }
-    persistedOrder = id
+    precondition(id <= lastPersistID, "a persisted id must have been requested")
+    guard id > durablePersistID else { return }
+    durablePersistID = id
     log.persisted(through: id)
     log.evict(cacheBytesMax: settings.cacheBytesMax)
     releaseHeld(into: &effects)
@@ -115,59 +115,60 @@ extension RaftGroup {
     log.evict(cacheBytesMax: settings.cacheBytesMax)
     log.forgetTerms(heldByAll: heldByAll, runsMax: settings.termRunsMax)
     forgetConfigurations(appliedThrough: index)
-    if isMembershipMoving { noticeRemoval(into: &effects) }
+    if isMembershipChanging { noticeRemoval(into: &effects) }
     maybeTakeEntriesAgain(into: &effects)
   }
 
-  /// Those before the last applied one.
+  /// Drops the configurations before the last applied one.
   func forgetConfigurations(appliedThrough index: LogIndex) {
     while configurations.count > 1, configurations[1].index <= index { configurations.removeFirst() }
   }
 
   // MARK: The log and its configurations
 
-  /// Appends entries that this step's order will persist.
+  /// Appends entries, which this step's persist request will write.
   func appendToLog(_ entries: ArraySlice<Entry>) {
     guard let first = entries.first else { return }
-    if let position = beginsAnew { (unsavedInstalled, beginsAnew) = (position, nil) }
+    if let position = pendingRestart { (unsavedInstalled, pendingRestart) = (position, nil) }
     if configurationIndex >= first.index, configurations.count > 1 {
       while configurations.count > 1, configurationIndex >= first.index { configurations.removeLast() }
       configurationChanged()
     }
-    log.append(entries, order: lastOrder + 1)
+    log.append(entries, request: lastPersistID + 1)
     for entry in entries where entry.kind == .configuration { adopt(entry) }
     unsaved = unsaved.isEmpty ? Array(entries) : unsaved.filter { $0.index < first.index } + entries
   }
 
-  /// A configuration is in force from the moment it is appended.
+  /// Adopts a configuration entry. It takes effect as soon as it is appended.
   func adopt(_ entry: Entry) {
     guard var configuration = try? Configuration(decoding: entry.payload) else {
-      preconditionFailure("a configuration entry that was checked before it was appended")
+      preconditionFailure("a configuration entry must be validated before it is appended")
     }
-    // One copy is enough.
+    // Share the storage of an equal configuration.
     if configuration == self.configuration { configuration = self.configuration }
     configurations.append(ConfigurationAt(index: entry.index, configuration: configuration))
     configurationChanged()
   }
 
-  // MARK: What leaves
+  // MARK: Output
 
   func setHardState(_ new: HardState) {
-    precondition(new.term >= hardState.term, "the term never falls")
+    precondition(new.term >= hardState.term, "the term must not decrease")
     precondition(
-      new.term > hardState.term || hardState.vote == nil || new.vote == hardState.vote, "a vote stands for its term")
+      new.term > hardState.term || hardState.vote == nil || new.vote == hardState.vote,
+      "a vote must not change within a term")
     var new = new
     new.promised = hardState.promised
     guard new != hardState else { return }
     if new.term > hardState.term { held.removeAll(keepingCapacity: true) }
     hardState = new
     hardStateChanged = true
-    hardStateOrder = lastOrder + 1
+    hardStatePersistID = lastPersistID + 1
   }
 
-  package var isHardStateDurable: Bool { hardStateOrder <= persistedOrder }
+  package var isHardStateDurable: Bool { hardStatePersistID <= durablePersistID }
 
-  /// Sends now if the present hard state is durable, and as soon as it is otherwise.
+  /// Sends a message now if the current hard state is durable, and otherwise holds it until then.
   func send(_ body: RaftMessage.Body, to: Member, in other: Term? = nil, into effects: inout RaftEffects) {
     let message = RaftMessage(shard: shard, from: me, to: to, term: other ?? term, body: body)
     if isHardStateDurable {
@@ -194,15 +195,15 @@ extension RaftGroup {
     return hardState
   }
 
-  /// Gives out what this call changed: one order for all of it, and who leads.
+  /// Ends a step: emits one persist request for all of its changes, and reports any change of leader.
   func finish(into effects: inout RaftEffects) {
-    if isMembershipMoving { advanceMembership(into: &effects) }
-    if hardState.promised != nil { maybeKeepPromise(into: &effects) }
+    if isMembershipChanging { advanceMembership(into: &effects) }
+    if hardState.promised != nil { maybeClearPromise(into: &effects) }
     if hardStateChanged || !unsaved.isEmpty || unsavedInstalled != nil {
-      lastOrder += 1
+      lastPersistID += 1
       effects.persist.append(
-        PersistOrder(
-          id: lastOrder, hardState: hardStateChanged ? writtenHardState : nil, installed: unsavedInstalled,
+        PersistRequest(
+          id: lastPersistID, hardState: hardStateChanged ? writtenHardState : nil, installed: unsavedInstalled,
           entries: unsaved))
       hardStateChanged = false
       unsavedInstalled = nil
@@ -216,7 +217,7 @@ extension RaftGroup {
 }
 
 extension RaftMessage.Body {
-  /// Means something only while its sender is a candidate.
+  /// Whether the message is meaningful only while its sender is a candidate.
   var isElectionRequest: Bool {
     switch self {
     case .preVote, .vote: true

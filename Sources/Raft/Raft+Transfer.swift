@@ -1,8 +1,10 @@
-// Handing leadership over.
+// Leadership transfer.
 //
-//     requested ── target durable through our last entry ── timeoutNow ── its vote request in the next term: step down
+//     requested ── target durable through the last entry ── timeoutNow ── vote request in the next term: step down
 //         │                                                     │
-//         └───────────────── transferTimeout ───────────────────┘── proposals again; the lease only if nothing was sent
+//         └───────────────── transferTimeout ───────────────────┴── accept proposals again
+//
+// After a timeout, the lease remains valid only if TimeoutNow was not sent.
 
 import Primitives
 
@@ -13,19 +15,19 @@ struct Transfer: Equatable, Sendable {
 }
 
 extension RaftGroup {
-  /// Nothing happens unless this replica leads, the target is another voter, and no transfer is under way.
+  /// Starts a transfer if this replica is the leader, the target is another voter, and no transfer is in progress.
   func handleTransferRequested(_ target: Member, into effects: inout RaftEffects) {
     guard let leadership, leadership.transfer == nil, target != me, configuration.voters.contains(target) else {
       return
     }
     wakeLeader()
     self.leadership?.transfer = Transfer(target: target, deadline: clock + settings.transferTimeout)
-    if isCatchingUp(target), let i = progresses.position(of: target) { feed(i, into: &effects) }
-    maybeHandOver(into: &effects)
+    if isCatchingUp(target), let i = progresses.position(of: target) { sendAppends(i, into: &effects) }
+    maybeSendTimeoutNow(into: &effects)
   }
 
-  /// Tells the target to campaign once it holds everything. From then on another leader may be elected at any time.
-  func maybeHandOver(into effects: inout RaftEffects) {
+  /// Sends TimeoutNow once the target has the whole log. From then on, another leader may be elected at any time.
+  func maybeSendTimeoutNow(into effects: inout RaftEffects) {
     guard let leadership, let transfer = leadership.transfer, !transfer.isSent,
       progress(of: transfer.target)?.match == log.lastIndex
     else { return }
@@ -38,6 +40,6 @@ extension RaftGroup {
     guard let transfer = leadership?.transfer else { return }
     leadership?.transfer = nil
     effects.changes.append(.transferAbandoned(transfer.target))
-    if isLeftOut { becomeFollower(in: term, leader: nil, into: &effects) }
+    if isExcluded { becomeFollower(in: term, leader: nil, into: &effects) }
   }
 }

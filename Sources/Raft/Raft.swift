@@ -1,60 +1,66 @@
-// # Raft: one group agrees on an order of opaque commands
+// # Raft: consensus on a log of opaque commands
 //
-// A `RaftGroup` is one replica of one shard. It knows neither bytes on disk nor what a command means, performs no I/O and
-// reads no clock: facts go in through `step` (and `propose`), orders come out as `RaftEffects`, and the caller carries
-// them out. The same replica, fed the same facts, gives the same orders, in production and in a simulation.
+// A `RaftGroup` is one replica of one shard. It does not interpret commands, knows no disk format, performs no I/O and
+// reads no clock. Events go in through `step` (and `propose`), effects come out as `RaftEffects`, and the caller
+// performs them. The same events always produce the same effects, in production and in simulation.
 //
 // ## How it works
 //
-// *Election* (Raft+Election.swift). Nobody campaigns before a pre-vote has shown that a quorum would vote; nobody votes
-// within `electionTimeoutMin` of hearing from a leader, or of its own start, because that leader may be serving reads
-// under the lease that it derives from the answer. Timeouts are drawn at random.
+// *Election* (Raft+Election.swift). A replica campaigns only after a pre-vote has shown that a quorum would vote for
+// it. A replica does not vote within `electionTimeoutMin` of hearing from a leader or of its own startup, because that
+// leader may be serving reads under a lease based on the replica's reply. Election timeouts are randomized.
 //
-// *Replication* (Raft+Replication.swift, Raft+Following.swift, Progress.swift). The leader sends entries ahead of the
-// acknowledgements, bounded per follower. A follower that lost something says where the logs may still agree; the leader
-// goes back to there in one or two steps. Entries long applied leave the memory, and a start need not take all into it; for
-// a follower that needs such an entry the leader orders it from the journal.
+// *Replication* (Raft+Replication.swift, Raft+Follower.swift, Progress.swift). The leader pipelines appends, with a
+// limit per follower. A follower that rejects an append returns a hint of where the logs may still match, and the
+// leader backs off to that index in one or two steps. Old applied entries are evicted from memory, and startup need not
+// load them all; when a follower needs such an entry, the leader requests it from the journal.
 //
-// *Durability is an event.* A vote, a request for votes and an acknowledgement speak of a term, a vote, entries; they
-// leave only after `.persisted` covered those. So no driver can put them into the wrong order. The leader's own disk is
-// one vote among the voters: it may commit what a quorum of others holds before its own write has ended.
+// *Durability is an event.* Votes, vote requests and acknowledgements are sent only after `.persisted` has covered the
+// term, vote and entries that they refer to, so a driver cannot send them too early. The leader's own disk counts as
+// one voter: the leader may commit an entry that a quorum of followers has stored before its own write completes.
 //
-// *Commit* (Raft+Commit.swift). Only an entry of the leader's own term commits by counting; it takes all before it along.
-// A term starts with an entry of its own: the configuration if the log has none yet, otherwise a noop.
+// *Commit* (Raft+Commit.swift). Only an entry of the leader's current term is committed by counting replicas; earlier
+// entries are committed with it. A leader starts its term by appending the configuration if the log has none yet, and
+// otherwise a no-op.
 //
-// *Damaged logs* (Raft+Losses.swift). A replica that lost entries is a follower that is behind, and remembers how far it was.
+// *Damaged logs* (Raft+LogRepair.swift). A replica that lost entries acts as a lagging follower and remembers how far
+// its log reached.
 //
-// *Snapshots* (Raft+Snapshots.swift). A follower that needs entries which the journal no longer has waits for a snapshot of
-// the state machine. The caller makes it, brings it there and installs it; the group then goes on behind it.
+// *Snapshots* (Raft+Snapshots.swift). A follower that needs entries which the journal has discarded waits for a
+// snapshot of the state machine. The caller creates, sends and installs the snapshot; replication then resumes after
+// it.
 //
-// *Reads* (Raft+Reads.swift). The leader's lease lasts `leaseDuration` from the moment of *sending* what a quorum
-// answered, and begins once an entry of its term is committed. Without it a round of confirmations by a quorum serves
-// all reads that waited when it started.
+// *Reads* (Raft+Reads.swift). The leader's lease lasts for `leaseDuration` from the *send* time of a message that a
+// quorum acknowledged, and is valid only once an entry of the current term is committed. Without a lease, one ReadIndex
+// round serves all reads that were waiting when it started.
 //
-// *Transfer* (Raft+Transfer.swift). The leader stops accepting proposals, waits until the target has all, tells it to
-// campaign, and never again trusts its lease in that term.
+// *Leadership transfer* (Raft+Transfer.swift). The leader stops accepting proposals, waits for the target to catch up,
+// sends it TimeoutNow, and does not use its lease for the rest of the term.
 //
-// *Membership* (Raft+Membership.swift, Configuration.swift, Quorum.swift). The configuration is an entry and in force once
-// appended. Voters change by joint consensus, new ones learn first. Answers count only from members, in the incarnation that
-// the configuration names; whoever leads or asks for a vote is answered by the configuration that it has.
+// *Membership* (Raft+Membership.swift, Configuration.swift, Quorum.swift). A configuration is a log entry and takes
+// effect when appended. Voters change by joint consensus, and new voters join as learners first. Replies count only
+// from members with the incarnation that the configuration names. Appends and vote requests get a reply from any
+// replica, because the sender's configuration may be newer.
 //
-// *Recovery* (Raft+Recovery.swift). On somebody's word that the majority is lost, all survivors together elect one of them.
+// *Loss-of-quorum recovery* (Raft+Recovery.swift). After the majority is declared lost, the survivors unanimously elect
+// a leader.
 //
-// *Quiescence* (Raft+Quiescence.swift). A group in which nothing happens sends nothing and costs no time.
+// *Quiescence* (Raft+Quiescence.swift). An idle group sends no messages and uses no CPU time.
 //
 // ## Invariants (checked by `checkInvariants`)
 //
 // 1. applied <= commit <= last index; heldByAll <= commit; durable <= last index.
-// 2. The term is at least that of every entry; a vote is only cast in a term above zero.
-// 3. Leadership exists exactly while the role is leader; a leader's term is durable and its vote is its own.
-// 4. A candidate's vote is its own, and it lacks nothing that it has promised to hold.
-// 5. For each follower match < next <= last index + 1, and what is in flight is within its limits.
-// 6. A message waits only while the hard state that it speaks of is not durable; at most one of a kind to each member.
-// 7. Reads wait only at a leader, and not while it is quiescent. All of a quiescent replica's log is durable and committed; a follower has
-//    no election deadline exactly then.
-// 8. The configuration in force is that of the last configuration entry of the log, and has voters as soon as the log has
-//    an entry. A leader has a progress for each other member.
-// 9. No term is known twice, no entry is missing between the floor and the last index, budgets are counted exactly.
+// 2. The current term is at least the term of every entry; votes are cast only in terms above zero.
+// 3. `leadership` is set if and only if the role is leader; a leader's term is durable and it voted for itself.
+// 4. A candidate voted for itself and has every entry that it promised to hold.
+// 5. For each follower, match < next <= last index + 1, and in-flight messages are within their limits.
+// 6. A message is held only while the hard state that it refers to is not durable, and at most one of each kind is held
+//    per member.
+// 7. Reads wait only on a leader that is not quiescent. A quiescent replica's whole log is durable and committed. A
+//    follower has no election deadline if and only if it is quiescent.
+// 8. The active configuration is the last configuration entry in the log, and has voters if the log is not empty. A
+//    leader has a `Progress` for every other member.
+// 9. No term is recorded twice, there is no gap between the floor and the last index, and byte counts are exact.
 
 import DequeModule
 import Primitives
@@ -67,15 +73,16 @@ package final class RaftGroup {
     case leader
   }
 
-  /// What is remembered in each role, and no longer.
+  /// The role, with the state that exists only in that role.
   enum State: Sendable {
-    /// To pre-candidate when no leader was heard from for an election timeout; to candidate when told to by the leader.
-    case follower(Following)
-    /// To candidate when a quorum would vote; to follower on a leader, a higher term, or when a quorum would not.
+    /// Becomes a pre-candidate after an election timeout without a leader, or a candidate on TimeoutNow.
+    case follower(FollowerState)
+    /// Becomes a candidate on winning the pre-vote, or a follower on losing it or on seeing a leader or a higher term.
     case preCandidate(Candidacy)
-    /// To leader when a quorum voted; otherwise as above.
+    /// Becomes the leader on winning the vote; becomes a follower in the same cases as a pre-candidate.
     case candidate(Candidacy)
-    /// To follower on a higher term or without a quorum. Its fields stand in `leadership`, to be changed in place.
+    /// Steps down on a higher term or on losing its quorum. Its state is stored in `leadership` so that it can be
+    /// mutated in place.
     case leader
   }
 
@@ -90,73 +97,77 @@ package final class RaftGroup {
 
   package internal(set) var hardState: HardState
   var log: RaftLog
-  /// The configurations of the log from the last applied one on; the last is in force.
+  /// The configurations in the log, starting with the last applied one. The last element is the active configuration.
   var configurations: [ConfigurationAt]
-  /// A change is under way, or this replica is no voter: a leader has something to do about it.
-  var isMembershipMoving = false
-  /// Some configuration that this replica has gone by since its start had it.
+  /// Whether a leader has membership work to do: a change is in progress, or this replica is not a voter.
+  var isMembershipChanging = false
+  /// Whether any configuration adopted since startup contained this replica.
   var wasMember = false
-  /// This replica is no member any more, by the configuration committed there, until it hears of one that has it.
+  /// The index of the committed configuration that removed this replica. Cleared if a later configuration adds it back.
   package internal(set) var removedAt: LogIndex?
-  /// The voters of that configuration.
+  /// The voters of the configuration at `removedAt`.
   package internal(set) var successors: [Member] = []
   var state: State
   var leadership: Leadership?
-  /// Whether there is one, which is asked all the time.
+  /// Caches `leadership != nil`, which is checked on hot paths.
   package internal(set) var isLeader = false
-  /// At a leader, of all other members, ascending; else empty. Beside `leadership`, since each entry changes them several times.
+  /// The progress of every other member, sorted by member; empty on a non-leader. Stored outside `leadership` because
+  /// it is updated several times per entry.
   var progresses: [Progress] = []
-  /// Through here all members had the log durably once a leader of its time had heard so. Those who joined since, or whose leaving was
-  /// given up, may lack some of it: it says what is worth keeping, nothing is committed by it.
+  /// The highest index that a leader saw durable on all members at the time. Members that joined later, or whose
+  /// removal was cancelled, may lack some of these entries. It guides log retention and is never used to commit.
   package internal(set) var heldByAll: LogIndex
-  /// Its caller has read under the lease since the last heartbeat.
+  /// Whether the caller has served a lease read since the last heartbeat.
   package var isInUse = false
-  /// Set by the caller of a group that is never quiescent: nothing happens, and as a leader it sends heartbeats less often.
-  package var isResting = false
-  /// The log has lost what stood behind this, and the journal does not say so yet: until other entries come, each start finds the same.
-  var beginsAnew: LogPosition?
-  /// What is left of the log that ended where it is promised, and what others had of it, until it is whole: ascending, with gaps.
-  var remains: [Entry] = []
-  /// What was applied at the start led to the log that is lost, and not to another history.
-  var isCheckpointOfLost = false
-  /// Who may have what is lacking, beside the members that this replica still knows of.
-  var helpers: [Member] = []
-  /// Entries that are being read for those who lack them.
-  var answering: [EntriesWanted] = []
-  /// Who is to begin that generation.
+  /// Set by the caller when a group that never quiesces is idle. The leader then sends heartbeats less often.
+  package var usesIdleHeartbeats = false
+  /// The position after which the log lost its entries, while the journal has not yet recorded the restart. Until new
+  /// entries are written, every startup finds the same damage.
+  var pendingRestart: LogPosition?
+  /// The readable entries of the damaged log that ended at the promised position, plus those fetched from peers. Sorted
+  /// by index, with gaps; kept until the log is complete.
+  var salvagedEntries: [Entry] = []
+  /// Whether the state applied at startup belongs to the same history as the lost log.
+  var checkpointMatchesLostLog = false
+  /// Replicas outside the known configuration that may have the missing entries.
+  var repairPeers: [Member] = []
+  /// Loads in progress for other replicas that are repairing their logs.
+  var repairLoads: [RepairLoad] = []
+  /// The members that are to start `survivorsGeneration`.
   var survivors: [Member] = []
   var survivorsGeneration = Generation.zero
-  /// What this replica was last told of its own room.
-  package internal(set) var room = RoomLevel.ample
+  /// This replica's own capacity, as last reported by the caller.
+  package internal(set) var capacity = CapacityLevel.ample
 
-  // What leaves when.
-  var lastOrder: PersistID = 0
-  package internal(set) var persistedOrder: PersistID = 0
-  /// The order that makes the present hard state durable.
-  package internal(set) var hardStateOrder: PersistID = 0
+  // Persistence and message ordering.
+  var lastPersistID: PersistID = 0
+  package internal(set) var durablePersistID: PersistID = 0
+  /// The persist request that makes the current hard state durable.
+  package internal(set) var hardStatePersistID: PersistID = 0
   var hardStateChanged = false
-  /// The entries that this step appended: the end of the log. Its order and its messages share them.
+  /// The entries that this step appended to the end of the log. The persist request and the messages share this array.
   var unsaved: [Entry] = []
-  /// Where this step let the log begin anew.
+  /// The position at which this step restarted the log.
   var unsavedInstalled: LogPosition?
-  /// Messages that speak of a hard state that is not durable yet.
+  /// Messages that refer to a hard state that is not durable yet.
   var held: [RaftMessage] = []
   var lastLoad: UInt64 = 0
   var announcedLeader: Member?
   var announcedTerm: Term
 
-  // Time and chance.
-  /// The latest time handed in.
+  // Time and randomness.
+  /// The latest time passed in by the caller.
   var clock: Instant
   var random: SeededRandom
-  /// Since this replica started, so that it keeps promises that it forgot: until then neither a vote nor a campaign. The only voter
-  /// that a group ever had, as far as its log goes back, has promised nobody anything: it need not wait.
+  /// The replica neither votes nor campaigns before this time, which honors any lease that it supported before
+  /// restarting. A replica that has been the only voter throughout its log supported no lease and need not wait.
   let quarantineUntil: Instant
-  /// The promise to the leader heard from last: until then no vote, except when a leader asked for the election.
+  /// The end of the most recent leader's lease protection. Until then the replica grants no vote, except for a
+  /// leadership transfer.
   var stickyUntil: Instant
   var electionTimeout: Nanoseconds
   var electionDeadline: Instant
-  /// That this replica has begun or voted in since it last knew a leader.
+  /// The number of elections that this replica has started or voted in since it last knew a leader.
   var elections = 0
 
   package init(
@@ -168,37 +179,37 @@ package final class RaftGroup {
     sharedSettings = settings
     let settings = settings.value
     hardState = restored.hardState
-    room = restored.room
+    capacity = restored.capacity
     log = RaftLog(
       appliedIndex: restored.appliedIndex, appliedTerm: restored.appliedTerm,
       committedIndex: restored.committedIndex, lastIndex: restored.lastIndex, terms: restored.terms,
       entries: restored.entries)
-    precondition(hardState.term >= log.lastTerm, "a term is durable before its entries")
-    precondition(restored.configurationIndex <= restored.appliedIndex, "the configuration is of the checkpoint")
+    precondition(hardState.term >= log.lastTerm, "a term must be durable before its entries")
+    precondition(restored.configurationIndex <= restored.appliedIndex, "the configuration must be from the checkpoint")
     configurations = [ConfigurationAt(index: restored.configurationIndex, configuration: restored.configuration)]
     heldByAll = .zero
     announcedTerm = restored.hardState.term
     clock = now
     self.random = random
-    // Whose log is damaged may have lost the news that there are others, or that it was taken back.
-    let isWhole = restored.lostThrough == nil && hardState.promised == nil
-    let isAlone = isWhole && restored.hasOnlyVoter(me)
+    // A damaged log may have lost the configuration that added other voters or that added this replica back.
+    let isIntact = restored.lostThrough == nil && hardState.promised == nil
+    let isAlone = isIntact && restored.hasOnlyVoter(me)
     quarantineUntil = isAlone || restored.isNew ? now : now + settings.electionTimeoutMin
     stickyUntil = .zero
     electionTimeout = settings.electionTimeoutMin
     electionDeadline = .never
-    state = .follower(Following(leader: nil, verified: restored.committedIndex))
+    state = .follower(FollowerState(leader: nil, verified: restored.committedIndex))
     configurationChanged()
     for entry in restored.configurations { adopt(entry) }
     forgetConfigurations(appliedThrough: restored.committedIndex)
-    if isWhole { beginLeftOut() }
-    if let lost = restored.lostThrough { beginAnew(lacking: lost, remains: restored.remains) }
+    if isIntact { markRemovedIfExcluded() }
+    if let lost = restored.lostThrough { restartDamagedLog(lacking: lost, salvagedEntries: restored.salvagedEntries) }
     resetElectionTimer()
     if isAlone { electionDeadline = now }
   }
 }
 
-// MARK: What a caller may know
+// MARK: Accessors
 
 extension RaftGroup {
   package var settings: RaftSettings { _read { yield sharedSettings.value } }
@@ -215,7 +226,7 @@ extension RaftGroup {
   package var term: Term { hardState.term }
   package var vote: Member? { hardState.vote }
 
-  /// The leader of this term, as far as known.
+  /// The leader of the current term, if known.
   package var leader: Member? {
     switch state {
     case .follower(let following): following.leader
@@ -233,20 +244,21 @@ extension RaftGroup {
   /// The last index that is not in memory.
   package var cacheFloor: LogIndex { log.floor }
   package var cachedBytes: Int { log.cachedBytes }
-  /// The oldest entries leave the memory as soon as they are applied and durable, but for so many bytes.
+  /// Evicts the oldest applied and durable entries from memory until at most `bytes` remain.
   package func trimCache(to bytes: Int) { log.evict(cacheBytesMax: bytes) }
-  /// So do those that every member has: nobody asks for them, and the next entry gets memory that the processor has at hand.
+  /// Evicts applied and durable entries that every member has. No follower needs them, and the next entry reuses memory
+  /// that is still in the CPU cache.
   package func evictHeldByAll() { log.evict(cacheBytesMax: 0, through: heldByAll) }
   package var unappliedBytes: Int { log.unappliedBytes }
-  /// The oldest entry that some voter may need: the last one held by all, whose term a follower may be asked for. Zero or one
-  /// while nothing is known. A caller that drops later ones has to be ready to send a snapshot.
+  /// The oldest entry that a voter may need: the last one held by all members, whose term is needed for the consistency
+  /// check. It is 1 while nothing is known. A caller that discards later entries must be ready to send a snapshot.
   package var retainedFrom: LogIndex { heldByAll == .zero ? LogIndex(1) : heldByAll }
 
   package var configuration: Configuration { configurations[configurations.count - 1].configuration }
   package var configurationIndex: LogIndex { configurations[configurations.count - 1].index }
 
-  /// The configuration as of `appliedIndex`, and where it stands: what a checkpoint of that index has to name. One that
-  /// was appended later may yet be cut off.
+  /// The configuration as of `appliedIndex`, with its index. A checkpoint must record this one, because a later one may
+  /// still be truncated.
   package var appliedConfiguration: (index: LogIndex, configuration: Configuration) {
     (configurations[0].index, configurations[0].configuration)
   }
@@ -254,15 +266,15 @@ extension RaftGroup {
 
   package var isTransferring: Bool { leadership?.transfer != nil }
 
-  /// The term of an entry, if it is known without reading the journal.
+  /// Returns the term of an entry if it is known without reading the journal.
   package func term(at index: LogIndex) -> Term? { log.term(at: index) }
 
-  /// An entry that is still in memory.
+  /// Returns an entry if it is still in memory.
   package func entry(at index: LogIndex) -> Entry? {
     index > log.floor && index <= log.lastIndex ? log[index] : nil
   }
 
-  /// What a leader knows about a follower, for status pages.
+  /// The leader's view of a follower, for status pages.
   package struct FollowerStatus: Equatable, Sendable {
     package var member: Member
     package var match: LogIndex
@@ -270,41 +282,42 @@ extension RaftGroup {
     package var isProbing: Bool
     package var awaitsSnapshot: Bool
     package var inflightBytes: Int
-    /// When the newest answered message was sent, on the leader's clock; zero before the first answer of the term.
-    package var answeredSentAt: Instant
-    package var room: RoomLevel
+    /// The send time of the newest acknowledged message, on the leader's clock; zero before the first reply in the
+    /// term.
+    package var ackedSentAt: Instant
+    package var capacity: CapacityLevel
   }
 
-  /// Ascending by member; empty at anybody but the leader.
+  /// The followers, sorted by member; empty on a non-leader.
   package var followers: [FollowerStatus] {
     progresses.map {
       FollowerStatus(
         member: $0.member, match: $0.match, next: $0.next, isProbing: $0.isProbing,
-        awaitsSnapshot: $0.awaitsSnapshot, inflightBytes: $0.inflightBytes, answeredSentAt: $0.answeredSentAt,
-        room: $0.room)
+        awaitsSnapshot: $0.awaitsSnapshot, inflightBytes: $0.inflightBytes, ackedSentAt: $0.ackedSentAt,
+        capacity: $0.capacity)
     }
   }
 
-  /// At the leader, of the other voters heard from within `quorumTimeout`: what each said of its room.
-  package func forEachVoterHeard(_ body: (Member, RoomLevel) -> Void) {
+  /// On the leader, calls `body` with the reported capacity of every other voter that replied within `quorumTimeout`.
+  package func forEachResponsiveVoter(_ body: (Member, CapacityLevel) -> Void) {
     for follower in progresses {
-      guard configuration.isVoter(follower.member), follower.answeredSentAt > .zero,
-        follower.answeredSentAt + settings.quorumTimeout >= clock
+      guard configuration.isVoter(follower.member), follower.ackedSentAt > .zero,
+        follower.ackedSentAt + settings.quorumTimeout >= clock
       else { continue }
-      body(follower.member, follower.room)
+      body(follower.member, follower.capacity)
     }
   }
 }
 
 extension RaftGroup {
-  /// Asks the processor for what a step reads beside the group itself. Changes nothing.
+  /// Prefetches the lists that a step reads in addition to the group object.
   package func prefetchLists() {
     log.prefetchLists()
     prefetch(list: &configurations)
     if isLeader { prefetch(list: &progresses, bytes: 448) }
   }
 
-  /// And, when those have come, for what they lead to.
+  /// Prefetches the in-flight queues. Call it after the loads of `prefetchLists` have had time to complete.
   package func prefetchInflight() {
     for i in progresses.indices { progresses[i].prefetchInflight() }
   }

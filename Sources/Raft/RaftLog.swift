@@ -1,20 +1,20 @@
-// One replica's log as it is in memory, and what is known about its durability.
+// The in-memory part of a replica's log, and its durability state.
 //
 //     1 … floor | floor+1 … … … … … … … … … … lastIndex
 //     on disk   |  in memory
-//     only      |      ▲ applied   ▲ commit        ▲ durable may stand anywhere above the floor
+//     only      |      ▲ applied   ▲ commit        ▲ durable can be anywhere above the floor
 //
-// After a start with a long log applied and commit may stand below the floor: what recovery did not keep in memory, whoever
-// needs it reads from the journal. Terms are known from the applied index on in any case.
+// After startup with a long log, the applied and commit indexes may be below the floor. Entries that recovery did not
+// cache are read from the journal on demand. Terms are always known from the applied index on.
 //
-// An entry is durable when the *last* order that covered it has been persisted: an entry that was overwritten and came
-// back under a later term is not made durable by the order that wrote it first.
+// An entry is durable once the *last* persist request that covered it has completed. If an index is overwritten in a
+// later term, the request that first wrote that index does not make the new entry durable.
 
 import DequeModule
 import Primitives
 
 struct RaftLog: Sendable {
-  /// An order that is not persisted yet, and through where it covers the log as it is now.
+  /// A pending persist request, and the index through which it covers the current log.
   private struct Unpersisted: Sendable {
     var id: PersistID
     var through: LogIndex
@@ -23,19 +23,19 @@ struct RaftLog: Sendable {
   private var entries: Deque<Entry> = []
   /// The last index that is not in memory.
   private(set) var floor: LogIndex
-  /// Where it stood at the start: only below may it be above the applied index.
+  /// The floor at startup. The floor can exceed the applied index only up to this value.
   private(set) var floorAtStart: LogIndex
   private(set) var terms: TermRuns
   private(set) var commitIndex: LogIndex
   private(set) var appliedIndex: LogIndex
   private(set) var durableIndex: LogIndex
   private var unpersisted: Deque<Unpersisted> = []
-  /// The cost of all entries in memory, and of those of them above `appliedIndex`.
+  /// The cost of all entries in memory, and of those above `appliedIndex`.
   private(set) var cachedBytes = 0
   private(set) var unappliedBytes = 0
 
-  /// A recovered log: everything is durable, the last entries are in memory. Terms are told from `appliedIndex` on; through
-  /// `committedIndex`, at or above it, entries are committed and applied.
+  /// Creates a recovered log that is fully durable and has its tail in memory. Terms are given from `appliedIndex` on.
+  /// Entries through `committedIndex`, which is at least `appliedIndex`, are committed and applied.
   init(
     appliedIndex: LogIndex, appliedTerm: Term, committedIndex: LogIndex? = nil, lastIndex: LogIndex,
     terms starts: [TermStart], entries recovered: [Entry]
@@ -43,7 +43,8 @@ struct RaftLog: Sendable {
     let committedIndex = committedIndex ?? appliedIndex
     floor = LogIndex(lastIndex.rawValue - UInt64(recovered.count))
     floorAtStart = floor
-    precondition(committedIndex >= appliedIndex && floor >= committedIndex, "what is applied was not recovered")
+    precondition(
+      committedIndex >= appliedIndex && floor >= committedIndex, "recovered entries must follow the applied ones")
     terms = TermRuns(index: appliedIndex, term: appliedTerm)
     for (start, end) in zip(starts, starts.dropFirst().map(\.index.previous) + [lastIndex]) {
       terms.append(start.index, start.term, through: min(end, floor))
@@ -59,30 +60,30 @@ struct RaftLog: Sendable {
 
   func term(at index: LogIndex) -> Term? { terms[index] }
 
-  /// The entry at an index that is in memory.
+  /// The entry at `index`, which must be in memory.
   subscript(index: LogIndex) -> Entry {
-    precondition(index > floor && index <= lastIndex, "an entry in memory")
+    precondition(index > floor && index <= lastIndex, "the entry must be in memory")
     return entries[offset(of: index)]
   }
 
-  /// The entries `from` ... `through`, all in memory.
+  /// Returns the entries `from` ... `through`, which must be in memory.
   func entries(from: LogIndex, through: LogIndex) -> [Entry] {
     guard from <= through else { return [] }
-    precondition(from > floor && through <= lastIndex, "entries in memory")
+    precondition(from > floor && through <= lastIndex, "the entries must be in memory")
     return Array(entries[offset(of: from)...offset(of: through)])
   }
 
-  /// The same, appended to a list. Mutating, so that the log is not copied for the call.
+  /// Appends the entries `from` ... `through` to `list`. It is mutating only so that the call does not copy the log.
   @inline(__always) mutating func appendEntries(from: LogIndex, through: LogIndex, to list: inout [Entry]) {
     guard from <= through else { return }
-    precondition(from > floor && through <= lastIndex, "entries in memory")
+    precondition(from > floor && through <= lastIndex, "the entries must be in memory")
     for position in offset(of: from)...offset(of: through) { list.append(entries[position]) }
   }
 
-  /// As many entries from `from` on as cost at most `bytesMax`, at least one if there is one.
+  /// Returns entries starting at `from` that cost at most `bytesMax` in total, but at least one if any exists.
   func entries(from: LogIndex, bytesMax: Int) -> [Entry] {
     guard from <= lastIndex else { return [] }
-    precondition(from > floor, "entries in memory")
+    precondition(from > floor, "the entries must be in memory")
     let start = offset(of: from)
     var end = start + 1
     var bytes = entries[start].cost
@@ -93,7 +94,8 @@ struct RaftLog: Sendable {
     return Array(entries[start..<end])
   }
 
-  /// A log that ends with `(index, term)` is at least as up to date as this one (Raft, section 5.4.1).
+  /// Returns whether a log that ends with `(index, term)` is at least as up to date as this one (Raft paper, section
+  /// 5.4.1).
   func isUpToDate(_ index: LogIndex, _ term: Term) -> Bool { (term, index) >= (lastTerm, lastIndex) }
 
   @inline(__always) mutating func prefetchLists() {
@@ -105,21 +107,21 @@ struct RaftLog: Sendable {
   private func offset(of index: LogIndex) -> Int { Int(index.rawValue - floor.rawValue - 1) }
 }
 
-// MARK: Changes
+// MARK: Mutations
 
 extension RaftLog {
-  /// Appends entries that `order` will make durable, cutting off what stood there before.
-  mutating func append(_ new: ArraySlice<Entry>, order: PersistID) {
+  /// Appends entries that the given persist request will make durable, truncating any entries that they replace.
+  mutating func append(_ new: ArraySlice<Entry>, request: PersistID) {
     guard let first = new.first else { return }
     precondition(first.index > commitIndex, "a committed entry is never overwritten")
     if first.index <= lastIndex { truncate(from: first.index) }
     for entry in new { push(entry) }
-    if unpersisted.last?.id == order { unpersisted.removeLast() }
-    unpersisted.append(Unpersisted(id: order, through: lastIndex))
+    if unpersisted.last?.id == request { unpersisted.removeLast() }
+    unpersisted.append(Unpersisted(id: request, through: lastIndex))
   }
 
   private mutating func push(_ entry: Entry) {
-    precondition(entry.index == lastIndex.next, "a log without gaps")
+    precondition(entry.index == lastIndex.next, "the log must have no gaps")
     terms.append(entry.index, entry.term)
     entries.append(entry)
     cachedBytes += entry.cost
@@ -137,20 +139,21 @@ extension RaftLog {
     for i in unpersisted.indices { unpersisted[i].through = min(unpersisted[i].through, index.previous) }
   }
 
-  /// All of it is durable and committed.
+  /// Whether the whole log is durable and committed.
   var isSettled: Bool { commitIndex == lastIndex && durableIndex == lastIndex }
 
-  /// All orders up to `id` are durable.
+  /// Records that all persist requests through `id` are durable.
   mutating func persisted(through id: PersistID) {
-    while let order = unpersisted.first, order.id <= id {
-      durableIndex = max(durableIndex, order.through)
+    while let request = unpersisted.first, request.id <= id {
+      durableIndex = max(durableIndex, request.through)
       unpersisted.removeFirst()
     }
   }
 
-  /// The log begins anew behind `position`, which `order` will make durable: what led there is applied.
-  mutating func restart(at position: LogPosition, order: PersistID) {
-    precondition(position.index > commitIndex, "a log never goes back behind what is committed")
+  /// Restarts the log after `position`, through which all entries are applied. The given persist request makes the
+  /// restart durable.
+  mutating func restart(at position: LogPosition, request: PersistID) {
+    precondition(position.index > commitIndex, "a log must restart after the commit index")
     let durable = min(durableIndex, commitIndex)
     (entries, cachedBytes, unappliedBytes) = ([], 0, 0)
     terms = TermRuns(index: position.index, term: position.term)
@@ -158,10 +161,10 @@ extension RaftLog {
     (commitIndex, appliedIndex) = (position.index, position.index)
     durableIndex = durable
     for i in unpersisted.indices { unpersisted[i].through = min(unpersisted[i].through, durable) }
-    unpersisted.append(Unpersisted(id: order, through: position.index))
+    unpersisted.append(Unpersisted(id: request, through: position.index))
   }
 
-  /// The log began anew and that is not durable yet.
+  /// Whether the log has restarted and the restart is not durable yet.
   var awaitsRestart: Bool { durableIndex < floor && unpersisted.contains { $0.through >= floor } }
 
   mutating func commit(through index: LogIndex) {
@@ -177,7 +180,7 @@ extension RaftLog {
     }
   }
 
-  /// Drops entries that are applied and durable from memory, oldest first, until the rest is within the budget.
+  /// Evicts applied and durable entries from memory, oldest first, until the rest fit in `cacheBytesMax`.
   mutating func evict(cacheBytesMax: Int, through last: LogIndex = LogIndex(.max)) {
     let limit = min(appliedIndex, durableIndex, last)
     while cachedBytes > cacheBytesMax, floor < limit, let entry = entries.popFirst() {
@@ -186,25 +189,25 @@ extension RaftLog {
     }
   }
 
-  /// Everybody has all of it: nothing that is applied need stay in memory.
-  mutating func rest() {
+  /// Releases the memory of all applied entries, once every member has the whole log.
+  mutating func releaseMemory() {
     evict(cacheBytesMax: 0)
     if entries.isEmpty { entries = [] }
     if unpersisted.isEmpty { unpersisted = [] }
-    terms.rest()
+    terms.releaseMemory()
   }
 
-  /// Forgets terms that no follower will be asked for: everybody has the log through `heldByAll`.
+  /// Drops terms that no consistency check will need, given that every member has the log through `heldByAll`.
   mutating func forgetTerms(heldByAll: LogIndex, runsMax: Int) {
     let limit = min(floor, appliedIndex)
     terms.trim(before: min(heldByAll, limit), runsMax: runsMax, limit: limit)
   }
 
-  /// Walks the whole log: contiguous, terms as recorded, costs as counted.
+  /// Checks that the entries are contiguous and match the recorded terms and costs.
   func checkEntries() {
     var (cached, unapplied) = (0, 0)
     for (i, entry) in entries.enumerated() {
-      precondition(entry.index == floor + UInt64(i) + 1, "a log without gaps")
+      precondition(entry.index == floor + UInt64(i) + 1, "the log must have no gaps")
       precondition(terms[entry.index] == entry.term, "the recorded term is the entry's")
       cached += entry.cost
       if entry.index > appliedIndex { unapplied += entry.cost }

@@ -1,11 +1,11 @@
-// Times and limits of a group, with their defaults and the relations between them.
+// A group's timeouts and limits, with their defaults and constraints.
 
 import Primitives
 
-/// The settings of many groups, once in memory.
+/// Settings that many groups share by reference.
 package final class SharedRaftSettings: Sendable {
   let value: RaftSettings
-  /// How long a leader may serve reads after sending what a quorum answered; nil without leases.
+  /// How long a leader may serve reads after sending a message that a quorum acknowledged; nil if leases are disabled.
   let lease: Nanoseconds?
 
   package init(_ value: RaftSettings) {
@@ -16,74 +16,79 @@ package final class SharedRaftSettings: Sendable {
 }
 
 package struct RaftSettings: Equatable, Sendable {
-  /// A leader sends to every follower at least this often, but see `pauseAfterEntries` and `restingInterval`.
-  /// Candidates repeat unanswered requests as often.
+  /// The maximum interval between messages to each follower, except as described at `pauseAfterEntries` and
+  /// `idleHeartbeatInterval`. Candidates resend their requests at the same interval.
   package var heartbeatInterval = Nanoseconds.milliseconds(60)
-  /// An election timeout is drawn uniformly from min ... max. The minimum is also how long a voter stands by a leader
-  /// that it has heard from.
+  /// The range from which election timeouts are drawn uniformly. The minimum is also how long a voter withholds its
+  /// vote after hearing from a leader.
   package var electionTimeoutMin = Nanoseconds.milliseconds(300)
   package var electionTimeoutMax = Nanoseconds.milliseconds(600)
-  /// A leader without an answer of a quorum to anything sent within this time steps down.
+  /// The CheckQuorum timeout. A leader steps down if no quorum has acknowledged a message sent within this time.
   package var quorumTimeout = Nanoseconds.milliseconds(600)
-  /// A transfer of leadership that took longer is abandoned.
+  /// The time after which a leadership transfer is aborted.
   package var transferTimeout = Nanoseconds.milliseconds(600)
-  /// A group to which nothing has happened for so long sends and measures nothing until something does (Raft+Quiescence.swift). Nil:
-  /// never. Its caller has to watch whether the members' nodes live.
+  /// The idle time after which a group quiesces (Raft+Quiescence.swift); nil to disable quiescence. The caller must
+  /// monitor the liveness of the members' nodes.
   package var quiesceAfter: Nanoseconds?
-  /// Reads under the leader's lease. Off: every read waits for a confirmation by a quorum.
+  /// Whether the leader serves reads under its lease. If false, every read waits for a ReadIndex round.
   package var leases = true
-  /// By how much two clocks may drift apart during an election timeout.
+  /// The maximum drift between two clocks over an election timeout.
   package var clockDriftPercent: UInt64 = 10
 
   /// The largest payload of an entry, in bytes.
   package var entryBytesMax = 1_179_648
-  /// The entries of one append message cost at most this, or it carries one entry. Short, so that a leader that feeds a follower
-  /// from its log has turns for everybody else in between.
+  /// The maximum cost of the entries in one append, unless it carries a single entry. It is small so that a leader that
+  /// is catching up a follower has turns left for other work.
   package var appendBytesMax = 128 << 10
-  /// What may be on the way to one follower.
+  /// The limits on in-flight appends per follower.
   package var inflightBytesMax = 4 << 20
   package var inflightMessagesMax = 64
-  /// A follower that comes back so many entries behind, or more, catches up as `.catchUpAllowed` lets it. Nil: all at full speed.
+  /// The lag in entries from which a returning follower is throttled by `.catchUpAllowed`; nil to disable throttling.
   package var pacedLagMin: UInt64?
-  /// Entries kept in memory though they are applied and durable, for followers that are a little behind.
+  /// The bytes of applied and durable entries that are cached for followers that are slightly behind.
   package var cacheBytesMax = 32 << 20
-  /// A leader accepts no more proposals while entries of so many bytes are not applied.
+  /// The bytes of unapplied entries at which a leader stops accepting proposals.
   package var unappliedBytesMax = 64 << 20
-  /// Reads that may wait for a confirmation.
+  /// The maximum number of reads waiting for a ReadIndex round.
   package var readsWaitingMax = 65_536
-  /// Changes of term that are remembered for entries that are not in memory.
+  /// The maximum number of term changes remembered for entries that are not in memory.
   package var termRunsMax = 4096
 
   package init() {}
 
-  /// How long a leader may serve reads after sending what a quorum answered: what a voter stands by, less the drift.
+  /// How long a leader may serve reads after sending a message that a quorum acknowledged: the minimum election timeout
+  /// less the clock drift.
   package var leaseDuration: Nanoseconds {
     Nanoseconds(electionTimeoutMin.rawValue / 100 * (100 - clockDriftPercent))
   }
 
-  /// How long entries stand in for heartbeats. Groups that may be quiescent come by the thousand: with ten writes a second each, every
-  /// write would be followed by a round of heartbeats. So theirs stand in for two, if three more fit into an election timeout.
+  /// How long an append with entries postpones the next heartbeat. There may be thousands of groups that can quiesce,
+  /// and at ten writes per second each, every write would be followed by a round of heartbeats. Their appends therefore
+  /// replace two heartbeats, provided that three more fit in an election timeout.
   var pauseAfterEntries: Nanoseconds {
     let isLong = quiesceAfter != nil && heartbeatInterval.rawValue * 5 <= electionTimeoutMin.rawValue
     return isLong ? heartbeatInterval + heartbeatInterval : heartbeatInterval
   }
 
-  /// Between the heartbeats of a node at rest: three fit into an election timeout.
-  package var restingInterval: Nanoseconds { max(heartbeatInterval, Nanoseconds(electionTimeoutMin.rawValue / 3)) }
+  /// The heartbeat interval of an idle node, chosen so that three heartbeats fit in an election timeout.
+  package var idleHeartbeatInterval: Nanoseconds {
+    max(heartbeatInterval, Nanoseconds(electionTimeoutMin.rawValue / 3))
+  }
 
-  /// What the entries of one append message cost at most.
+  /// The maximum cost of the entries in one append.
   var messageCostMax: Int { max(appendBytesMax, entryBytesMax + 48) }
 
   func check() {
-    precondition(heartbeatInterval > .zero, "a heartbeat interval above zero")
-    precondition(heartbeatInterval.rawValue * 2 <= electionTimeoutMin.rawValue, "two heartbeats in an election timeout")
-    precondition(electionTimeoutMin < electionTimeoutMax, "a range of election timeouts")
-    precondition(quorumTimeout >= electionTimeoutMin, "a leader gives up no earlier than its followers")
-    precondition(transferTimeout > .zero, "a transfer timeout above zero")
-    precondition(clockDriftPercent < 100, "clocks that move")
-    precondition(entryBytesMax > 0 && appendBytesMax > 0, "entries have bytes")
-    precondition(messageCostMax <= inflightBytesMax, "an append message may be in flight")
-    precondition(inflightMessagesMax > 0 && termRunsMax > 1 && readsWaitingMax > 0, "limits above zero")
-    precondition(cacheBytesMax >= 0 && unappliedBytesMax >= entryBytesMax, "an entry may wait to be applied")
+    precondition(heartbeatInterval > .zero, "the heartbeat interval must be positive")
+    precondition(
+      heartbeatInterval.rawValue * 2 <= electionTimeoutMin.rawValue, "two heartbeats must fit in an election timeout")
+    precondition(electionTimeoutMin < electionTimeoutMax, "electionTimeoutMin < electionTimeoutMax")
+    precondition(quorumTimeout >= electionTimeoutMin, "quorumTimeout >= electionTimeoutMin")
+    precondition(transferTimeout > .zero, "the transfer timeout must be positive")
+    precondition(clockDriftPercent < 100, "clock drift must be below 100 percent")
+    precondition(entryBytesMax > 0 && appendBytesMax > 0, "entry and append limits must be positive")
+    precondition(messageCostMax <= inflightBytesMax, "one append must fit in the in-flight limit")
+    precondition(inflightMessagesMax > 0 && termRunsMax > 1 && readsWaitingMax > 0, "limits must be positive")
+    precondition(cacheBytesMax >= 0 && unappliedBytesMax >= entryBytesMax, "one entry must fit in the unapplied limit")
   }
 }

@@ -1,9 +1,9 @@
-// Terms of a log in the space of its changes of term: `(first index, term)` for each run of equal terms.
+// The run-length encoded terms of a log: one `(first index, term)` pair per run of equal terms.
 //
 //     index    1  2  3  4  5  6  7          runs   (1, t1) (4, t2) (6, t5)
 //     term     1  1  1  2  2  5  5
 //
-// So the term of an entry that left the memory long ago is known, and so are the two questions of fast back-off.
+// This gives the terms of entries that are no longer in memory, and supports both lookups of fast log backtracking.
 
 import Primitives
 
@@ -13,12 +13,12 @@ struct TermRuns: Equatable, Sendable {
     var term: Term
   }
 
-  /// Never empty; first and term both strictly ascending, except that a truncated log may leave just the first.
+  /// The runs, never empty. Indexes and terms are strictly ascending; truncation may leave only the first run.
   private var runs: [Run]
   /// The last index whose term is known.
   private(set) var lastIndex: LogIndex
 
-  /// A log that is known from `index` on.
+  /// Creates the terms of a log that is known from `index` on.
   init(index: LogIndex, term: Term) {
     runs = [Run(first: index, term: term)]
     lastIndex = index
@@ -31,40 +31,41 @@ struct TermRuns: Equatable, Sendable {
 
   mutating func append(_ index: LogIndex, _ term: Term) { append(index, term, through: index) }
 
-  /// The entries `index` … `last`; none if that is before.
+  /// Appends `term` for the entries `index` … `last`. Does nothing if the range is empty.
   mutating func append(_ index: LogIndex, _ term: Term, through last: LogIndex) {
     guard last >= index else { return }
     precondition(index == lastIndex.next, "terms are appended without a gap")
-    precondition(term >= lastTerm, "terms never fall along a log")
+    precondition(term >= lastTerm, "terms must not decrease along a log")
     if term > lastTerm { runs.append(Run(first: index, term: term)) }
     lastIndex = last
   }
 
-  /// Forgets `index` and all after it.
+  /// Removes the terms from `index` on.
   mutating func truncate(from index: LogIndex) {
-    precondition(index > firstIndex, "the start of the known terms stays")
+    precondition(index > firstIndex, "the first known term must not be truncated")
     while let last = runs.last, last.first >= index { runs.removeLast() }
     lastIndex = index.previous
   }
 
-  /// Forgets what is before `index`, and the oldest runs beyond `runsMax` if they end before `limit`.
+  /// Removes the runs before `index`, and the oldest runs in excess of `runsMax` if they end before `limit`.
   mutating func trim(before index: LogIndex, runsMax: Int, limit: LogIndex) {
     while runs.count > 1, runs[1].first <= index || (runs.count > runsMax && runs[1].first <= limit) {
       runs.removeFirst()
     }
   }
 
-  /// Gives back the room of runs that are gone, or have not come.
-  mutating func rest() { if runs.capacity > runs.count + 1 { runs = runs.map { $0 } } }
+  /// Releases unused array capacity.
+  mutating func releaseMemory() { if runs.capacity > runs.count + 1 { runs = runs.map { $0 } } }
 
-  /// The term at `index`; nil when it is not known. Before the log stands term zero.
+  /// The term at `index`, or nil if unknown. Index zero has term zero.
   subscript(index: LogIndex) -> Term? {
     if index == .zero { return .zero }
     guard index >= firstIndex, index <= lastIndex else { return nil }
     return runs[position(of: index)].term
   }
 
-  /// The last index at or before `index` with a term of at most `term`; the index before the known ones if there is none.
+  /// Returns the last index at or before `index` whose term is at most `term`. If there is none, returns the index
+  /// before the first known one.
   func lastIndex(atOrBefore index: LogIndex, termAtMost term: Term) -> LogIndex {
     guard index >= firstIndex else { return index }
     var end = min(index, lastIndex)

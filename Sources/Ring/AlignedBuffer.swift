@@ -1,6 +1,6 @@
 import Glibc
 
-/// Memory for O_DIRECT: aligned, zeroed, freed with its owner.
+/// An aligned, zeroed buffer for O_DIRECT I/O. It is freed on deinitialization.
 package struct AlignedBuffer: ~Copyable, @unchecked Sendable {
   package let bytes: UnsafeMutableRawBufferPointer
 
@@ -9,7 +9,7 @@ package struct AlignedBuffer: ~Copyable, @unchecked Sendable {
     precondition(count > 0 && count % alignment == 0, "a buffer is a whole number of blocks")
     var memory: UnsafeMutableRawPointer?
     let code = posix_memalign(&memory, alignment, count)
-    guard code == 0, let memory else { preconditionFailure("there is memory for an I/O buffer") }
+    guard code == 0, let memory else { preconditionFailure("out of memory for an I/O buffer") }
     bytes = UnsafeMutableRawBufferPointer(start: memory, count: count)
     memset(memory, 0, count)
   }

@@ -3,18 +3,18 @@ import CURing
 import Glibc
 import Primitives
 
-/// What io_uring does, where the kernel refuses it: a `Ring` fills the same submission entries, and this carries them out by epoll
-/// and, for files, by threads that wait in the loop's place.
+/// Emulates io_uring where the kernel does not allow it. `Ring` fills the same submission entries, and this class
+/// executes them with epoll or, for files, on helper threads that block instead of the event loop.
 ///
-///     entry ── socket, pipe ──► tried at once ── would wait ──► epoll ──► tried again ──► completion
-///          └── file, memory ──► HelperThreads ─────────────────────────────────────────► completion
+///     entry ── socket, pipe ──► first attempt ── would block ──► epoll ──► retry ──► completion
+///          └── file, memory ──► HelperThreads ─────────────────────────────────────► completion
 ///
-/// It costs two system calls more for each operation that waits, and a thread for each file operation in flight.
+/// The cost is two extra system calls for each operation that waits, and one thread for each file operation in flight.
 final class EmulatedRing {
-  /// One that may have to wait for its descriptor.
+  /// An operation that may have to wait until its descriptor is ready.
   private struct Operation {
     let entry: io_uring_sqe
-    /// Bytes that were sent.
+    /// The number of bytes sent so far.
     var done = 0
 
     var token: UInt64 { entry.user_data }
@@ -35,7 +35,7 @@ final class EmulatedRing {
   private let ready: UnsafeMutablePointer<Int32>
   private let helpers: HelperThreads
 
-  /// Nil when there is no descriptor left for it.
+  /// Returns nil if the process is out of file descriptors.
   init?(entries count: Int) {
     let opened = fs_epoll()
     guard opened >= 0 else { return nil }
@@ -62,7 +62,7 @@ final class EmulatedRing {
 
   var hasCompletions: Bool { !completed.isEmpty }
 
-  /// A free submission entry.
+  /// Returns a free submission entry.
   func entry() -> UnsafeMutablePointer<io_uring_sqe> {
     if queued == capacity { submit() }
     defer { queued += 1 }
@@ -75,14 +75,14 @@ final class EmulatedRing {
     for i in 0..<count { begin(entries[i]) }
   }
 
-  /// Submits, and waits for a completion or for `deadline`; nil: as long as it takes.
+  /// Submits, then waits for a completion or until `deadline`. A nil deadline waits indefinitely.
   func enter(until deadline: Instant?) {
     submit()
     takeTimeouts()
     var count: Int32
     repeat {
       count = fs_epoll_wait(epoll, ready, Int32(Self.readyMax), hasCompletions ? 0 : milliseconds(until: deadline))
-    } while count < 0 && errno == EINTR  // stopped and continued; signals that mean something come on a descriptor
+    } while count < 0 && errno == EINTR  // after SIGSTOP and SIGCONT; handled signals arrive on a descriptor
     for i in 0..<max(0, Int(count)) {
       if ready[i] == helpers.wakeUp.descriptor {
         takeResults()
@@ -93,7 +93,7 @@ final class EmulatedRing {
     takeTimeouts()
   }
 
-  /// Copies completions in order; those that nobody wants to see are left out.
+  /// Copies completions in order, omitting those with `Ring.ownToken`.
   func harvest(into target: UnsafeMutablePointer<Completion>, limit: Int) -> Int {
     var (taken, count) = (0, 0)
     while taken < completed.count, count < limit {
@@ -107,7 +107,7 @@ final class EmulatedRing {
     return count
   }
 
-  // MARK: Beginning
+  // MARK: Starting operations
 
   private func begin(_ entry: io_uring_sqe) {
     switch UInt32(entry.opcode) {
@@ -117,9 +117,9 @@ final class EmulatedRing {
     case IORING_OP_CONNECT.rawValue: connect(entry)
     case IORING_OP_RECV.rawValue, IORING_OP_SEND.rawValue, IORING_OP_POLL_ADD.rawValue: attempt(Operation(entry: entry))
     case IORING_OP_READ.rawValue where entry.off == .max: attempt(Operation(entry: entry))
-    case IORING_OP_SHUTDOWN.rawValue: complete(entry.user_data, said(Glibc.shutdown(entry.fd, Int32(entry.len))))
-    case IORING_OP_CLOSE.rawValue: complete(entry.user_data, said(Glibc.close(entry.fd)))
-    case IORING_OP_TIMEOUT.rawValue: timeouts.append((moment(of: entry), entry.user_data))
+    case IORING_OP_SHUTDOWN.rawValue: complete(entry.user_data, ringResult(Glibc.shutdown(entry.fd, Int32(entry.len))))
+    case IORING_OP_CLOSE.rawValue: complete(entry.user_data, ringResult(Glibc.close(entry.fd)))
+    case IORING_OP_TIMEOUT.rawValue: timeouts.append((dueTime(of: entry), entry.user_data))
     case IORING_OP_ASYNC_CANCEL.rawValue: cancel(entry)
     default: helpers.perform(entry)
     }
@@ -128,13 +128,13 @@ final class EmulatedRing {
   private func connect(_ entry: io_uring_sqe) {
     makeNonblocking(entry.fd, true)
     let address = UnsafePointer<sockaddr>(bitPattern: UInt(entry.addr))
-    let result = said(Glibc.connect(entry.fd, address, socklen_t(entry.off)))
+    let result = ringResult(Glibc.connect(entry.fd, address, socklen_t(entry.off)))
     if result == -EINPROGRESS { return wait(Operation(entry: entry)) }
     complete(entry.user_data, result)
     makeNonblocking(entry.fd, false)
   }
 
-  private func moment(of entry: io_uring_sqe) -> Instant {
+  private func dueTime(of entry: io_uring_sqe) -> Instant {
     guard let time = UnsafePointer<__kernel_timespec>(bitPattern: UInt(entry.addr))?.pointee else { return .zero }
     let (nanoseconds, overflows) = UInt64(time.tv_sec).multipliedReportingOverflow(by: 1_000_000_000)
     return overflows ? .never : Instant(nanoseconds: nanoseconds &+ UInt64(time.tv_nsec))
@@ -183,27 +183,27 @@ final class EmulatedRing {
     watch(descriptor)
   }
 
-  /// Nil: it would have to wait.
+  /// Attempts the operation and returns its result, or nil if it would block.
   private func result(of operation: inout Operation) -> Int32? {
     let entry = operation.entry
     let memory = UnsafeMutableRawPointer(bitPattern: UInt(entry.addr))
     switch UInt32(entry.opcode) {
-    case IORING_OP_ACCEPT.rawValue: return answer(Int(fs_accept(entry.fd)))
-    case IORING_OP_RECV.rawValue: return answer(recv(entry.fd, memory, Int(entry.len), Int32(MSG_DONTWAIT)))
+    case IORING_OP_ACCEPT.rawValue: return nonblockingResult(Int(fs_accept(entry.fd)))
+    case IORING_OP_RECV.rawValue: return nonblockingResult(recv(entry.fd, memory, Int(entry.len), Int32(MSG_DONTWAIT)))
     case IORING_OP_SEND.rawValue: return send(&operation, memory)
     case IORING_OP_CONNECT.rawValue: return connected(entry.fd)
     case IORING_OP_POLL_ADD.rawValue: return readiness(entry.fd)
-    default: return readiness(entry.fd) == nil ? nil : answer(Glibc.read(entry.fd, memory, Int(entry.len)))
+    default: return readiness(entry.fd) == nil ? nil : nonblockingResult(Glibc.read(entry.fd, memory, Int(entry.len)))
     }
   }
 
-  /// The result of a call; nil when it would have to wait.
-  private func answer(_ result: Int) -> Int32? {
+  /// Converts a system call's return value to a completion result, or to nil if the call would block.
+  private func nonblockingResult(_ result: Int) -> Int32? {
     if result >= 0 { return Int32(clamping: result) }
     return errno == EAGAIN || errno == EINTR ? nil : -errno
   }
 
-  /// All of the bytes, as with MSG_WAITALL.
+  /// Sends all the bytes, like MSG_WAITALL.
   private func send(_ operation: inout Operation, _ memory: UnsafeMutableRawPointer?) -> Int32? {
     let count = Int(operation.entry.len)
     while true {
@@ -234,14 +234,14 @@ final class EmulatedRing {
     return Glibc.poll(&poll, 1, 0) > 0 ? Int32(poll.revents) : nil
   }
 
-  // MARK: Ending
+  // MARK: Completing operations
 
   private func complete(_ token: UInt64, _ result: Int32) {
     completed.append(Completion(token: token, result: result, flags: 0))
   }
 
-  /// What a system call returned, as the ring has it.
-  private func said(_ result: Int32) -> Int32 { result < 0 ? -errno : result }
+  /// Converts a system call's return value to io_uring's convention of `-errno` for errors.
+  private func ringResult(_ result: Int32) -> Int32 { result < 0 ? -errno : result }
 
   private func cancel(_ entry: io_uring_sqe) {
     let byDescriptor = entry.cancel_flags & UInt32(1 << 1) != 0  // IORING_ASYNC_CANCEL_FD
@@ -271,7 +271,7 @@ final class EmulatedRing {
     timeouts.removeAll { $0.due <= now }
   }
 
-  /// For epoll, which knows no shorter times: no less than there is. Below zero: for ever.
+  /// Returns the epoll timeout, rounded up to whole milliseconds. A negative value means no timeout.
   private func milliseconds(until deadline: Instant?) -> Int32 {
     let end = timeouts.map(\.due).min().map { min($0, deadline ?? .never) } ?? deadline
     guard let end, end != .never else { return -1 }

@@ -1,19 +1,19 @@
 import Primitives
 
-/// The kinds of operations, for whoever stands in their way.
+/// The kind of a ring operation, for fault injection.
 package enum RingOperation: Sendable, Equatable {
   case accept, connect, receive, send, shutdown, close, read, write, synchronize, allocate, poll, timeout, cancel,
     advise
 }
 
-/// The seam for injected faults.
+/// A hook for injecting faults.
 package protocol FaultLayer: AnyObject {
-  /// Asked before each operation. An answer other than nil (a count, or `-errno`) becomes the operation's completion, and the
-  /// kernel never sees it.
+  /// Called before each operation. A non-nil result (a count or `-errno`) becomes the operation's completion, and the
+  /// operation never reaches the kernel.
   func decide(_ operation: RingOperation, descriptor: Int32, token: UInt64, count: Int) -> Int32?
-  /// So much later the completion of what the kernel did is shown. Asked once for each.
+  /// Returns how long to delay a completion from the kernel. Called once per completion.
   func delay(of completion: Completion) -> Nanoseconds
-  /// It stands in the way of sockets too: then all that is sent is an operation.
+  /// Whether faults also apply to sockets. If so, `Ring.sendNow` is disabled so that every send is a ring operation.
   var touchesSockets: Bool { get }
 }
 

@@ -1,8 +1,8 @@
 import CLinux
 import Glibc
 
-/// An open file with one owner, closed by `deinit`. The calls here block: they are for start-up, tools and tests. In a turn
-/// of the loop, use the ring on `descriptor`.
+/// An open file with a single owner, closed by `deinit`. Its methods block, so they are for startup, tools and tests.
+/// On the event loop, use the ring with `descriptor`.
 package struct File: ~Copyable, Sendable {
   package let descriptor: Int32
   package let path: String
@@ -12,11 +12,11 @@ package struct File: ~Copyable, Sendable {
     package init(rawValue: Int32) { self.rawValue = rawValue }
     package static let read = Options([])
     package static let write = Options(rawValue: 1)
-    /// Made when it does not exist, mode 0600.
+    /// Creates the file if it does not exist, by default with mode 0600.
     package static let create = Options(rawValue: 2)
-    /// Must not exist.
+    /// Fails if the file exists.
     package static let exclusive = Options(rawValue: 4)
-    /// O_DIRECT: past the page cache; buffers, counts and offsets are aligned.
+    /// O_DIRECT: bypasses the page cache. Buffers, lengths and offsets must be aligned.
     package static let direct = Options(rawValue: 8)
     /// O_DSYNC: a write completes when it is durable.
     package static let durable = Options(rawValue: 16)
@@ -46,20 +46,20 @@ package struct File: ~Copyable, Sendable {
 
   deinit { Glibc.close(descriptor) }
 
-  /// Bytes.
+  /// Returns the file's size in bytes.
   package func size() throws(SystemError) -> UInt64 {
     var status = stat()
     guard fstat(descriptor, &status) == 0 else { throw SystemError("fstat", path) }
     return UInt64(status.st_size)
   }
 
-  /// Reserves disk space for the first `size` bytes; the file is at least so large afterwards and reads as zeros there.
+  /// Allocates disk space for the first `size` bytes, extending the file with zeros if necessary.
   package func preallocate(_ size: UInt64) throws(SystemError) {
     let code = posix_fallocate(descriptor, 0, off_t(size))
     guard code == 0 else { throw SystemError("fallocate", path, code: code) }
   }
 
-  /// Reserves disk space for the first `count` bytes; the file's size stays.
+  /// Allocates disk space for the first `count` bytes without changing the file's size.
   package func reserve(_ count: Int) throws(SystemError) {
     guard fs_reserve(descriptor, UInt64(count)) == 0 else { throw SystemError("fallocate", path) }
   }
@@ -68,8 +68,8 @@ package struct File: ~Copyable, Sendable {
     guard ftruncate(descriptor, off_t(size)) == 0 else { throw SystemError("ftruncate", path) }
   }
 
-  /// Writes zeros over a range, so that later writes change no metadata (a reserved extent is converted at its first write).
-  /// Offset and count are multiples of 4096.
+  /// Writes zeros over a range so that later writes change no metadata (the first write to a preallocated extent
+  /// converts it). Offset and count must be multiples of 4096.
   package func zeroFill(from offset: UInt64, count: UInt64) throws(SystemError) {
     let chunk = AlignedBuffer(count: 1 << 20)
     var done: UInt64 = 0
@@ -80,7 +80,7 @@ package struct File: ~Copyable, Sendable {
     }
   }
 
-  /// Fills the buffer from `offset`; returns the count, which is smaller only at the file's end.
+  /// Fills the buffer from `offset` and returns the number of bytes read, which is short only at the end of the file.
   package func read(into buffer: UnsafeMutableRawBufferPointer, at offset: UInt64) throws(SystemError) -> Int {
     var done = 0
     while done < buffer.count {
@@ -104,18 +104,19 @@ package struct File: ~Copyable, Sendable {
     }
   }
 
-  /// fdatasync.
+  /// Calls fdatasync.
   package func synchronize() throws(SystemError) {
     guard fdatasync(descriptor) == 0 else { throw SystemError("fdatasync", path) }
   }
 
-  /// Takes the whole file for this process until it is closed; `isInUse` when another has it. Ends with the process, however
-  /// it ends. (An open file description lock: a second `File` in this process is refused too.)
+  /// Locks the whole file until it is closed or the process exits. Throws an error with `isInUse` if it is already
+  /// locked. This is an open file description lock, so it also excludes a second `File` in the same process.
   package func lock() throws(SystemError) {
     guard fs_lock_whole(descriptor) == 0 else { throw SystemError("lock", path) }
   }
 
-  /// What O_DIRECT asks of buffers and offsets, in bytes; 4096 covers what the kernel does not tell.
+  /// Returns the buffer and offset alignment that O_DIRECT requires, in bytes. Defaults to 4096 if the kernel does not
+  /// report it.
   package func directAlignment() throws(SystemError) -> (memory: Int, offset: Int) {
     var memory: UInt32 = 0
     var offset: UInt32 = 0

@@ -1,7 +1,7 @@
 import CLinux
 import Glibc
 
-/// Names in directories. Everything blocks; errors are `SystemError`.
+/// Blocking operations on paths and directories. Errors are thrown as `SystemError`.
 package enum FileSystem {
   package static func exists(_ path: String) -> Bool { access(path, F_OK) == 0 }
 
@@ -10,14 +10,14 @@ package enum FileSystem {
     return stat(path, &status) == 0 && status.st_mode & S_IFMT == S_IFDIR
   }
 
-  /// Whether what is written there stays in memory (tmpfs), where making it durable costs nothing.
+  /// Returns whether the path is on tmpfs, where syncing is free.
   package static func isInMemory(_ path: String) throws(SystemError) -> Bool {
     let magic = fs_file_system_magic(path)
     guard magic >= 0 else { throw SystemError("statfs", path) }
     return magic == temporaryFileSystem
   }
 
-  /// What a user other than root may still write there.
+  /// Returns the free space available to users other than root.
   package static func freeBytes(_ path: String) throws(SystemError) -> UInt64 {
     var disk = statvfs()
     guard statvfs(path, &disk) == 0 else { throw SystemError("statvfs", path) }
@@ -27,19 +27,19 @@ package enum FileSystem {
   /// TMPFS_MAGIC of linux/magic.h.
   private static let temporaryFileSystem: Int64 = 0x0102_1994
 
-  /// The permission bits, for instance to warn of a key that others can read.
+  /// Returns the permission bits, for example to warn about a key that others can read.
   package static func mode(_ path: String) throws(SystemError) -> UInt32 {
     var status = stat()
     guard stat(path, &status) == 0 else { throw SystemError("stat", path) }
     return status.st_mode & 0o7777
   }
 
-  /// Mode 0700. `isMissing` without its parent, `exists` when it is there.
+  /// Creates a directory. The error has `isMissing` if the parent is missing, and `exists` if the path exists.
   package static func makeDirectory(_ path: String, mode: UInt32 = 0o700) throws(SystemError) {
     guard mkdir(path, mode) == 0 else { throw SystemError("mkdir", path) }
   }
 
-  /// The names in a directory, sorted, without `.` and `..`.
+  /// Returns the sorted names in a directory, without `.` and `..`.
   package static func list(_ path: String) throws(SystemError) -> [String] {
     guard let directory = opendir(path) else { throw SystemError("opendir", path) }
     defer { closedir(directory) }
@@ -57,7 +57,7 @@ package enum FileSystem {
     }
   }
 
-  /// Atomic; durable after `synchronizeDirectory`.
+  /// Renames atomically. The change is durable after `synchronizeDirectory`.
   package static func rename(_ old: String, to new: String) throws(SystemError) {
     guard Glibc.rename(old, new) == 0 else { throw SystemError("rename", old) }
   }
@@ -70,13 +70,13 @@ package enum FileSystem {
     guard rmdir(path) == 0 else { throw SystemError("rmdir", path) }
   }
 
-  /// Makes names that were made, changed or removed in a directory durable.
+  /// Makes the creation, renaming and removal of a directory's entries durable.
   package static func synchronizeDirectory(_ path: String) throws(SystemError) {
     let directory = try File(path, .directory)
     guard fsync(directory.descriptor) == 0 else { throw SystemError("fsync", path) }
   }
 
-  /// All of a small file; one over `limit` bytes is refused (EFBIG).
+  /// Reads a whole small file. Fails with EFBIG if it exceeds `limit` bytes.
   package static func read(_ path: String, limit: Int = 16 << 20) throws(SystemError) -> [UInt8] {
     let file = try File(path, .read)
     let size = try file.size()
@@ -92,8 +92,8 @@ package enum FileSystem {
     return bytes
   }
 
-  /// Writes a small file so that after a crash the old or the new content is there, whole: a temporary file, fdatasync,
-  /// rename, fsync of the directory.
+  /// Replaces a small file atomically, so that a crash leaves either the old or the new content: write a temporary
+  /// file, fdatasync, rename, fsync the directory.
   package static func replace(_ path: String, with bytes: [UInt8], mode: UInt32 = 0o600) throws(SystemError) {
     let temporary = path + ".new"
     do {
@@ -109,28 +109,28 @@ package enum FileSystem {
     try synchronizeDirectory(parent(of: path))
   }
 
-  /// `replace` for a file that must change on a full disk too: writes to a second file beside it, `PATH.spare`, and the two
-  /// change places. From the second call on both exist, with disk space for `room` bytes.
-  package static func exchange(_ path: String, with bytes: [UInt8], room: Int) throws(SystemError) {
+  /// Like `replace`, but also works on a full disk. Writes to `PATH.spare` and swaps the two files. From the second
+  /// call on, both exist and have `reserving` bytes of disk space allocated.
+  package static func exchange(_ path: String, with bytes: [UInt8], reserving capacity: Int) throws(SystemError) {
     let spare = path + ".spare"
-    try write(bytes, to: spare, room: room)
+    try write(bytes, to: spare, reserving: capacity)
     if !exists(path) {
       try rename(spare, to: path)
     } else if fs_exchange(spare, path) != 0 {
-      // EINVAL: a file system that exchanges no names.
+      // EINVAL means that the file system cannot exchange names.
       guard errno == EINVAL else { throw SystemError("rename", spare) }
       try rename(spare, to: path)
     }
     try synchronizeDirectory(parent(of: path))
   }
 
-  /// Overwrites the blocks that the file has.
-  private static func write(_ bytes: [UInt8], to path: String, room: Int) throws(SystemError) {
+  /// Overwrites the file in place, reusing its blocks.
+  private static func write(_ bytes: [UInt8], to path: String, reserving capacity: Int) throws(SystemError) {
     let file = try File(path, [.write, .create])
-    // Gives back all space behind the end, reserved or not.
+    // Truncating releases all space after the end, including reserved space.
     if try file.size() > UInt64(bytes.count) { try file.resize(UInt64(bytes.count)) }
-    // Without reserved space the write says whether there is enough.
-    do throws(SystemError) { try file.reserve(room) } catch {}
+    // If reserving fails, the write reports whether there is enough space.
+    do throws(SystemError) { try file.reserve(capacity) } catch {}
     var failure: SystemError?
     bytes.withUnsafeBytes { buffer in
       do throws(SystemError) { try file.write(buffer, at: 0) } catch { failure = error }

@@ -3,15 +3,15 @@ import CURing
 import Glibc
 import Primitives
 
-/// Threads that wait for the disk in place of a loop's: each takes an operation on a file, calls the kernel, and wakes the loop.
-/// They are made as operations come that find none idle.
+/// A thread pool for blocking disk I/O. Each thread takes a file operation, makes the system call and wakes the event
+/// loop. A thread is added when an operation finds none idle.
 final class HelperThreads: @unchecked Sendable {
-  /// More than there are operations on files at a time: what the log writes does not wait behind pages.
+  /// Exceeds the number of concurrent file operations, so that log writes never queue behind page I/O.
   static let countMax = 320
 
-  /// Read by the loop when results are there.
+  /// Signals the event loop that results are available.
   let wakeUp: WakeUp
-  // Everything below is used under the lock.
+  // The lock protects the properties below.
   private let lock: UnsafeMutablePointer<pthread_mutex_t>
   private let work: UnsafeMutablePointer<pthread_cond_t>
   private var threads: [pthread_t] = []
@@ -37,7 +37,8 @@ final class HelperThreads: @unchecked Sendable {
     lock.deallocate()
   }
 
-  /// What is under way is awaited: the kernel may be using its memory. To be called once, before the end.
+  /// Stops the threads. Waits for running operations, because the kernel may be using their buffers. Call once, before
+  /// deinitialization.
   func end() {
     pthread_mutex_lock(lock)
     isEnding = true
@@ -53,12 +54,12 @@ final class HelperThreads: @unchecked Sendable {
     jobs.append(job)
     if idle < jobs.count, threads.count < Self.countMax { addThread() }
     pthread_cond_signal(work)
-    let isNobodyThere = threads.isEmpty
+    let hasNoThreads = threads.isEmpty
     pthread_mutex_unlock(lock)
-    if isNobodyThere { performHere() }
+    if hasNoThreads { performHere() }
   }
 
-  /// Appends the results that are there.
+  /// Appends the available results to `completed`.
   func take(into completed: inout [Completion]) {
     var count: UInt64 = 0
     _ = Glibc.read(wakeUp.descriptor, &count, 8)
@@ -70,7 +71,7 @@ final class HelperThreads: @unchecked Sendable {
 
   private func addThread() {
     var thread = pthread_t()
-    let me = Unmanaged.passUnretained(self).toOpaque()  // `end` waits for it
+    let me = Unmanaged.passUnretained(self).toOpaque()  // `end` joins the thread
     let code = pthread_create(
       &thread, nil,
       { argument in
@@ -94,14 +95,14 @@ final class HelperThreads: @unchecked Sendable {
     pthread_mutex_unlock(lock)
   }
 
-  /// The system gives us no thread: slowly, but it goes on.
+  /// Runs the queued operations on the calling thread. A slow fallback for when no thread can be created.
   private func performHere() {
     pthread_mutex_lock(lock)
     while !jobs.isEmpty { performFirst() }
     pthread_mutex_unlock(lock)
   }
 
-  /// Called and left with the lock held.
+  /// The lock must be held on entry and is held on return.
   private func performFirst() {
     let job = jobs.removeFirst()
     pthread_mutex_unlock(lock)

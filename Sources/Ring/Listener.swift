@@ -1,13 +1,14 @@
 import CLinux
 import Glibc
 
-/// A socket that listens; closed with its owner. What it accepts has TCP_NODELAY and keep-alive.
+/// A listening socket, closed on deinitialization. Accepted sockets inherit TCP_NODELAY and keep-alive.
 package struct Listener: ~Copyable, Sendable {
   package let descriptor: Int32
-  /// Where it listens; the port is the real one, also when 0 was asked for.
+  /// The bound address. If port 0 was requested, this has the port that the system chose.
   package let address: SocketAddress
 
-  /// Binds and listens. Errors: `isAddressInUse`, `isAddressUnknown` (not of this machine), `isForbidden` (a low port).
+  /// Binds and listens. Typical errors are `isAddressInUse`, `isAddressUnknown` (not a local address) and EACCES (a
+  /// privileged port).
   package init(_ address: SocketAddress, backlog: Int32 = 1024) throws(SystemError) {
     let descriptor = try Sockets.make(for: address)
     do throws(SystemError) {
@@ -27,9 +28,10 @@ package struct Listener: ~Copyable, Sendable {
   deinit { Glibc.close(descriptor) }
 }
 
-/// Plain sockets, as descriptors: they end by `Ring.close`.
+/// Functions on raw socket descriptors, which are closed with `Ring.close`.
 package enum Sockets {
-  /// A stream socket of the address's family, close-on-exec, with TCP_NODELAY and keep-alive (60 s, then 4 probes of 15 s).
+  /// Creates a stream socket of the address's family with close-on-exec, TCP_NODELAY and keep-alive (after 60 s, 4
+  /// probes 15 s apart).
   package static func make(for address: SocketAddress) throws(SystemError) -> Int32 {
     let family = address.isIPv6 ? AF_INET6 : AF_INET
     let descriptor = socket(family, fs_sock_stream | fs_sock_cloexec, 0)
@@ -48,7 +50,7 @@ package enum Sockets {
     return descriptor
   }
 
-  /// Ends a connection whose sent bytes stay unacknowledged for so long: a dead peer is noticed in seconds.
+  /// Drops the connection if sent data stays unacknowledged this long, so that a dead peer is detected within seconds.
   package static func setSendTimeout(_ descriptor: Int32, milliseconds: Int32) throws(SystemError) {
     try set(descriptor, Int32(IPPROTO_TCP), TCP_USER_TIMEOUT, milliseconds)
   }
@@ -63,7 +65,7 @@ package enum Sockets {
   /// Sends FIN after the queued bytes, without blocking. An error means that the peer is gone, which the next receive reports.
   package static func shutDownSending(_ descriptor: Int32) { _ = shutdown(descriptor, Int32(SHUT_WR)) }
 
-  /// Connects and waits for it: for tools and tests. The socket stays blocking; the ring does not mind.
+  /// Connects synchronously, for tools and tests. The socket stays in blocking mode, which the ring supports.
   package static func connectBlocking(to address: SocketAddress) throws(SystemError) -> Int32 {
     let descriptor = try make(for: address)
     guard address.withPointer({ connect(descriptor, $0, $1) }) == 0 else {
@@ -74,6 +76,6 @@ package enum Sockets {
     return descriptor
   }
 
-  /// Closes a descriptor that has no operation on a ring.
+  /// Closes a descriptor that has no pending ring operations.
   package static func closeNow(_ descriptor: Int32) { Glibc.close(descriptor) }
 }

@@ -2,24 +2,24 @@ import CLinux
 import CNuma
 import Glibc
 
-/// NUMA: each part of the memory is near some processors and far from the others, by a *node* of the machine. On a machine of one
-/// node, and where the kernel tells nothing, none of this does anything.
+/// NUMA placement of threads and memory. Everything here is a no-op on a machine with one NUMA node, or if the kernel
+/// does not report the topology.
 package enum MemoryNodes {
-  /// Nodes that the machine has, at least 1.
+  /// The number of NUMA nodes, at least 1.
   package static let count: Int = numa_available() < 0 ? 1 : max(1, Int(numa_num_configured_nodes()))
 
-  /// The node of the processor on which the calling thread runs.
+  /// The NUMA node of the CPU that runs the calling thread.
   package static var current: Int {
     guard count > 1 else { return 0 }
     return max(0, Int(numa_node_of_cpu(fs_processor())))
   }
 
-  /// Keeps the calling thread, and those that it starts, on the processors of a node. False when the kernel refuses.
+  /// Binds the calling thread, and the threads it starts, to the CPUs of a NUMA node. Returns false on failure.
   @discardableResult
   package static func stay(on node: Int) -> Bool { count == 1 || numa_run_on_node(Int32(node)) == 0 }
 
-  /// What is first touched from now on of `bytes`, whole pages, is taken from `node` as long as that has any: a full node
-  /// costs speed, nothing else. False when the kernel refuses.
+  /// Prefers `node` for the untouched pages of `bytes`, which must consist of whole pages. If the node is full, other
+  /// nodes are used. Returns false on failure.
   @discardableResult
   package static func prefer(_ node: Int, for bytes: UnsafeMutableRawBufferPointer) -> Bool {
     guard count > 1, node < UInt.bitWidth else { return count == 1 }
@@ -27,7 +27,7 @@ package enum MemoryNodes {
     return mbind(bytes.baseAddress, UInt(bytes.count), Int32(MPOL_PREFERRED), &mask, UInt(UInt.bitWidth), 0) == 0
   }
 
-  /// Of pages that were touched, how many are on `node`: among so many addresses spread over `bytes`.
+  /// Samples addresses across `bytes` and returns how many of those pages are on `node` and how many are resident.
   package static func nearness(
     of bytes: UnsafeRawBufferPointer, to node: Int, samples: Int = 256
   ) -> (near: Int, resident: Int) {

@@ -1,11 +1,11 @@
 import Glibc
 
-/// How many files and sockets this process may have open.
+/// The process's limit on open files and sockets.
 package enum OpenFiles {
   /// RLIMIT_NOFILE.
   private static let resource = __rlimit_resource_t(7)
 
-  /// Lets it have as many as the system allows at all; shells and services begin with fewer, mostly 1024. Returns how many those are.
+  /// Raises the soft limit, usually 1024 for shells and services, to the hard limit. Returns the resulting limit.
   package static func raiseLimit() -> Int {
     var limit = rlimit()
     guard getrlimit(resource, &limit) == 0 else { return 1024 }

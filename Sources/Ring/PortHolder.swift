@@ -1,14 +1,14 @@
 import Glibc
 
-/// The process that listens on a port of this machine, to name it when the port is taken. From /proc; of processes of other users only
-/// root sees the descriptors.
+/// The process that listens on a local port, for "address in use" errors. It is looked up in /proc, where only root can
+/// see the descriptors of other users' processes.
 package struct PortHolder: Equatable, Sendable, CustomStringConvertible {
   package let process: Int32
   package let name: String
 
   package var description: String { "\(name) (process \(process))" }
 
-  /// Nil when nobody listens there, or it cannot be seen who.
+  /// Returns nil if no process listens on the port or the process cannot be identified.
   package static func find(port: UInt16) -> PortHolder? {
     let sockets = listening(on: port, in: "/proc/net/tcp") + listening(on: port, in: "/proc/net/tcp6")
     guard !sockets.isEmpty, let names = try? FileSystem.list("/proc") else { return nil }
@@ -19,11 +19,11 @@ package struct PortHolder: Equatable, Sendable, CustomStringConvertible {
     return nil
   }
 
-  /// The inodes of the listening sockets: `socket:[INODE]`, as links of /proc name them.
+  /// Returns the listening sockets as `socket:[INODE]`, the form used by links in /proc.
   private static func listening(on port: UInt16, in table: String) -> [String] {
     String(decoding: readProc(table), as: UTF8.self).split(separator: "\n").dropFirst().compactMap { line in
       let fields = line.split(separator: " ")
-      // local address:port in hexadecimal, state 0A: listening, the inode.
+      // Field 1 is the local address:port in hexadecimal, field 3 the state (0A is listening) and field 9 the inode.
       guard fields.count > 9, fields[3] == "0A", let colon = fields[1].lastIndex(of: ":"),
         UInt16(fields[1][fields[1].index(after: colon)...], radix: 16) == port
       else { return nil }
@@ -44,7 +44,7 @@ package struct PortHolder: Equatable, Sendable, CustomStringConvertible {
     return false
   }
 
-  /// Files of /proc have no size: read to the end, at most 4 MiB. Empty when it cannot be read.
+  /// Reads up to 4 MiB of a /proc file, which reports no size. Returns no bytes if the file cannot be read.
   private static func readProc(_ path: String) -> [UInt8] {
     guard let file = try? File(path, .read) else { return [] }
     let chunk = AlignedBuffer(count: 64 << 10)

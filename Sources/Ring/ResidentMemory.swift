@@ -2,28 +2,29 @@ import CURing
 import Glibc
 import Primitives
 
-/// Memory for pages: one range of addresses, of huge pages where the kernel has them, handed out from its beginning.
+/// A bump allocator for page memory: one address range, backed by huge pages where available.
 ///
-/// A kernel clears a huge page when it is touched first, which takes as long as hundreds of rows. So the next `bytesAhead` are
-/// cleared before they are wanted, by the kernel's own workers: the ring carries the order, and nobody waits for its end. What
-/// is wanted sooner is cleared at its first touch; a kernel that refuses any of it costs speed, nothing else.
+/// The kernel zeroes a huge page on first touch, which takes as long as processing hundreds of rows. The next
+/// `bytesAhead` bytes are therefore prefaulted by kernel workers, through ring operations that are never awaited.
+/// Memory that is needed sooner is faulted in on first touch. If the kernel rejects any of this, only speed suffers.
 ///
-/// When much is going to be wanted at once that is too late: a virtual machine that has to get the memory from its host first takes
-/// 3 ms for a huge page. Whoever knows of it says so (`expect`), and calls `prepare` at `preparesAt`: that clears it at leisure.
+/// That is too slow for a burst: a virtual machine that must first get the memory from its host takes 3 ms per huge
+/// page. A caller that anticipates a burst calls `expect`, and then `prepare` at `preparesAt`, which prefaults the
+/// memory gradually.
 ///
-/// A kernel that does not preempt itself runs nothing else on that processor meanwhile. Work in the background that takes hundreds
-/// of pages in a row is not to do that to others: see `isInBackground`.
+/// A non-preemptible kernel runs nothing else on the CPU while it zeroes a page. Background work that takes hundreds of
+/// pages in a row must not stall other work in this way; see `isInBackground`.
 ///
-/// On a machine of several nodes of memory it is taken from the one that is asked for, as long as that has any: without a word from
-/// the one near the processor that makes it. The thread is not kept there: who wants that keeps the process there.
+/// On a NUMA machine, memory comes from the requested node while that node has any. The default is the node of the
+/// creating thread. The thread is not bound to that node; bind the process if that is required.
 package final class ResidentMemory: @unchecked Sendable {
-  /// So much of what was not handed out yet is resident or on its way.
+  /// The number of bytes beyond the allocated ones that are resident or being prefaulted.
   package static let bytesAhead = 16 << 20
   private static let hugePageBytes = 2 << 20
-  /// Between two huge pages that are cleared at leisure: 50 MiB/s.
-  private static let leisure = Nanoseconds.milliseconds(40)
+  /// The pause between two huge pages during gradual prefaulting, which gives 50 MiB/s.
+  private static let prefaultInterval = Nanoseconds.milliseconds(40)
 
-  /// In the background, behind a huge page that was slow: so much is of small pages before another is tried.
+  /// In background mode, the number of bytes backed by small pages after a slow huge page, before another one is tried.
   package static let smallBytes = 64 << 20
 
   /// MADV_HUGEPAGE, MADV_NOHUGEPAGE and MADV_POPULATE_WRITE.
@@ -35,24 +36,25 @@ package final class ResidentMemory: @unchecked Sendable {
   private let mappedBytes: Int
   private let start: UnsafeMutableRawPointer
   private let byteCount: Int
-  /// The last page is a huge one too, though less of it is used.
+  /// The size rounded up to whole huge pages, so that the partly used last page is huge too.
   private let wholeBytes: Int
   private let slowClearing: Nanoseconds
-  /// Nothing behind it is cleared before it is wanted.
+  /// The offset beyond which nothing is prefaulted.
   private let clearedMax: Int
   private var handedOut = 0
-  private var ordered = 0
-  /// What was handed out when `expect` was called, and what it named.
+  private var prefaultedEnd = 0
+  /// The offset up to which `expect` has announced that memory will be needed.
   private var expected = 0
-  /// When `prepare` has something to do.
+  /// The time at which `prepare` next has work to do.
   package private(set) var preparesAt = Instant.never
-  /// Of its own, so that its completions disturb nobody. Nil where the kernel has none.
+  /// A private ring, so that its completions do not reach the event loop. Nil if it could not be created.
   private let ring: Ring?
-  /// Until there the kernel was told to use small pages; zero when it was not.
+  /// The end of the range that was switched to small pages, or zero.
   private var smallEnd = 0
 
-  /// Whoever takes memory now is in no hurry. Nothing is cleared ahead then: `take` clears a huge page when it comes to it, and if
-  /// that is slow, what follows is of small pages, each cleared at its first touch. Afterwards the kernel may join those (khugepaged).
+  /// Whether allocations are for background work. Nothing is prefaulted in this mode. `take` faults in each huge page
+  /// when it reaches it; if that is slow, the following memory uses small pages, each zeroed on first touch. The kernel
+  /// may later collapse them into huge pages (khugepaged).
   package var isInBackground = false {
     didSet {
       if isInBackground { preparesAt = .never }
@@ -62,12 +64,13 @@ package final class ResidentMemory: @unchecked Sendable {
     }
   }
 
-  /// `byteCount` bytes at most are going to be used, the last `spareBytes` of them hardly ever. For one thread, that which makes it.
-  /// A huge page that takes `slowClearing` is slow: memory that the machine has at hand takes a tenth of the default.
+  /// Reserves `byteCount` bytes, of which the last `spareBytes` are rarely used. Only the creating thread may use the
+  /// object. A huge page counts as slow if zeroing it takes `slowClearing`; readily available memory takes a tenth of
+  /// the default.
   package init(
     byteCount: Int, spareBytes: Int = 0, node: Int = MemoryNodes.current, slowClearing: Nanoseconds = .milliseconds(1)
   ) {
-    precondition(byteCount > spareBytes && spareBytes >= 0, "memory has bytes")
+    precondition(byteCount > spareBytes && spareBytes >= 0, "the reserved size exceeds the spare bytes")
     self.byteCount = byteCount
     clearedMax = byteCount - spareBytes
     self.slowClearing = slowClearing
@@ -75,73 +78,74 @@ package final class ResidentMemory: @unchecked Sendable {
     mappedBytes = wholeBytes + Self.hugePageBytes
     let flags = MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE
     guard let mapping = mmap(nil, mappedBytes, PROT_READ | PROT_WRITE, flags, -1, 0), mapping != MAP_FAILED else {
-      preconditionFailure("the machine has \(byteCount) bytes of memory for pages: set `memory` lower")
+      preconditionFailure("could not reserve \(byteCount) bytes for pages: lower the `memory` setting")
     }
     self.mapping = mapping
     start = mapping.alignedUp(toMultipleOf: Self.hugePageBytes)
     _ = madvise(start, wholeBytes, Self.hugePages)
     MemoryNodes.prefer(node, for: UnsafeMutableRawBufferPointer(start: start, count: byteCount))
-    do throws(RingRefusal) { ring = try Ring(entries: 8) } catch { ring = nil }
-    orderAhead()
+    do throws(RingError) { ring = try Ring(entries: 8) } catch { ring = nil }
+    prefaultAhead()
   }
 
   deinit { munmap(mapping, mappedBytes) }
 
-  /// The next bytes, of any content.
+  /// Allocates `count` bytes with arbitrary contents.
   package func take(_ count: Int) -> UnsafeMutableRawPointer {
     precondition(count > 0 && count <= byteCount - handedOut, "no more memory is used than was reserved")
     defer { handedOut += count }
-    if isInBackground { clearInBackground(to: handedOut + count) } else { orderAhead(of: count) }
+    if isInBackground { clearInBackground(to: handedOut + count) } else { prefaultAhead(of: count) }
     return start + handedOut
   }
 
-  /// What was taken so far.
+  /// The memory allocated so far.
   package var handedOutBytes: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: start, count: handedOut) }
 
-  /// The same, as stores and journals take it. Nothing comes back by itself before the process ends, or this memory does.
+  /// This allocator as a `PageMemory`, for stores and journals. Memory is not released until this object or the process
+  /// ends.
   package var forPages: PageMemory {
     PageMemory(
-      allocate: { count, _ in self.take(count) }, deallocate: { _, _ in }, startAgain: { self.handedOut = 0 },
+      allocate: { count, _ in self.take(count) }, deallocate: { _, _ in }, reset: { self.handedOut = 0 },
       nearness: { MemoryNodes.nearness(of: self.handedOutBytes, to: MemoryNodes.current) })
   }
 
-  private func orderAhead(of count: Int = 0) {
-    order(to: handedOut + count + Self.bytesAhead)
+  private func prefaultAhead(of count: Int = 0) {
+    prefault(to: handedOut + count + Self.bytesAhead)
   }
 
   private static func wholePages(_ bytes: Int) -> Int { (bytes + hugePageBytes - 1) / hugePageBytes * hugePageBytes }
 
   private func clearInBackground(to end: Int) {
-    while case let page = Self.wholePages(ordered), page < end {
-      ordered = page + Self.hugePageBytes
+    while case let page = Self.wholePages(prefaultedEnd), page < end {
+      prefaultedEnd = page + Self.hugePageBytes
       guard page >= smallEnd else { continue }
       let begun = bootTime()
       _ = madvise(start + page, Self.hugePageBytes, Self.populate)
       guard bootTime() - begun >= slowClearing else { continue }
-      smallEnd = min(wholeBytes, ordered + Self.smallBytes)
-      _ = madvise(start + ordered, smallEnd - ordered, Self.smallPages)
+      smallEnd = min(wholeBytes, prefaultedEnd + Self.smallBytes)
+      _ = madvise(start + prefaultedEnd, smallEnd - prefaultedEnd, Self.smallPages)
     }
   }
 
-  /// So many bytes more than now may be wanted within a short time.
+  /// Announces that `bytes` more bytes may be needed soon.
   package func expect(_ bytes: Int) {
     expected = min(clearedMax, handedOut + bytes)
-    if ring != nil, !isInBackground, ordered < expected { preparesAt = min(preparesAt, .zero) }
+    if ring != nil, !isInBackground, prefaultedEnd < expected { preparesAt = min(preparesAt, .zero) }
   }
 
-  /// Clears a huge page of what is expected.
+  /// Prefaults one huge page of the expected memory.
   package func prepare(at now: Instant) {
-    order(to: min(ordered + Self.hugePageBytes, expected))
-    preparesAt = ordered < expected ? now + Self.leisure : .never
+    prefault(to: min(prefaultedEnd + Self.hugePageBytes, expected))
+    preparesAt = prefaultedEnd < expected ? now + Self.prefaultInterval : .never
   }
 
-  private func order(to wanted: Int) {
+  private func prefault(to wanted: Int) {
     let end = min(clearedMax, wanted)
-    guard let ring, ordered < end else { return }
-    while ordered < end {
-      let part = min(Self.hugePageBytes, end - ordered)
-      ring.advise(start + ordered, part, Self.populate, token: Ring.ownToken)
-      ordered += part
+    guard let ring, prefaultedEnd < end else { return }
+    while prefaultedEnd < end {
+      let part = min(Self.hugePageBytes, end - prefaultedEnd)
+      ring.advise(start + prefaultedEnd, part, Self.populate, token: Ring.ownToken)
+      prefaultedEnd += part
     }
     _ = ring.wait(until: .zero)
   }

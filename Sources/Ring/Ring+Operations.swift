@@ -3,13 +3,14 @@ import CURing
 import Glibc
 import Primitives
 
-// The operations. Each returns at once; its completion carries `token`. See `Ring` for who owns a buffer meanwhile.
+// The ring's operations. Each returns immediately, and its completion carries `token`. See `Ring` for buffer ownership.
 
 extension Ring {
-  // MARK: sockets
+  // MARK: Sockets
 
-  /// Accepts connections, many times where the kernel can (`isMore`); each result is a descriptor (close-on-exec; options
-  /// such as TCP_NODELAY come from the listener). Without `isMore`: accept again.
+  /// Accepts connections, as a multishot operation where the kernel supports it. Each result is a close-on-exec
+  /// descriptor that inherits options such as TCP_NODELAY from the listener. After a completion without `isMore`, call
+  /// this again.
   package func accept(on listener: Int32, token: UInt64) {
     guard let entry = entry(.accept, listener, token) else { return }
     let flags = fs_sock_cloexec
@@ -21,7 +22,8 @@ extension Ring {
     entry.pointee.user_data = token
   }
 
-  /// Connects a socket; result 0. Submitted at once, so that the address need not live on.
+  /// Connects a socket; the result is 0 on success. The entry is submitted immediately, so the address need not outlive
+  /// the call.
   package func connect(_ socket: Int32, to address: SocketAddress, token: UInt64) {
     guard let entry = entry(.connect, socket, token) else { return }
     address.withPointer { pointer, count in
@@ -31,8 +33,9 @@ extension Ring {
     }
   }
 
-  /// Receives what has come, up to the buffer's size; result 0: the peer has ended. `expectingNothing` when the last
-  /// receive emptied the socket: the kernel then waits before it looks, instead of looking twice.
+  /// Receives up to the buffer's size. A result of 0 means that the peer has closed the connection. Pass
+  /// `expectingNothing` if the last receive drained the socket, so that the kernel polls first and saves a failed
+  /// attempt.
   package func receive(
     _ socket: Int32, into buffer: UnsafeMutableRawBufferPointer, expectingNothing: Bool = false, token: UInt64
   ) {
@@ -42,14 +45,14 @@ extension Ring {
     entry.pointee.user_data = token
   }
 
-  /// Sends what the socket takes at once, without a completion: the count, 0 when it takes nothing now or has failed.
-  /// Whatever is left is for `send`, which waits, and tells of a failure. Costs no turn of the loop, as a completion does.
+  /// Sends as much as the socket accepts without blocking, and returns the count, or 0 on any failure. There is no
+  /// completion, which saves a turn of the event loop. Pass the remainder to `send`, which waits and reports errors.
   package func sendNow(_ socket: Int32, _ bytes: UnsafeRawBufferPointer) -> Int {
     if let faults, faults.touchesSockets { return 0 }
     return max(0, Glibc.send(socket, bytes.baseAddress, bytes.count, Int32(MSG_NOSIGNAL) | Int32(MSG_DONTWAIT)))
   }
 
-  /// Sends all of the bytes; a smaller count than asked comes only with an error or a timeout of the connection.
+  /// Sends all the bytes. The count is short only if the connection failed or timed out.
   package func send(_ socket: Int32, _ bytes: UnsafeRawBufferPointer, token: UInt64) {
     guard let entry = entry(.send, socket, token, bytes.count) else { return }
     io_uring_prep_send(
@@ -57,7 +60,7 @@ extension Ring {
     entry.pointee.user_data = token
   }
 
-  /// Ends sending (and receiving, with `both`): pending receives complete with 0.
+  /// Shuts down sending and, with `both`, receiving too, which completes pending receives with 0.
   package func shutdown(_ socket: Int32, both: Bool, token: UInt64 = Ring.ownToken) {
     guard let entry = entry(.shutdown, socket, token) else { return }
     io_uring_prep_shutdown(entry, socket, Int32(both ? SHUT_RDWR : SHUT_WR))
@@ -70,17 +73,17 @@ extension Ring {
     entry.pointee.user_data = token
   }
 
-  // MARK: files
+  // MARK: Files
 
-  /// Reads at `offset` of a file; `offset` nil reads a stream (signalfd, eventfd, pipe).
+  /// Reads from a file at `offset`, or from a stream (signalfd, eventfd, pipe) if `offset` is nil.
   package func read(_ file: Int32, into buffer: UnsafeMutableRawBufferPointer, at offset: UInt64?, token: UInt64) {
     guard let entry = entry(.read, file, token, buffer.count) else { return }
     io_uring_prep_read(entry, file, buffer.baseAddress, UInt32(buffer.count), offset ?? .max)
     entry.pointee.user_data = token
   }
 
-  /// Writes at `offset`. With O_DIRECT buffer, count and offset are multiples of the disk's alignment. The count may be
-  /// short when the disk is full: the caller goes on behind it, and learns the error then.
+  /// Writes at `offset`. With O_DIRECT, the buffer, length and offset must be multiples of the disk's alignment. The
+  /// count may be short if the disk is full; writing the remainder then yields the error.
   package func write(_ file: Int32, _ bytes: UnsafeRawBufferPointer, at offset: UInt64, token: UInt64) {
     guard let entry = entry(.write, file, token, bytes.count) else { return }
     io_uring_prep_write(entry, file, bytes.baseAddress, UInt32(bytes.count), offset)
@@ -101,50 +104,52 @@ extension Ring {
     entry.pointee.user_data = token
   }
 
-  // MARK: the rest
+  // MARK: Other operations
 
-  /// Completes once when the descriptor is readable; result: the poll mask.
+  /// Completes once when the descriptor is readable. The result is the poll mask.
   package func pollReadable(_ descriptor: Int32, token: UInt64) {
     guard let entry = entry(.poll, descriptor, token) else { return }
     io_uring_prep_poll_add(entry, descriptor, UInt32(POLLIN))
     entry.pointee.user_data = token
   }
 
-  /// Completes with `-ETIME` at `moment`. (One deadline needs none: `wait(until:)`.)
-  package func timeout(at moment: Instant, token: UInt64) {
+  /// Completes with `-ETIME` at `deadline`. For a single deadline, `wait(until:)` suffices.
+  package func timeout(at deadline: Instant, token: UInt64) {
     guard let entry = entry(.timeout, -1, token) else { return }
     let time = times + nextTime
     nextTime = (nextTime + 1) % entries
-    time.pointee.tv_sec = Int64(clamping: moment.nanoseconds / 1_000_000_000)
-    time.pointee.tv_nsec = Int64(moment.nanoseconds % 1_000_000_000)
+    time.pointee.tv_sec = Int64(clamping: deadline.nanoseconds / 1_000_000_000)
+    time.pointee.tv_nsec = Int64(deadline.nanoseconds % 1_000_000_000)
     io_uring_prep_timeout(entry, time, 0, IORING_TIMEOUT_ABS | IORING_TIMEOUT_BOOTTIME)
     entry.pointee.user_data = token
   }
 
-  /// madvise of memory that the process has: `advice` is the kernel's number. Done by a worker of the kernel's.
+  /// Calls madvise on a kernel worker. `advice` is the kernel's constant.
   package func advise(_ memory: UnsafeMutableRawPointer, _ count: Int, _ advice: Int32, token: UInt64) {
     guard let entry = entry(.advise, -1, token, count) else { return }
     io_uring_prep_madvise(entry, memory, off_t(count), advice)
     entry.pointee.user_data = token
   }
 
-  /// Asks to end the operation with the token `target`; that one completes in any case. This one shows no completion.
+  /// Requests cancellation of the operation with the token `target`, which still completes. The request has no
+  /// completion of its own.
   package func cancel(_ target: UInt64) {
     guard let entry = entry(.cancel, -1, Ring.ownToken) else { return }
     io_uring_prep_cancel64(entry, target, 0)
     entry.pointee.user_data = Ring.ownToken
   }
 
-  /// Asks to end all operations on a descriptor; each completes in any case.
+  /// Requests cancellation of all operations on a descriptor. Each of them still completes.
   package func cancelAll(on descriptor: Int32) {
     guard let entry = entry(.cancel, descriptor, Ring.ownToken) else { return }
     io_uring_prep_cancel_fd(entry, descriptor, IORING_ASYNC_CANCEL_ALL)
     entry.pointee.user_data = Ring.ownToken
   }
 
-  // MARK: entries
+  // MARK: Submission entries
 
-  /// A free submission entry; a full queue is submitted first. Nil when the fault layer took the operation.
+  /// Returns a free submission entry, submitting first if the queue is full. Returns nil if the fault layer intercepted
+  /// the operation.
   private func entry(
     _ operation: RingOperation, _ descriptor: Int32, _ token: UInt64, _ count: Int = 0
   ) -> UnsafeMutablePointer<io_uring_sqe>? {
@@ -161,12 +166,12 @@ extension Ring {
     }
   }
 
-  /// Hands the entries to the kernel without waiting. `wait` does it too.
+  /// Submits the queued entries without waiting. `wait` also submits.
   package func submit() {
     if let emulated { return emulated.submit() }
     let code = io_uring_submit(ring)
     precondition(
       code >= 0 || code == -EBUSY || code == -EAGAIN || code == -EINTR,
-      "the kernel takes submissions from the thread that made the ring")
+      "only the thread that created the ring submits to it")
   }
 }

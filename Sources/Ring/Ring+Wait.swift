@@ -3,10 +3,12 @@ import Glibc
 import Primitives
 
 extension Ring {
-  /// Submits what is there, waits for at least one completion or for `deadline` (nil: as long as it takes; a passed moment:
-  /// not at all), and returns all completions that are there, in order. Empty after the deadline or a signal. The buffer is
-  /// valid until the next call of `wait`; its size is bounded by four times the ring's entries, the rest comes next time.
-  /// For at most `polling` it looks for completions before it sleeps, and lets others run in between.
+  /// Submits the queued entries, waits for at least one completion or until `deadline`, and returns the available
+  /// completions in order.
+  ///
+  /// A nil deadline waits indefinitely, and a past one does not wait. The result is empty after a timeout or a signal.
+  /// It is valid until the next `wait` and holds at most four times the ring's entries; the rest are returned by the
+  /// next call. Before sleeping, the method polls for up to `polling`, yielding the CPU between checks.
   package func wait(until deadline: Instant?, polling: Nanoseconds = .zero) -> UnsafeBufferPointer<Completion> {
     let deadline = late.isEmpty ? deadline : releaseLate(deadline)
     if !held.isEmpty {
@@ -19,12 +21,12 @@ extension Ring {
     if !late.isEmpty { _ = releaseLate(nil) }
     var count = takeHeld()
     let fresh = harvest(into: completions + count, limit: completionsMax - count)
-    count += faults == nil ? fresh : keepLate(completions + count, fresh)
+    count += faults == nil ? fresh : delayCompletions(completions + count, fresh)
     return UnsafeBufferPointer(start: completions, count: count)
   }
 
-  /// Submits, looks for completions without sleeping, and sleeps when none came. The first look is the system call that
-  /// submits: a busy loop makes no other.
+  /// Submits, polls for completions, and sleeps if none arrive. The first check is the system call that submits, so a
+  /// busy loop makes no additional calls.
   private func poll(for time: Nanoseconds, until deadline: Instant?) {
     enter(until: .zero)
     if emulated?.hasCompletions ?? (io_uring_cq_ready(ring) > 0) { return }
@@ -62,10 +64,10 @@ extension Ring {
       code = io_uring_submit_and_wait(ring, 1)
     }
     let expected = code >= 0 || code == -ETIME || code == -EINTR || code == -EBUSY || code == -EAGAIN
-    precondition(expected, "the kernel lets the thread that made the ring wait on it")
+    precondition(expected, "only the thread that created the ring waits on it")
   }
 
-  /// Copies completions that are in the queue; the ring's own are left out.
+  /// Copies the queued completions, omitting those with `ownToken`.
   private func harvest(into target: UnsafeMutablePointer<Completion>, limit: Int) -> Int {
     guard limit > 0 else { return 0 }
     if let emulated { return emulated.harvest(into: target, limit: limit) }
@@ -81,11 +83,12 @@ extension Ring {
     return count
   }
 
-  /// Both queues are full: makes room by taking completions before their turn. Bounded by the operations in flight.
+  /// Moves completions aside to free the queues when both are full. Their number is bounded by the operations in
+  /// flight.
   func holdCompletions() {
     let code = io_uring_get_events(ring)
-    precondition(code >= 0 || code == -EINTR || code == -EAGAIN, "the kernel hands out completions")
-    // Not into `completions`: the caller may be in the middle of those.
+    precondition(code >= 0 || code == -EINTR || code == -EAGAIN, "the kernel delivers completions")
+    // Do not use `completions`: the caller may still be iterating over it.
     let fresh = UnsafeMutablePointer<Completion>.allocate(capacity: completionsMax)
     defer { fresh.deallocate() }
     held.append(contentsOf: UnsafeBufferPointer(start: fresh, count: harvest(into: fresh, limit: completionsMax)))
@@ -93,8 +96,8 @@ extension Ring {
 
   // MARK: Injected faults
 
-  /// Takes out the completions that are to be shown later. Returns how many are left, in order.
-  private func keepLate(_ fresh: UnsafeMutablePointer<Completion>, _ count: Int) -> Int {
+  /// Removes the completions that the fault layer delays, keeps the others in order and returns their count.
+  private func delayCompletions(_ fresh: UnsafeMutablePointer<Completion>, _ count: Int) -> Int {
     guard let faults else { return count }
     let now = bootTime()
     var left = 0
@@ -111,7 +114,7 @@ extension Ring {
     return left
   }
 
-  /// Shows those whose time has come. Returns until when to wait: no longer than for the next of them.
+  /// Releases the delayed completions that are due. Returns the earlier of `deadline` and the next due time.
   private func releaseLate(_ deadline: Instant?) -> Instant? {
     let now = bootTime()
     held.append(contentsOf: late.lazy.filter { $0.due <= now }.map(\.completion))

@@ -3,14 +3,14 @@ import Glibc
 import Primitives
 import Synchronization
 
-/// Rings that this process has closed. The kernel gives the memory of a closed ring to the next one, which may be another thread's:
-/// counting here orders the last use of the one before the first use of the other, which liburing's own system calls do not
-/// tell to anybody.
+/// The number of rings that this process has closed. The kernel reuses a closed ring's memory for the next ring,
+/// possibly on another thread. This counter orders the last use of the old ring before the first use of the new one, an
+/// ordering that liburing's raw system calls do not make visible.
 private let closedRings = Atomic(0)
 
-/// The only code that enters the kernel: one io_uring for one thread.
+/// One io_uring, owned by one thread. It is the event loop's only interface to the kernel.
 ///
-/// **What it is for.** A core's thread gives its operations to the ring and gets their completions back:
+/// **Purpose.** A core's thread submits operations to the ring and receives their completions:
 ///
 ///     let ring = try Ring()
 ///     ring.accept(on: listener.descriptor, token: 1)
@@ -18,77 +18,80 @@ private let closedRings = Atomic(0)
 ///       for completion in ring.wait(until: deadline) { … }     // one system call a turn, submissions included
 ///     }
 ///
-/// `wait` may be told to poll for a short time before it sleeps (`polling:`): waking a sleeping core costs more than a turn.
+/// `wait` can poll briefly before it sleeps (`polling:`), because waking a sleeping core costs more than a turn.
 ///
-/// **How it works.** An operation fills a submission entry; nothing enters the kernel before `wait`, `submit`, or a full
-/// submission queue. Each operation carries a 64-bit `token` that comes back with its completion: an index into the
-/// caller's own tables, so the ring keeps no table. Results are the kernel's: a count or a descriptor, or `-errno`.
+/// **How it works.** An operation fills a submission entry. Nothing reaches the kernel until `wait` or `submit` is
+/// called or the submission queue is full. Each operation carries a 64-bit `token` that is returned with its
+/// completion. The token indexes the caller's tables, so the ring needs none. Results follow the kernel's convention: a
+/// count, a descriptor or `-errno`.
 ///
-/// **Ownership of buffers.** A pointer handed to an operation belongs to the kernel from the call until the completion with
-/// its token has been returned by `wait` (for a multishot: the one without `isMore`). Until then the caller neither moves,
-/// changes, reads nor frees it, also after `cancel`: a cancelled operation completes too (with `-ECANCELED`, or with its
-/// result when it was faster). Closing a descriptor does not end its operations: cancel them by `cancelAll(on:)`,
-/// await them, then close.
+/// **Buffer ownership.** A buffer passed to an operation belongs to the kernel until `wait` returns the operation's
+/// completion (for a multishot operation, the one without `isMore`). Until then the caller must not move, change, read
+/// or free it. This holds after `cancel` too: a cancelled operation still completes, with `-ECANCELED` or, if it
+/// finished first, with its result. Closing a descriptor does not end its operations. Call `cancelAll(on:)`, wait for
+/// the completions, then close.
 ///
-/// **Invariants.** A ring is used by the thread that made it, and by no other (the kernel refuses others). Every submitted
-/// operation completes exactly once, except multishots. `Ring.ownToken` belongs to the ring: such completions are not shown.
+/// **Invariants.** Only the creating thread uses a ring; the kernel rejects others. Every operation except a multishot
+/// one completes exactly once. Completions with `Ring.ownToken` are not returned.
 ///
-/// **What it does not do.** No retries, no buffers, no timers' wheel: one deadline is given to `wait`.
+/// **Out of scope.** The ring has no retries, no buffers and no timer wheel. `wait` takes a single deadline.
 ///
-/// Where the kernel refuses io_uring, as it does in many containers, an `EmulatedRing` does the same by other system calls, and
-/// `refusal` says what to change.
+/// If the kernel does not allow io_uring, as in many containers, an `EmulatedRing` provides the same behavior with
+/// other system calls, and `setupError` explains how to enable io_uring.
 package final class Ring {
-  /// The token of operations whose completion nobody wants to see.
+  /// The token for operations whose completion is discarded.
   @usableFromInline package static let ownToken = UInt64.max
 
   let ring: UnsafeMutablePointer<io_uring>
   let emulated: EmulatedRing?
-  /// Why it is emulated; nil when it is not, or was asked to be.
-  package let refusal: RingRefusal?
-  /// IORING_RECVSEND_POLL_FIRST, which Swift does not import. Kernels before 5.19 refuse it.
+  /// The reason why the ring is emulated. Nil if it is not emulated or if emulation was requested.
+  package let setupError: RingError?
+  /// IORING_RECVSEND_POLL_FIRST, which Swift does not import. Kernels before 5.19 reject it.
   static let pollFirst: UInt16 = 1
-  /// IORING_SQ_CQ_OVERFLOW and IORING_SQ_TASKRUN, likewise: there is something that only the kernel can hand out.
+  /// IORING_SQ_CQ_OVERFLOW and IORING_SQ_TASKRUN, also not imported. They signal completions that need a system call to
+  /// be delivered.
   static let kernelHasMore: UInt32 = 1 << 1 | 1 << 2
 
-  /// Times of `timeout` operations; the kernel reads them when the entry is submitted, so as many as entries suffice.
+  /// The timespecs of `timeout` operations. The kernel reads them on submission, so one per entry suffices.
   let times: UnsafeMutablePointer<__kernel_timespec>
   let entries: Int
   @exclusivity(unchecked) var nextTime = 0
   let harvested: UnsafeMutablePointer<UnsafeMutablePointer<io_uring_cqe>?>
   let completions: UnsafeMutablePointer<Completion>
   let completionsMax: Int
-  /// Completions that had to be taken out of turn, because the queues were full, and those of injected faults.
+  /// Completions that were taken early because the queues were full, and completions of injected faults.
   @exclusivity(unchecked) var held: [Completion] = []
-  /// Completions that an injected fault shows later, and when.
+  /// Completions delayed by the fault layer, with their due times.
   @exclusivity(unchecked) var late: [(due: Instant, completion: Completion)] = []
-  /// Tests and `faults:` put failures in the way of operations here. Nil in production.
+  /// The fault injector, set by tests and by `faults:`. Nil in production.
   @exclusivity(unchecked) package var faults: (any FaultLayer)?
-  /// One accept completes many times (Linux 5.19); otherwise each accept completes once, without `isMore`.
+  /// Whether multishot accept is supported (Linux 5.19). Otherwise each accept completes once, without `isMore`.
   package let acceptsMany: Bool
-  /// Made with DEFER_TASKRUN and SINGLE_ISSUER (Linux 6.1): completions are run only inside `wait`.
+  /// Whether the ring uses DEFER_TASKRUN and SINGLE_ISSUER (Linux 6.1), so that completions are processed only inside
+  /// `wait`.
   package let isDeferred: Bool
-  /// Time that `wait` has polled.
+  /// The total time that `wait` has spent polling.
   @exclusivity(unchecked) package var polled = Nanoseconds.zero
 
-  /// `FILESTORE_IO_URING=off`: the kernel is not asked for one.
-  package static var isUnwanted: Bool {
+  /// Whether `FILESTORE_IO_URING=off` forces emulation.
+  package static var forcesEmulation: Bool {
     guard let text = getenv("FILESTORE_IO_URING") else { return false }
     return strcmp(text, "off") == 0
   }
 
-  /// Makes a ring for this thread. `entries` is the size of the submission queue; the completion queue holds four times as many.
-  /// `emulated`: without io_uring, even if the kernel has it.
-  package init(entries: Int = 1024, emulated isUnwanted: Bool = Ring.isUnwanted) throws(RingRefusal) {
+  /// Creates a ring for the calling thread. `entries` is the size of the submission queue; the completion queue is four
+  /// times as large. `emulated` forces emulation even if io_uring is available.
+  package init(entries: Int = 1024, emulated forcesEmulation: Bool = Ring.forcesEmulation) throws(RingError) {
     precondition(entries >= 8 && entries <= 16384, "a ring has between 8 and 16384 entries")
     self.entries = entries
     completionsMax = entries * 4
     ring = .allocate(capacity: 1)
-    let made = isUnwanted ? (code: 0, deferred: false) : Ring.setUp(ring, entries: entries)
-    refusal = made.code == 0 ? nil : RingRefusal(code: -made.code)
-    emulated = made.code != 0 || isUnwanted ? EmulatedRing(entries: entries) : nil
-    if emulated == nil, made.code != 0 || isUnwanted {
+    let made = forcesEmulation ? (code: 0, deferred: false) : Ring.setUp(ring, entries: entries)
+    setupError = made.code == 0 ? nil : RingError(code: -made.code)
+    emulated = made.code != 0 || forcesEmulation ? EmulatedRing(entries: entries) : nil
+    if emulated == nil, made.code != 0 || forcesEmulation {
       ring.deallocate()
-      throw refusal ?? RingRefusal(code: EMFILE)
+      throw setupError ?? RingError(code: EMFILE)
     }
     _ = closedRings.load(ordering: .acquiring)
     isDeferred = made.deferred
@@ -111,7 +114,7 @@ package final class Ring {
     completions.deallocate()
   }
 
-  /// Best flags first; an older kernel says EINVAL to those that it does not know.
+  /// Tries the best flags first. An older kernel returns EINVAL for flags that it does not know.
   private static func setUp(
     _ ring: UnsafeMutablePointer<io_uring>, entries: Int
   ) -> (code: Int32, deferred: Bool) {
@@ -135,7 +138,7 @@ package final class Ring {
     return (code, false)
   }
 
-  /// Lets the deadline of `wait` count the time of a suspended machine too (Linux 6.12; before, it does not count it).
+  /// Makes the deadline of `wait` include time during which the machine is suspended. Has no effect before Linux 6.12.
   private func useBootClock() {
     var request: (clock: UInt32, UInt32, UInt32, UInt32) = (UInt32(CLOCK_BOOTTIME), 0, 0, 0)
     let registerClock: UInt32 = 29
@@ -144,29 +147,29 @@ package final class Ring {
     }
   }
 
-  /// The moment, by CLOCK_BOOTTIME.
+  /// Returns the current time by CLOCK_BOOTTIME.
   package func now() -> Instant { bootTime() }
 }
 
-/// The moment, by CLOCK_BOOTTIME: counts also while the machine sleeps, never jumps.
+/// Returns the current time by CLOCK_BOOTTIME, which is monotonic and includes time in suspend.
 package func bootTime() -> Instant {
   var time = timespec()
   clock_gettime(CLOCK_BOOTTIME, &time)
   return Instant(nanoseconds: UInt64(time.tv_sec) * 1_000_000_000 + UInt64(time.tv_nsec))
 }
 
-/// The wall clock in nanoseconds since 1970, for people and for expiry dates; never for order.
+/// Returns the wall clock in nanoseconds since 1970. Use it for display and expiry dates, never for ordering.
 package func wallTime() -> UInt64 {
   var time = timespec()
   clock_gettime(CLOCK_REALTIME, &time)
   return UInt64(time.tv_sec) * 1_000_000_000 + UInt64(time.tv_nsec)
 }
 
-/// An operation has ended, or a multishot has something new.
+/// The result of a finished operation, or one result of a multishot operation.
 @usableFromInline package struct Completion: Equatable, Sendable {
-  /// What the caller gave with the operation.
+  /// The token passed with the operation.
   @usableFromInline package let token: UInt64
-  /// A count of bytes, a descriptor, 0; or `-errno`.
+  /// A byte count, a descriptor or 0 on success; `-errno` on failure.
   @usableFromInline package let result: Int32
   @usableFromInline package let flags: UInt32
 
@@ -176,7 +179,7 @@ package func wallTime() -> UInt64 {
     self.flags = flags
   }
 
-  /// A multishot operation goes on: more completions with this token will come. False: submit it again if wanted.
+  /// Whether a multishot operation will produce more completions. If false, it must be resubmitted to continue.
   @inlinable package var isMore: Bool { flags & 2 != 0 }
   @inlinable package var isFailure: Bool { result < 0 }
   /// The errno of a failure, 0 otherwise.

@@ -1,10 +1,10 @@
 import CLinux
 import Glibc
 
-/// SIGTERM, SIGINT and SIGHUP as bytes on a descriptor that the ring reads.
+/// Delivers SIGTERM, SIGINT and SIGHUP through a descriptor that the ring can read.
 ///
-/// Made before any thread is started, because a signal goes to any thread that does not block it. SIGPIPE is ignored for
-/// the whole process: an ended connection is an error of `send`.
+/// Create it before starting any thread, because a signal may be delivered to any thread that does not block it.
+/// SIGPIPE is ignored process-wide, so a closed connection shows up as an error from `send`.
 package struct Signals: ~Copyable {
   package let descriptor: Int32
 
@@ -27,17 +27,18 @@ package struct Signals: ~Copyable {
 
   deinit { Glibc.close(descriptor) }
 
-  /// SIGHUP, which ends nothing.
+  /// SIGHUP, which requests a reload and does not stop the process.
   package static let reload = SIGHUP
 
-  /// The number of the signal (SIGTERM 15, SIGINT 2, SIGHUP 1) in a record that was read; nil when it is too short.
+  /// Returns the signal number in a record (SIGTERM 15, SIGINT 2, SIGHUP 1), or nil if the record is too short.
   package static func number(in record: UnsafeRawBufferPointer) -> Int32? {
     guard record.count >= recordBytes else { return nil }
     return Int32(bitPattern: record.loadUnaligned(fromByteOffset: 0, as: UInt32.self))
   }
 }
 
-/// Wakes a ring from another thread: that thread calls `wake`, this one reads 8 bytes of `descriptor` through its ring.
+/// Wakes a ring from another thread. The other thread calls `wake`, and the ring's thread reads 8 bytes from
+/// `descriptor`.
 package struct WakeUp: ~Copyable, Sendable {
   package let descriptor: Int32
 
@@ -49,13 +50,13 @@ package struct WakeUp: ~Copyable, Sendable {
 
   deinit { Glibc.close(descriptor) }
 
-  /// May be called by any thread. Several calls before the read are one.
+  /// May be called from any thread. Multiple calls before the read are coalesced.
   package func wake() {
     var one: UInt64 = 1
     _ = Glibc.write(descriptor, &one, 8)
   }
 
-  /// For who polls `descriptor` instead of reading it: to be called when it is readable.
+  /// Clears the wake-up. For callers that poll `descriptor` instead of reading it; call when it is readable.
   package func reset() {
     var count: UInt64 = 0
     _ = Glibc.read(descriptor, &count, 8)

@@ -6,18 +6,18 @@ package struct SocketAddress: Sendable, CustomStringConvertible {
   private var storage: sockaddr_storage
   private let count: socklen_t
 
-  /// Why a text names no address.
-  package struct Refusal: Error, Equatable, Sendable, CustomStringConvertible {
+  /// The reason why a string is not a valid address.
+  package struct ParseError: Error, Equatable, Sendable, CustomStringConvertible {
     package let text: String
     package let reason: String
-    package var description: String { "`\(text)` is no address: \(reason)" }
+    package var description: String { "invalid address `\(text)`: \(reason)" }
   }
 
-  /// Reads `127.0.0.1:7101`, `[::1]:7101` or `name:7101`. A name is looked up, which may take the resolver's time: at
-  /// start and in tools; in a turn of the loop only when the directory of nodes changed.
-  package init(_ text: String) throws(Refusal) {
+  /// Parses `127.0.0.1:7101`, `[::1]:7101` or `name:7101`. Resolving a name may block, so use this at startup and in
+  /// tools, and on the event loop only when the node directory has changed.
+  package init(_ text: String) throws(ParseError) {
     guard let (host, port) = SocketAddress.split(text) else {
-      throw Refusal(text: text, reason: "write HOST:PORT, with an IPv6 address in brackets")
+      throw ParseError(text: text, reason: "expected HOST:PORT, with an IPv6 address in brackets")
     }
     var hints = addrinfo()
     hints.ai_socktype = fs_sock_stream
@@ -25,12 +25,12 @@ package struct SocketAddress: Sendable, CustomStringConvertible {
     var list: UnsafeMutablePointer<addrinfo>?
     var code = getaddrinfo(host, port, &hints, &list)
     if code != 0 {
-      hints.ai_flags = AI_NUMERICSERV  // a machine with loopback only
+      hints.ai_flags = AI_NUMERICSERV  // for a machine that has only a loopback interface
       code = getaddrinfo(host, port, &hints, &list)
     }
     defer { freeaddrinfo(list) }
     guard code == 0, let first = list, let address = first.pointee.ai_addr else {
-      throw Refusal(text: text, reason: String(cString: gai_strerror(code)))
+      throw ParseError(text: text, reason: String(cString: gai_strerror(code)))
     }
     storage = sockaddr_storage()
     count = first.pointee.ai_addrlen
@@ -39,7 +39,7 @@ package struct SocketAddress: Sendable, CustomStringConvertible {
     }
   }
 
-  /// The host and the port of `HOST:PORT`; the brackets of an IPv6 host are taken off.
+  /// Splits `HOST:PORT` and removes the brackets around an IPv6 host.
   package static func split(_ text: String) -> (host: String, port: String)? {
     guard let colon = text.lastIndex(of: ":") else { return nil }
     var host = text[..<colon]
@@ -53,7 +53,7 @@ package struct SocketAddress: Sendable, CustomStringConvertible {
     return (String(host), String(port))
   }
 
-  /// The address that a socket is bound to; also tells the port that the system chose for port 0.
+  /// The address that a socket is bound to, including the port that the system chose for port 0.
   package init(boundTo descriptor: Int32) throws(SystemError) {
     var storage = sockaddr_storage()
     var count = socklen_t(MemoryLayout<sockaddr_storage>.size)
@@ -65,7 +65,7 @@ package struct SocketAddress: Sendable, CustomStringConvertible {
     self.count = count
   }
 
-  /// The other end of a connected socket.
+  /// The remote address of a connected socket.
   package init(peerOf descriptor: Int32) throws(SystemError) {
     var storage = sockaddr_storage()
     var count = socklen_t(MemoryLayout<sockaddr_storage>.size)

@@ -1,10 +1,10 @@
 import Glibc
 
-/// A system call failed. `errno` stops here: above the edge, this value is shown to people or tested by its cases.
+/// A failed system call. Higher layers do not use `errno`; they display this value or test its properties.
 package struct SystemError: Error, Equatable, Sendable, CustomStringConvertible {
-  /// The call, as its manual page is named: `open`, `bind`.
+  /// The name of the system call, such as `open` or `bind`.
   package let call: String
-  /// What it was about: a path, an address.
+  /// The path or address that the call operated on.
   package let subject: String
   package let code: Int32
 
@@ -21,7 +21,6 @@ package struct SystemError: Error, Equatable, Sendable, CustomStringConvertible 
   package var isInUse: Bool { call == "lock" && (code == EAGAIN || code == EACCES) }
   package var isAddressInUse: Bool { code == EADDRINUSE }
   package var isAddressUnknown: Bool { code == EADDRNOTAVAIL }
-  package var isForbidden: Bool { code == EACCES || code == EPERM }
 
   package var description: String {
     if isInUse { return "\(subject) is in use by another process" }
@@ -29,7 +28,7 @@ package struct SystemError: Error, Equatable, Sendable, CustomStringConvertible 
   }
 }
 
-/// What the system says about an errno: `No such file or directory`.
+/// Returns the system's description of an errno, such as `No such file or directory`.
 package func systemText(_ code: Int32) -> String {
   guard let text = strerror(code) else { return "error \(code)" }
   return String(cString: text)

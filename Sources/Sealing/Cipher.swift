@@ -1,6 +1,6 @@
 import COpenSSL
 
-/// AES-256-GCM under one key in one direction. The context is made once; a message costs no allocation.
+/// AES-256-GCM with one key, in one direction. The context is created once, so a message needs no allocation.
 final class Cipher {
   enum Direction: Int32 {
     case open = 0
@@ -18,30 +18,30 @@ final class Cipher {
       let start = key.assumingMemoryBound(to: UInt8.self).baseAddress
       return EVP_CipherInit_ex(context, EVP_aes_256_gcm(), nil, start, nil, direction.rawValue)
     }
-    precondition(code == 1, "OpenSSL knows AES-256-GCM")
+    precondition(code == 1, "OpenSSL supports AES-256-GCM")
   }
 
   deinit { EVP_CIPHER_CTX_free(context) }
 
-  /// Encrypts `source` to `target`, which may be the same place, and writes 16 bytes of tag. `nonce` has 12 bytes.
+  /// Encrypts `source` into `target`, which may be the same buffer, and writes the 16-byte tag. `nonce` has 12 bytes.
   func seal(
     _ source: UnsafeRawBufferPointer, to target: UnsafeMutableRawPointer?, nonce: UnsafeRawPointer,
     associated: UnsafeRawBufferPointer, _ more: UnsafeRawBufferPointer, tag: UnsafeMutableRawPointer
   ) {
-    precondition(direction == .seal, "a context for sealing")
+    precondition(direction == .seal, "the context is for sealing")
     let isRun = run(source, to: target, nonce: nonce, associated, more)
     var count: Int32 = 0
     let isDone = isRun && EVP_CipherFinal_ex(context, spare(tag), &count) == 1
     let isTagged = isDone && EVP_CIPHER_CTX_ctrl(context, EVP_CTRL_AEAD_GET_TAG, Int32(SealedForm.tagBytes), tag) == 1
-    precondition(isTagged, "OpenSSL encrypts what it is given")
+    precondition(isTagged, "encryption succeeds")
   }
 
-  /// Decrypts `source` to `target`. False when the tag is not that of these bytes: then `target` holds nothing of use.
+  /// Decrypts `source` into `target`. Returns false if authentication fails, in which case `target` holds garbage.
   func open(
     _ source: UnsafeRawBufferPointer, to target: UnsafeMutableRawPointer?, nonce: UnsafeRawPointer,
     associated: UnsafeRawBufferPointer, _ more: UnsafeRawBufferPointer, tag: UnsafeRawPointer
   ) -> Bool {
-    precondition(direction == .open, "a context for opening")
+    precondition(direction == .open, "the context is for opening")
     guard run(source, to: target, nonce: nonce, associated, more) else { return false }
     let expected = UnsafeMutableRawPointer(mutating: tag)
     guard EVP_CIPHER_CTX_ctrl(context, EVP_CTRL_AEAD_SET_TAG, Int32(SealedForm.tagBytes), expected) == 1 else {
@@ -51,7 +51,7 @@ final class Cipher {
     return EVP_CipherFinal_ex(context, spare(expected), &count) == 1
   }
 
-  /// GCM ends without output: nothing is written there.
+  /// Returns a dummy output pointer for finalization, which writes nothing in GCM.
   private func spare(_ place: UnsafeMutableRawPointer) -> UnsafeMutablePointer<UInt8> {
     place.assumingMemoryBound(to: UInt8.self)
   }

@@ -1,15 +1,15 @@
 import COpenSSL
 
-/// HKDF with SHA-256 (RFC 5869), by OpenSSL. Not for hot paths: it allocates.
+/// HKDF with SHA-256 (RFC 5869), using OpenSSL. It allocates, so avoid it on hot paths.
 func hkdf(key: UnsafeRawBufferPointer, salt: [UInt8], info: [UInt8], count: Int) -> [UInt8] {
-  guard let algorithm = EVP_KDF_fetch(nil, "HKDF", nil) else { preconditionFailure("OpenSSL knows HKDF") }
+  guard let algorithm = EVP_KDF_fetch(nil, "HKDF", nil) else { preconditionFailure("OpenSSL supports HKDF") }
   defer { EVP_KDF_free(algorithm) }
   guard let context = EVP_KDF_CTX_new(algorithm) else { preconditionFailure("OpenSSL has memory for HKDF") }
   defer { EVP_KDF_CTX_free(context) }
   var output = [UInt8](repeating: 0, count: count)
   let code = salt.withUnsafeBytes { salt in
     info.withUnsafeBytes { info in
-      // What is left out is empty, as the RFC has it.
+      // An omitted parameter is empty, as the RFC specifies.
       var parameters = [text("digest", "SHA256"), octets("key", key)]
       if !salt.isEmpty { parameters.append(octets("salt", salt)) }
       if !info.isEmpty { parameters.append(octets("info", info)) }
@@ -21,7 +21,7 @@ func hkdf(key: UnsafeRawBufferPointer, salt: [UInt8], info: [UInt8], count: Int)
   return output
 }
 
-/// The parameters point to their names: those must be there for ever.
+/// Parameters store pointers to their names, so the names must be static.
 private func text(_ name: StaticString, _ value: StaticString) -> OSSL_PARAM {
   OSSL_PARAM_construct_utf8_string(pointer(name), UnsafeMutablePointer(mutating: pointer(value)), 0)
 }
@@ -35,7 +35,7 @@ private func pointer(_ text: StaticString) -> UnsafePointer<CChar> {
 }
 
 extension SecretKey {
-  /// The key that follows from this one for `purpose`.
+  /// Derives a key for `purpose` from this one.
   func derived(salt: [UInt8] = [], _ purpose: String) -> SecretKey {
     var bytes = withBytes { hkdf(key: $0, salt: salt, info: Array(purpose.utf8), count: SecretKey.count) }
     return bytes.withUnsafeMutableBytes { raw in

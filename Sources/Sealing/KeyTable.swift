@@ -1,18 +1,19 @@
 import Primitives
 
-/// The file `keys` of a data directory: its data keys, each wrapped by a master key. Replaced as a whole.
+/// The `keys` file of a data directory: its data keys, each wrapped by a master key. The file is always replaced as a
+/// whole.
 ///
 ///     offset  bytes
 ///     0       8      magic "FSkeys01"
 ///     8       4      format version, 1
 ///     12      4      count of data keys, 1 to 1024
 ///     16      8      data directory id
-///     24      8      plain epoch: pages born in it or before may be plain
-///     32      8      plain sequence: log blocks up to it may be plain
-///     40      1      1: what is written now is plain
+///     24      8      plain epoch: pages born in or before it may be plaintext
+///     32      8      plain sequence: log blocks up to it may be plaintext
+///     40      1      1 if new data is written unencrypted
 ///     41      7      zero
 ///     48      76 n   data keys, oldest first; the last one is in use
-///     …       4      CRC-32C of all before
+///     …       4      CRC-32C of all preceding bytes
 ///
 ///     data key  0    4      id, random, not zero
 ///               4    4      zero
@@ -63,21 +64,21 @@ package struct KeyTable: Equatable, Sendable {
     return writer.bytes
   }
 
-  /// Needs no key: what is secret stays wrapped.
+  /// Decodes a table. No master key is needed, because the data keys stay wrapped.
   package init(decoding bytes: [UInt8]) throws(DecodeError) {
     guard bytes.count >= Self.headerBytes + 4 else { throw .truncated }
     let expected = crc32c(Array(bytes[..<(bytes.count - 4)]))
     self = try decode(bytes) { (reader) throws(DecodeError) in
-      guard try reader.read(UInt64.self) == Self.magic else { throw .invalid("this is no table of keys") }
+      guard try reader.read(UInt64.self) == Self.magic else { throw .invalid("not a key table") }
       let version: UInt32 = try reader.read()
       guard version == Self.version else { throw .invalid("its format version is \(version), not \(Self.version)") }
       let count: UInt32 = try reader.read()
-      guard count >= 1, count <= UInt32(Self.countMax) else { throw .invalid("an impossible count of keys") }
+      guard count >= 1, count <= UInt32(Self.countMax) else { throw .invalid("invalid key count") }
       var table = KeyTable(directory: try reader.read())
       table.plainEpoch = try reader.read()
       table.plainSequence = try reader.read()
       let flag: UInt64 = try reader.read()
-      guard flag <= 1 else { throw .invalid("a flag that no writer writes") }
+      guard flag <= 1 else { throw .invalid("invalid flag") }
       table.isPlain = flag == 1
       for _ in 0..<count { table.keys.append(try Self.readKey(&reader, after: table.keys)) }
       guard try reader.read(UInt32.self) == expected else { throw .invalid("its checksum does not match") }
@@ -88,14 +89,14 @@ package struct KeyTable: Equatable, Sendable {
   private static func readKey(_ reader: inout ByteReader, after keys: [Wrapped]) throws(DecodeError) -> Wrapped {
     let id: UInt64 = try reader.read()
     guard id > 0, id <= UInt64(UInt32.max), !keys.contains(where: { $0.id == UInt32(id) }) else {
-      throw .invalid("an impossible key id")
+      throw .invalid("invalid key id")
     }
     return Wrapped(
       id: UInt32(id), master: try reader.read(), nonce: Array(try reader.readBytes(SealedForm.nonceBytes)),
       sealed: Array(try reader.readBytes(SecretKey.count)), tag: Array(try reader.readBytes(SealedForm.tagBytes)))
   }
 
-  /// What is authenticated with a wrapped key, so that it is taken in its own directory and under its own id only.
+  /// Returns the associated data for a wrapped key, which binds the key to its directory and its id.
   private func label(_ id: UInt32) -> [UInt8] {
     var writer = ByteWriter()
     writer.write(Self.magic)
@@ -122,24 +123,24 @@ package struct KeyTable: Equatable, Sendable {
     return Wrapped(id: id, master: master.id, nonce: nonce, sealed: sealed, tag: tag)
   }
 
-  /// Nil when it was not this master key, or the bytes are others.
+  /// Returns nil if the master key is wrong or the wrapped key was altered.
   func unwrap(_ wrapped: Wrapped, by master: MasterKey) -> SecretKey? {
     let target = UnsafeMutableRawBufferPointer.allocate(byteCount: SecretKey.count, alignment: 16)
     defer {
       wipe(target)
       target.deallocate()
     }
-    var isRight = false
+    var isAuthentic = false
     withAll(wrapped.nonce, label(wrapped.id)) { nonce, label in
       wrapped.sealed.withUnsafeBytes { sealed in
         wrapped.tag.withUnsafeBytes { tag in
           guard let tag = tag.baseAddress else { return }
-          isRight = Cipher(master.wrapping, .open).open(
+          isAuthentic = Cipher(master.wrapping, .open).open(
             sealed, to: target.baseAddress, nonce: nonce, associated: label, .init(start: nil, count: 0), tag: tag)
         }
       }
     }
-    return isRight ? SecretKey(UnsafeRawBufferPointer(target)) : nil
+    return isAuthentic ? SecretKey(UnsafeRawBufferPointer(target)) : nil
   }
 
   private func withAll(

@@ -1,28 +1,30 @@
 import Primitives
 
-/// A directory's data keys, unwrapped, and the table they came from.
+/// The unwrapped data keys of a directory, and the table they came from.
 ///
-/// Changes are made to the table in memory; the owner writes `table.encoded()` durably before anything is sealed under it.
+/// Changes apply only to the table in memory. The owner must write `table.encoded()` durably before anything is
+/// encrypted under it.
 package final class Keyring {
   package private(set) var table: KeyTable
   private(set) var secrets: [SecretKey]
-  /// The table is not what was read.
+  /// Whether the table has changes that are not yet written.
   package private(set) var isChanged: Bool
   private let random: (Int) -> [UInt8]
 
-  /// - Parameters:
-  ///   - bytes: of the file `keys`; nil where there is none, which makes a table with a new key.
-  ///   - directory: whose table it must be; nil: whosever it is.
-  ///   - path: names that file in refusals, `keyFile` the file of master keys.
+  /// Unwraps an existing key table or creates a new one.
+  /// - Parameter bytes: The contents of the `keys` file, or nil to create a table with a new key.
+  /// - Parameter directory: The id of the directory that the table must belong to, or nil to accept any.
+  /// - Parameter path: The path of the `keys` file, for error messages.
+  /// - Parameter keyFile: The path of the master key file, for error messages.
   package init(
     _ bytes: [UInt8]?, masters: MasterKeys, directory: UInt64?, path: String, keyFile: String,
     random: @escaping (Int) -> [UInt8] = randomBytes
-  ) throws(KeyRefusal) {
+  ) throws(KeyError) {
     self.random = random
     guard let bytes else {
       guard !masters.isPlain else {
-        throw KeyRefusal(
-          "\(keyFile) begins with `plain`, but nothing is encrypted here: leave the setting encryption-key-file out")
+        throw KeyError(
+          "\(keyFile) begins with `plain`, but this directory is not encrypted: remove the encryption-key-file setting")
       }
       (table, secrets, isChanged) = (KeyTable(directory: directory ?? 0), [], true)
       try addKey(masters)
@@ -30,10 +32,10 @@ package final class Keyring {
     }
     let found: KeyTable
     do throws(DecodeError) { found = try KeyTable(decoding: bytes) } catch {
-      throw KeyRefusal("\(path) cannot be read: \(error.message). Restore it from a copy; without it the data is lost")
+      throw KeyError("\(path) cannot be read: \(error.message). Restore it from a copy; without it the data is lost")
     }
     guard directory == nil || found.directory == directory else {
-      throw KeyRefusal("\(path) belongs to another data directory: restore this directory's own")
+      throw KeyError("\(path) belongs to another data directory: restore this directory's key table")
     }
     (table, secrets, isChanged) = (found, [], false)
     secrets = try Self.unwrap(found, masters, path: path, keyFile: keyFile)
@@ -42,32 +44,33 @@ package final class Keyring {
 
   private static func unwrap(
     _ table: KeyTable, _ masters: MasterKeys, path: String, keyFile: String
-  ) throws(KeyRefusal) -> [SecretKey] {
+  ) throws(KeyError) -> [SecretKey] {
     var secrets: [SecretKey] = []
     for key in table.keys {
       guard let master = masters.keys.first(where: { $0.id == key.master }) else {
-        throw KeyRefusal(
+        throw KeyError(
           "the data key \(keyName(key.id)) is wrapped by the master key \(keyName(key.master)), which is not in \(keyFile) "
-            + "(there: \(masters.keys.map { keyName($0.id) }.joined(separator: ", "))): add it as a further line")
+            + "(it has: \(masters.keys.map { keyName($0.id) }.joined(separator: ", "))): add the missing key on a new line"
+        )
       }
       guard let secret = table.unwrap(key, by: master) else {
-        throw KeyRefusal("\(path): the data key \(keyName(key.id)) is damaged. Restore the file from a copy")
+        throw KeyError("\(path): the data key \(keyName(key.id)) is damaged. Restore the file from a copy")
       }
       secrets.append(secret)
     }
     return secrets
   }
 
-  /// What is sealed from now on is sealed under this key; nil when it is to be plain.
+  /// The id of the key used for new writes, or nil if they are not encrypted.
   package var active: UInt32? { table.isPlain ? nil : table.keys.last?.id }
 
   func secret(_ id: UInt32) -> SecretKey? { table.keys.lastIndex { $0.id == id }.map { secrets[$0] } }
 
-  /// Follows the file of master keys: wraps all data keys by its first one, switches encryption on or off.
+  /// Applies the master key file: rewraps all data keys with its first key, and turns encryption on or off.
   private func adopt(_ masters: MasterKeys) {
     if masters.isPlain != table.isPlain {
       table.isPlain = masters.isPlain
-      // Until `limitPlain` says where the last plain page and block are.
+      // Accept any plaintext until `limitPlain` records the last plaintext page and block.
       (table.plainEpoch, table.plainSequence) = (.max, .max)
       isChanged = true
     }
@@ -78,16 +81,16 @@ package final class Keyring {
     isChanged = true
   }
 
-  /// Takes up the file of master keys again, and a new data key for what is sealed from now on. `write` makes the encoded table
-  /// durable; when it cannot, everything stays as it was.
+  /// Applies the master key file again and adds a new data key for future writes. `write` must make the encoded table
+  /// durable. If it fails, nothing changes.
   package func rotate(
-    _ masters: MasterKeys, write: ([UInt8]) throws(KeyRefusal) -> Void
-  ) throws(KeyRefusal) {
+    _ masters: MasterKeys, write: ([UInt8]) throws(KeyError) -> Void
+  ) throws(KeyError) {
     guard masters.isPlain == table.isPlain else {
-      throw KeyRefusal("encryption is switched on or off at a start: restart the node")
+      throw KeyError("encryption can only be turned on or off at startup: restart the node")
     }
     let before = (table, secrets, isChanged)
-    do throws(KeyRefusal) {
+    do throws(KeyError) {
       adopt(masters)
       if !table.isPlain { try addKey(masters) }
       try write(table.encoded())
@@ -98,9 +101,9 @@ package final class Keyring {
     }
   }
 
-  private func addKey(_ masters: MasterKeys) throws(KeyRefusal) {
+  private func addKey(_ masters: MasterKeys) throws(KeyError) {
     guard table.keys.count < KeyTable.countMax else {
-      throw KeyRefusal("\(KeyTable.countMax) data keys are in use, which is the most there can be")
+      throw KeyError("the limit of \(KeyTable.countMax) data keys has been reached")
     }
     guard let master = masters.keys.first, let secret = random(SecretKey.count).withUnsafeBytes({ SecretKey($0) })
     else { preconditionFailure("a file of master keys has one, and 32 random bytes are a key") }
@@ -113,13 +116,14 @@ package final class Keyring {
     isChanged = true
   }
 
-  /// Nothing younger is taken when it is plain. Once, when encryption begins; what is there then is of no importance later.
+  /// Rejects plaintext newer than the given epoch and sequence from now on. Only the first call after encryption is
+  /// turned on has an effect.
   package func limitPlain(epoch: UInt64, sequence: UInt64) {
     guard !table.isPlain, table.plainEpoch == .max else { return }
     (table.plainEpoch, table.plainSequence) = (epoch, sequence)
     isChanged = true
   }
 
-  /// The table as it is now is durable.
+  /// Records that the current table is durable.
   package func wasWritten() { isChanged = false }
 }

@@ -1,16 +1,16 @@
-/// The operator's keys: the file that the setting `encryption-key-file` names.
+/// The operator's master keys, from the file named by the `encryption-key-file` setting.
 ///
-///     # one key a line, 64 hexadecimal digits; made by `openssl rand -hex 32`
-///     8f0c…                    wraps from now on
-///     17ab…                    may still unwrap what was wrapped before
+///     # one key per line, 64 hexadecimal digits; generate one with `openssl rand -hex 32`
+///     8f0c…                    wraps data keys from now on
+///     17ab…                    may still unwrap data keys that were wrapped earlier
 ///
-/// With the word `plain` in the first key's place nothing is encrypted any more, and the keys below read what was.
+/// If the word `plain` replaces the first key, new data is not encrypted, and the keys below it decrypt existing data.
 package struct MasterKeys: Sendable {
   package static let countMax = 64
 
-  /// The first one wraps.
+  /// The master keys. The first one wraps data keys.
   package let keys: [MasterKey]
-  /// What is written from now on is plain.
+  /// Whether new data is written unencrypted.
   package let isPlain: Bool
 
   package init(_ key: MasterKey) {
@@ -18,12 +18,13 @@ package struct MasterKeys: Sendable {
     isPlain = false
   }
 
-  /// - Parameters:
-  ///   - text: the file's bytes; `path` names it in refusals.
-  ///   - mode: its permission bits.
-  package init(_ text: [UInt8], mode: UInt32, path: String) throws(KeyRefusal) {
+  /// Parses a master key file.
+  /// - Parameter text: The file's contents.
+  /// - Parameter mode: The file's permission bits.
+  /// - Parameter path: The file's path, for error messages.
+  package init(_ text: [UInt8], mode: UInt32, path: String) throws(KeyError) {
     guard mode & 0o077 == 0 else {
-      throw KeyRefusal("\(path) can be read by others (mode \(String(mode, radix: 8))): `chmod 600 \(path)`")
+      throw KeyError("\(path) can be read by others (mode \(String(mode, radix: 8))): `chmod 600 \(path)`")
     }
     var keys: [MasterKey] = []
     var (isPlain, isFirst) = (false, true)
@@ -37,13 +38,13 @@ package struct MasterKeys: Sendable {
       }
       isFirst = false
     }
-    guard !keys.isEmpty else { throw KeyRefusal("\(path) holds no key: \(Self.remedy)") }
-    guard keys.count <= Self.countMax else { throw KeyRefusal("\(path) holds more than \(Self.countMax) keys") }
+    guard !keys.isEmpty else { throw KeyError("\(path) holds no key: \(Self.remedy)") }
+    guard keys.count <= Self.countMax else { throw KeyError("\(path) holds more than \(Self.countMax) keys") }
     self.keys = keys
     self.isPlain = isPlain
   }
 
-  private static let remedy = "a key is a line of 64 hexadecimal digits; make one by `openssl rand -hex 32`"
+  private static let remedy = "a key is a line of 64 hexadecimal digits; generate one with `openssl rand -hex 32`"
 
   private static func trimmed(_ line: ArraySlice<UInt8>) -> ArraySlice<UInt8> {
     func isBlank(_ byte: UInt8) -> Bool { byte == 0x20 || byte == 0x09 || byte == 0x0D }
@@ -52,14 +53,14 @@ package struct MasterKeys: Sendable {
     return front[...last]
   }
 
-  private static func key(_ word: ArraySlice<UInt8>, path: String, line: Int) throws(KeyRefusal) -> MasterKey {
+  private static func key(_ word: ArraySlice<UInt8>, path: String, line: Int) throws(KeyError) -> MasterKey {
     guard word.count == 2 * SecretKey.count else {
-      throw KeyRefusal("\(path), line \(line), has \(word.count) characters: \(remedy)")
+      throw KeyError("\(path), line \(line), has \(word.count) characters: \(remedy)")
     }
     var bytes: [UInt8] = []
     for index in stride(from: word.startIndex, to: word.endIndex, by: 2) {
       guard let high = digit(word[index]), let low = digit(word[index + 1]) else {
-        throw KeyRefusal("\(path), line \(line), is not hexadecimal: \(remedy)")
+        throw KeyError("\(path), line \(line), is not hexadecimal: \(remedy)")
       }
       bytes.append(high << 4 | low)
     }
@@ -77,7 +78,7 @@ package struct MasterKeys: Sendable {
   }
 }
 
-/// A key that wraps data keys. Its id, which says nothing about it, stands beside what it wrapped.
+/// A key that wraps data keys. Its id reveals nothing about the key and is stored with each wrapped key.
 package struct MasterKey: Sendable {
   package let id: UInt64
   let wrapping: SecretKey
@@ -88,13 +89,13 @@ package struct MasterKey: Sendable {
   }
 }
 
-/// Why keys cannot be used. One line, with what to do; nothing was changed.
-package struct KeyRefusal: Error, Equatable, Sendable, CustomStringConvertible {
+/// The reason why keys cannot be used, as one line that includes the remedy. Nothing was changed.
+package struct KeyError: Error, Equatable, Sendable, CustomStringConvertible {
   package let description: String
   package init(_ description: String) { self.description = description }
 }
 
-/// A key's id as people see it.
+/// Formats a key id for display.
 package func keyName(_ id: UInt64) -> String { padded(String(id, radix: 16), 16) }
 package func keyName(_ id: UInt32) -> String { padded(String(id, radix: 16), 8) }
 

@@ -1,4 +1,4 @@
-/// Seals and opens the pages and blocks of one lane, in one thread.
+/// Encrypts (seals) and decrypts (opens) the pages and log blocks of one lane. Use it from one thread only.
 package final class Sealer {
   package let keyring: Keyring
   private let lane: UInt16
@@ -6,10 +6,10 @@ package final class Sealer {
   private var sealing: [Derived] = []
   private var opening: [Derived] = []
   private var nextVictim = 0
-  /// Keys of this many starts are kept for opening; others are derived again.
+  /// The number of cached decryption keys. Evicted ones are derived again when needed.
   static let openingMax = 64
 
-  /// A key for one purpose of one start.
+  /// A key derived for one purpose and one process start.
   private struct Derived {
     let purpose: SealedForm.Purpose
     let keyID: UInt32
@@ -24,21 +24,23 @@ package final class Sealer {
     self.startNonce = startNonce
   }
 
-  /// Whether the table holds this data key.
+  /// Returns whether the key table contains this data key.
   package func holds(_ keyID: UInt32) -> Bool { keyring.secret(keyID) != nil }
 
-  /// What is written is to be sealed.
+  /// Whether new writes must be encrypted.
   package var isSealing: Bool { keyring.active != nil }
 
   // MARK: Sealing
 
-  /// Fills `target`, of the same size, with `plain`, encrypted. The last 32 bytes of `plain` are zero.
+  /// Encrypts `plain` into `target`, which has the same size. The last 32 bytes of `plain` must be zero.
   package func seal(_ form: SealedForm, _ plain: UnsafeRawBufferPointer, into target: UnsafeMutableRawBufferPointer) {
     guard let keyID = keyring.active, let from = plain.baseAddress, let to = target.baseAddress else {
       preconditionFailure("sealing is switched on")
     }
     let end = plain.count - SealedForm.tailBytes
-    precondition(target.count == plain.count && end >= form.headerBytes, "room for header and tail")
+    precondition(
+      target.count == plain.count && end >= form.headerBytes, "the buffers have equal size and hold a header and a tail"
+    )
     to.copyMemory(from: from, byteCount: form.headerBytes)
     startNonce.withUnsafeBytes { target[end..<end + $0.count].copyBytes(from: $0) }
     to.storeBytes(of: keyID.littleEndian, toByteOffset: form.keyOffset, as: UInt32.self)
@@ -63,39 +65,40 @@ package final class Sealer {
   // MARK: Opening
 
   package enum Opening: Equatable {
-    /// The bytes were plain: use them as they are.
+    /// The bytes are not encrypted and can be used as they are.
     case plain
-    /// `target` holds the plain bytes.
+    /// `target` holds the plaintext.
     case opened
-    /// They are not what was written there, or may not be plain any more, or nobody has the key. `target` holds nothing of use.
-    case refused
+    /// Authentication failed, plaintext is no longer allowed here, or the key is unknown. `target` holds garbage.
+    case rejected
   }
 
-  /// Fills `target`, which has the same size and may be the same place, with the plain bytes of `sealed`.
+  /// Decrypts `sealed` into `target`, which has the same size and may be the same buffer.
   package func open(
     _ form: SealedForm, _ sealed: UnsafeRawBufferPointer, into target: UnsafeMutableRawBufferPointer
   ) -> Opening {
     let end = sealed.count - SealedForm.tailBytes
     guard target.count == sealed.count, end >= form.headerBytes, let from = sealed.baseAddress,
       let to = target.baseAddress
-    else { return .refused }
-    guard let keyID = form.keyID(of: sealed) else { return mayBePlain(form, sealed) ? .plain : .refused }
+    else { return .rejected }
+    guard let keyID = form.keyID(of: sealed) else { return mayBePlain(form, sealed) ? .plain : .rejected }
     let startNonce = UnsafeRawBufferPointer(rebasing: sealed[end..<end + SealedForm.startNonceBytes])
-    guard let cipher = openingCipher(form, keyID, startNonce) else { return .refused }
-    let isRight = cipher.open(
+    guard let cipher = openingCipher(form, keyID, startNonce) else { return .rejected }
+    let isAuthentic = cipher.open(
       UnsafeRawBufferPointer(rebasing: sealed[form.headerBytes..<end]), to: to + form.headerBytes,
       nonce: from + form.nonceOffset, associated: UnsafeRawBufferPointer(rebasing: sealed[..<form.headerBytes]),
       startNonce, tag: from + end + SealedForm.startNonceBytes)
-    guard isRight else { return .refused }
+    guard isAuthentic else { return .rejected }
     if from != UnsafeRawPointer(to) { to.copyMemory(from: from, byteCount: form.headerBytes) }
     to.storeBytes(of: 0, toByteOffset: form.keyOffset, as: UInt32.self)
     (to + end).initializeMemory(as: UInt8.self, repeating: 0, count: SealedForm.tailBytes)
     return .opened
   }
 
-  /// The same in place. What is refused gets a tail that no plain page or block has, so that nobody takes it.
+  /// Decrypts in place. Rejected bytes get a nonzero tail, which no valid page or block has, so that readers reject
+  /// them too.
   package func openInPlace(_ form: SealedForm, _ bytes: UnsafeMutableRawBufferPointer) {
-    guard open(form, UnsafeRawBufferPointer(bytes), into: bytes) == .refused, !bytes.isEmpty else { return }
+    guard open(form, UnsafeRawBufferPointer(bytes), into: bytes) == .rejected, !bytes.isEmpty else { return }
     bytes[bytes.count - 1] = 0xFF
   }
 

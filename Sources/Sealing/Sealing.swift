@@ -1,54 +1,55 @@
-/// Encryption at rest: pages and log blocks between memory and the disk, and the keys for that.
+/// Encryption at rest for pages and log blocks, and the management of its keys.
 ///
-/// **How it works.** The pure targets make and check plain bytes, with their own checksums; they keep the last 32 bytes of each
-/// page and block zero, and a field of its header. On the way to the disk `Sealer.seal` encrypts what lies between header and
-/// tail, AES-256-GCM, and fills both; on the way back `Sealer.open` decrypts and makes them zero again. Where the field is
-/// zero a page or block is plain, so encrypted and plain ones may stand in one file, and encryption is switched on, off and
-/// over by a restart.
+/// **How it works.** The pure targets produce and verify plaintext with their own checksums. They leave the last 32
+/// bytes of each page and block zero, as well as one header field. Before a write, `Sealer.seal` encrypts the bytes
+/// between header and tail with AES-256-GCM and fills in the field and the tail. After a read, `Sealer.open` decrypts
+/// and zeroes them again. A zero field marks plaintext, so one file can mix encrypted and plaintext data, and a restart
+/// can turn encryption on or off or change keys.
 ///
-///     header, plain, with the key's id; authenticated │ encrypted              │ start nonce 16 │ tag 16
+///     header: plaintext, authenticated, with the key id │ ciphertext │ start nonce 16 │ tag 16
 ///
-/// **Keys.** The master key comes from a file of the operator's (`MasterKeys`). It wraps the *data keys*, which are random and
-/// stand in the directory's file `keys` (`KeyTable`). A page or block is encrypted with neither: its key is
-/// HKDF(data key, salt: start nonce, info: purpose and lane). The start nonce is 128 random bits that a process draws once, and
-/// that stand in the tail, so that nothing else must be kept to read old pages.
+/// **Keys.** The master key comes from the operator's key file (`MasterKeys`). It wraps the random *data keys*, which
+/// are stored in the directory's `keys` file (`KeyTable`). Pages and blocks are encrypted with a derived key: HKDF(data
+/// key, salt: start nonce, info: purpose and lane). The start nonce is 128 random bits chosen once per process. It is
+/// stored in the tail, so reading old pages needs no other state.
 ///
-/// **Why no nonce repeats under a key.** GCM's nonce is what tells the writes of one start apart: page id and birth epoch (a page
-/// is written once in an epoch), or a block's sequence (never given twice). What repeats them, a crash before the superblock was
-/// durable, a recycled segment, an old copy of the directory or a clone of it, is another start with another start nonce, so
-/// another key.
+/// **Why nonces never repeat under a key.** The GCM nonce distinguishes the writes of one process start. For a page it
+/// is the page id and birth epoch (a page is written once per epoch); for a block it is the sequence number (never
+/// assigned twice). These values can repeat after a crash before the superblock was durable, with a recycled segment,
+/// or with an old copy or a clone of the directory. Each such case involves another start, with a new start nonce and
+/// therefore a new key.
 ///
 /// **Invariants.**
-/// - What `open` gives was sealed under this table's keys at this place: id, epoch and sequence stand in the header, which is
-///   authenticated, and the readers compare them with the pointer or chain that led there.
-/// - After encryption was switched on nothing younger is taken when it is plain (`KeyTable.plainEpoch`, `plainSequence`).
-/// - Contexts are made once for a key and reused; a page or block costs no allocation.
+/// - Data returned by `open` was sealed with this table's keys for this location. The id, epoch and sequence are in the
+///   authenticated header, and readers compare them with the pointer or chain that they followed.
+/// - Once encryption is on, newer plaintext is rejected (`KeyTable.plainEpoch`, `plainSequence`).
+/// - Cipher contexts are created once per key and reused, so a page or block needs no allocation.
 ///
-/// **What it does not do.** It reads no files and knows neither pages nor blocks, only where header and tail are (`SealedForm`).
-/// It does not hide how much there is, nor the headers: ids, epochs, sequences, counts, and the CRC-32C of a block's plain
-/// bytes. It does not see that a whole directory is an older copy of itself. Two processes that go on from one image of a running
-/// machine's memory have one start nonce: restart a machine that was cloned while it ran.
+/// **Limitations.** This target reads no files and knows only where the header and tail of a page or block are
+/// (`SealedForm`). It does not hide the amount of data or the headers: ids, epochs, sequences, counts, and the CRC-32C
+/// of a block's plaintext. It does not detect a rollback of the whole directory. Two processes resumed from one memory
+/// image share a start nonce, so restart any machine that was cloned while running.
 package struct SealedForm: Sendable {
-  /// Goes into the derived key, so that pages and blocks have different ones.
+  /// An input to key derivation, so that pages and blocks use different keys.
   enum Purpose: String, Sendable {
     case page
     case block = "log block"
   }
 
   let purpose: Purpose
-  /// Bytes at the front that stay plain, and are authenticated.
+  /// The number of leading bytes that are authenticated but not encrypted.
   let headerBytes: Int
-  /// Where in the header the 12 bytes stand that no two writes of one start share.
+  /// The header offset of the 12-byte nonce, which is unique among the writes of one start.
   let nonceOffset: Int
-  /// Where in the header the number stands (u64) that says whether it may be plain.
+  /// The header offset of the epoch or sequence (u64) that decides whether plaintext is allowed.
   let orderOffset: Int
-  /// Where in the header the id of the data key goes (u32), zero in plain ones. There and not in the tail, so that what a torn
-  /// write left is not taken for something under a key that nobody has.
+  /// The header offset of the data key id (u32), which is zero for plaintext. It is not in the tail, so that a torn
+  /// write is not mistaken for data under an unknown key.
   let keyOffset: Int
 
-  /// A page: nonce is page id and birth epoch.
+  /// The layout of a page. The nonce is the page id and the birth epoch.
   package static let page = SealedForm(purpose: .page, headerBytes: 32, nonceOffset: 4, orderOffset: 8, keyOffset: 28)
-  /// A log block: nonce is its sequence and, for the length, half of the watermark.
+  /// The layout of a log block. The nonce is the sequence, padded to 12 bytes with half of the watermark.
   package static let block = SealedForm(
     purpose: .block, headerBytes: 104, nonceOffset: 48, orderOffset: 48, keyOffset: 96)
 
@@ -57,7 +58,7 @@ package struct SealedForm: Sendable {
   static let startNonceBytes = 16
   static let tagBytes = 16
 
-  /// The data key that a page or block names as its own; nil when it is plain.
+  /// Returns the id of the data key that encrypted a page or block, or nil for plaintext.
   package func keyID(of bytes: UnsafeRawBufferPointer) -> UInt32? {
     guard bytes.count >= headerBytes else { return nil }
     let id = UInt32(littleEndian: bytes.loadUnaligned(fromByteOffset: keyOffset, as: UInt32.self))

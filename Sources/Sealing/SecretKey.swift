@@ -1,9 +1,9 @@
 import COpenSSL
 
-/// 32 bytes that are wiped when nobody holds them any more, and that no description shows.
+/// A 32-byte key that is wiped on deinitialization and never appears in descriptions.
 package final class SecretKey: @unchecked Sendable, CustomStringConvertible {
   package static let count = 32
-  /// Never changed after init, so it may be read anywhere.
+  /// Immutable after initialization, so it may be read from any thread.
   private let memory: UnsafeMutableRawBufferPointer
 
   package init?(_ bytes: UnsafeRawBufferPointer) {
@@ -17,7 +17,7 @@ package final class SecretKey: @unchecked Sendable, CustomStringConvertible {
     memory.deallocate()
   }
 
-  /// The bytes are there during `body` and not longer.
+  /// Calls `body` with the key's bytes, which are valid only during the call.
   func withBytes<T>(_ body: (UnsafeRawBufferPointer) -> T) -> T {
     withExtendedLifetime(self) { body(UnsafeRawBufferPointer(memory)) }
   }
@@ -25,13 +25,13 @@ package final class SecretKey: @unchecked Sendable, CustomStringConvertible {
   package var description: String { "a secret key" }
 }
 
-/// Bytes from the operating system's generator, by way of OpenSSL's.
+/// Returns random bytes from OpenSSL's generator, which the operating system seeds.
 package func randomBytes(_ count: Int) -> [UInt8] {
   var bytes = [UInt8](repeating: 0, count: count)
   let code = RAND_bytes(&bytes, Int32(count))
-  precondition(code == 1, "the system gives random bytes")
+  precondition(code == 1, "the system provides random bytes")
   return bytes
 }
 
-/// Overwrites bytes in a way that no compiler leaves out.
+/// Zeroes memory in a way that the compiler cannot optimize away.
 func wipe(_ bytes: UnsafeMutableRawBufferPointer) { OPENSSL_cleanse(bytes.baseAddress, bytes.count) }

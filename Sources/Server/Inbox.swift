@@ -1,6 +1,6 @@
 import Node
 
-/// What the edge has to tell the node in this turn: filled by connections and links, emptied by the loop.
+/// The events for the node in the current turn. Connections and links fill it, and the event loop drains it.
 package final class Inbox {
   private var events: [NodeEvent] = []
 
@@ -10,7 +10,7 @@ package final class Inbox {
 
   func put(_ event: consuming NodeEvent) { events.append(event) }
 
-  /// All events in the order in which they came.
+  /// Moves all events into `other`, in arrival order.
   package func take(into other: inout [NodeEvent]) {
     other.removeAll(keepingCapacity: true)
     swap(&events, &other)

@@ -1,40 +1,42 @@
-// Server: the edge of one node. It feeds the node with what the world does and performs what the node orders; it decides
-// nothing about data.
+// Server is the I/O layer of one node. It passes network and disk events to the node and performs the node's effects.
+// It makes no decisions about data.
 //
-// # One turn of the loop
+// # One turn of the event loop
 //
 //     ring.wait ─► completions ─► connections, links, files ─┬─► inbox ─► node.step(event) …
 //         ▲                                                  └─► node.step(.journal(…)), pageLoaded(…)
 //         │                                                                │ .turnEnded
 //         └── one system call submits all ◄── outputs of connections and links ◄── effects: log writes, payloads, replies
 //
-// Time is read once, after the completions were taken. Effects are performed after `.turnEnded`, so what arrived together leaves
-// together: one log write, one record to each peer and client. When it is for many shards, it leaves in parts.
+// The clock is read once, after the completions have been collected. Effects are performed after `.turnEnded`, so input
+// that arrives together produces batched output: one log write, and one record for each peer and client. A turn that
+// touches many shards is flushed in parts.
 //
-// # The parts
+// # Components
 //
-// - Configuration/: settings from file, environment, flags; what is wrong is named with its place.
-// - Boot/: from a configuration to a running server: io_uring, data directory, recovery, certificates.
-// - Files/: the log's segments and the page file.
-// - Connections/: accepted connections, identity, requests, streams of rows.
+// - Configuration/: settings from the file, the environment and flags. Errors include their location.
+// - Boot/: startup, including io_uring, the data directory, recovery and certificates.
+// - Files/: the log segments and the page file.
+// - Connections/: accepted connections, authentication, requests and row streams.
 // - Admission/: admission control, which shares memory and turns fairly between connections.
-// - HTTP/: paths and headers to operations, replies and problems to answers.
+// - HTTP/: routing of requests to operations, and rendering of replies and problems as responses.
+// - GRPC/: translation of gRPC calls to and from the JSON API.
 // - Links/: connections between nodes.
-// - Observability/: log lines, metrics.
+// - Observability/: logging and metrics.
 //
 // # Invariants
 //
-// 1. Nothing is listened to and no peer is dialled before the log says that this start is on record (`node.isOpen`), and
-//    `boots` says that the log does.
-// 2. Memory that the kernel was given stays where it is until the operation's completion was taken.
-// 3. The node is entered by this thread only, and never while its effects are performed.
-// 4. After a fault of the disk the process stays up: it answers status, `/readyz` says 503 and why.
+// 1. The server neither listens nor dials a peer until the log has recorded this boot (`node.isOpen`) and `boots` has
+//    recorded that fact.
+// 2. Memory passed to the kernel stays valid until the operation's completion has been handled.
+// 3. Only this thread calls the node, and never while its effects are being performed.
+// 4. After a disk fault the process stays up. It still serves status, and `/readyz` returns 503 with the reason.
 //
-// # What it does not do (yet)
+// # Limitations
 //
-// One thread and one lane. Names of peers are looked up by the system's resolver, which a turn waits for
-// (`LinkTable`): once, and again when the directory of nodes changes. A removed node says so and goes on to run, and nobody
-// listens to it. Certificates are read once, at start.
+// There is one thread and one lane. Peer names go to the system resolver, which blocks the turn (`LinkTable`); this
+// happens at startup and when the node directory changes. A removed node logs an error and keeps running, and the other
+// nodes ignore it. Certificates are read only at startup.
 
 import Glibc
 import Journal
@@ -46,7 +48,7 @@ import Sealing
 import Store
 import Transport
 
-/// One running node.
+/// A running node and its event loop.
 package final class Server {
   let configuration: Configuration
   let ring: Ring
@@ -61,37 +63,38 @@ package final class Server {
   private let peersFile: PeersFile
   let arrivals: PeerArrivals
   private let signals: SignalReader
-  /// Locked as long as the server lives.
+  /// Holds the directory's lock for the lifetime of the server.
   private let directory: DataDirectory
   let encryption: Encryption?
-  /// That this node was removed is on record.
-  private var saidRemoved = false
+  /// Whether this node's removal has been logged.
+  private var hasLoggedRemoval = false
   var effects = NodeEffects()
   private var events: [NodeEvent] = []
   private var now: Instant
   private var phase = Phase.opening
-  /// Until then a turn that had work of clients is likely to be followed by another: the loop polls before it sleeps.
+  /// Until this time the loop polls before it sleeps, because a turn with client work is usually followed by another.
   private var busyUntil = Instant.zero
   private static let busyTime = Nanoseconds.milliseconds(1)
-  /// When something happened to so many shards, that leaves at once: the followers, and the disk, have it while this node goes on with
-  /// the rest of what arrived. With fewer the log is written more often than for one table, with more the rate falls (`fsbench tables`).
+  /// A turn is flushed early once it has touched this many replicas, so that the followers and the disk can work while
+  /// this node processes the remaining input. A lower value writes the log more often than a single table would; a
+  /// higher one reduces throughput (`fsbench tables`).
   private static let turnReplicasMax = 144
   let startedAt: Instant
   private(set) var memoryBudget: MemoryBudget
-  private var measuresAt = Instant.zero
-  private var rest = RestWatch()
+  private var nextMeasurement = Instant.zero
+  private var idleDetector = IdleDetector()
   var turns: UInt64 = 0
   private(set) var checkpoints = CheckpointTimes()
 
   private enum Phase: Equatable {
-    /// The log's start block is on its way.
+    /// The log's start block is being written.
     case opening
     case serving
-    /// SIGTERM came: hands over, answers what it has.
+    /// After SIGTERM: transferring leadership and finishing pending requests.
     case draining(until: Instant)
-    /// Nothing waits any more: the log is sealed.
+    /// No requests are pending, and the log is being sealed.
     case closing(until: Instant)
-    /// Goodbyes are on their way.
+    /// Connections are being shut down.
     case leaving(until: Instant)
     case stopped
   }
@@ -121,8 +124,8 @@ package final class Server {
     ring.faults = clients.faults
   }
 
-  /// Runs until a signal ends it; the exit code.
-  package func run() throws(StartRefusal) -> Int32 {
+  /// Runs until a signal stops the node, and returns the exit code.
+  package func run() throws(StartupError) -> Int32 {
     signals.read(ring)
     turn()
     while phase != .stopped {
@@ -141,7 +144,7 @@ package final class Server {
       turn()
       if phase == .opening, node.isOpen { try beginServing() }
       if phase == .opening, let failure = node.failure {
-        throw StartRefusal("the node does not start: \(failure.text)")
+        throw StartupError("the node failed to start: \(failure.text)")
       }
     }
     log.info("stopped")
@@ -161,7 +164,7 @@ package final class Server {
     if phase != .opening { links.tick(now) }
     clients.sweep()
     if node.onlyCatchesUp != memory.isInBackground { memory.isInBackground.toggle() }
-    if now >= measuresAt { measureResources() }
+    if now >= nextMeasurement { measureResources() }
     if now >= memory.preparesAt { memory.prepare(at: now) }
     if now >= node.nextDeadline { step(.tick) }
     takeEvents()
@@ -180,15 +183,15 @@ package final class Server {
     step(.turnEnded)
     perform()
     if node.directoryGeneration != links.generation { followDirectory() }
-    goOnStopping()
-    // What the followers have to make durable comes first: answers wait for it.
+    continueShutdown()
+    // Flush the links first, because responses wait for the followers to persist these entries.
     links.flush()
     clients.flush()
   }
 
-  /// Once a second, if there is a turn.
+  /// Reports memory and disk usage to the node. Runs at most once a second.
   private func measureResources() {
-    measuresAt = now + .seconds(1)
+    nextMeasurement = now + .seconds(1)
     let budget = memoryBudget.bytes(pages: node.pageTableEntries)
     step(.memoryMeasured(MemoryStatus(resident: ProcessUsage.residentBytes(), budget: budget)))
     if let free = try? FileSystem.freeBytes(directory.path) { step(.fileSystemMeasured(freeBytes: free)) }
@@ -197,22 +200,22 @@ package final class Server {
     let work =
       counts.requests &+ counts.entriesApplied &+ counts.snapshotBytesReceived &+ counts.snapshotBytesSent
       &+ counts.checkpoints
-    if rest.hasRested(work: work, at: now) { Allocator.trim() }
+    if idleDetector.hasBeenIdle(work: work, at: now) { Allocator.trim() }
   }
 
-  /// Nodes joined, moved or were removed, or this is the first turn. Before anybody is listened to, and in the turn in which
-  /// the node itself takes the change up: so both always know of the same links.
+  /// Applies the node directory in the first turn and whenever nodes join, move or are removed. This happens before the
+  /// server listens, and in the same turn in which the node applies the change, so both always agree on the links.
   private func followDirectory() {
     let directory = node.nodeDirectory
     let peers = directory.addresses.map(\.node).filter { $0 != configuration.node }
     links.follow(directory, now)
     arrivals.follow(peers, clients)
     memoryBudget.peers = UInt64(peers.count)
-    clients.answers.addresses = directory.addresses.map { ("\($0.node)", "\(configuration.scheme)://\($0.address)") }
-    guard directory.isThisRemoved, !saidRemoved else { return }
-    saidRemoved = true
+    clients.responder.addresses = directory.addresses.map { ("\($0.node)", "\(configuration.scheme)://\($0.address)") }
+    guard directory.isThisRemoved, !hasLoggedRemoval else { return }
+    hasLoggedRemoval = true
     log.error(
-      "this node was removed from the cluster: stop it, the others neither listen nor speak to it",
+      "this node was removed from the cluster and the other nodes ignore it; shut it down",
       metadata: ["node": "\(configuration.node)"])
   }
 
@@ -230,25 +233,25 @@ package final class Server {
     case .linkReceive: links.link(at: index).received(result, now)
     case .linkSend: links.link(at: index).sent(result, now)
     case .connect: links.link(at: index).connected(result, now)
-    case .logWrite: logged(logFiles.writeCompleted(index, result, at: now))
-    case .logRead: logged(logFiles.readCompleted(index, result))
-    case .segment: logged(logFiles.preparationCompleted(result))
-    case .pageRead: paged(pageFile.readCompleted(index, result))
-    case .pageWrite: paged(pageFile.writeCompleted(index, result))
-    case .superblockWrite: paged(pageFile.superblockCompleted(result))
-    case .pageGrow: paged(pageFile.growCompleted(result))
-    case .pageSync: paged(pageFile.synchronizeCompleted(result))
+    case .logWrite: handleLogOutcome(logFiles.writeCompleted(index, result, at: now))
+    case .logRead: handleLogOutcome(logFiles.readCompleted(index, result))
+    case .segment: handleLogOutcome(logFiles.preparationCompleted(result))
+    case .pageRead: handlePageOutcome(pageFile.readCompleted(index, result))
+    case .pageWrite: handlePageOutcome(pageFile.writeCompleted(index, result))
+    case .superblockWrite: handlePageOutcome(pageFile.superblockCompleted(result))
+    case .pageGrow: handlePageOutcome(pageFile.growCompleted(result))
+    case .pageSync: handlePageOutcome(pageFile.synchronizeCompleted(result))
     case .pageScrub: scrubbed(pageFile.scrubCompleted(index, result))
     case .logScrub: scrubbed(logFiles.scrubCompleted(index, result))
-    case .peersWrite: remembered(peersFile.writeCompleted(result))
-    case .signal: signalled(result)
-    case nil: preconditionFailure("a completion carries a token of ours")
+    case .peersWrite: handlePeersWrite(peersFile.writeCompleted(result))
+    case .signal: handleSignal(result)
+    case nil: preconditionFailure("a completion carries a known token")
     }
   }
 
-  private func logged(_ outcome: LogFiles.Outcome) {
+  private func handleLogOutcome(_ outcome: LogFiles.Outcome) {
     switch outcome {
-    case .goesOn: break
+    case .inProgress: break
     case .event(let event): step(.journal(event))
     case .bytes(let id, let buffer, let count):
       let bytes = UnsafeRawBufferPointer(rebasing: buffer.memory.readOnly[..<count])
@@ -256,47 +259,47 @@ package final class Server {
     }
   }
 
-  private func paged(_ outcome: PageFile.Outcome) {
+  private func handlePageOutcome(_ outcome: PageFile.Outcome) {
     switch outcome {
-    case .goesOn: break
+    case .inProgress: break
     case .event(let event): step(.checkpoint(event))
-    case .page(let order, var frame):
-      node.pageLoaded(order, in: &frame, at: now, into: &effects)
+    case .page(let request, var frame):
+      node.pageLoaded(request, in: &frame, at: now, into: &effects)
       pageFile.recycle(frame)
-    case .readFailed(let order, let errno): step(.pageReadFailed(order, errno: errno))
+    case .readFailed(let request, let errno): step(.pageReadFailed(request, errno: errno))
     }
   }
 
   private func scrubbed(_ outcome: ScrubReads.Outcome) {
     switch outcome {
-    case .goesOn: break
+    case .inProgress: break
     case .bytes(let read, let buffer): node.scrubbed(read, bytes: buffer.memory.readOnly, at: now, into: &effects)
     case .failed(let read, let errno): step(.scrubReadFailed(read, errno: errno))
     }
   }
 
-  private func remembered(_ outcome: Transfer.Outcome) {
+  private func handlePeersWrite(_ outcome: Transfer.Outcome) {
     if case .failed(let errno) = outcome {
-      log.warning("the file `peers` could not be written", metadata: ["reason": "\(systemText(errno))"])
+      log.warning("could not write the `peers` file", metadata: ["reason": "\(systemText(errno))"])
     }
-    if outcome != .goesOn { inbox.put(.peerMemoryWritten(isDurable: outcome == .complete)) }
+    if outcome != .inProgress { inbox.put(.peerMemoryWritten(isDurable: outcome == .complete)) }
   }
 
   // MARK: - Effects
 
-  /// Performs what the node ordered. What fails at once goes to the inbox, for the next turn.
+  /// Performs the node's effects. Immediate failures go to the inbox for the next turn.
   private func perform() {
     if !effects.journal.isEmpty || !effects.replies.isEmpty { busyUntil = now + Self.busyTime }
     for effect in effects.journal { perform(effect) }
     for effect in effects.checkpoint { perform(effect) }
-    for order in effects.pageReads { pageFile.read(order) }
+    for request in effects.pageReads { pageFile.read(request) }
     for read in effects.scrubReads { perform(read) }
-    if let order = effects.peerMemory { remembered(peersFile.write(order)) }
+    if let request = effects.peerMemory { handlePeersWrite(peersFile.write(request)) }
     for (peer, payload) in effects.sends { links.link(to: peer)?.send(payload) }
     for (id, reply) in effects.replies { clients.reply(id, reply) }
     for notice in effects.notices { report(notice) }
     if let failure = effects.failed {
-      log.error("the node serves no more", metadata: ["reason": "\(failure.text)"])
+      log.error("the node has failed and stopped serving", metadata: ["reason": "\(failure.text)"])
     }
     let drained = effects.drained
     effects.clear()
@@ -309,24 +312,24 @@ package final class Server {
     case .remove(let file): remove(file)
     case .write(let write): failure = logFiles.write(write, node.bytes(of: write), at: now)
     case .read(let read): failure = logFiles.read(read)
-    case .prepare(let order): failure = logFiles.prepare(order)
+    case .prepare(let request): failure = logFiles.prepare(request)
     case .persisted, .loaded, .loadFailed, .opened, .closed, .failed:
-      preconditionFailure("the node keeps what the journal says to it")
+      preconditionFailure("the node handles journal notifications itself")
     }
     if let failure { inbox.put(.journal(failure)) }
   }
 
   private func perform(_ read: ScrubRead) {
     switch read {
-    case .page(let order): pageFile.scrub(order)
-    case .log(let order):
-      if let errno = logFiles.scrub(order) { inbox.put(.scrubReadFailed(read, errno: errno)) }
+    case .page(let request): pageFile.scrub(request)
+    case .log(let request):
+      if let errno = logFiles.scrub(request) { inbox.put(.scrubReadFailed(read, errno: errno)) }
     }
   }
 
   private func remove(_ file: UInt32) {
     do throws(SystemError) { try logFiles.remove(file) } catch {
-      log.warning("a free log segment could not be removed", metadata: ["reason": "\(error)"])
+      log.warning("could not remove a free log segment", metadata: ["reason": "\(error)"])
     }
   }
 
@@ -337,15 +340,15 @@ package final class Server {
     case .writePage(let page, let offset): pageFile.write(page, node.bytes(of: page), at: offset)
     case .sync: pageFile.synchronize()
     case .writeSuperblock(let page, let offset): pageFile.writeSuperblock(page, node.bytes(of: page), at: offset)
-    case .awaitRoom, .awaitLog, .finished, .failed:
-      preconditionFailure("the node keeps what the store says to it")
+    case .awaitDiskSpace, .awaitLog, .finished, .failed:
+      preconditionFailure("the node handles checkpoint notifications itself")
     }
   }
 
-  /// A file that stays longer than it needs to be does no harm.
+  /// Truncates the page file. A failure is harmless; the file only stays larger than necessary.
   private func shrink(to bytes: UInt64) {
     do throws(SystemError) { try pageFile.shrink(to: bytes) } catch {
-      log.warning("the page file could not be shortened", metadata: ["reason": "\(error)"])
+      log.warning("could not truncate the page file", metadata: ["reason": "\(error)"])
     }
     inbox.put(.checkpoint(.shrunk))
   }
@@ -353,136 +356,136 @@ package final class Server {
   private func report(_ notice: Notice) {
     switch notice {
     case .becameLeader(let shard, let term):
-      log.log(level: leadership(of: shard), "leads", metadata: ["shard": "\(shard)", "term": "\(term)"])
+      log.log(level: leadership(of: shard), "became leader", metadata: ["shard": "\(shard)", "term": "\(term)"])
     case .leaderChanged(let shard, let leader, let term):
       log.log(
-        level: leadership(of: shard), "leader",
+        level: leadership(of: shard), "leader changed",
         metadata: ["shard": "\(shard)", "leader": "\(leader.map { "\($0)" } ?? "none")", "term": "\(term)"])
     case .steppedDown(let shard, let term):
-      log.log(level: leadership(of: shard), "leads no more", metadata: ["shard": "\(shard)", "term": "\(term)"])
+      log.log(level: leadership(of: shard), "stepped down", metadata: ["shard": "\(shard)", "term": "\(term)"])
     case .removed(let shard, let index):
-      log.info("is no member any more", metadata: ["shard": "\(shard)", "index": "\(index)"])
+      log.info("replica removed from shard", metadata: ["shard": "\(shard)", "index": "\(index)"])
     case .checkpointBegan: checkpoints.began(at: now, until: ring.now())
     case .checkpointFinished(let applied, let pages):
       checkpoints.finished(at: now)
-      log.info("checkpoint", metadata: ["applied": "\(applied)", "pages": "\(pages)"])
+      log.info("checkpoint finished", metadata: ["applied": "\(applied)", "pages": "\(pages)"])
     case .checkpointFailed(let text): log.error("checkpoint failed", metadata: ["reason": "\(text)"])
     case .undecodable(let node, let text):
-      log.error("a peer's payload cannot be read", metadata: ["peer": "\(node)", "reason": "\(text)"])
+      log.error("could not decode a message from a peer", metadata: ["peer": "\(node)", "reason": "\(text)"])
     case .recoveryBegan(let generation, let survivors):
       log.warning(
-        "the cluster goes on without its majority",
+        "recovering the cluster from quorum loss",
         metadata: ["generation": "\(generation)", "survivors": "\(survivors)"])
     case .peerOutdated(let node):
-      log.error("a peer runs on an old copy of its data directory and is not heard", metadata: ["peer": "\(node)"])
-    case .shortage(.cap): log.warning("the log is full: writes are refused until a checkpoint has shortened it")
+      log.error("ignoring a peer that runs on a stale copy of its data directory", metadata: ["peer": "\(node)"])
+    case .shortage(.cap): log.warning("the log is full: rejecting writes until a checkpoint truncates it")
     case .handsOver(let shard, let node, let reason):
       log.log(
         level: reason == .mostWrites ? .info : .warning, reason.text,
         metadata: ["shard": "\(shard)", "to": "\(node)"])
-    case .shortage(.pages): log.warning("the data fill disk-limit: writes are refused until rows are deleted")
-    case .shortage(.disk): log.warning("the disk has no room: writes are refused until it has")
-    case .shortage(nil): log.info("writes are taken again")
+    case .shortage(.pages): log.warning("disk-limit reached: rejecting writes until rows are deleted")
+    case .shortage(.disk): log.warning("the disk is full: rejecting writes until space is freed")
+    case .shortage(nil): log.info("accepting writes again")
     case .snapshotMade(let shard, let index, let bytes):
       log.info(
-        "a node lacks entries that the log no longer has: it is sent a snapshot",
+        "created a snapshot for a replica that needs entries no longer in the log",
         metadata: ["shard": "\(shard)", "applied": "\(index)", "bytes": "\(bytes)"])
     case .snapshotGivenUp(let shard, let index):
       log.info(
-        "the snapshot is given up, another one will be made", metadata: ["shard": "\(shard)", "applied": "\(index)"])
+        "abandoned snapshot; a new one will be created", metadata: ["shard": "\(shard)", "applied": "\(index)"])
     case .snapshotOffered(let shard, let node, let index, let bytes):
       log.info(
-        "gets a snapshot",
+        "receiving snapshot",
         metadata: ["shard": "\(shard)", "from": "\(node)", "applied": "\(index)", "bytes": "\(bytes)"])
     case .snapshotInstalled(let shard, let index):
-      log.info("a snapshot took the state's place", metadata: ["shard": "\(shard)", "applied": "\(index)"])
+      log.info("installed snapshot", metadata: ["shard": "\(shard)", "applied": "\(index)"])
     case .snapshotRefused(let shard, let node, let text):
       log.error(
-        "a snapshot is not what its sender promised and is thrown away",
+        "discarded a snapshot that failed verification",
         metadata: ["shard": "\(shard)", "from": "\(node)", "reason": "\(text)"])
     case .snapshotHasNoRoom(let shard, let bytes):
       log.error(
-        "a shard's state does not fit on this node: make room, or raise disk-limit",
+        "not enough space for a snapshot: free disk space or raise disk-limit",
         metadata: ["shard": "\(shard)", "bytes": "\(bytes)"])
     case .keptSnapshotGivenUp(let snapshot, let owner):
       log.warning(
-        "a kept snapshot is given up, since writes have no room",
+        "released a pinned snapshot to free space for writes",
         metadata: ["snapshot": "\(snapshot.rawValue)", "owner": "\(owner)"])
     case .stateDiverged(let shard, let node, let index):
       log.error(
-        "a node has other rows than the majority: it gets a copy of the leader's",
+        "a replica has diverged from the majority; repairing it from the leader",
         metadata: ["shard": "\(shard)", "peer": "\(node)", "index": "\(index)"])
     case .stateLost(let shard, let text):
       log.error(
-        "a copy of a shard's state is damaged: the leader is asked for another",
+        "replica is corrupt; requesting a snapshot from the leader",
         metadata: ["shard": "\(shard)", "damage": "\(text)"])
     case .compacted(let moves): log.info("compacted the page file", metadata: ["moves": "\(moves)"])
     case .vacated(let shard):
-      log.info("the shard's rows are given up here: others have them", metadata: ["shard": "\(shard)"])
-    case .split(let shard, let new): log.info("the shard is split", metadata: ["shard": "\(shard)", "new": "\(new)"])
+      log.info("dropping the local data of a shard that is stored on other nodes", metadata: ["shard": "\(shard)"])
+    case .split(let shard, let new): log.info("split shard", metadata: ["shard": "\(shard)", "new": "\(new)"])
     case .job(let id, let text): log.info("\(text)", metadata: ["job": "\(id)"])
     case .salvage(let shard, let step): log.warning(step.text, metadata: ["shard": "\(shard)"])
     case .stateRestored(let shard, let index):
-      log.info("the copy of the shard's state is whole again", metadata: ["shard": "\(shard)", "applied": "\(index)"])
+      log.info("replica repaired", metadata: ["shard": "\(shard)", "applied": "\(index)"])
     case .statesDiffer(let shard, let index):
       log.error(
-        "replicas have different rows, and no majority agrees: bring nodes that are away back",
+        "replicas have diverged and no majority agrees; bring unavailable nodes back",
         metadata: ["shard": "\(shard)", "index": "\(index)"])
-    case .scrubFinished(let bytes): log.info("scrubbed: everything was read again", metadata: ["bytes": "\(bytes)"])
+    case .scrubFinished(let bytes): log.info("scrub finished", metadata: ["bytes": "\(bytes)"])
     case .scrubDamage(let text, let outcome): report(damage: text, outcome)
     }
   }
 
-  /// A node may have thousands of tables, and a failover is one event.
+  /// Returns the log level for leader changes. A node may have thousands of tables, and a failover should be one event.
   private func leadership(of shard: ShardID) -> Logger.Level { shard == Node.systemShard ? .info : .debug }
 
   private func report(damage text: String, _ outcome: ScrubOutcome) {
     let metadata: Logger.Metadata = ["damage": "\(text)"]
     switch outcome {
-    case .mending: log.error("scrubbing found damage", metadata: metadata)
-    case .rewritten: log.warning("damage is rewritten from memory, to another place", metadata: metadata)
-    case .gone: log.info("damage is gone: nothing leads to it any more", metadata: metadata)
-    case .later: log.warning("damage is left to the next pass of scrubbing: its page has moved", metadata: metadata)
-    case .stateLost: log.error("scrubbing found damage: the shard's copy here is made anew", metadata: metadata)
-    case .fatal: log.error("scrubbing found damage that this node cannot mend", metadata: metadata)
+    case .mending: log.error("scrub found corruption", metadata: metadata)
+    case .rewritten: log.warning("rewrote a corrupt page from memory to a new location", metadata: metadata)
+    case .gone: log.info("the corrupt data is no longer referenced", metadata: metadata)
+    case .later: log.warning("a corrupt page has moved; leaving it to the next scrub", metadata: metadata)
+    case .stateLost: log.error("scrub found corruption; rebuilding the local replica", metadata: metadata)
+    case .fatal: log.error("scrub found corruption that this node cannot repair", metadata: metadata)
     }
   }
 
   // MARK: - Starting and stopping
 
-  private func beginServing() throws(StartRefusal) {
+  private func beginServing() throws(StartupError) {
     if let start = node.openedStart { try directory.noteOpened(start) }
     do throws(SystemError) {
       let address: SocketAddress
-      do throws(SocketAddress.Refusal) { address = try SocketAddress(configuration.address) } catch {
+      do throws(SocketAddress.ParseError) { address = try SocketAddress(configuration.address) } catch {
         throw SystemError("bind", error.description, code: EINVAL)
       }
       clients.listen(try ListenerBox(address))
     } catch {
-      throw StartRefusal(error.isAddressInUse ? "\(configuration.address) is taken\(holder())" : "\(error)")
+      throw StartupError(error.isAddressInUse ? "\(configuration.address) is in use\(holder())" : "\(error)")
     }
     phase = .serving
-    log.info("serves", metadata: ["address": "\(configuration.address)", "node": "\(configuration.node)"])
+    log.info("listening", metadata: ["address": "\(configuration.address)", "node": "\(configuration.node)"])
   }
 
   private func holder() -> String {
     guard let port = SocketAddress.split(configuration.address).flatMap({ UInt16($0.port) }),
       let holder = PortHolder.find(port: port)
-    else { return ": another process listens there" }
+    else { return " by another process" }
     return " by \(holder)"
   }
 
-  private func signalled(_ result: Int32) {
+  private func handleSignal(_ result: Int32) {
     let number = signals.number(result)
     signals.read(ring)
     guard let number else { return }
     if number == Signals.reload { return rotateKeys() }
     switch phase {
     case .opening, .draining, .closing, .leaving:
-      log.warning("stops at once", metadata: ["signal": "\(number)"])
+      log.warning("stopping immediately", metadata: ["signal": "\(number)"])
       phase = .stopped
     case .serving:
-      log.info("drains: hands over and answers what it has", metadata: ["signal": "\(number)"])
+      log.info("draining: transferring leadership and finishing requests", metadata: ["signal": "\(number)"])
       phase = .draining(until: now + .seconds(30))
       clients.drain()
       inbox.put(.drainRequested)
@@ -492,12 +495,12 @@ package final class Server {
 
   private func rotateKeys() {
     guard let encryption else {
-      return log.warning("a signal to change keys (SIGHUP), but nothing is encrypted: encryption-key-file is not set")
+      return log.warning("ignoring SIGHUP (key rotation): encryption-key-file is not set")
     }
-    do throws(KeyRefusal) {
+    do throws(KeyError) {
       try encryption.rotate()
       log.info("keys rotated", metadata: encryption.metadata)
-    } catch { log.error("keys were not rotated, everything is as before", metadata: ["reason": "\(error)"]) }
+    } catch { log.error("key rotation failed; the keys are unchanged", metadata: ["reason": "\(error)"]) }
   }
 
   private func beginClosing() {
@@ -505,10 +508,10 @@ package final class Server {
     inbox.put(.closeRequested)
   }
 
-  private func goOnStopping() {
+  private func continueShutdown() {
     switch phase {
     case .draining(let until) where now >= until:
-      log.warning("not everything was answered in 30 s", metadata: ["waiting": "\(node.waitingRequests)"])
+      log.warning("drain timed out after 30 s", metadata: ["waiting": "\(node.waitingRequests)"])
       beginClosing()
     case .closing(let until) where (node.isClosed || node.failure != nil) && !node.isWritingPeerMemory || now >= until:
       phase = .leaving(until: now + .milliseconds(500))
@@ -521,7 +524,7 @@ package final class Server {
 }
 
 extension NodeEffects {
-  /// Empty again, with the memory of its lists.
+  /// Removes all effects but keeps the arrays' capacity.
   mutating func clear() {
     sends.removeAll(keepingCapacity: true)
     replies.removeAll(keepingCapacity: true)
@@ -536,7 +539,7 @@ extension NodeEffects {
   }
 }
 
-/// SIGTERM, SIGINT and SIGHUP, read through the ring.
+/// Reads SIGTERM, SIGINT and SIGHUP through the ring.
 final class SignalReader {
   private let signals: Signals
   private let buffer: UnsafeMutableRawBufferPointer
@@ -559,11 +562,11 @@ final class SignalReader {
 extension HandOverReason {
   fileprivate var text: Logger.Message {
     switch self {
-    case .noRoom: "has no room and hands over"
-    case .leaving: "the shard moves off this node: it hands its leadership over"
-    case .slowDisk: "the disk is slow: hands over"
-    case .lostState: "its state is damaged: hands over"
-    case .mostWrites: "another node leads most writes: hands the timestamps over to it"
+    case .noRoom: "transferring leadership: out of space"
+    case .leaving: "transferring leadership: the shard is moving off this node"
+    case .slowDisk: "transferring leadership: the disk is slow"
+    case .lostState: "transferring leadership: the replica is corrupt"
+    case .mostWrites: "transferring leadership: moving the timestamp oracle to the node with the most writes"
     }
   }
 }
@@ -571,9 +574,9 @@ extension HandOverReason {
 extension SalvageStep {
   fileprivate var text: Logger.Message {
     switch self {
-    case .began: "nobody has sent a whole copy of the shard: it is put together of pieces"
-    case .fits, .fitsAfterReplay: "the pieces of the shard fit"
-    case .doesNotFit: "the pieces of the shard do not fit here: tried again later, and by the other nodes"
+    case .began: "no replica sent an intact snapshot; salvaging the shard from fragments"
+    case .fits, .fitsAfterReplay: "the salvaged shard passed verification"
+    case .doesNotFit: "the salvaged shard failed verification; this and other nodes will retry"
     }
   }
 }

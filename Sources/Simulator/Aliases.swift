@@ -1,5 +1,5 @@
 import Node
 
-// Checkers has names of its own for these; here both are spoken of.
+// Aliases for Node types whose names are ambiguous here, because Checkers has similar ones.
 typealias ClientOperation = Operation
 typealias NodeReply = Reply

@@ -1,40 +1,42 @@
-// Simulator: whole clusters from one seed.
+// Simulator: deterministic simulation of whole clusters from one seed.
 //
-// Three nodes or five, exactly as production runs them (`Node.step`), on virtual disks, a virtual network and clocks that drift,
-// under clients that read and write the same few keys, while a drawn plan of faults crashes, cuts, pauses and slows them.
-// Everything happens on one thread in an order that the seed decides, so a failure is replayed by its number:
+// Three or five nodes run the production code (`Node.step`) on virtual disks, a virtual network and drifting clocks.
+// Clients read and write a few shared keys while a random fault plan crashes, partitions, pauses and slows the nodes.
+// Everything runs on one thread in an order determined by the seed, so the seed reproduces any failure:
 //
 //     simulate --seed 4711 --trace
 //
-// # Weather
+// # Fault injection
 //
-// Chance alone seldom strikes where it hurts. So half of the faults strike whoever leads, most crashes come while a log
-// write or a checkpoint is under way, clients stay with their node for a while (also with a leader that was cut off) and
-// crowd on a few keys, and some seeds have busy nodes or checkpoints without end. `SimulationCounters` tells which faults
-// and which rare states occurred; 100 seeds in which one never did count as failed.
+// Uniformly random faults rarely hit the critical points. Therefore half of the faults target the current leader, and
+// most crashes happen during a log write or a checkpoint. Clients stay with one node for a while, even an isolated
+// leader, and concentrate on a few keys. Some seeds have busy nodes or continuous checkpoints. `SimulationCounters`
+// records which faults and rare states occurred; a run of 100 seeds fails if one of them never did.
 //
-// In a third of the seeds clients create and drop tables all the time, in some of them hundreds. In a fourth everybody is silent at times.
+// `Traits` defines the variations between seeds:
 //
-// In a fifth of the seeds there are five nodes. In two fifths two more machines than founders stand ready, and somebody has members join, leave and replaced all the time;
-// who was removed and knows it may get an empty disk.
+// - In a third, clients keep creating and dropping tables, sometimes hundreds.
+// - In a quarter, all clients pause periodically.
+// - In a fifth, there are five nodes.
+// - In two fifths, there are two spare machines, and the operator keeps adding, removing and replacing members. A
+//   machine that knows it was removed may get an empty disk.
+// - In half, shards are split, merged and moved.
 //
-// In half of the seeds shards are split, merged and moved meanwhile.
-//
-// `Traits` says which seed has what. A `Scenario` is one failure mode by name, in place of the drawn plan.
-//
-// In a build of its own (`PLANTED_BUGS`) `simulate --bug NAME` plants a bug, to show that the weather is bad enough.
+// A `Scenario` replaces the random plan with one named failure mode. In a build with `PLANTED_BUGS`, `simulate --bug
+// NAME` plants a bug, to verify that the faults are severe enough to reveal it.
 //
 // # What is checked
 //
-// - After every step: the invariants of each node, and over all nodes those of Raft (`InvariantTracker`).
-// - At the end, after all faults have healed: every node answers writes again within a bound (nothing is stuck), all
-//   replicas show the same applied index and state hash, and each key's history is linearizable.
-// - A share of all page accesses misses, so that every second pass runs.
+// - After every step: each node's invariants, and Raft's invariants across nodes (`InvariantTracker`).
+// - At the end, after all faults have healed: every node accepts writes within a time limit, all replicas have the same
+//   applied index and state hash, and each key's history is linearizable.
+// - A fraction of all page accesses miss, so that the code that retries after a miss is exercised.
 //
-// # What it does not do
+// # Limitations
 //
-// The edge (sockets, TLS, HTTP) is not simulated: ChaosTests and the API tests run it for real. Drawn plans leave one
-// replica of each shard undamaged; damage on all of them has scenarios. Damage by which a node refuses to start is undone.
+// The edge (sockets, TLS, HTTP) is not simulated; ChaosTests and the API tests cover it. Random plans leave one replica
+// of each shard undamaged, and scenarios cover damage to all replicas. Damage that prevents a node from starting is
+// undone.
 
 import Checkers
 import Journal
@@ -48,26 +50,26 @@ package struct SimulationOptions: Sendable {
   package var clients = 6
   package var duration = Nanoseconds.seconds(60)
   package var operationsMin: UInt64 = 2000
-  package var tellsStory = false
-  /// In place of drawn faults: see Failovers.swift.
+  package var recordsTrace = false
+  /// Whether to kill leaders instead of injecting random faults. See Failovers.swift.
   package var killsLeaders = false
-  /// Likewise.
+  /// A scenario to run instead of random faults.
   package var scenario: Scenario?
-  /// Whether shards are split, merged and moved on request; nil: in half of the seeds.
+  /// Whether the operator splits, merges and moves shards. If nil, it does so in half of the seeds.
   package var placement: Bool?
-  /// Of the faults that the seed draws, only these, by number; nil: all. See Shrinking.swift.
+  /// The indexes of the planned faults to inject, or nil for all. See Shrinking.swift.
   package var faults: Set<Int>?
   package init(seed: UInt64) { self.seed = seed }
 }
 
-/// How a run ended.
+/// The result of a run.
 package struct SimulationResult: Sendable {
   package var seed: UInt64
   package var violation: Violation?
   package var traceHash: UInt64
-  package var story: [String]
+  package var trace: [String]
   package var counters: SimulationCounters
-  /// Of leaders that were killed: how long until the next write was acknowledged. Only with `killsLeaders`.
+  /// The time from each leader kill to the next acknowledged write. Meaningful only with `killsLeaders`.
   package var failovers: [Nanoseconds]
 }
 
@@ -81,58 +83,58 @@ final class Simulation {
   var machines: [Machine] = []
   var clients: [Client] = []
   var history = History()
-  var story: Story
+  var trace: Trace
   var trackers: [ShardID: InvariantTracker] = [:]
   var equality = ReplicaEquality()
-  /// The same of the configurations that replicas have applied.
+  /// Compares the configurations that replicas have applied.
   var votersEquality = ReplicaEquality()
   var counters = SimulationCounters()
   var failovers = Failovers()
   var violation: Violation?
-  /// Which node holds each request that is under way.
-  var underWay: [(number: UInt64, client: Int, node: Int, deadline: Instant)] = []
+  /// The outstanding requests and the nodes that hold them.
+  var outstanding: [(number: UInt64, client: Int, node: Int, deadline: Instant)] = []
   var requestNumber: UInt64 = 0
   var nextValue: UInt64 = 0
   var freshness: FreshnessCheck
-  /// Scans that clients saw, to be asked for again.
-  var moments: [Moment] = []
-  /// Snapshots that the cluster said it keeps, and until when they must be there.
-  var kept: [(snapshot: Timestamp, until: Instant)] = []
-  /// No new faults, no new random requests: the run is being brought to its end.
+  /// Recorded scans, which clients repeat at the same timestamp.
+  var recordedScans: [RecordedScan] = []
+  /// The pinned snapshots, and the time until which each must remain readable.
+  var pinned: [(snapshot: Timestamp, until: Instant)] = []
+  /// Whether the run is ending, so that there are no new faults and no new random requests.
   var isHealing = false
-  /// The status that each node gave to its last probe, and which request was whose.
+  /// The status of each node's last probe, and the node of each probe request.
   var probes: [UInt16?] = []
   var probeNumbers: [(number: UInt64, node: Int)] = []
-  /// Shards whose replicas were equal since, with these members.
-  /// Nanoseconds that the last snapshot of each shard takes at the rate of this run.
+  /// The transfer time of each shard's last snapshot at this run's rate, in nanoseconds.
   var snapshotTimes: [ShardID: UInt64] = [:]
+  /// The shards whose replicas have converged since healing, and their configurations at that time.
   var settled: [ShardID: Configuration] = [:]
-  /// The same for the tables beside the main one.
+  /// The outstanding probes of the additional tables, and the tables that have accepted one.
   var tableProbes: [UInt64: String] = [:]
-  var answeredTables: Set<String> = []
-  var cluster: FoundedCluster
+  var probedTables: Set<String> = []
+  var cluster: ClusterIdentities
   let traits: Traits
   var hasChurn: Bool { traits.hasChurn }
-  /// By job: the process that began it.
-  var jobsBegunBy: [UInt64: (machine: Int, life: UInt64)] = [:]
-  var ambush = Ambush()
-  /// The one of `Traits.hasBadMemory`.
+  /// The process that started each job.
+  var jobsBegunBy: [UInt64: (machine: Int, generation: UInt64)] = [:]
+  var armedFaults = ArmedFaults()
+  /// The machine affected by `Traits.hasBadMemory`.
   var badMachine: Machine?
-  /// Of the last write.
+  /// The time of the last acknowledged write.
   var acknowledgedAt: Instant?
-  /// By incarnation: under which name a replica is checked.
+  /// The ID under which the checkers track each incarnation.
   var trackedNames: [Incarnation: NodeID] = [:]
 
   init(_ options: SimulationOptions) {
     self.options = options
     random = SeededRandom(seed: options.seed)
     traits = Traits(options)
-    let founders = traits.founders
-    let count = founders + (traits.hasChurn ? 2 : 0)
+    let initialVoters = traits.initialVoters
+    let count = initialVoters + (traits.hasChurn ? 2 : 0)
     network = Network(nodes: count)
     freshness = FreshnessCheck(keys: traits.keys)
-    story = Story(isTold: options.tellsStory)
-    cluster = FoundedCluster(founders: founders, nodes: count, random: &random)
+    trace = Trace(isLogging: options.recordsTrace)
+    cluster = ClusterIdentities(initialVoters: initialVoters, nodes: count, random: &random)
     for identity in cluster.identities { trackedNames[identity.incarnation] = identity.node }
     for index in 0..<count {
       let drift = Int64(random.below(20_000)) - 10_000
@@ -142,22 +144,22 @@ final class Simulation {
     for index in 0..<options.clients {
       clients.append(
         Client(
-          index: index, random: random.fork(), habits: Client.Habits(&random), node: index % founders,
+          index: index, random: random.fork(), habits: Client.Habits(&random), node: index % initialVoters,
           versions: Array(repeating: nil, count: traits.keys)))
     }
   }
 
-  /// Runs one seed from founding to the last check.
+  /// Runs one seed from bootstrap to the final check.
   package static func run(_ options: SimulationOptions) -> SimulationResult {
     let world = Simulation(options)
     world.runToEnd()
     return SimulationResult(
-      seed: options.seed, violation: world.violation, traceHash: world.story.hash, story: world.story.lines,
+      seed: options.seed, violation: world.violation, traceHash: world.trace.hash, trace: world.trace.lines,
       counters: world.counters, failovers: world.failovers.times)
   }
 
-  /// A cluster that is about to begin, and what is going to happen to it.
-  func found() -> FaultPlan {
+  /// Formats and starts the cluster, and returns its fault plan.
+  func bootstrap() -> FaultPlan {
     for machine in machines { format(machine) }
     for machine in machines { start(machine) }
     createTable()
@@ -165,11 +167,11 @@ final class Simulation {
     if let scenario = options.scenario { return FaultPlan(scenario, random: &random, duration: options.duration) }
     return FaultPlan(
       random: &random, nodes: machines.count, duration: options.duration, changesMembers: hasChurn,
-      steers: traits.hasPlacement)
+      runsShardCommands: traits.hasPlacement)
   }
 
   private func runToEnd() {
-    let plan = found()
+    let plan = bootstrap()
     for (number, (time, fault)) in plan.faults.enumerated() where options.faults?.contains(number) ?? true {
       queue.add(.fault(fault), at: time)
     }
@@ -181,10 +183,10 @@ final class Simulation {
     if violation == nil { checkAtTheEnd() }
   }
 
-  /// Takes events in order of time while `condition` holds and nothing is violated.
+  /// Processes events in time order while `condition` holds and there is no violation.
   func runWhile(_ condition: () -> Bool) {
     while violation == nil, condition(), let item = queue.popFirst() {
-      precondition(item.time >= now, "time goes forward")
+      precondition(item.time >= now, "time must not go backward")
       now = item.time
       handle(item.event)
     }
@@ -193,23 +195,24 @@ final class Simulation {
   func fail(_ rule: String, _ detail: String) {
     guard violation == nil else { return }
     violation = Violation(rule: rule, detail: detail)
-    story.tell(now, "VIOLATION \(rule): \(detail)")
+    trace.log(now, "VIOLATION \(rule): \(detail)")
   }
 
   func handle(_ event: WorldEvent) {
     switch event {
-    case .tick(let index, let life): tick(machines[index], life)
-    case .turnEnd(let index, let life): endTurn(machines[index], life)
+    case .tick(let index, let generation): tick(machines[index], generation)
+    case .turnEnd(let index, let generation): endTurn(machines[index], generation)
     case .deliver(let to, let from, let payload): deliver(payload, from: from, to: machines[to])
-    case .arrived(let at, let life, let from, let payload): arrived(payload, from: from, at: machines[at], life)
+    case .arrived(let at, let generation, let from, let payload):
+      arrived(payload, from: from, at: machines[at], generation)
     case .linkOpened(let at, let to): linkChanged(machines[at], to: to, isOpen: true)
     case .linkClosed(let at, let to): linkChanged(machines[at], to: to, isOpen: false)
-    case .disk(let index, let life, let completion): diskCompleted(machines[index], life, completion)
+    case .disk(let index, let generation, let completion): diskCompleted(machines[index], generation, completion)
     case .clientActs(let index): clientActs(index)
     case .requestArrives(let request): requestArrives(request)
     case .replyArrives(let reply): replyArrives(reply)
     case .connectionLost(let number): connectionLost(number)
-    case .fault(let fault): strike(fault)
+    case .fault(let fault): inject(fault)
     case .restart(let index): restart(machines[index])
     case .resume(let index): resume(machines[index])
     }

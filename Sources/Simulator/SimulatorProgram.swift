@@ -1,11 +1,11 @@
 import Primitives
 
-/// What `simulate` does once its arguments are parsed.
+/// The implementation of `simulate` after argument parsing.
 package enum SimulatorProgram {
-  /// Runs of so many seeds must have seen every kind of fault and every interesting state.
+  /// A run of this many seeds must cover every kind of fault and every interesting state.
   package static let seedsForCoverage: UInt64 = 100
 
-  /// The bugs that this build can plant: none, but in a build of its own.
+  /// The bugs that this build can plant. Empty unless it was built with `PLANTED_BUGS`.
   package static var bugs: [String] {
     #if PLANTED_BUGS
       return PlantedBug.allCases.map(\.rawValue)
@@ -14,11 +14,11 @@ package enum SimulatorProgram {
     #endif
   }
 
-  /// Plants a bug for the rest of the process; why not, otherwise.
+  /// Plants a bug for the rest of the process. Returns an error message on failure.
   package static func plant(_ name: String) -> String? {
     #if PLANTED_BUGS
       guard let bug = PlantedBug(rawValue: name) else {
-        return "there is no bug \(name) to plant; --list-bugs names them"
+        return "unknown bug \(name); see --list-bugs"
       }
       PlantedBug.planted = bug
       return nil
@@ -27,12 +27,13 @@ package enum SimulatorProgram {
     #endif
   }
 
-  /// The faults that a run with these options draws, in words.
+  /// Describes the faults that a run with these options would inject.
   package static func faults(_ options: SimulationOptions) -> [String] {
-    Simulation(options).found().faults.map { "\($0.time) \($0.fault)" }
+    Simulation(options).bootstrap().faults.map { "\($0.time) \($0.fault)" }
   }
 
-  /// Runs so many seeds one after the other, from that of the options on; false when a checker failed.
+  /// Runs `count` consecutive seeds, starting with the one in `first`. Returns false if a checker fails or coverage is
+  /// incomplete.
   package static func run(
     _ first: SimulationOptions, count: UInt64, needsCoverage: Bool, starting: (UInt64) -> Void = { _ in }
   ) -> Bool {
@@ -42,7 +43,7 @@ package enum SimulatorProgram {
       starting(seed)
       options.seed = seed
       let result = Simulation.run(options)
-      for line in result.story { print(line) }
+      for line in result.trace { print(line) }
       total.add(result.counters)
       if let violation = result.violation {
         print("\(violation)")
@@ -65,7 +66,7 @@ package enum SimulatorProgram {
 }
 
 extension SimulationOptions {
-  /// What replays the run.
+  /// The command that replays the run.
   package var command: String {
     let usual = SimulationOptions(seed: seed)
     var words = ["simulate --seed \(seed)"]

@@ -1,11 +1,11 @@
-// Everything that can go wrong, by kind: a page is elsewhere, a page is wrong, a file is not ours, a budget is used up.
+// The store's errors: a page is not in memory, a page is damaged, a file cannot be opened, or a limit is reached.
 
-/// The page is not in memory. Load it (`loadOrder`, `pageLoaded`) and run the operation again.
+/// A page is not in memory. Load it (`pageRead(for:)`, `pageLoaded`) and retry the operation.
 package struct PageMissing: Error, Hashable, Sendable {
-  /// What the parent says about the page.
+  /// The parent's pointer to the page.
   package let pointer: PagePointer
   package let kind: PageKind
-  /// Level in its tree, 0 for a leaf and for pages that stand in no tree.
+  /// The page's level in its tree; 0 for leaves and for pages outside any tree.
   package let level: UInt8
 
   package var page: PageID { pointer.page }
@@ -17,7 +17,7 @@ package struct PageMissing: Error, Hashable, Sendable {
   }
 }
 
-/// An order to read one page. Hand it back with the bytes (`Store.pageLoaded`).
+/// A request to read one page. Pass it to `Store.pageLoaded` together with the bytes.
 package struct PageRead: Hashable, Sendable {
   package let missing: PageMissing
   package var page: PageID { missing.page }
@@ -27,23 +27,23 @@ package struct PageRead: Hashable, Sendable {
   package init(_ missing: PageMissing) { self.missing = missing }
 }
 
-/// The bytes of a page are not the ones that its parent points to. Nothing of them has been served.
+/// A page does not match its parent's pointer. None of its data has been served.
 package struct PageDamage: Error, Hashable, Sendable, CustomStringConvertible {
   package enum Reason: Hashable, Sendable {
-    /// No page of this format at all.
+    /// The bytes are not a page of this format.
     case notAPage
-    /// A good header, but of another page: a write went astray.
+    /// The header is valid but belongs to another page: a misdirected write.
     case misdirected(found: PageID)
-    /// The page as it was in another epoch: a write was lost.
+    /// The page is from another epoch: a lost write.
     case otherEpoch(found: Epoch, expected: Epoch)
     case checksum(found: UInt32, expected: UInt32)
-    /// Checksum and header fit, but the inside cannot be: a bug of the writer, or made by hand.
+    /// The checksum and header match but the contents are invalid, because of a bug in the writer or a crafted page.
     case structure(String)
   }
 
   package let page: PageID
   package let reason: Reason
-  /// Where in the page file, in bytes.
+  /// The page's offset in the page file, in bytes.
   package var fileOffset: UInt64 { page.fileOffset }
 
   package init(page: PageID, reason: Reason) {
@@ -54,55 +54,55 @@ package struct PageDamage: Error, Hashable, Sendable, CustomStringConvertible {
   package var description: String {
     let what =
       switch reason {
-      case .notAPage: "this is no page"
-      case .misdirected(let found): "this is page \(found.rawValue), written to the wrong place"
-      case .otherEpoch(let found, let expected): "born in epoch \(found.rawValue) and not in \(expected.rawValue)"
+      case .notAPage: "not a valid page"
+      case .misdirected(let found): "it contains page \(found.rawValue) (misdirected write)"
+      case .otherEpoch(let found, let expected): "its birth epoch is \(found.rawValue), expected \(expected.rawValue)"
       case .checksum: "its checksum does not match"
-      case .structure(let fact): fact
+      case .structure(let problem): problem
       }
     return "page \(page.rawValue) at offset \(fileOffset) is damaged: \(what)"
   }
 }
 
-/// Why `prepare…` could not promise that pass two will succeed.
+/// The reason why a `prepare…` call could not guarantee that pass two will succeed.
 package enum PrepareFailure: Error, Hashable, Sendable {
   case missing(PageMissing)
-  /// All frames are dirty, pinned or reserved. End the batch, finish a checkpoint, try again.
+  /// All frames are dirty, pinned or reserved. End the batch, complete a checkpoint and retry.
   case outOfMemory
-  /// The page file may not grow and holds no free page. Deletes get further than writes.
+  /// The page file has no free page and may not grow. Deletes may use a reserve that writes may not.
   case diskFull
 }
 
-/// Why a page file is not opened. Nothing of it has been changed.
-package enum StoreRefusal: Error, Hashable, Sendable, CustomStringConvertible {
-  /// Neither superblock carries our magic number.
+/// The reason why a page file could not be opened. The file is unchanged.
+package enum StoreError: Error, Hashable, Sendable, CustomStringConvertible {
+  /// Neither superblock has FileStore's magic number.
   case foreign
-  /// Written by another version of the format.
+  /// The file has a different format version.
   case version(found: UInt32, supported: UInt32)
-  /// Of another cluster, node, lane or directory: `field` names which.
+  /// The file belongs to another cluster, node, lane or data directory, as named by `field`.
   case identity(field: String, found: String, expected: String)
   /// Both superblocks are damaged.
   case damaged(first: SuperblockProblem, second: SuperblockProblem)
-  /// The file ends before the pages that the superblock counts.
+  /// The file is shorter than the page count in its superblock.
   case truncated(foundBytes: UInt64, expectedBytes: UInt64)
 
   package var description: String {
     switch self {
-    case .foreign: "this is no FileStore page file"
+    case .foreign: "not a FileStore page file"
     case .version(let found, let supported): "format version \(found); this program reads version \(supported)"
     case .identity(let field, let found, let expected): "\(field) is \(found), expected \(expected)"
     case .damaged(let first, let second): "both superblocks are damaged: \(first.message); \(second.message)"
-    case .truncated(let found, let expected): "the file has \(found) bytes of \(expected)"
+    case .truncated(let found, let expected): "the file is truncated: \(found) bytes, expected \(expected)"
     }
   }
 }
 
-/// What is wrong with one superblock.
+/// A defect in one superblock.
 package enum SuperblockProblem: Error, Hashable, Sendable {
   case magic
   case checksum(found: UInt32, expected: UInt32)
   case version(UInt32)
-  /// Checksum and version fit, but a field is impossible.
+  /// The checksum and version are correct, but a field is invalid.
   case field(String)
 
   package var message: String {
@@ -110,7 +110,7 @@ package enum SuperblockProblem: Error, Hashable, Sendable {
     case .magic: "wrong magic number"
     case .checksum: "its checksum does not match"
     case .version(let version): "format version \(version)"
-    case .field(let fact): fact
+    case .field(let problem): problem
     }
   }
 }

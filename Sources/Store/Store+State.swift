@@ -1,5 +1,5 @@
-// The state that every operation touches. It lies behind a pointer: a class's own variables are checked for exclusive
-// access at run time, and those checks were a quarter of all instructions of a get or put.
+// The state used by every operation. It is stored behind a pointer because class properties have run-time exclusivity
+// checks, which took a quarter of the instructions of a get or put.
 
 struct StoreState {
   var table: UnsafeMutablePointer<PageEntry>
@@ -11,14 +11,14 @@ struct StoreState {
   var sweepHand = 2
   var round: UInt64 = 1
   var isBatchOpen = false
-  /// Batches may want more frames than there are: `allowLargeBatch`.
+  /// Whether batches may exceed the frame limit. See `allowLargeBatch`.
   var allowsLargeBatch = false
   var pinnedCount = 0
   var reservedCount = 0
-  var keptRound: UInt64 = 0
+  var retainedRound: UInt64 = 0
   var accessCount: UInt32 = 0
   var changeCount: UInt64 = 0
-  var reshapeCount: UInt64 = 0
+  var structureVersion: UInt64 = 0
   var lastShard: UnsafeMutablePointer<ShardState>?
   var walk = LastWalk()
 
@@ -31,7 +31,7 @@ struct StoreState {
 }
 
 extension Store {
-  /// From page id to frame: Store+Frames.swift.
+  /// The page table, which maps page ids to frames. See Store+Frames.swift.
   var table: UnsafeMutablePointer<PageEntry> {
     @inline(__always) get { state.pointee.table }
     set { state.pointee.table = newValue }
@@ -40,12 +40,12 @@ extension Store {
     @inline(__always) get { state.pointee.tableCount }
     set { state.pointee.tableCount = newValue }
   }
-  /// The epoch that is being changed; the newest durable checkpoint is an older one.
+  /// The current epoch. The newest durable checkpoint is from an earlier one.
   package internal(set) var epoch: Epoch {
     @inline(__always) get { state.pointee.epoch }
     set { state.pointee.epoch = newValue }
   }
-  /// Pages in memory; among them dirty and frozen ones.
+  /// The number of pages in memory, including dirty and frozen ones.
   var residentCount: Int {
     @inline(__always) get { state.pointee.residentCount }
     set { state.pointee.residentCount = newValue }
@@ -58,17 +58,17 @@ extension Store {
     @inline(__always) get { state.pointee.frozenCount }
     set { state.pointee.frozenCount = newValue }
   }
-  /// Where the search for a page to evict goes on.
+  /// The clock hand: the position at which the search for a page to evict resumes.
   var sweepHand: Int {
     @inline(__always) get { state.pointee.sweepHand }
     set { state.pointee.sweepHand = newValue }
   }
-  /// The number of this batch: pages that carry it are pinned.
+  /// The number of the current batch. Pages marked with it are pinned.
   var round: UInt64 {
     @inline(__always) get { state.pointee.round }
     set { state.pointee.round = newValue }
   }
-  /// Between the first prepare of a batch and `endWrite`.
+  /// True from a batch's first prepare call until `endWrite`.
   package internal(set) var isBatchOpen: Bool {
     @inline(__always) get { state.pointee.isBatchOpen }
     set { state.pointee.isBatchOpen = newValue }
@@ -78,34 +78,33 @@ extension Store {
     @inline(__always) get { state.pointee.pinnedCount }
     set { state.pointee.pinnedCount = newValue }
   }
-  /// New pages promised to this batch, copies aside.
+  /// New pages reserved for this batch, not counting copies.
   var reservedCount: Int {
     @inline(__always) get { state.pointee.reservedCount }
     set { state.pointee.reservedCount = newValue }
   }
-  /// The last round in which something was prepared to be kept.
-  var keptRound: UInt64 {
-    @inline(__always) get { state.pointee.keptRound }
-    set { state.pointee.keptRound = newValue }
+  /// The last batch that called `prepareRetain`.
+  var retainedRound: UInt64 {
+    @inline(__always) get { state.pointee.retainedRound }
+    set { state.pointee.retainedRound = newValue }
   }
-  /// Accesses so far. Counted only for misses on purpose.
+  /// The number of page accesses. Counted only for injected misses.
   var accessCount: UInt32 {
     @inline(__always) get { state.pointee.accessCount }
     set { state.pointee.accessCount = newValue }
   }
-  /// Rises with every change of a tree; a cursor that sees it change refuses to step.
+  /// Incremented on every change to a tree. A cursor traps if it is stepped after a change.
   var changeCount: UInt64 {
     @inline(__always) get { state.pointee.changeCount }
     set { state.pointee.changeCount = newValue }
   }
-  /// Rises when a page of this epoch leaves its tree: whoever remembers a leaf looks for it again.
-  var reshapeCount: UInt64 {
-    @inline(__always) get { state.pointee.reshapeCount }
-    set { state.pointee.reshapeCount = newValue }
+  /// Incremented when a page of this epoch leaves its tree, which invalidates leaf hints.
+  var structureVersion: UInt64 {
+    @inline(__always) get { state.pointee.structureVersion }
+    set { state.pointee.structureVersion = newValue }
   }
   var lastShard: UnsafeMutablePointer<ShardState>? {
     @inline(__always) get { state.pointee.lastShard }
     set { state.pointee.lastShard = newValue }
   }
-  /// Shards changed in this epoch.
 }

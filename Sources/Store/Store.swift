@@ -1,123 +1,133 @@
 import Primitives
 
-/// One page file of a lane: a copy-on-write B+tree for each shard, checkpoints, two superblocks.
+/// The page file of one lane: a copy-on-write B+tree per shard, made durable by checkpoints and two superblocks.
 ///
-/// **What it is.** Sorted maps from bytes to bytes, one a shard, in one file of 16 KiB pages. The store performs no I/O: it
-/// throws `PageMissing` when it wants a page and says in a checkpoint's effects what to write. It knows neither logs nor
-/// tables. What makes a change durable before the next checkpoint is the log in front of it.
+/// **Purpose.** The store holds one sorted map from bytes to bytes per shard, in a single file of 16 KiB pages. It
+/// performs no I/O: it throws `PageMissing` when it needs a page, and a checkpoint returns its writes as effects. It
+/// knows nothing about logs or tables. Between checkpoints, changes are durable only through the log in front of the
+/// store.
 ///
-/// **The tree.** `Page` holds a page's layout. Leaves hold records, long values lie in overflow pages to which the leaf
-/// points. A child pointer is (page id, birth epoch, CRC-32C), so a parent vouches for its children and the superblock,
-/// at the end, for all. A directory, itself such a tree, holds for each shard its root and a few bytes of metadata of
-/// the node's (applied position, configuration).
+/// **The tree.** `Page` defines the page layout. Leaves hold records, and large values are stored in overflow pages
+/// that the leaf points to. A child pointer is (page id, birth epoch, CRC-32C), so each parent verifies its children
+/// and the superblock indirectly verifies every page. The directory is another such tree. For each shard it stores the
+/// root and a few bytes of the node's metadata (applied position, configuration).
 ///
 ///     superblock ──► directory tree ──► shard 1: root, rows, metadata ──► inner ──► leaf ──► overflow
 ///           └──────► bitmap pages   └─► shard 2 …
 ///
-/// **Copy on write.** The first change of a page after a freeze gives it a new page id, and so all its parents up to the
-/// root; later changes are made in place until the next freeze. A page that was never written since is *dirty*; at the
-/// freeze it becomes *frozen*; when its write has completed it is *clean*. Clean pages may be evicted at any time. When a
-/// clean page is changed its frame is relabelled and not copied: the old bytes are on disk, and nobody in memory wants
-/// them.
+/// **Copy on write.** The first change to a page after a freeze gives the page and all its ancestors new page ids.
+/// Later changes are made in place until the next freeze. A changed page is *dirty*, becomes *frozen* at the freeze,
+/// and is *clean* once its write completes. Clean pages may be evicted at any time. Changing a clean page relabels its
+/// frame instead of copying it, because the old bytes are on disk and no longer needed in memory.
 ///
-/// **Space.** A page that checkpoint n holds and n + 1 does not may be written again after n + 2 is durable: until then
-/// one of the two superblocks could still lead to it. Which pages belong to a checkpoint stands in its bitmap; the
-/// difference of the two superblocks' bitmaps tells after a restart what the older one still needs.
+/// **Space.** A page that belongs to checkpoint n but not to n + 1 may be reused once n + 2 is durable. Until then it
+/// is *pending free*: one of the two superblocks may still reference it. Each checkpoint has a bitmap of its pages.
+/// After a restart, the difference between the two superblocks' bitmaps gives the pages that only the older one needs.
 ///
-/// **Two passes.** Pass one (`prepareWrite`, `prepareDelete`, `prepareAppend`, `prepareRead`, `prepareShard`, …) finds the
-/// pages that an operation will touch, pins them and reserves frames and page ids. It may throw and be run again; pins are
-/// kept, so a long batch gets ahead. Pass two (`put`, `delete`, `append`, `setMetadata`, …) cannot fail. `endWrite` unpins.
-/// Operations of one batch may split and merge under each other: all that an operation can meet is then pinned or dirty, and
-/// dirty pages stay in memory. So a leaf that becomes empty is cut off by `endWrite` only: the range of its keys goes to a
-/// neighbour that nobody has pinned. Merging is a favour, never a duty: it happens when a neighbour is in memory.
+/// **Two passes.** Pass one (`prepareWrite`, `prepareDelete`, `prepareAppend`, `prepareRead`, `prepareShard`, …) pins
+/// the pages that an operation will touch and reserves frames and page ids. It may throw and be retried. Pins survive a
+/// retry, so a long batch makes progress. Pass two (`put`, `delete`, `append`, `setMetadata`, …) cannot fail, and
+/// `endWrite` unpins. Operations in one batch may split and merge each other's pages. That is safe because every page
+/// they can reach is pinned or dirty, and dirty pages stay in memory. For the same reason only `endWrite` unlinks an
+/// empty leaf: its key range passes to a sibling that is not pinned. Merging is opportunistic and happens only when a
+/// sibling is in memory.
 ///
-/// **Ranges.** `deleteRange` cuts the tree at both ends and closes it over what lay between: work that follows from its
-/// height. What was taken out is put on a stack of discarded trees, which `reclaim` frees page by page when there is time. In
-/// the same way `split` cuts a shard into two, and `join` closes two shards into one, of whatever heights their trees are.
+/// **Ranges.** `deleteRange` cuts the tree at both ends of the range and joins the outer parts, in time proportional to
+/// the tree's height. The removed subtree is pushed onto a stack of discarded trees, which `reclaim` frees page by page
+/// in the background. `moveRange` works the same way but attaches the subtree to another shard's tree, which may have
+/// any height.
 ///
-/// **Bulk load.** `append` puts rows in rising order behind all that a shard holds: leaf by leaf, without a search, pages
-/// full to a share. Its batches are batches like others, so a load may be long: checkpoints freeze a half-built tree, its
-/// edge is evicted and comes back, and a restart goes on behind the last row.
+/// **Bulk load.** `append` adds rows in ascending order after a shard's last row. It fills one leaf after another up to
+/// a fill factor, without searching. Its batches are ordinary batches, so a load may take long: checkpoints freeze the
+/// partly built tree, the right edge may be evicted and reloaded, and a restart resumes after the last row.
 ///
-/// **Checkpoint.** `beginCheckpoint` freezes: it lists the dirty pages, children before parents, and starts the next epoch.
-/// Then they are written while writers go on with copies; each is *sealed* when its write is ordered, that is, its
-/// pointers get the checksums of its children, and its own checksum goes into the table. So the work is spread over as
-/// many turns as the writes are, and these over as much time as `allowWrites` gives them. Then the file is synced, then the log must be durable, then one superblock.
+/// **Checkpoint.** `beginCheckpoint` freezes the store: it lists the dirty pages, children before parents, and starts
+/// the next epoch. The pages are then written while writers continue on copies. Each page is *sealed* when its write is
+/// issued: its pointers receive the checksums of its children, and its own checksum is recorded in the page table. This
+/// spreads the work over as many turns as the writes take, and `allowWrites` paces the writes. Then the file is synced,
+/// the checkpoint waits for the log to be durable, and one superblock is written.
 ///
-/// A writer may copy a parent before its children are sealed: the copy's pointers have no checksums. So a pointer without
-/// one is looked up in the table (`sealed`), when the copy is sealed itself, in a later checkpoint, and when the child
-/// was evicted and is to be loaded. The table never forgets: the page id is not given out again while it is live.
+/// A writer may copy a parent before its children are sealed, in which case the copy's pointers have no checksums. A
+/// missing checksum is looked up in the page table (`sealed`) when a later checkpoint seals the copy, or when the child
+/// was evicted and must be loaded. The table entry stays valid because a live page id is never reallocated.
 ///
 /// **Invariants** (`checkInvariants`, `verifyStore`)
-/// - Nothing is served from bytes that were not verified against the pointer that led to them.
-/// - A frozen page is sealed after its children and before it is written; a page that is not sealed is in memory.
-/// - A page whose birth is the current epoch is dirty and in memory; no other page is ever changed.
-/// - A page is live (in the newest trees), or owed to a superblock, or free; exactly one of these.
-/// - Dirty + frozen + pinned pages + reservations never exceed the frames.
-/// - Keys rise from leaf to leaf, and lie between the keys that lead to their leaf; rows and bytes of a tree are what is in it.
+/// - No data is served from a page that was not verified against the pointer to it.
+/// - A frozen page is sealed after its children and before it is written. An unsealed page is in memory.
+/// - A page born in the current epoch is dirty and in memory. No other page is ever changed.
+/// - Every page is exactly one of: live (in the newest trees), pending free, or free.
+/// - Dirty, frozen and pinned pages plus reservations never exceed the number of frames.
+/// - Keys ascend from leaf to leaf and lie between their leaf's separators. A tree's row and byte counts match its
+///   contents.
 ///
-/// **What it does not do.** The freeze itself goes over all dirty pages at once, to list them. Eviction does not tell a scan
-/// from other readers. Reservations are for the worst case: a put reserves a split of every level, so a batch of 1000 wants
-/// some 6000 frames of budget (`allowLargeBatch` gives a small store more for it), and appended rows want frames for all their pages at once. A live page that nobody changes
-/// keeps the file as long as its place is high. A dropped shard must be empty. How many rows a range holds is told by who
-/// deletes it or splits it off. Rows are appended behind all others only: for the middle of a tree split it there, append,
-/// and join. Keys are stored whole (the shared prefix only speeds up the search). Versions and encryption are not here. A
-/// page is checked when it comes in, each by itself; pages that are sound and wired wrongly under right checksums (two
-/// parents of one child) are found by `verifyStore` and may trap here.
+/// **Limitations**
+/// - The freeze lists all dirty pages in one step.
+/// - Eviction does not distinguish scans from other reads.
+/// - Reservations assume the worst case. A put reserves a split on every level, so a batch of 1000 needs about 6000
+///   frames (`allowLargeBatch` lets a small store exceed its limit), and an append needs frames for all its pages at
+///   once.
+/// - The file cannot shrink below its highest live page, and unchanged pages are never moved.
+/// - A shard must be empty before it is dropped.
+/// - The caller must supply the row count of a range that it deletes or moves.
+/// - Rows can be appended only at the end of a tree.
+/// - Keys are stored in full. The shared prefix only speeds up the search.
+/// - Versioning and encryption are implemented elsewhere.
+/// - Pages are validated one at a time as they are loaded. Valid pages that are linked incorrectly under correct
+///   checksums (such as a child with two parents) are detected by `verifyStore` and may trap here.
 package final class Store {
-  /// What every operation touches: Store+State.swift.
+  /// The state used by every operation. See Store+State.swift.
   let state: UnsafeMutablePointer<StoreState>
   let frames: UnsafeMutablePointer<FrameArenas>
   let space: UnsafeMutablePointer<Space>
-  /// Pages that were taken in this epoch, each once. Some may have been freed since.
+  /// Pages allocated in this epoch, without duplicates. Some may have been freed since.
   var dirtyList: [UInt32] = []
-  /// Those of them that were inner pages when they were taken.
+  /// The pages of `dirtyList` that were allocated as inner pages.
   var dirtyInner: [UInt32] = []
-  /// Leaves that this batch has left empty: Tree+Delete.swift.
+  /// Leaves that the current batch has emptied. See Tree+Delete.swift.
   var emptied: [EmptiedLeaf] = []
-  /// How many trees wait to be freed, nil before the directory was asked: Store+Discarded.swift.
+  /// The number of trees waiting to be freed, or nil until the directory has been read. See Store+Discarded.swift.
   var discardedCount: UInt32?
   var missRandom: SeededRandom
-  /// When pages were loaded, counted in accesses. Only for misses on purpose.
+  /// The value of `accessCount` when each page was loaded. Used only for injected misses.
   var loadedAt: [PageID: UInt32] = [:]
 
   // Trees: Store+Directory.swift
   let directory: UnsafeMutablePointer<Tree>
   var shardStates = ShardMap<UnsafeMutablePointer<ShardState>>()
   let path: UnsafeMutablePointer<PathStep>
-  /// Key of the last walk: Tree+Walk.swift.
+  /// The key of the cached walk. See Tree+Walk.swift.
   let walkedKey: UnsafeMutableRawPointer
   let scratchPage: UnsafeMutableRawPointer
   let separators: UnsafeMutableRawPointer
   let overflowScratch: UnsafeMutableRawPointer
-  /// The stored bytes of a record on its way to another key.
-  let keptScratch: UnsafeMutableRawPointer
+  /// Holds the stored bytes of a record while it moves to another key.
+  let retainedScratch: UnsafeMutableRawPointer
   var valueScratch: UnsafeMutableRawBufferPointer
-  /// Further pages of the value whose first missing page was thrown.
-  var missesAhead: [PageMissing] = []
+  /// Other missing pages that will be needed along with the one that was thrown.
+  var readAhead: [PageMissing] = []
 
   // Space, epochs, checkpoints: Store+Space.swift, Checkpoint.swift
   package let limits: StoreLimits
   package let identity: StoreIdentity
   /// The newest durable checkpoint.
   package internal(set) var durableEpoch: Epoch
-  /// Set when one superblock was damaged at opening. The other one was good.
+  /// Set if one of the two superblocks was damaged when the file was opened.
   package let damagedSuperblock: SuperblockProblem?
   /// The newest durable checkpoint when the file was opened.
   let openedEpoch: Epoch
-  /// Pages that the file has room for; with `reservesRoom` no others are taken.
+  /// The file's size in pages. With `preallocates`, no page beyond it is allocated.
   var filePages: UInt32
-  /// What the file may grow to.
+  /// The maximum size of the file, in pages.
   let pagesCap: UInt32
   var resize = FileResize()
   var checkpoint: Checkpoint
   let superblockFrame: UnsafeMutableRawPointer
 
-  /// Opens a page file of `fileBytes` bytes by its first two pages. All else is loaded when it is asked for.
+  /// Opens a page file of `fileBytes` bytes, given its first two pages. All other pages are loaded on demand.
   package init(
     superblocks first: UnsafeRawBufferPointer, _ second: UnsafeRawBufferPointer, fileBytes: UInt64,
     identity: StoreIdentity, limits: StoreLimits
-  ) throws(StoreRefusal) {
+  ) throws(StoreError) {
     limits.check()
     let choice = try chooseSuperblock(first, second, identity: identity, fileBytes: fileBytes)
     let newest = choice.newest
@@ -147,7 +157,7 @@ package final class Store {
     walkedKey = .allocate(byteCount: LastWalk.keyCountMax, alignment: 16)
     separators = .allocate(byteCount: 2 * StoreLimits.keyCountMax, alignment: 16)
     overflowScratch = .allocate(byteCount: OverflowList.byteCountMax, alignment: 16)
-    keptScratch = .allocate(byteCount: StoreLimits.entryCountMax, alignment: 16)
+    retainedScratch = .allocate(byteCount: StoreLimits.entryCountMax, alignment: 16)
     valueScratch = .allocate(byteCount: 0, alignment: 16)
     superblockFrame = .allocate(byteCount: Page.byteCount, alignment: 4096)
     space.pointee.reserve(tableCount)
@@ -165,7 +175,7 @@ package final class Store {
     walkedKey.deallocate()
     separators.deallocate()
     overflowScratch.deallocate()
-    keptScratch.deallocate()
+    retainedScratch.deallocate()
     valueScratch.deallocate()
     superblockFrame.deallocate()
     space.pointee.deallocate()
@@ -175,32 +185,32 @@ package final class Store {
   package var statistics: StoreStatistics {
     StoreStatistics(
       pages: Int(space.pointee.pageCount), filePages: Int(filePages), livePages: space.pointee.liveCount,
-      garbagePages: space.pointee.owedCount,
+      garbagePages: space.pointee.pendingFreeCount,
       freePages: space.pointee.freeCount, residentPages: residentCount, dirtyPages: dirtyCount,
       frozenPages: frozenCount,
       frameBytes: frames.pointee.allocatedCount * Page.byteCount)
   }
 }
 
-/// A tree: where its root is, and how much is in it. Height 0 is the empty tree.
+/// The root and the size of a tree. An empty tree has height 0.
 struct Tree: Equatable {
   var root: PagePointer = .none
   var height: UInt32 = 0
   var rows: UInt64 = 0
-  /// Keys and values, in bytes.
+  /// The total size of keys and values, in bytes.
   var bytes: UInt64 = 0
 
-  /// With two children to an inner page and 2^32 pages no tree is as high.
+  /// No tree reaches this height, even with 2^32 pages and two children per inner page.
   static let heightMax: UInt32 = 32
 }
 
-/// A leaf without records, by its tree and a key that belongs there.
+/// An empty leaf, identified by its tree and a key in its range.
 struct EmptiedLeaf {
   let tree: UnsafeMutablePointer<Tree>
   let key: [UInt8]
 }
 
-/// A page on the way from the root to a leaf, and the slot that the way took. Indexed by level.
+/// A page on the path from the root to a leaf, and the slot followed in it. Paths are indexed by level.
 struct PathStep {
   var page: Page
   var slot = 0
@@ -209,7 +219,7 @@ struct PathStep {
 // MARK: Invariants
 
 extension Store {
-  /// Walks the table and compares it with the counts. Slow; for tests and the simulator.
+  /// Checks the page table against the counters. Slow; for tests and the simulator.
   package func checkInvariants() {
     var (resident, dirty, frozen) = (0, 0, 0)
     for index in 0..<tableCount {
@@ -217,7 +227,7 @@ extension Store {
       precondition((entry.frame == nil) == (entry.state == .absent), "a page in memory has a frame and a state")
       guard let frame = entry.frame else { continue }
       resident += 1
-      precondition(Page(frame).id == PageID(UInt32(index)), "the table leads to the page of that id")
+      precondition(Page(frame).id == PageID(UInt32(index)), "a page table entry holds the page with its id")
       switch entry.state {
       case .dirty:
         dirty += 1
@@ -231,8 +241,8 @@ extension Store {
     precondition(dirty == dirtyCount && frozen == frozenCount, "dirty and frozen pages are counted")
     precondition(frames.pointee.allocatedCount - frames.pointee.freeCount == residentCount, "no frame is lost")
     precondition(
-      space.pointee.liveCount + space.pointee.owedCount + space.pointee.freeCount == Int(space.pointee.pageCount)
+      space.pointee.liveCount + space.pointee.pendingFreeCount + space.pointee.freeCount == Int(space.pointee.pageCount)
         || !space.pointee.awaited.isEmpty,
-      "a page is live, owed or free")
+      "a page is live, pending free or free")
   }
 }

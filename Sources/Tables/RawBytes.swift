@@ -17,18 +17,18 @@ extension Array where Element == UInt8 {
     Swift.withUnsafeBytes(of: value.bigEndian) { append(contentsOf: $0) }
   }
 
-  /// Overwrites a little-endian number written before.
+  /// Overwrites a little-endian number that was appended earlier.
   mutating func patch<T: FixedWidthInteger>(_ value: T, at offset: Int) {
-    precondition(offset >= 0 && offset + MemoryLayout<T>.size <= count, "patch inside what was written")
+    precondition(offset >= 0 && offset + MemoryLayout<T>.size <= count, "the patched range must lie within the array")
     withUnsafeMutableBytes { $0.storeBytes(of: value.littleEndian, toByteOffset: offset, as: T.self) }
   }
 }
 
 extension UnsafeRawBufferPointer {
-  /// The bytes from `start`, `count` of them. Traps outside of the buffer.
+  /// Returns `count` bytes starting at `start`. Traps if the range is out of bounds.
   @inline(__always)
   func part(_ start: Int, _ count: Int) -> UnsafeRawBufferPointer {
-    precondition(start >= 0 && count >= 0 && start <= self.count - count, "a part inside the bytes")
+    precondition(start >= 0 && count >= 0 && start <= self.count - count, "the range must lie within the buffer")
     return UnsafeRawBufferPointer(rebasing: self[start..<start + count])
   }
 
@@ -37,12 +37,12 @@ extension UnsafeRawBufferPointer {
   func rest(_ start: Int) -> UnsafeRawBufferPointer { part(start, count - start) }
 
   func littleEndian<T: FixedWidthInteger>(_ offset: Int, as: T.Type = T.self) -> T {
-    precondition(offset >= 0 && offset + MemoryLayout<T>.size <= count, "a number inside the bytes")
+    precondition(offset >= 0 && offset + MemoryLayout<T>.size <= count, "the number must lie within the buffer")
     return T(littleEndian: loadUnaligned(fromByteOffset: offset, as: T.self))
   }
 
   func bigEndian<T: FixedWidthInteger>(_ offset: Int, as: T.Type = T.self) -> T {
-    precondition(offset >= 0 && offset + MemoryLayout<T>.size <= count, "a number inside the bytes")
+    precondition(offset >= 0 && offset + MemoryLayout<T>.size <= count, "the number must lie within the buffer")
     return T(bigEndian: loadUnaligned(fromByteOffset: offset, as: T.self))
   }
 
@@ -61,7 +61,7 @@ extension UnsafeRawBufferPointer {
 
   func equals(_ other: UnsafeRawBufferPointer) -> Bool { count == other.count && order(other) == 0 }
 
-  /// Negative, zero or positive, as memcmp orders; a prefix comes first.
+  /// Compares like memcmp and returns a negative number, zero or a positive number. A prefix sorts first.
   func order(_ other: UnsafeRawBufferPointer) -> Int {
     let shared = Swift.min(count, other.count)
     var offset = 0

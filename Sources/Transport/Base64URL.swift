@@ -1,4 +1,4 @@
-/// Base64 with `-` and `_`, without padding (RFC 4648, section 5). Strict: one text for each value.
+/// Base64 with `-` and `_` and without padding (RFC 4648, section 5). Decoding is strict: each value has one encoding.
 package enum Base64URL {
   private static let alphabet = Array("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_".utf8)
 
@@ -19,7 +19,7 @@ package enum Base64URL {
     return text
   }
 
-  /// Nil for anything that `encode` does not write.
+  /// Returns nil for any input that `encode` would not produce.
   package static func decode(_ text: UnsafeRawBufferPointer) -> [UInt8]? {
     guard text.count % 4 != 1 else { return nil }
     var bytes: [UInt8] = []

@@ -7,31 +7,32 @@ package struct Credentials: Sendable, Equatable {
   package let certificate: [UInt8]
   package let key: [UInt8]
 
-  /// Writes both; neither may exist. The key is readable by its owner only (0600), the certificate by all (0644).
-  package func write(certificateFile: String, keyFile: String) throws(TLSRefusal) {
+  /// Writes both files, which must not exist. The key is readable only by its owner (0600), the certificate by everyone
+  /// (0644).
+  package func write(certificateFile: String, keyFile: String) throws(TLSError) {
     try writeNewFile(keyFile, key, mode: 0o600)
     try writeNewFile(certificateFile, certificate, mode: 0o644)
   }
 }
 
-/// A key that stays where it was made: only its public half goes to the authority.
+/// A key pair whose private key stays local. Only the public key is sent to the CA.
 package struct KeyPair: Sendable {
-  /// In PEM.
+  /// The private key in PEM.
   package let privateKey: [UInt8]
-  /// Base64url of its SubjectPublicKeyInfo (DER).
+  /// The public key as base64url of its SubjectPublicKeyInfo (DER).
   package let publicKey: String
 
-  /// A new one, of P-256.
-  package init() throws(TLSRefusal) { try self.init(taking: generateKey()) }
-  package init(_ source: PEMSource) throws(TLSRefusal) { try self.init(taking: readKey(source)) }
+  /// Generates a P-256 key pair.
+  package init() throws(TLSError) { try self.init(taking: generateKey()) }
+  package init(_ source: PEMSource) throws(TLSError) { try self.init(taking: readKey(source)) }
 
-  private init(taking key: OpaquePointer) throws(TLSRefusal) {
+  private init(taking key: OpaquePointer) throws(TLSError) {
     defer { EVP_PKEY_free(key) }
     privateKey = try pem(key: key)
     publicKey = String(decoding: Base64URL.encode(try collect("key") { i2d_PUBKEY_bio($0, key) }), as: UTF8.self)
   }
 
-  /// Whether a certificate can be made for it.
+  /// Returns whether the text is a public key that can be certified.
   package static func isPublicKey(_ text: String) -> Bool {
     guard let key = try? readPublicKey(text) else { return false }
     EVP_PKEY_free(key)
@@ -39,12 +40,12 @@ package struct KeyPair: Sendable {
   }
 }
 
-/// Makes certificates: a self-signed authority (P-256), and nodes' and clients' certificates signed by it.
+/// A self-signed P-256 certificate authority (CA) that issues node and client certificates.
 ///
-/// A cluster has two, so that one kind can never pass for the other: the nodes' and the clients'. The clients' key signs tokens too
-/// (`TokenAuthority`).
+/// A cluster has one CA for nodes and one for clients, so that neither kind of certificate can pass as the other. The
+/// client CA's key also signs tokens (`TokenAuthority`).
 package final class CertificateAuthority {
-  /// When a certificate holds, in seconds from now. Not-before lies in the past, for clocks that differ.
+  /// A certificate's validity period, in seconds from now. By default it starts in the past, to tolerate clock skew.
   package struct Validity: Sendable, Equatable {
     package var from: Int
     package var until: Int
@@ -59,8 +60,8 @@ package final class CertificateAuthority {
   private let key: OpaquePointer
   package let credentials: Credentials
 
-  /// A new authority, by default for ten years.
-  package init(name: String, validity: Validity = .days(3650)) throws(TLSRefusal) {
+  /// Creates a CA, valid for ten years by default.
+  package init(name: String, validity: Validity = .days(3650)) throws(TLSError) {
     let key = try generateKey()
     var maker = try CertificateMaker(subject: name, key: key, validity: validity)
     try maker.setIssuer(maker.certificate)
@@ -72,19 +73,19 @@ package final class CertificateAuthority {
     credentials = Credentials(certificate: try pem(certificate: certificate), key: try pem(key: key))
   }
 
-  /// An authority from its files.
-  package init(certificate: PEMSource, key: PEMSource) throws(TLSRefusal) {
+  /// Loads a CA from its certificate and key.
+  package init(certificate: PEMSource, key: PEMSource) throws(TLSError) {
     let found = try readCertificates(certificate)
     for extra in found.dropFirst() { X509_free(extra) }
     self.certificate = found[0]
-    do throws(TLSRefusal) { self.key = try readKey(key) } catch {
+    do throws(TLSError) { self.key = try readKey(key) } catch {
       X509_free(found[0])
       throw error
     }
     credentials = Credentials(certificate: try pem(certificate: found[0]), key: try pem(key: self.key))
     guard X509_check_private_key(found[0], self.key) == 1 else {
       _ = takeOpenSSLError()
-      throw TLSRefusal(key.name, "the key does not belong to the certificate \(certificate.name)")
+      throw TLSError(key.name, "the key does not belong to the certificate \(certificate.name)")
     }
   }
 
@@ -93,34 +94,35 @@ package final class CertificateAuthority {
     EVP_PKEY_free(key)
   }
 
-  /// A node's certificate: URI `filestore://CLUSTER/node/ID`, names 127.0.0.1, ::1, localhost and `hosts` (names or addresses).
+  /// Issues a node certificate with the URI `filestore://CLUSTER/node/ID` and the names 127.0.0.1, ::1, localhost and
+  /// `hosts` (host names or IP addresses).
   package func issueNode(
     cluster: String, id: NodeID, hosts: [String] = [], validity: Validity = .days(3650)
-  ) throws(TLSRefusal) -> Credentials {
+  ) throws(TLSError) -> Credentials {
     let pair = try KeyPair()
     let certificate = try certifyNode(pair.publicKey, cluster: cluster, id: id, hosts: hosts, validity: validity)
     return Credentials(certificate: certificate, key: pair.privateKey)
   }
 
-  /// The same in PEM, for the `KeyPair.publicKey` of somebody else.
+  /// Like `issueNode`, but certifies an existing `KeyPair.publicKey` and returns only the certificate, in PEM.
   package func certifyNode(
     _ publicKey: String, cluster: String, id: NodeID, hosts: [String], validity: Validity = .days(3650)
-  ) throws(TLSRefusal) -> [UInt8] {
+  ) throws(TLSError) -> [UInt8] {
     var names = ["URI:filestore://\(cluster)/node/\(id)", "IP:127.0.0.1", "IP:::1", "DNS:localhost"]
     for host in hosts where !["127.0.0.1", "::1", "localhost"].contains(host) {
-      guard isHost(host) else { throw TLSRefusal(host, "it is no host name and no IP address") }
+      guard isHost(host) else { throw TLSError(host, "not a valid host name or IP address") }
       names.append((isIPAddress(host) ? "IP:" : "DNS:") + host)
     }
     guard isPlainName(cluster) else {
-      throw TLSRefusal(cluster, "a cluster's name has letters, digits, `.`, `-` and `_`")
+      throw TLSError(cluster, "a cluster name may contain only letters, digits, `.`, `-` and `_`")
     }
     return try certify(
       publicKey, of: "\(id).\(cluster)", validity, usage: "serverAuth,clientAuth", names: names.joined(separator: ","))
   }
 
-  /// A client's certificate: the common name is the user.
-  package func issueClient(user: String, validity: Validity = .days(365)) throws(TLSRefusal) -> Credentials {
-    guard !user.isEmpty, user.utf8.count <= 64 else { throw TLSRefusal(user, "a user's name has 1 to 64 bytes") }
+  /// Issues a client certificate with the user as its common name.
+  package func issueClient(user: String, validity: Validity = .days(365)) throws(TLSError) -> Credentials {
+    guard !user.isEmpty, user.utf8.count <= 64 else { throw TLSError(user, "a user name must be 1 to 64 bytes long") }
     let pair = try KeyPair()
     let certificate = try certify(pair.publicKey, of: user, validity, usage: "clientAuth", names: nil)
     return Credentials(certificate: certificate, key: pair.privateKey)
@@ -128,7 +130,7 @@ package final class CertificateAuthority {
 
   private func certify(
     _ publicKey: String, of subject: String, _ validity: Validity, usage: String, names: String?
-  ) throws(TLSRefusal) -> [UInt8] {
+  ) throws(TLSError) -> [UInt8] {
     let leafKey = try readPublicKey(publicKey)
     defer { EVP_PKEY_free(leafKey) }
     var maker = try CertificateMaker(subject: subject, key: leafKey, validity: validity)
@@ -145,18 +147,18 @@ package final class CertificateAuthority {
   }
 }
 
-/// One certificate in the making.
+/// Builds one certificate.
 private struct CertificateMaker {
   let certificate: OpaquePointer
   private var issuer: OpaquePointer
 
-  init(subject: String, key: OpaquePointer, validity: CertificateAuthority.Validity) throws(TLSRefusal) {
-    guard let made = X509_new() else { throw TLSRefusal("OpenSSL", "no memory") }
+  init(subject: String, key: OpaquePointer, validity: CertificateAuthority.Validity) throws(TLSError) {
+    guard let made = X509_new() else { throw TLSError("OpenSSL", "out of memory") }
     certificate = made
     issuer = made
     X509_set_version(made, 2)  // version 3
     X509_gmtime_adj(X509_getm_notBefore(made), validity.from)
-    // In days and seconds, since a 32-bit count of seconds ends after 68 years.
+    // Pass days and seconds separately, because 32 bits of seconds overflow after 68 years.
     var now = time(nil)
     X509_time_adj_ex(X509_getm_notAfter(made), Int32(validity.until / 86400), validity.until % 86400, &now)
     X509_set_pubkey(made, key)
@@ -165,61 +167,61 @@ private struct CertificateMaker {
     guard
       X509_NAME_add_entry_by_NID(
         name, NID_commonName, MBSTRING_UTF8, Array(subject.utf8), Int32(subject.utf8.count), -1, 0) == 1
-    else { throw refusal("the name \(subject)") }
+    else { throw abandon("the name \(subject)") }
   }
 
-  /// 127 random bits, positive and not zero.
-  private func setSerial() throws(TLSRefusal) {
+  /// Sets a random, positive 127-bit serial number.
+  private func setSerial() throws(TLSError) {
     var bytes = Entropy.bytes(16)
     bytes[0] = bytes[0] & 0x7F | 0x40
-    guard let number = BN_bin2bn(bytes, 16, nil) else { throw refusal("serial") }
+    guard let number = BN_bin2bn(bytes, 16, nil) else { throw abandon("serial") }
     defer { BN_free(number) }
-    guard BN_to_ASN1_INTEGER(number, X509_get_serialNumber(certificate)) != nil else { throw refusal("serial") }
+    guard BN_to_ASN1_INTEGER(number, X509_get_serialNumber(certificate)) != nil else { throw abandon("serial") }
   }
 
-  mutating func setIssuer(_ issuer: OpaquePointer) throws(TLSRefusal) {
+  mutating func setIssuer(_ issuer: OpaquePointer) throws(TLSError) {
     self.issuer = issuer
-    guard X509_set_issuer_name(certificate, X509_get_subject_name(issuer)) == 1 else { throw refusal("issuer") }
+    guard X509_set_issuer_name(certificate, X509_get_subject_name(issuer)) == 1 else { throw abandon("issuer") }
   }
 
-  func add(_ extensionID: Int32, _ value: String) throws(TLSRefusal) {
+  func add(_ extensionID: Int32, _ value: String) throws(TLSError) {
     var context = v3_ext_ctx()
     X509V3_set_ctx(&context, issuer, certificate, nil, nil, 0)
-    guard let made = X509V3_EXT_conf_nid(nil, &context, extensionID, value) else { throw refusal(value) }
+    guard let made = X509V3_EXT_conf_nid(nil, &context, extensionID, value) else { throw abandon(value) }
     defer { X509_EXTENSION_free(made) }
-    guard X509_add_ext(certificate, made, -1) == 1 else { throw refusal(value) }
+    guard X509_add_ext(certificate, made, -1) == 1 else { throw abandon(value) }
   }
 
-  func sign(by key: OpaquePointer) throws(TLSRefusal) -> OpaquePointer {
-    guard X509_sign(certificate, key, EVP_sha256()) > 0 else { throw refusal("signature") }
+  func sign(by key: OpaquePointer) throws(TLSError) -> OpaquePointer {
+    guard X509_sign(certificate, key, EVP_sha256()) > 0 else { throw abandon("signature") }
     return certificate
   }
 
-  /// Frees what was made so far.
-  private func refusal(_ subject: String) -> TLSRefusal {
+  /// Frees the unfinished certificate and returns OpenSSL's error.
+  private func abandon(_ subject: String) -> TLSError {
     X509_free(certificate)
-    return TLSRefusal(subject, takeOpenSSLError().text)
+    return TLSError(subject, takeOpenSSLError().text)
   }
 }
 
-private func generateKey() throws(TLSRefusal) -> OpaquePointer {
-  guard let key = fs_generate_p256() else { throw TLSRefusal("P-256", takeOpenSSLError().text) }
+private func generateKey() throws(TLSError) -> OpaquePointer {
+  guard let key = fs_generate_p256() else { throw TLSError("P-256", takeOpenSSLError().text) }
   return key
 }
 
-/// The caller frees it by `EVP_PKEY_free`.
-private func readPublicKey(_ text: String) throws(TLSRefusal) -> OpaquePointer {
+/// Decodes a public key. The caller must free it with `EVP_PKEY_free`.
+private func readPublicKey(_ text: String) throws(TLSError) -> OpaquePointer {
   let bytes = Array(text.utf8).withUnsafeBytes { Base64URL.decode($0) } ?? []
   let key = withMemory(bytes) { d2i_PUBKEY_bio($0, nil) } ?? nil
   ERR_clear_error()
   guard let key, EVP_PKEY_is_a(key, "EC") == 1, EVP_PKEY_get_bits(key) == 256 else {
     EVP_PKEY_free(key)
-    throw TLSRefusal("the public key", "it is no key of P-256")
+    throw TLSError("the public key", "not a valid P-256 key")
   }
   return key
 }
 
-/// A value that stands between commas in a list of names must not bring its own.
+/// Returns whether the text is safe in a comma-separated list of names.
 private func isPlainName(_ text: String) -> Bool {
   !text.isEmpty && text.utf8.count <= 200
     && text.utf8.allSatisfy {
@@ -227,7 +229,7 @@ private func isPlainName(_ text: String) -> Bool {
     }
 }
 
-/// Whether a certificate can name it.
+/// Returns whether the text is a host name or IP address that a certificate can contain.
 package func isHost(_ text: String) -> Bool { isIPAddress(text) || isPlainName(text) }
 
 func isIPAddress(_ text: String) -> Bool {
@@ -239,27 +241,27 @@ func isIPAddress(_ text: String) -> Bool {
   return true
 }
 
-private func pem(certificate: OpaquePointer) throws(TLSRefusal) -> [UInt8] {
+private func pem(certificate: OpaquePointer) throws(TLSError) -> [UInt8] {
   try collect("certificate") { PEM_write_bio_X509($0, certificate) }
 }
 
-private func pem(key: OpaquePointer) throws(TLSRefusal) -> [UInt8] {
+private func pem(key: OpaquePointer) throws(TLSError) -> [UInt8] {
   try collect("key") { PEM_write_bio_PKCS8PrivateKey($0, key, nil, nil, 0, nil, nil) }
 }
 
-private func collect(_ what: String, _ write: (OpaquePointer) -> Int32) throws(TLSRefusal) -> [UInt8] {
-  guard let bio = BIO_new(BIO_s_mem()) else { throw TLSRefusal(what, "no memory") }
+private func collect(_ what: String, _ write: (OpaquePointer) -> Int32) throws(TLSError) -> [UInt8] {
+  guard let bio = BIO_new(BIO_s_mem()) else { throw TLSError(what, "out of memory") }
   defer { BIO_free(bio) }
-  guard write(bio) == 1 else { throw TLSRefusal(what, takeOpenSSLError().text) }
+  guard write(bio) == 1 else { throw TLSError(what, takeOpenSSLError().text) }
   var start: UnsafeMutablePointer<CChar>?
   let count = fs_bio_memory(bio, &start)
   return start.map { Array(UnsafeRawBufferPointer(start: $0, count: count)) } ?? []
 }
 
-private func writeNewFile(_ path: String, _ bytes: [UInt8], mode: mode_t) throws(TLSRefusal) {
-  guard let file = fopen(path, "wxe") else { throw TLSRefusal(path, String(cString: strerror(errno))) }
+private func writeNewFile(_ path: String, _ bytes: [UInt8], mode: mode_t) throws(TLSError) {
+  guard let file = fopen(path, "wxe") else { throw TLSError(path, String(cString: strerror(errno))) }
   defer { fclose(file) }
   guard fchmod(fileno(file), mode) == 0, fwrite(bytes, 1, bytes.count, file) == bytes.count, fflush(file) == 0,
     fsync(fileno(file)) == 0
-  else { throw TLSRefusal(path, String(cString: strerror(errno))) }
+  else { throw TLSError(path, String(cString: strerror(errno))) }
 }

@@ -1,49 +1,49 @@
 import COpenSSL
 import Primitives
 
-/// One connection's security: TLS 1.3 on memory, or plain text in the same shape.
+/// The security layer of one connection: TLS 1.3 over memory buffers, or plaintext behind the same interface.
 ///
 ///     let plaintext = channel.receive(bytes, scratch: scratch, output: output)    // handshake, decryption
 ///     channel.send(frames, output: output)                                        // encryption
 ///
-/// **How it works.** OpenSSL reads and writes through a BIO of our own (`MemoryBIO`): reads take from the bytes that were just
-/// received, writes append to the output. So each direction costs the copy that encryption makes, and no other.
+/// **How it works.** OpenSSL uses a custom BIO (`MemoryBIO`) that reads from the bytes just received and appends to the
+/// output. The only copy in each direction is the one that encryption or decryption makes.
 ///
-/// **Invariants.** `receive` consumes all that it is given; what it cannot use yet stays inside OpenSSL, less than one record
-/// (16 KiB). `output` may hold bytes in every state, an alert too, and is to be sent before the connection is closed.
+/// **Invariants.** `receive` consumes all its input. An incomplete record (less than 16 KiB) stays buffered inside
+/// OpenSSL. `output` may hold bytes in any state, such as an alert, and must be sent before the connection is closed.
 package final class Channel {
   package enum State: Equatable, Sendable {
     case handshaking
     case open
-    /// The other side has ended cleanly (close_notify). A plain connection ends by the socket alone.
+    /// The peer has closed the connection cleanly (close_notify). A plaintext connection ends only through its socket.
     case ended
-    /// Send what is in the output, then close.
+    /// Send the remaining output, then close.
     case failed(TLSFailure)
   }
 
-  /// What a client demands of the server's certificate, beyond the authority.
+  /// What a client requires of the server's certificate, in addition to a trusted CA.
   package enum Expectation: Equatable, Sendable {
     case anyNode
-    /// A name or an IP address among its alternative names.
+    /// The subject alternative names must include this host name or IP address.
     case host(String)
     case node(cluster: String, id: NodeID)
   }
 
   @exclusivity(unchecked) package private(set) var state: State
-  /// By ALPN; nil in plain text, or when the client named none.
+  /// The protocol negotiated by ALPN. Nil for plaintext or if the client offered none.
   package private(set) var selectedProtocol: ApplicationProtocol?
   /// Valid in state `open`.
   package private(set) var identity: PeerIdentity = .none
 
   let context: TLSContext?
   let expectation: Expectation
-  /// Set by the verification callback, in better words than OpenSSL's.
+  /// Set by the verification callback, which can describe a failure better than OpenSSL does.
   var verifyFailure: TLSFailure?
   let session: OpaquePointer?
   private let memory: MemoryBIO?
   @exclusivity(unchecked) private var hasReceived = false
 
-  /// Plain text: open from the start, nobody's identity is known.
+  /// Creates a plaintext channel, which is open immediately and has no peer identity.
   package init() {
     context = nil
     session = nil
@@ -74,7 +74,7 @@ package final class Channel {
 
   package var isSecure: Bool { session != nil }
 
-  /// A client's first flight. Nothing in plain text.
+  /// Writes a client's first handshake flight. Does nothing for plaintext.
   package func start(output: OutputBuffer) {
     guard let session, let memory, state == .handshaking else { return }
     memory.attach(input: UnsafeRawBufferPointer(start: nil, count: 0), output: output)
@@ -82,8 +82,8 @@ package final class Channel {
     memory.detach()
   }
 
-  /// Takes all of `bytes`; returns the plain text that has become readable: in plain text `bytes` itself, otherwise the
-  /// content of `scratch` (emptied first), valid until that changes. After a return, look at `state`.
+  /// Consumes `bytes` and returns the available plaintext. Without TLS that is `bytes` itself; otherwise it replaces
+  /// the contents of `scratch` and is valid until `scratch` changes. Check `state` afterwards.
   package func receive(
     _ bytes: UnsafeRawBufferPointer, scratch: OutputBuffer, output: OutputBuffer
   ) -> UnsafeRawBufferPointer {
@@ -92,9 +92,9 @@ package final class Channel {
     guard bytes.count > 0, state == .handshaking || state == .open else { return nothing }
     if !hasReceived {
       hasReceived = true
-      // A handshake record, or (from a server) an alert.
+      // The first byte must start a handshake record or, from a server, an alert.
       if bytes[0] != 0x16, context?.role == .server || bytes[0] != 0x15 {
-        let text = "the first byte is no TLS record: is this plain HTTP?"
+        let text = "the first byte does not start a TLS record: is this plain HTTP?"
         state = .failed(TLSFailure(.notTLS, text))
         return nothing
       }
@@ -107,7 +107,7 @@ package final class Channel {
     return scratch.bytes
   }
 
-  /// Encrypts all of `plaintext` into the output (in plain text: copies). Only in state `open`; otherwise it is dropped.
+  /// Encrypts `plaintext` into the output, or copies it without TLS. The data is dropped unless the state is `open`.
   package func send(_ plaintext: UnsafeRawBufferPointer, output: OutputBuffer) {
     guard plaintext.count > 0, state == .open else { return }
     guard let session, let memory else { return output.append(plaintext) }
@@ -118,7 +118,7 @@ package final class Channel {
     if SSL_write_ex(session, plaintext.baseAddress, plaintext.count, &written) != 1 { fail(session) }
   }
 
-  /// Says goodbye (close_notify): the other side can tell the end from a cut.
+  /// Sends close_notify, so that the peer can distinguish a clean close from truncation.
   package func finish(output: OutputBuffer) {
     guard let session, let memory, state == .open || state == .ended else { return }
     memory.attach(input: UnsafeRawBufferPointer(start: nil, count: 0), output: output)
@@ -169,7 +169,7 @@ package final class Channel {
     }
   }
 
-  /// The choice as the handshake goes on, for the verification.
+  /// The protocol selected so far, for certificate verification during the handshake.
   var protocolSoFar: ApplicationProtocol? { session.flatMap { readProtocol($0) } }
 
   private func fail(_ session: OpaquePointer) {
@@ -182,7 +182,7 @@ package final class Channel {
     if reason > SSL_AD_REASON_OFFSET {
       let alert = reason - SSL_AD_REASON_OFFSET
       let words = String(cString: SSL_alert_desc_string_long(alert))
-      return TLSFailure(.refusedByPeer, "the other side refused: \(words) (alert \(alert))")
+      return TLSFailure(.rejectedByPeer, "the peer rejected the connection: \(words) (alert \(alert))")
     }
     let cause: TLSFailure.Cause =
       switch reason {

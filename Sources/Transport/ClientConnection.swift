@@ -1,16 +1,16 @@
 import Primitives
 
-/// A connection that we opened to a node's HTTP/2: TLS or plain, and a client session on it.
+/// An outgoing HTTP/2 connection to a node: a TLS or plaintext channel with a client session on top.
 ///
 ///     connection.start(); loop: takeOutput → send → didSend; receive(bytes); nextEvent …
 ///
-/// Requests may be submitted at once: they leave when the handshake is done.
+/// Requests may be submitted immediately. They are sent once the handshake completes.
 package final class ClientConnection {
   package enum Event: Equatable, Sendable {
-    /// The handshake is done (in plain text: at once).
+    /// The handshake is complete. Reported immediately for plaintext.
     case opened
     case http2(HTTP2ClientSession.Event)
-    /// Of no more use; every open request has failed before this.
+    /// The connection is unusable. All open requests have already been reported as failed.
     case failed(Failure)
     case ended
   }
@@ -36,7 +36,7 @@ package final class ClientConnection {
   @exclusivity(unchecked) private var isOpen = false
   @exclusivity(unchecked) private var isOver = false
 
-  /// `context` nil: plain text.
+  /// Creates a connection, in plaintext if `context` is nil.
   package init(
     _ context: TLSContext?, expecting expectation: Channel.Expectation = .anyNode, scratch: TransportScratch,
     limits: HTTP2ClientLimits = HTTP2ClientLimits()
@@ -46,10 +46,10 @@ package final class ClientConnection {
     http2 = HTTP2ClientSession(limits: limits)
   }
 
-  /// The server's certificate, once opened.
+  /// The identity in the server's certificate. Valid after `.opened`.
   package var identity: PeerIdentity { channel.identity }
 
-  /// The socket is connected: the first flight is put out.
+  /// Starts the handshake. Call when the socket is connected.
   package func start() {
     channel.start(output: output.filling)
     noteState()
@@ -67,7 +67,7 @@ package final class ClientConnection {
     }
   }
 
-  /// The socket gave an end or an error.
+  /// Reports that the socket reached end of file or failed.
   package func inputEnded(_ reason: String = "the connection has ended") { end(.ended, reason) }
 
   package func nextEvent() -> Event? {
@@ -85,7 +85,7 @@ package final class ClientConnection {
     return nil
   }
 
-  /// The bytes to send now; nil when there are none or the last are on their way. Valid until `didSend`.
+  /// Returns the bytes to send, valid until `didSend`. Returns nil if there are none or a send is in progress.
   package func takeOutput() -> UnsafeRawBufferPointer? {
     if output.isSending { return nil }
     if isOpen, channel.state == .open { produce() }
@@ -94,10 +94,10 @@ package final class ClientConnection {
 
   package func didSend(_ count: Int) -> UnsafeRawBufferPointer? { output.didSend(count) }
 
-  /// Says goodbye; close when the output has been sent.
+  /// Starts a clean shutdown. Close the socket once the output has been sent.
   package func finish() {
     channel.finish(output: output.filling)
-    end(.ended, "closed by us")
+    end(.ended, "the connection was closed locally")
   }
 
   package var isFinished: Bool { output.isEmpty && (isOver || http2.isFinished) }

@@ -2,14 +2,14 @@ import CNghttp2
 import Glibc
 import Primitives
 
-/// A client's request and its answer.
+/// The state of a client's request and its response.
 struct ExchangeSlot: SlabSlot {
   struct Flags: OptionSet {
     let rawValue: UInt16
     static let streamed = Flags(rawValue: 1)
-    /// The request's HEADERS have been handed out for sending.
+    /// The request's HEADERS frame has been produced for sending.
     static let sent = Flags(rawValue: 2)
-    /// The final head of the answer has come (not a 1xx).
+    /// The final response headers (not a 1xx) have arrived.
     static let headed = Flags(rawValue: 4)
     static let ended = Flags(rawValue: 8)
     static let closed = Flags(rawValue: 16)
@@ -30,7 +30,7 @@ struct ExchangeSlot: SlabSlot {
   var status = 0
   var fields = InlineArray<32, Field>(repeating: Field())
   var fieldCount = 0
-  /// Fields from here on are trailers.
+  /// The index of the first trailer field.
   var trailersFrom = 32
   var headerBytes = 0
   var head = RawBlock()
@@ -72,12 +72,12 @@ struct ExchangeSlot: SlabSlot {
   }
 }
 
-/// An answer as it came. Valid until the session is next fed, or the handle is released.
+/// A received response. Valid until the session next receives input or the handle is released.
 package struct ResponseView {
   let slot: UnsafePointer<ExchangeSlot>
 
   package var status: Int { slot.pointee.status }
-  /// Of a streamed answer: what was not consumed yet.
+  /// The body or, for a streamed response, the part not yet consumed.
   package var body: UnsafeRawBufferPointer { slot.pointee.body.bytes }
 
   package func header(_ name: StaticString) -> UnsafeRawBufferPointer? {

@@ -44,7 +44,7 @@ private func makeCallbacks() -> OpaquePointer {
     return 0
   }
   nghttp2_session_callbacks_set_on_frame_not_send_callback(made) { session, frame, _, user in
-    // A request that nghttp2 gave up before sending it: after a GOAWAY.
+    // nghttp2 dropped a request without sending it, which happens after a GOAWAY.
     guard let frame, UInt32(frame.pointee.hd.type) == NGHTTP2_HEADERS.rawValue else { return 0 }
     return with(user) { $0.neverSent(frame.pointee.hd.stream_id) }
   }
@@ -144,7 +144,7 @@ extension HTTP2ClientSession {
     return 0
   }
 
-  /// The one place where a request ends.
+  /// Ends a request. Every request ends through this method.
   func close(_ slot: UnsafeMutablePointer<ExchangeSlot>, code: UInt32, isUnprocessed: Bool) {
     slot.pointee.flags.insert(.closed)
     nghttp2_session_set_stream_user_data(session, slot.pointee.streamID, nil)

@@ -1,12 +1,12 @@
 import CNghttp2
 import Primitives
 
-/// What a client's HTTP/2 connection may cost.
+/// The resource limits of a client's HTTP/2 connection.
 package struct HTTP2ClientLimits: Sendable, Equatable {
-  /// Requests that are open or wait for the server's leave (its SETTINGS_MAX_CONCURRENT_STREAMS), in all.
+  /// The maximum number of requests that are open or queued behind the server's SETTINGS_MAX_CONCURRENT_STREAMS.
   package var requestsMax = 4096
   package var headerBytesMax = 64 << 10
-  /// Body of an answer that is not streamed; beyond, the request fails.
+  /// The maximum body size of a response that is not streamed. A larger body fails the request.
   package var bodyBytesMax = 64 << 20
   package var streamWindowBytes = 1 << 20
   package var connectionWindowBytes = 16 << 20
@@ -15,7 +15,7 @@ package struct HTTP2ClientLimits: Sendable, Equatable {
   package init() {}
 }
 
-/// A client's end of one HTTP/2 connection, on memory: many requests at once.
+/// The client side of one HTTP/2 connection, without I/O. It multiplexes concurrent requests.
 ///
 ///     head.request(.put, authority: "127.0.0.1:7101", path: "/v1/tables/t/rows/1")
 ///     let handle = session.submit(head, body: bytes)
@@ -23,26 +23,27 @@ package struct HTTP2ClientLimits: Sendable, Equatable {
 ///     session.receive(plaintext)
 ///     while let event = session.nextEvent() { … session.response(handle) … session.release(handle) }
 ///
-/// **Invariants.** Each submitted request ends in exactly one of `.response` and `.failed`. Its handle is valid until `release`.
-/// Requests beyond the server's limit wait inside nghttp2, in order. A failure says whether the server can have seen the
-/// request: only what it certainly has not may be repeated blindly.
+/// **Invariants.** Each submitted request ends with exactly one `.response` or `.failed` event. Its handle is valid
+/// until `release`. Requests beyond the server's limit are queued in order inside nghttp2. A failure reports whether
+/// the server may have processed the request; only unprocessed requests are always safe to retry.
 package final class HTTP2ClientSession {
   package enum Event: Equatable, Sendable {
-    /// The answer is here, all of it (trailers too).
+    /// The complete response has arrived, including any trailers.
     case response(StreamHandle)
-    /// Of a streamed request: the head of the answer.
+    /// The headers of a streamed response have arrived.
     case head(StreamHandle)
-    /// Of a streamed request: more body, in `response(handle).body`; give it back by `consume`.
+    /// More of a streamed response's body is in `response(handle).body`. Discard it with `consume` after use.
     case body(StreamHandle)
     case failed(StreamHandle, Failure)
-    /// The server accepts no further request on this connection; open ones go on.
+    /// The server accepts no more requests on this connection. Open requests continue.
     case draining
   }
 
   package struct Failure: Error, Equatable, Sendable, CustomStringConvertible {
-    /// RFC 9113, section 7.
+    /// The error code (RFC 9113, section 7).
     package let code: UInt32
-    /// The server has certainly not processed it (REFUSED_STREAM, behind its GOAWAY, never sent).
+    /// Whether the server certainly did not process the request: it sent REFUSED_STREAM, the stream is beyond its
+    /// GOAWAY, or the request was never sent.
     package let isUnprocessed: Bool
 
     package var description: String {
@@ -51,7 +52,7 @@ package final class HTTP2ClientSession {
   }
 
   package let limits: HTTP2ClientLimits
-  /// Why the connection is of no more use.
+  /// The reason why the connection is unusable, if it is.
   @exclusivity(unchecked) package internal(set) var failure: String?
   @exclusivity(unchecked) package internal(set) var isDraining = false
 
@@ -74,15 +75,16 @@ package final class HTTP2ClientSession {
     let none = UInt8(NGHTTP2_FLAG_NONE.rawValue)
     let code = nghttp2_submit_settings(session, none, &entries, entries.count)
     let window = nghttp2_session_set_local_window_size(session, none, 0, Int32(limits.connectionWindowBytes))
-    precondition(code == 0 && window == 0, "a new session takes its settings")
+    precondition(code == 0 && window == 0, "a new session accepts its settings")
   }
 
   deinit { nghttp2_session_del(session) }
 
-  // MARK: requests
+  // MARK: Requests
 
-  /// Sends a request (with the next `produce`); `head` was begun by `request`. The body is copied. Nil when there are
-  /// `requestsMax` already, or the connection takes no more. `streamed`: the answer is told as it comes.
+  /// Queues a request for the next `produce` and copies its body. `head` must have been started with `request`. With
+  /// `streamed`, the response is reported as it arrives. Returns nil if `requestsMax` is reached or the connection
+  /// accepts no more requests.
   package func submit(
     _ head: HeaderBlock, body: UnsafeRawBufferPointer = UnsafeRawBufferPointer(start: nil, count: 0),
     streamed: Bool = false
@@ -101,7 +103,7 @@ package final class HTTP2ClientSession {
       ? nghttp2_submit_request(session, nil, head.resolved(), head.count, &provider, slot)
       : nghttp2_submit_request(session, nil, head.resolved(), head.count, nil, slot)
     guard id > 0 else {
-      isDraining = true  // the numbers of streams are used up
+      isDraining = true  // the stream ids are exhausted
       slab.give(slot)
       return nil
     }
@@ -109,19 +111,19 @@ package final class HTTP2ClientSession {
     return slot.pointee.handle
   }
 
-  /// Nil when it was released.
+  /// Returns the response, or nil if the handle was released.
   package func response(_ handle: StreamHandle) -> ResponseView? {
     slab.find(handle).map { ResponseView(slot: UnsafePointer($0)) }
   }
 
-  /// Of a streamed answer: the first `count` bytes of the body have been used.
+  /// Discards the first `count` bytes of a streamed response's body.
   package func consume(_ handle: StreamHandle, _ count: Int) {
     guard let slot = slab.find(handle) else { return }
-    precondition(count <= slot.pointee.body.count, "no more is consumed than is there")
+    precondition(count <= slot.pointee.body.count, "no more bytes are consumed than are buffered")
     slot.pointee.body.dropFirst(count)
   }
 
-  /// Forgets a request; one that is still open is cancelled. The handle becomes stale, no event follows.
+  /// Releases a request and cancels it if it is still open. The handle becomes stale and no event follows.
   package func release(_ handle: StreamHandle) {
     guard let slot = slab.find(handle) else { return }
     if !slot.pointee.flags.contains(.closed) {
@@ -133,10 +135,10 @@ package final class HTTP2ClientSession {
     slab.give(slot)
   }
 
-  /// Requests that are open, and answers that were not released.
+  /// The number of open requests and unreleased responses.
   package var openRequests: Int { slab.used }
 
-  // MARK: input and output
+  // MARK: Input and output
 
   package func receive(_ bytes: UnsafeRawBufferPointer) {
     guard failure == nil, bytes.count > 0 else { return }
@@ -160,7 +162,7 @@ package final class HTTP2ClientSession {
     return nil
   }
 
-  /// Appends the frames that are due. True: there is more.
+  /// Appends pending frames. Returns true if there are more.
   @discardableResult package func produce(into output: OutputBuffer) -> Bool {
     guard failure == nil else { return false }
     let limit = output.count + limits.turnOutputBytes
@@ -183,7 +185,8 @@ package final class HTTP2ClientSession {
     failure != nil || nghttp2_session_want_read(session) == 0 && nghttp2_session_want_write(session) == 0
   }
 
-  /// The connection is gone: every open request fails. Those whose HEADERS never left are unprocessed.
+  /// Fails every open request because the connection is lost. Requests whose HEADERS were never sent count as
+  /// unprocessed.
   package func connectionEnded(_ reason: String = "the connection has ended") {
     guard failure == nil else { return }
     failure = reason

@@ -2,8 +2,8 @@ import CNghttp2
 import Glibc
 import Primitives
 
-// What nghttp2 tells: it fills slots and appends events. The callbacks are installed once for the process, in nonisolated code
-// (a callback made in isolated code would check its executor at each call).
+// The nghttp2 callbacks, which fill slots and append events. They are installed once per process from nonisolated code,
+// because a callback created in isolated code would check its executor on every call.
 
 nonisolated(unsafe) private let callbacks: OpaquePointer = makeCallbacks()
 
@@ -31,7 +31,8 @@ private func makeCallbacks() -> OpaquePointer {
     preconditionFailure("there is memory for callbacks")
   }
   nghttp2_session_callbacks_set_on_begin_frame_callback(made) { _, header, user in
-    // nghttp2 skips PRIORITY without a word. (Kinds that it does not know are skipped before this; they cost nothing.)
+    // nghttp2 ignores PRIORITY frames silently, so charge them here. Unknown frame types are skipped earlier and cost
+    // nothing.
     guard let header, header.pointee.type == NGHTTP2_PRIORITY.rawValue else { return 0 }
     return with(user) { $0.skipped() }
   }
@@ -65,7 +66,7 @@ private func makeCallbacks() -> OpaquePointer {
   return made
 }
 
-/// The session behind nghttp2's user data, without counting references.
+/// Calls `body` with the session in nghttp2's user data, without reference counting.
 private func with(_ user: UnsafeMutableRawPointer?, _ body: (HTTP2ServerSession) -> Int32) -> Int32 {
   guard let user else { return 0 }
   return Unmanaged<HTTP2ServerSession>.fromOpaque(user)._withUnsafeGuaranteedRef(body)
@@ -95,7 +96,9 @@ extension HTTP2ServerSession {
     slot.pointee.headerBytes += nameCount + valueCount + 32
     if slot.pointee.headerBytes > limits.headerBytesMax {
       slot.pointee.flags.insert(.headersTooLarge)
-      if slot.pointee.headerBytes > limits.headerBytesMax * 8 { terminate("a client sends headers without end") }
+      if slot.pointee.headerBytes > limits.headerBytesMax * 8 {
+        terminate("the client's header block is far over the limit")
+      }
       return 0
     }
     if name[0] == 58 {  // a colon
@@ -121,13 +124,14 @@ extension HTTP2ServerSession {
   fileprivate func data(
     _ slot: UnsafeMutablePointer<StreamSlot>, _ bytes: UnsafePointer<UInt8>, _ count: Int
   ) -> Int32 {
-    if slot.pointee.flags.contains(.refused) { return discard(slot, count) }
+    if slot.pointee.flags.contains(.rejected) { return discard(slot, count) }
     storeBody(slot, bytes, count)
     return 0
   }
 
-  /// The rest of a refused body. A client that has read its answer stops by itself; curl 7.88 takes an early RST_STREAM (RFC
-  /// 9113, section 8.1) for a failure and loses the answer, so that comes only for those who go on and on.
+  /// Discards the rest of a rejected body. A client normally stops sending once it reads the response. curl 7.88 treats
+  /// an early RST_STREAM (RFC 9113, section 8.1) as a failure and loses the response, so the stream is reset only after
+  /// `discardBytesMax` bytes.
   private func discard(_ slot: UnsafeMutablePointer<StreamSlot>, _ count: Int) -> Int32 {
     slot.pointee.discarded += count
     guard slot.pointee.discarded > limits.discardBytesMax else { return 0 }
@@ -140,7 +144,7 @@ extension HTTP2ServerSession {
   fileprivate func frame(_ session: OpaquePointer, _ frame: UnsafePointer<nghttp2_frame>) -> Int32 {
     let flags = Int(frame.pointee.hd.flags)
     let hasEnd = flags & Int(NGHTTP2_FLAG_END_STREAM.rawValue) != 0
-    let isAnswer = flags & Int(NGHTTP2_FLAG_ACK.rawValue) != 0
+    let isAck = flags & Int(NGHTTP2_FLAG_ACK.rawValue) != 0
     switch UInt32(frame.pointee.hd.type) {
     case NGHTTP2_HEADERS.rawValue:
       guard let slot = slot(session, frame.pointee.hd.stream_id) else { return 0 }
@@ -151,16 +155,16 @@ extension HTTP2ServerSession {
       } else if frame.pointee.hd.length == 0 {
         throttle.charge(perSecond: limits.controlFramesPerSecond, at: now)
       } else if let slot = slot(session, frame.pointee.hd.stream_id) {
-        partCame(slot)
+        partReceived(slot)
       }
     case NGHTTP2_RST_STREAM.rawValue:
       counters.resetsReceived += 1
       throttle.charge(perSecond: limits.resetsPerSecond, at: now)
     case NGHTTP2_WINDOW_UPDATE.rawValue:
       throttle.charge(perSecond: limits.windowUpdatesPerSecond, at: now)
-    case NGHTTP2_PRIORITY.rawValue: break  // counted when it began
+    case NGHTTP2_PRIORITY.rawValue: break  // already charged at the start of the frame
     default:
-      if !isAnswer { throttle.charge(perSecond: limits.controlFramesPerSecond, at: now) }
+      if !isAck { throttle.charge(perSecond: limits.controlFramesPerSecond, at: now) }
     }
     return 0
   }
@@ -168,14 +172,14 @@ extension HTTP2ServerSession {
   private func headersEnded(_ slot: UnsafeMutablePointer<StreamSlot>, isComplete: Bool) {
     if slot.pointee.flags.contains(.headersTooLarge) {
       if isComplete { slot.pointee.flags.insert(.complete) }
-      return refuse(slot, .headersTooLarge)
+      return reject(slot, .headersTooLarge)
     }
     if isComplete { return completed(slot) }
     awaitBody(slot, honoursExpect: true)
   }
 }
 
-/// Digits only, at most 18.
+/// Parses an unsigned decimal number of at most 18 digits.
 func decimal(_ digits: UnsafePointer<UInt8>, _ count: Int) -> UInt64? {
   guard count > 0, count <= 18 else { return nil }
   var value: UInt64 = 0

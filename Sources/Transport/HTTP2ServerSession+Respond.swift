@@ -2,7 +2,7 @@ import CNghttp2
 import Glibc
 import Primitives
 
-/// nghttp2 asks for the next part of an answer's body.
+/// The nghttp2 callback that supplies the next part of a response body.
 func readResponseBody(
   _ session: OpaquePointer?, _ id: Int32, _ target: UnsafeMutablePointer<UInt8>?, _ size: Int,
   _ flags: UnsafeMutablePointer<UInt32>?, _ source: UnsafeMutablePointer<nghttp2_data_source>?,

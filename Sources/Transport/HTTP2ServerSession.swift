@@ -8,7 +8,7 @@ import Primitives
 /// without bound loses its connection, by GOAWAY with ENHANCE_YOUR_CALM.
 package final class HTTP2ServerSession: ServerSession {
   let session: OpaquePointer
-  @exclusivity(unchecked) var owesGoAway = false
+  @exclusivity(unchecked) var needsGoAway = false
 
   package init(limits: HTTPLimits = HTTPLimits(), budget: BodyBudget) {
     session = makeServerSession(limits)
@@ -19,7 +19,7 @@ package final class HTTP2ServerSession: ServerSession {
 
   deinit { nghttp2_session_del(session) }
 
-  /// Replaces the placeholder that nghttp2 was made with: `self` did not exist then.
+  /// Sets nghttp2's user data, which was a placeholder because `self` did not exist when the session was created.
   private func setUserData() {
     nghttp2_session_set_user_data(session, Unmanaged.passUnretained(self).toOpaque())
   }
@@ -34,10 +34,10 @@ package final class HTTP2ServerSession: ServerSession {
     let code = nghttp2_submit_settings(session, UInt8(NGHTTP2_FLAG_NONE.rawValue), &entries, entries.count)
     let window = nghttp2_session_set_local_window_size(
       session, UInt8(NGHTTP2_FLAG_NONE.rawValue), 0, Int32(limits.connectionWindowBytes))
-    precondition(code == 0 && window == 0, "a new session takes its settings")
+    precondition(code == 0 && window == 0, "a new session accepts its settings")
   }
 
-  // MARK: input
+  // MARK: Input
 
   package override func receive(_ bytes: UnsafeRawBufferPointer, at now: Instant) {
     guard failure == nil, bytes.count > 0 else { return }
@@ -45,19 +45,19 @@ package final class HTTP2ServerSession: ServerSession {
     let start = bytes.baseAddress?.assumingMemoryBound(to: UInt8.self)
     let code = nghttp2_session_mem_recv(session, start, bytes.count)
     if code < 0, failure == nil { failure = "HTTP/2: " + String(cString: nghttp2_strerror(Int32(code))) }
-    // Each request that is refused costs its sender 9 bytes and us a frame, which nobody may ever read.
+    // A rejected request costs the sender 9 bytes but queues a frame here, which the sender may never read.
     if nghttp2_session_get_outbound_queue_size(session) > limits.framesWaitingMax {
-      terminate("a client has more frames sent to it than it reads")
+      terminate("the client is not reading: too many frames are queued")
     }
   }
 
-  // MARK: output
+  // MARK: Output
 
   @discardableResult package override func produce(into output: OutputBuffer) -> Bool {
     if hasEnded { return false }
     var limit = output.count + limits.turnOutputBytes
-    if owesGoAway {
-      sayGoAway()
+    if needsGoAway {
+      submitGoAway()
       limit = .max
     }
     while output.count < limit {
@@ -73,7 +73,7 @@ package final class HTTP2ServerSession: ServerSession {
     return true
   }
 
-  package override var wantsOutput: Bool { owesGoAway || nghttp2_session_want_write(session) != 0 }
+  package override var wantsOutput: Bool { needsGoAway || nghttp2_session_want_write(session) != 0 }
 
   package override var isFinished: Bool {
     hasEnded || nghttp2_session_want_read(session) == 0 && nghttp2_session_want_write(session) == 0
@@ -92,7 +92,7 @@ package final class HTTP2ServerSession: ServerSession {
 
   override func submitContinue(_ slot: UnsafeMutablePointer<StreamSlot>) {
     let head = HeaderBlock()
-    head.answer(100)
+    head.beginResponse(100)
     nghttp2_submit_headers(
       session, UInt8(NGHTTP2_FLAG_NONE.rawValue), slot.pointee.streamID, nil, head.resolved(), head.count, nil)
   }
@@ -110,29 +110,30 @@ package final class HTTP2ServerSession: ServerSession {
     nghttp2_session_set_stream_user_data(session, slot.pointee.streamID, nil)
   }
 
-  // MARK: ending
+  // MARK: Shutdown
 
-  /// GOAWAY, with the next `produce`: streams that came so far are served, later ones are not looked at, and clients know that
-  /// they may repeat them elsewhere.
+  /// Sends GOAWAY with the next `produce`. Streams received until then are served. Later ones are ignored, and clients
+  /// may retry them elsewhere.
   package override func drain() {
     guard !isDraining, failure == nil else { return }
     isDraining = true
-    owesGoAway = true
+    needsGoAway = true
   }
 
   package override func closeIdle() { drain() }
 
-  /// Named and handed out in one go: a stream that came between the two would be served, and called unprocessed.
-  private func sayGoAway() {
-    owesGoAway = false
+  /// Queues the GOAWAY. It must be produced in the same call: a stream that arrived in between would be served yet
+  /// reported as unprocessed.
+  private func submitGoAway() {
+    needsGoAway = false
     let last = nghttp2_session_get_last_proc_stream_id(session)
     nghttp2_submit_goaway(session, UInt8(NGHTTP2_FLAG_NONE.rawValue), last, NGHTTP2_NO_ERROR.rawValue, nil, 0)
   }
 
-  /// Draining, and every stream has ended.
-  package var isDrained: Bool { isDraining && !owesGoAway && slab.used == 0 && !wantsOutput }
+  /// Whether the session is draining and every stream has ended.
+  package var isDrained: Bool { isDraining && !needsGoAway && slab.used == 0 && !wantsOutput }
 
-  /// Ends the connection: GOAWAY, all streams closed.
+  /// Terminates the connection with a GOAWAY and closes all streams.
   func terminate(_ reason: String, error: nghttp2_error_code = NGHTTP2_ENHANCE_YOUR_CALM) {
     guard failure == nil else { return }
     failure = reason

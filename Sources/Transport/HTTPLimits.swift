@@ -1,23 +1,26 @@
 import Primitives
 
-/// What one HTTP connection may cost. HTTP/1.1 uses the limits on headers, bodies and output.
+/// The resource limits of one HTTP connection. HTTP/1.1 uses the limits on headers, bodies and output.
 package struct HTTPLimits: Sendable, Equatable {
-  /// Requests at once (SETTINGS_MAX_CONCURRENT_STREAMS).
+  /// The maximum number of concurrent requests (SETTINGS_MAX_CONCURRENT_STREAMS).
   package var streamsMax = 256
-  /// Names and values of a request's headers, path included; beyond: `.headersTooLarge`.
+  /// The maximum size of a request's header names and values, including the path. Exceeding it gives
+  /// `.headersTooLarge`.
   package var headerBytesMax = 16 << 10
-  /// A request's body; beyond: `.bodyTooLarge`.
+  /// The maximum size of a request body. Exceeding it gives `.bodyTooLarge`.
   package var bodyBytesMax = 16 << 20
-  /// So much of a refused body is thrown away while its client may still be reading the answer; then the stream is reset.
+  /// The number of bytes of a rejected body that are discarded, while the client reads the response, before the stream
+  /// is reset.
   package var discardBytesMax = 32 << 20
-  /// Flow control: what the other side may send unasked, for a stream and in all.
+  /// The flow-control windows for one stream and for the whole connection.
   package var streamWindowBytes = 256 << 10
   package var connectionWindowBytes = 1 << 20
   /// `produce` stops after this many bytes; the rest waits for the next turn.
   package var turnOutputBytes = 256 << 10
-  /// Frames that wait to be sent, answers and refusals; beyond, the other side does not read: GOAWAY.
+  /// The maximum number of queued outgoing frames. Exceeding it means that the peer is not reading, and causes a
+  /// GOAWAY.
   package var framesWaitingMax = 4000
-  /// Streaming answers: `.drained` comes when less than this waits.
+  /// The low-water mark of a streamed response. `.drained` is reported when fewer bytes are buffered.
   package var streamLowBytes = 64 << 10
   /// Sustained rates of frames that cause work without a request: stream resets, control frames (PING, SETTINGS, PRIORITY, empty
   /// DATA) and window updates. A connection that exceeds them is throttled (`WorkThrottle`).
@@ -30,7 +33,7 @@ package struct HTTPLimits: Sendable, Equatable {
   func check() {
     precondition(streamsMax > 0 && streamsMax <= 4096, "between 1 and 4096 streams")
     precondition(headerBytesMax >= 1024 && headerBytesMax <= 1 << 20, "between 1 KiB and 1 MiB of headers")
-    precondition(streamWindowBytes >= 65535 && streamWindowBytes < 1 << 31, "a window of HTTP/2")
+    precondition(streamWindowBytes >= 65535 && streamWindowBytes < 1 << 31, "the stream window is valid for HTTP/2")
     precondition(connectionWindowBytes >= streamWindowBytes, "the connection's window holds a stream's")
   }
 }
@@ -61,7 +64,7 @@ package final class BodyBudget {
   }
 
   func give(_ bytes: Int) {
-    precondition(bytes <= usedBytes, "no more is given back than was taken")
+    precondition(bytes <= usedBytes, "no more bytes are returned than were taken")
     usedBytes -= bytes
   }
 }

@@ -1,19 +1,19 @@
 import CNghttp2
 import Glibc
 
-/// The header fields of an answer, a request or trailers, while they are put together. Made once and used again: nothing is
-/// allocated for each.
+/// A builder for the header fields of a response, a request or trailers. It is reusable, so a message needs no
+/// allocation.
 ///
-///     head.answer(200)
+///     head.beginResponse(200)
 ///     head.add("content-type", "application/json")     // both static: never copied
 ///     head.add("etag", etagBytes)                       // copied
 ///     session.respond(handle, head, body: bytes)
 ///
-/// Names are lower case and static. Values are bytes without line breaks or NUL.
+/// Names must be static and lower case. Values must not contain line breaks or NUL.
 package final class HeaderBlock {
   private static let fieldsMax = 40
   let fields: UnsafeMutablePointer<nghttp2_nv>
-  /// For each field the place of its value in `values`, or -1 for a static one.
+  /// The offset of each field's value in `values`, or -1 for a static value.
   private let offsets: UnsafeMutablePointer<Int>
   @exclusivity(unchecked) private(set) var count = 0
   @exclusivity(unchecked) private var values = RawBlock()
@@ -32,15 +32,15 @@ package final class HeaderBlock {
     values.release()
   }
 
-  /// Begins an answer. `status` is between 100 and 599.
-  package func answer(_ status: Int) {
-    precondition(status >= 100 && status < 600, "a status of HTTP")
+  /// Begins a response. `status` must be between 100 and 599.
+  package func beginResponse(_ status: Int) {
+    precondition(status >= 100 && status < 600, "the HTTP status is between 100 and 599")
     clear()
     self.status = status
     put(":status", statusDigits + (status - 100) * 3, 3)
   }
 
-  /// Begins a request. `path` with its query, percent-encoded.
+  /// Begins a request. `path` is percent-encoded and includes the query.
   package func request(
     _ method: HTTPMethod, scheme: StaticString = "https", authority: String, path: UnsafeRawBufferPointer
   ) {
@@ -81,7 +81,7 @@ package final class HeaderBlock {
     value.withUTF8 { add(name, UnsafeRawBufferPointer($0)) }
   }
 
-  /// In decimal.
+  /// Adds a number in decimal.
   package func add(_ name: StaticString, _ value: UInt64) {
     let offset = values.count
     let place = values.reserve(20).assumingMemoryBound(to: UInt8.self)
@@ -97,7 +97,7 @@ package final class HeaderBlock {
     put(name, nil, digits, offset)
   }
 
-  /// Fields beyond 40 are a bug of the caller.
+  /// Adds a field. Adding more than 40 is a programming error.
   private func put(_ name: StaticString, _ value: UnsafePointer<UInt8>?, _ size: Int, _ offset: Int = -1) {
     precondition(count < HeaderBlock.fieldsMax, "a block holds at most 40 fields")
     var flags = UInt8(NGHTTP2_NV_FLAG_NO_COPY_NAME.rawValue)
@@ -109,14 +109,15 @@ package final class HeaderBlock {
     count += 1
   }
 
-  /// The fields with the pointers of this moment: `values` may have moved while it grew.
+  /// Returns the fields with up-to-date value pointers, since `values` may have been reallocated.
   func resolved() -> UnsafeMutablePointer<nghttp2_nv> {
     let base = values.base?.assumingMemoryBound(to: UInt8.self)
     for i in 0..<count where offsets[i] >= 0 { fields[i].value = base.map { $0 + offsets[i] } }
     return fields
   }
 
-  /// A copy in one block that lives on until `free`: trailers wait for the end of their body.
+  /// Returns a copy in a single allocation, which the caller must `free`. Used for trailers, which are sent after the
+  /// body.
   func detached() -> UnsafeMutablePointer<nghttp2_nv>? {
     let head = MemoryLayout<nghttp2_nv>.stride * count
     guard let block = malloc(max(head + values.count, 1)) else { return nil }

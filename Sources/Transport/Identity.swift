@@ -1,6 +1,6 @@
 import Primitives
 
-/// What stands behind a connection, by ALPN or by its first bytes.
+/// The protocol of a connection, determined by ALPN or by its first bytes.
 package enum ApplicationProtocol: Sendable, Equatable {
   case http2, http1, peer
 
@@ -18,13 +18,14 @@ package enum ApplicationProtocol: Sendable, Equatable {
   }
 }
 
-/// Who is at the other end, by its certificate. The handshake has already refused what must not be: after it, `.node` occurs
-/// only on `filestore-peer/1` (and for a client, on the server's side of its connection), `.client` only elsewhere.
+/// The identity in the peer's certificate. The handshake rejects the wrong kind of certificate, so a server sees
+/// `.node` only on `filestore-peer/1` and `.client` only on other protocols. A client sees its server as `.node`.
 package enum PeerIdentity: Equatable, Sendable {
   case none
-  /// A client certificate: common name, serial (lower-case hexadecimal; checked against the revoked ones by the server).
+  /// A client certificate. `user` is its common name. `serial` is in lower-case hexadecimal, and the server checks it
+  /// for revocation.
   case client(user: String, serial: String, expires: UInt64)
-  /// A node certificate: from its URI `filestore://CLUSTER/node/ID`. `expires` in seconds since 1970.
+  /// A node certificate, identified by its URI `filestore://CLUSTER/node/ID`. `expires` is in seconds since 1970.
   case node(cluster: String, id: NodeID, serial: String, expires: UInt64)
 
   package var expires: UInt64? {
@@ -35,24 +36,24 @@ package enum PeerIdentity: Equatable, Sendable {
   }
 }
 
-/// Why a secure connection did not come about, or broke.
+/// The reason why a TLS handshake or connection failed.
 package struct TLSFailure: Error, Equatable, Sendable, CustomStringConvertible {
-  /// For counters: one name each.
+  /// The category of a failure. The raw values label counters.
   package enum Cause: String, Equatable, Sendable, CaseIterable {
     case certificateExpired = "certificate-expired"
     case certificateNotYetValid = "certificate-not-yet-valid"
     case unknownAuthority = "unknown-authority"
-    /// A node's certificate where a client's belongs, or the reverse.
+    /// A node certificate was presented where a client certificate is required, or vice versa.
     case wrongKind = "wrong-kind-of-certificate"
     case badCertificate = "bad-certificate"
     case missingCertificate = "missing-certificate"
-    /// The certificate is good but of another host or node.
+    /// The certificate is valid but belongs to another host or node.
     case wrongPeer = "wrong-peer"
     case noCommonProtocol = "no-common-protocol"
     case oldVersion = "old-version"
-    /// The other side ended the handshake by an alert.
-    case refusedByPeer = "refused-by-peer"
-    /// The first byte is no TLS record: plain HTTP, most likely.
+    /// The peer aborted the handshake with an alert.
+    case rejectedByPeer = "refused-by-peer"
+    /// The first byte does not start a TLS record. The peer is probably sending plain HTTP.
     case notTLS = "not-tls"
     case other = "other"
   }
@@ -69,8 +70,8 @@ package struct TLSFailure: Error, Equatable, Sendable, CustomStringConvertible {
   package var description: String { text }
 }
 
-/// A certificate, key or authority that cannot be used, with its file.
-package struct TLSRefusal: Error, Equatable, Sendable, CustomStringConvertible {
+/// An unusable certificate, key or CA, and the file it came from.
+package struct TLSError: Error, Equatable, Sendable, CustomStringConvertible {
   package let subject: String
   package let reason: String
 

@@ -1,6 +1,6 @@
 import Glibc
 
-/// Request headers that mean something to us; all others are counted and forgotten.
+/// The request headers that the server interprets. Others count toward the size limit and are dropped.
 @usableFromInline package enum KnownHeader: Int, CaseIterable, Sendable {
   case te, accept, expect, fsRead, ifMatch, fsRoute, userAgent, traceparent, contentType, requestID, grpcTimeout,
     authorization, ifNoneMatch, fsTimeout, grpcEncoding, contentLength, fsTransaction, idempotencyKey, acceptEncoding,
@@ -32,13 +32,13 @@ import Glibc
     }
   }
 
-  /// Tells names apart by their length first: at most three comparisons.
+  /// Looks up a name by its length first, so that few comparisons are needed.
   init?(_ name: UnsafePointer<UInt8>, _ count: Int) {
-    func be(_ candidate: KnownHeader) -> Bool { memcmp(candidate.name.utf8Start, name, count) == 0 }
+    func matches(_ candidate: KnownHeader) -> Bool { memcmp(candidate.name.utf8Start, name, count) == 0 }
     func first(_ a: KnownHeader, _ b: KnownHeader? = nil, _ c: KnownHeader? = nil) -> KnownHeader? {
-      if be(a) { return a }
-      if let b, be(b) { return b }
-      if let c, be(c) { return c }
+      if matches(a) { return a }
+      if let b, matches(b) { return b }
+      if let c, matches(c) { return c }
       return nil
     }
     let found: KnownHeader? =
@@ -56,8 +56,8 @@ import Glibc
       case 20: first(.grpcAcceptEncoding)
       default: nil
       }
-    // grpc-encoding has 13 bytes as well, the fourth of its length.
-    guard let known = found ?? (count == 13 && be(.grpcEncoding) ? .grpcEncoding : nil) else { return nil }
+    // grpc-encoding is a fourth name with 13 bytes.
+    guard let known = found ?? (count == 13 && matches(.grpcEncoding) ? .grpcEncoding : nil) else { return nil }
     self = known
   }
 }
@@ -66,21 +66,21 @@ import Glibc
   case get, put, post, patch, delete, head, options, other
 
   init(_ name: UnsafePointer<UInt8>, _ count: Int) {
-    func be(_ text: StaticString) -> Bool {
+    func matches(_ text: StaticString) -> Bool {
       count == text.utf8CodeUnitCount && memcmp(text.utf8Start, name, count) == 0
     }
     self =
-      be("GET")
+      matches("GET")
       ? .get
-      : be("PUT")
+      : matches("PUT")
         ? .put
-        : be("POST")
+        : matches("POST")
           ? .post
-          : be("DELETE")
+          : matches("DELETE")
             ? .delete
-            : be("PATCH")
+            : matches("PATCH")
               ? .patch
-              : be("HEAD") ? .head : be("OPTIONS") ? .options : .other
+              : matches("HEAD") ? .head : matches("OPTIONS") ? .options : .other
   }
 
   package var name: StaticString {

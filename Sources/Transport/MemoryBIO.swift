@@ -1,8 +1,8 @@
 import COpenSSL
 import Primitives
 
-/// OpenSSL's end of a connection: reads take from bytes of the caller's, writes append to an output buffer. Both are lent for one
-/// call of OpenSSL.
+/// An OpenSSL BIO that reads from the caller's bytes and appends to an output buffer. Both are borrowed for the
+/// duration of one OpenSSL call.
 final class MemoryBIO {
   struct State {
     var input: UnsafeRawPointer?
@@ -10,7 +10,7 @@ final class MemoryBIO {
     var output: Unmanaged<OutputBuffer>?
   }
 
-  /// Owned by the SSL object once given to it.
+  /// Owned by the SSL object once it is attached.
   let bio: OpaquePointer
   private let state: UnsafeMutablePointer<State>
 
@@ -36,7 +36,7 @@ final class MemoryBIO {
   }
 }
 
-/// One for the process: made on first use, never freed.
+/// Shared by the whole process. Created on first use and never freed.
 nonisolated(unsafe) private let memoryMethod: OpaquePointer = makeMemoryMethod()
 
 private func makeMemoryMethod() -> OpaquePointer {

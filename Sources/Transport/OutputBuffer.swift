@@ -1,12 +1,12 @@
 import Glibc
 
-/// Bytes on their way out: appended by TLS and HTTP/2, sent by the ring. One memory block that is kept between turns.
+/// A buffer of outgoing bytes, filled by TLS and HTTP/2 and sent by the ring. Its memory is reused across turns.
 @usableFromInline package final class OutputBuffer {
   @exclusivity(unchecked) @usableFromInline var base: UnsafeMutableRawPointer
   @exclusivity(unchecked) @usableFromInline package private(set) var count = 0
   @exclusivity(unchecked) @usableFromInline var capacity: Int
-  /// A block larger than this is given back when the buffer is emptied.
-  private static let keptBytesMax = 256 << 10
+  /// A larger allocation is freed when the buffer is emptied.
+  private static let retainedBytesMax = 256 << 10
 
   package init(capacity: Int = 4096) {
     base = .allocate(byteCount: capacity, alignment: 16)
@@ -17,7 +17,7 @@ import Glibc
 
   package var isEmpty: Bool { count == 0 }
 
-  /// Valid until the next change.
+  /// The contents, valid until the next change.
   package var bytes: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: base, count: count) }
 
   package func append(_ source: UnsafeRawBufferPointer) {
@@ -39,27 +39,27 @@ import Glibc
     text.withUTF8 { append(UnsafeRawBufferPointer($0)) }
   }
 
-  /// Room for `size` bytes behind the content: write there, then `commit`.
+  /// Reserves `size` bytes after the contents and returns their address. Write there, then call `commit`.
   package func reserve(_ size: Int) -> UnsafeMutableRawPointer {
     if count + size > capacity { grow(to: count + size) }
     return base + count
   }
 
   package func commit(_ size: Int) {
-    precondition(size >= 0 && count + size <= capacity, "what is committed was reserved")
+    precondition(size >= 0 && count + size <= capacity, "committed bytes were reserved")
     count += size
   }
 
   package func removeAll() {
     count = 0
-    if capacity > OutputBuffer.keptBytesMax {
+    if capacity > OutputBuffer.retainedBytesMax {
       base.deallocate()
       capacity = 4096
       base = .allocate(byteCount: capacity, alignment: 16)
     }
   }
 
-  /// Gives back what an empty buffer has beyond its first bytes.
+  /// Shrinks an empty buffer to its minimum capacity.
   package func releaseSpare() {
     guard count == 0, capacity > 4096 else { return }
     base.deallocate()
@@ -79,7 +79,7 @@ import Glibc
   }
 }
 
-/// Two buffers: one is filled while the kernel sends the other.
+/// A double buffer: one half is filled while the kernel sends the other.
 package final class OutputPair {
   @exclusivity(unchecked) package private(set) var filling = OutputBuffer()
   @exclusivity(unchecked) private var sending = OutputBuffer()
@@ -89,7 +89,7 @@ package final class OutputPair {
 
   package var isSending: Bool { sent < sending.count }
   package var isEmpty: Bool { !isSending && filling.isEmpty }
-  /// Bytes that wait, sent or not.
+  /// The number of bytes that are queued or being sent.
   package var count: Int { filling.count + sending.count - sent }
 
   package func releaseSpare() {
@@ -99,15 +99,15 @@ package final class OutputPair {
 
   package var heldBytes: Int { filling.heldBytes + sending.heldBytes }
 
-  /// What to send now: nil while the last is being sent, or when there is nothing. The bytes stay where they are until
-  /// `didSend` has been told of all of them.
+  /// Returns the bytes to send, or nil if there are none or a send is in progress. The bytes stay valid until `didSend`
+  /// has reported all of them.
   package func take() -> UnsafeRawBufferPointer? {
     guard !isSending, !filling.isEmpty else { return nil }
     swap(&filling, &sending)
     return sending.bytes
   }
 
-  /// `count` bytes have been sent. Returns what is left of them, to be sent next.
+  /// Records that `count` bytes were sent. Returns the remainder, which must be sent next.
   package func didSend(_ count: Int) -> UnsafeRawBufferPointer? {
     precondition(count >= 0 && sent + count <= sending.count, "no more was sent than was taken")
     sent += count
@@ -118,7 +118,7 @@ package final class OutputPair {
   }
 }
 
-/// A growing block without an owner's class around it: part of a stream's slot, freed by hand when the slot goes.
+/// A growable buffer without reference counting. It is part of a stream's slot and is freed manually with it.
 struct RawBlock {
   var base: UnsafeMutableRawPointer?
   var count = 0
@@ -141,10 +141,10 @@ struct RawBlock {
     return moved + count
   }
 
-  /// Empties it; a block above `kept` bytes is given back.
-  mutating func clear(keeping kept: Int) {
+  /// Empties the buffer, and frees its memory if the capacity exceeds the given size.
+  mutating func clear(keeping capacityMax: Int) {
     count = 0
-    if capacity > kept { release() }
+    if capacity > capacityMax { release() }
   }
 
   mutating func release() {
@@ -162,5 +162,5 @@ struct RawBlock {
   }
 }
 
-/// Frees a block made by malloc.
+/// Frees memory allocated by malloc.
 func freeBlock(_ block: UnsafeMutableRawPointer) { free(block) }

@@ -1,7 +1,7 @@
 import COpenSSL
 import Glibc
 
-/// Where a certificate or key in PEM comes from.
+/// The source of a certificate or key in PEM.
 package enum PEMSource: Sendable, Equatable {
   case file(String)
   case text([UInt8])
@@ -13,7 +13,7 @@ package enum PEMSource: Sendable, Equatable {
     }
   }
 
-  func read() throws(TLSRefusal) -> [UInt8] {
+  func read() throws(TLSError) -> [UInt8] {
     switch self {
     case .text(let bytes): return bytes
     case .file(let path): return try readSmallFile(path)
@@ -21,13 +21,13 @@ package enum PEMSource: Sendable, Equatable {
   }
 }
 
-/// At most 1 MiB.
-func readSmallFile(_ path: String) throws(TLSRefusal) -> [UInt8] {
-  guard let file = fopen(path, "re") else { throw TLSRefusal(path, String(cString: strerror(errno))) }
+/// Reads up to 1 MiB of a file.
+func readSmallFile(_ path: String) throws(TLSError) -> [UInt8] {
+  guard let file = fopen(path, "re") else { throw TLSError(path, String(cString: strerror(errno))) }
   defer { fclose(file) }
   var bytes = [UInt8](repeating: 0, count: 1 << 20)
   let count = fread(&bytes, 1, bytes.count, file)
-  guard ferror(file) == 0 else { throw TLSRefusal(path, "it cannot be read") }
+  guard ferror(file) == 0 else { throw TLSError(path, "could not read the file") }
   return Array(bytes[..<count])
 }
 
@@ -40,8 +40,8 @@ func withMemory<R>(_ bytes: [UInt8], _ body: (OpaquePointer) -> R) -> R? {
   }
 }
 
-/// All certificates of a PEM text, in order. The caller frees each by `X509_free`.
-func readCertificates(_ source: PEMSource) throws(TLSRefusal) -> [OpaquePointer] {
+/// Returns the certificates of a PEM source, in order. The caller must free each with `X509_free`.
+func readCertificates(_ source: PEMSource) throws(TLSError) -> [OpaquePointer] {
   let bytes = try source.read()
   let found = withMemory(bytes) { bio in
     var list: [OpaquePointer] = []
@@ -49,22 +49,22 @@ func readCertificates(_ source: PEMSource) throws(TLSRefusal) -> [OpaquePointer]
     return list
   }
   ERR_clear_error()
-  guard let found, !found.isEmpty else { throw TLSRefusal(source.name, "it holds no certificate in PEM") }
+  guard let found, !found.isEmpty else { throw TLSError(source.name, "no PEM certificate found") }
   return found
 }
 
-/// A private key without a passphrase. The caller frees it by `EVP_PKEY_free`.
-func readKey(_ source: PEMSource) throws(TLSRefusal) -> OpaquePointer {
+/// Reads a private key that has no passphrase. The caller must free it with `EVP_PKEY_free`.
+func readKey(_ source: PEMSource) throws(TLSError) -> OpaquePointer {
   let bytes = try source.read()
   let key = withMemory(bytes) { PEM_read_bio_PrivateKey($0, nil, { _, _, _, _ in 0 }, nil) }
   ERR_clear_error()
   guard let found = key, let found else {
-    throw TLSRefusal(source.name, "it holds no private key in PEM without passphrase")
+    throw TLSError(source.name, "no unencrypted PEM private key found")
   }
   return found
 }
 
-/// The oldest error of OpenSSL's queue as text, and empties it.
+/// Returns the oldest error in OpenSSL's error queue and clears the queue.
 func takeOpenSSLError() -> (code: UInt, text: String) {
   let code = ERR_get_error()
   ERR_clear_error()

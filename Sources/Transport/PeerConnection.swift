@@ -1,10 +1,10 @@
 import Primitives
 
-/// A connection that we opened to another node: `filestore-peer/1` over mutual TLS, or plain.
+/// An outgoing connection to another node: `filestore-peer/1` over mutual TLS or plaintext.
 package final class PeerConnection {
   package enum Event: Equatable, Sendable {
     case opened
-    /// Take frames by `nextFrame` until it gives nil, before anything else.
+    /// Frames may have arrived. Call `nextFrame` until it returns nil before doing anything else.
     case frames
     case failed(Failure)
     case ended
@@ -32,7 +32,7 @@ package final class PeerConnection {
   @exclusivity(unchecked) private var isOpen = false
   @exclusivity(unchecked) private var isOver = false
 
-  /// `context` (speaks `.peer`) nil: plain text.
+  /// Creates a connection. `context` must be configured for `.peer`, or nil for plaintext.
   package init(_ context: TLSContext?, expecting expectation: Channel.Expectation, scratch: TransportScratch) {
     channel = context.map { Channel($0, expecting: expectation) } ?? Channel()
     self.scratch = scratch
@@ -80,7 +80,8 @@ package final class PeerConnection {
     }
   }
 
-  /// Sends a frame; it leaves with the next `takeOutput`. Dropped before `.opened` and after the end.
+  /// Queues a frame for the next `takeOutput`. The frame is dropped before `.opened` and after the connection has
+  /// ended.
   package func sendFrame(_ payload: UnsafeRawBufferPointer) {
     guard isOpen, !isOver else { return }
     writer.append(payload)
@@ -93,7 +94,7 @@ package final class PeerConnection {
   }
 
   package func didSend(_ count: Int) -> UnsafeRawBufferPointer? { output.didSend(count) }
-  /// Bytes that wait to be sent: a slow peer shows here.
+  /// The number of bytes waiting to be sent. It grows if the peer is slow.
   package var outputBytes: Int { output.count + writer.count }
 
   package func finish() {

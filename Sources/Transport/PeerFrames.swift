@@ -30,7 +30,8 @@ package enum PeerFrame {
   }
 }
 
-/// Frames of a turn on their way to another node: sealed together, so that many small ones are one TLS record.
+/// Collects one turn's frames for another node and encrypts them together, so that many small frames share a TLS
+/// record.
 final class PeerFrameWriter {
   private let waiting = OutputBuffer()
 
@@ -45,23 +46,24 @@ final class PeerFrameWriter {
   }
 }
 
-/// Bytes that are no frames: the connection cannot go on.
+/// An invalid frame. The connection must be closed.
 package enum PeerFrameError: Error, Equatable, Sendable, CustomStringConvertible {
   case tooLarge(UInt32)
   case damaged
 
   package var description: String {
     switch self {
-    case .tooLarge(let count): "a frame of \(count) bytes, over the limit of \(PeerFrame.payloadBytesMax)"
-    case .damaged: "a frame whose checksum does not match"
+    case .tooLarge(let count): "frame of \(count) bytes exceeds the limit of \(PeerFrame.payloadBytesMax)"
+    case .damaged: "frame checksum mismatch"
     }
   }
 }
 
-/// Cuts a stream of bytes into frames; checks length and checksum. A frame that lies whole in the bytes received is not copied.
+/// Splits a byte stream into frames and checks their lengths and checksums. A frame that arrives in a single chunk is
+/// not copied.
 ///
 ///     reader.receive(bytes)
-///     while let payload = try reader.next() { … }       // to the end, before `bytes` go
+///     while let payload = try reader.next() { … }       // until nil, while `bytes` is still valid
 package final class PeerFrameReader {
   @exclusivity(unchecked) private var input = UnsafeRawBufferPointer(start: nil, count: 0)
   @exclusivity(unchecked) private var partial = RawBlock()
@@ -72,11 +74,12 @@ package final class PeerFrameReader {
   deinit { partial.release() }
 
   package func receive(_ bytes: UnsafeRawBufferPointer) {
-    precondition(input.count == 0, "all frames of the bytes before have been taken")
+    precondition(input.count == 0, "all frames of the previous input have been taken")
     input = bytes
   }
 
-  /// The next payload, valid until the next call; nil when more bytes are needed. After an error the same comes for ever.
+  /// Returns the next payload, valid until the next call, or nil if more bytes are needed. After an error, every call
+  /// throws that error.
   package func next() throws(PeerFrameError) -> UnsafeRawBufferPointer? {
     if let failure { throw failure }
     do throws(PeerFrameError) {
@@ -88,7 +91,7 @@ package final class PeerFrameReader {
     }
   }
 
-  /// The frame begins in `input`.
+  /// Reads a frame that begins in `input`.
   private func nextWithin() throws(PeerFrameError) -> UnsafeRawBufferPointer? {
     if input.count >= PeerFrame.headerBytes {
       let whole = try size(input)
@@ -101,7 +104,7 @@ package final class PeerFrameReader {
     return nil
   }
 
-  /// The frame began in bytes that are gone.
+  /// Continues a frame that began in earlier input.
   private func nextAcross() throws(PeerFrameError) -> UnsafeRawBufferPointer? {
     if partialIsDelivered {
       partialIsDelivered = false

@@ -1,31 +1,32 @@
 import Primitives
 
-/// Buffers that all connections of a thread share: each holds something only during one call.
+/// Scratch buffers shared by all connections of a thread. Their contents are valid only during one call.
 package final class TransportScratch {
   package let plaintext = OutputBuffer(capacity: 64 << 10)
   package let frames = OutputBuffer(capacity: 64 << 10)
   package init() {}
 }
 
-/// An accepted connection, from its first byte: TLS or plain, then HTTP/2, HTTP/1.1, or another node.
+/// An accepted connection: TLS or plaintext, carrying HTTP/2, HTTP/1.1 or the peer protocol.
 ///
 ///     connection.receive(bytes, at: now)
 ///     while let event = connection.nextEvent() { … }
 ///     if let bytes = connection.takeOutput() { ring.send(…) }     // later: connection.didSend(count) → the rest, or nil
 ///     if connection.isFinished { close the socket, or first linger: see `HTTP1ServerSession.needsLingeringClose` }
 ///
-/// What it is turns out by ALPN; without, and in plain text, by the first bytes. HTTP on the TLS port gets its 400 in plain text.
+/// The protocol is chosen by ALPN or, without ALPN, by the first bytes. Plain HTTP sent to a TLS port gets a plaintext
+/// 400 response.
 package final class ServerConnection {
   package enum Event: Equatable, Sendable {
-    /// It is known what this connection speaks, and `identity` is valid.
+    /// The protocol is known and `identity` is valid.
     case opened(ApplicationProtocol)
     /// An event of `session`.
     case http(ServerSession.Event)
-    /// Frames of another node may have come: take them by `nextFrame` until it gives nil, before anything else.
+    /// Frames from another node may have arrived. Call `nextFrame` until it returns nil before doing anything else.
     case frames
-    /// The connection is of no more use. Send what is there (an alert, a GOAWAY, a line of text), then close.
+    /// The connection is unusable. Send the remaining output (an alert, a GOAWAY or an error message), then close.
     case failed(Failure)
-    /// The other side has ended it, cleanly.
+    /// The peer has closed the connection cleanly.
     case ended
   }
 
@@ -33,7 +34,7 @@ package final class ServerConnection {
     case tls(TLSFailure)
     case http2(String)
     case frame(PeerFrameError)
-    /// A plain connection that speaks none of our protocols.
+    /// A plaintext connection uses none of the supported protocols.
     case unknownProtocol
 
     package var description: String {
@@ -59,14 +60,14 @@ package final class ServerConnection {
   private let limits: HTTPLimits
   private let budget: BodyBudget
   @exclusivity(unchecked) private var kind = Kind.undecided
-  /// The first bytes, while they could still be more than one thing.
+  /// The first bytes received, buffered while the protocol is still ambiguous.
   private var opening: [UInt8] = []
   @exclusivity(unchecked) private var events: [Event] = []
   @exclusivity(unchecked) private var eventsTaken = 0
   @exclusivity(unchecked) private var closesAfterOutput = false
   private var isChannelClosed = false
 
-  /// `context` nil: plain text.
+  /// Creates a connection, in plaintext if `context` is nil.
   package init(
     _ context: TLSContext?, scratch: TransportScratch, limits: HTTPLimits = HTTPLimits(), budget: BodyBudget
   ) {
@@ -76,7 +77,7 @@ package final class ServerConnection {
     self.budget = budget
   }
 
-  /// Who is at the other end; `.none` before `.opened`, and in plain text.
+  /// The peer's identity. It is `.none` before `.opened` and for plaintext.
   package var identity: PeerIdentity { channel.identity }
   package var isSecure: Bool { channel.isSecure }
 
@@ -87,9 +88,9 @@ package final class ServerConnection {
   /// The same session, if it is HTTP/1.x.
   @exclusivity(unchecked) package private(set) var http1: HTTP1ServerSession?
 
-  // MARK: input
+  // MARK: Input
 
-  /// Takes all of the bytes; then take the events and frames, before the bytes go.
+  /// Consumes all the bytes. Take the resulting events and frames while `bytes` is still valid.
   package func receive(_ bytes: UnsafeRawBufferPointer, at now: Instant) {
     if closesAfterOutput { return }
     let plaintext = channel.receive(bytes, scratch: scratch.plaintext, output: output.filling)
@@ -104,7 +105,7 @@ package final class ServerConnection {
     }
   }
 
-  /// The socket gave an end (0 bytes) or an error. Announced streams are reported closed.
+  /// Reports that the socket reached end of file or failed. Announced streams are reported as closed.
   package func inputEnded() {
     session?.connectionEnded()
     if !closesAfterOutput { end(.ended) }
@@ -125,7 +126,7 @@ package final class ServerConnection {
     return nextEvent()
   }
 
-  /// The next frame of another node; valid until the next call or `receive`.
+  /// Returns the next frame from another node, valid until the next call or the next `receive`.
   package func nextFrame() -> UnsafeRawBufferPointer? {
     guard case .peer(let reader, _) = kind else { return nil }
     do throws(PeerFrameError) { return try reader.next() } catch {
@@ -171,7 +172,7 @@ package final class ServerConnection {
     }
   }
 
-  /// Compares the first bytes with the prefaces; goes on collecting as long as one of them may still come.
+  /// Detects the protocol from its preface. Keeps buffering while the bytes are an incomplete preface.
   private func decideByBytes(_ plaintext: UnsafeRawBufferPointer, at now: Instant) {
     opening.append(contentsOf: plaintext.prefix(64))
     let rest = plaintext.dropFirst(min(64, plaintext.count))
@@ -189,7 +190,7 @@ package final class ServerConnection {
     }
   }
 
-  /// nil: something else. .some(nil): maybe, more bytes will tell. Otherwise: the offset behind the preface.
+  /// Returns the offset after the preface, `.some(nil)` if more bytes are needed, or nil on a mismatch.
   private func match(_ preface: StaticString) -> Int?? {
     let count = min(opening.count, preface.utf8CodeUnitCount)
     for i in 0..<count where opening[i] != preface.utf8Start[i] { return nil }
@@ -197,8 +198,8 @@ package final class ServerConnection {
   }
 
   private func feedOpening(from offset: Int, _ rest: Slice<UnsafeRawBufferPointer>, at now: Instant) {
-    // One block, since a frame reader keeps pointing at what it was given until it is drained. A buffer that nobody
-    // changes meanwhile: `rest` lies in the other one under TLS, and in neither otherwise.
+    // A frame reader points into its input until it is drained, so pass it one contiguous buffer that stays unchanged.
+    // With TLS, `rest` is in the other scratch buffer; without TLS it is in neither.
     let block = channel.isSecure ? scratch.frames : scratch.plaintext
     block.removeAll()
     opening.withUnsafeBytes { block.append(UnsafeRawBufferPointer(rebasing: $0[offset...])) }
@@ -207,15 +208,15 @@ package final class ServerConnection {
     if !block.isEmpty { route(block.bytes, at: now) }
   }
 
-  // MARK: output
+  // MARK: Output
 
-  /// Sends a frame to another node. It leaves with the next `takeOutput`.
+  /// Queues a frame to another node for the next `takeOutput`.
   package func sendFrame(_ payload: UnsafeRawBufferPointer) {
     guard case .peer(_, let writer) = kind, !closesAfterOutput else { return }
     writer.append(payload)
   }
 
-  /// The bytes to send now, nil when there are none or when the last are still on their way. Valid until `didSend`.
+  /// Returns the bytes to send, valid until `didSend`. Returns nil if there are none or a send is in progress.
   package func takeOutput() -> UnsafeRawBufferPointer? {
     if output.isSending { return nil }
     flush()
@@ -232,7 +233,7 @@ package final class ServerConnection {
     }
   }
 
-  /// All frames of the turn become one TLS record, or as many as it takes.
+  /// Encrypts the turn's frames together, into as few TLS records as possible.
   private func produce(_ session: ServerSession) {
     guard channel.isSecure else {
       session.produce(into: output.filling)
@@ -243,27 +244,27 @@ package final class ServerConnection {
     channel.send(scratch.frames.bytes, output: output.filling)
   }
 
-  /// Tells that bytes have been sent; returns the rest of them if the kernel took fewer.
+  /// Records that `count` bytes were sent. Returns the remainder after a short send.
   package func didSend(_ count: Int) -> UnsafeRawBufferPointer? { output.didSend(count) }
 
-  /// Bytes that wait to be sent: a slow reader shows here.
+  /// The number of bytes waiting to be sent. It grows if the reader is slow.
   package var outputBytes: Int {
     if case .peer(_, let writer) = kind { return output.count + writer.count }
     return output.count
   }
 
-  /// Gives back what a connection at rest does not need.
+  /// Frees the memory that an idle connection does not need.
   package func releaseSpare() {
     output.releaseSpare()
     session?.releaseSpare()
   }
 
-  /// Of memory, in buffers of its own.
+  /// The memory held by this connection's own buffers, in bytes.
   package var heldBytes: Int { output.heldBytes + (http1?.heldBytes ?? 0) }
 
-  // MARK: the end
+  // MARK: Shutdown
 
-  /// Ends it in order: close_notify behind what is there.
+  /// Shuts down cleanly by sending close_notify after the pending output.
   package func finish() {
     flush()
     if let http1 {

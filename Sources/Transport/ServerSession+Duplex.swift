@@ -1,16 +1,16 @@
-// Requests that are answered while they still come: those whose path begins with `duplexPrefix`. Each piece of such a body is told
-// by `.part`, its end by `.request` as ever.
+// Full-duplex requests, whose response starts while the body is still arriving. Their paths begin with `duplexPrefix`.
+// Each chunk of the body is reported as `.part`, and its end as `.request`, as usual.
 
 extension ServerSession {
-  /// A piece of a body has come, and not the last one.
-  func partCame(_ slot: UnsafeMutablePointer<StreamSlot>) {
-    guard !duplexPrefix.isEmpty, !slot.pointee.flags.contains(.refused),
+  /// Handles a body chunk other than the last.
+  func partReceived(_ slot: UnsafeMutablePointer<StreamSlot>) {
+    guard !duplexPrefix.isEmpty, !slot.pointee.flags.contains(.rejected),
       RequestView(slot: slot).path.starts(with: duplexPrefix), events.last != .part(slot.pointee.handle)
     else { return }
     events.append(.part(slot.pointee.handle))
   }
 
-  /// As `respondStreaming`, but what has come of the request's body stays.
+  /// Like `respondStreaming`, but keeps the request body received so far.
   package func respondDuplex(_ handle: StreamHandle, _ head: HeaderBlock) {
     guard let slot = slab.find(handle) else { return }
     var body = RawBlock()
@@ -19,12 +19,12 @@ extension ServerSession {
     swap(&body, &slot.pointee.body)
   }
 
-  /// The first bytes of the request's body were read.
+  /// Discards the first `count` bytes of the request body.
   package func consume(_ handle: StreamHandle, _ count: Int) {
     guard let slot = slab.find(handle), count > 0 else { return }
     guard count < slot.pointee.body.count else { return dropBody(handle) }
     budget.give(count)
-    // A new block: the old one may be much larger than what the budget counts from now on.
+    // Reallocate, because the old buffer may be much larger than the amount that is now charged to the budget.
     var rest = RawBlock()
     if let base = slot.pointee.body.base { rest.append(base + count, slot.pointee.body.count - count) }
     slot.pointee.body.release()
@@ -33,10 +33,10 @@ extension ServerSession {
 }
 
 extension RequestView {
-  /// All of the request has come.
+  /// Whether the whole request has arrived.
   package var isComplete: Bool { slot.pointee.flags.contains(.complete) }
-  /// Its answer has begun.
-  package var isAnswered: Bool { slot.pointee.flags.contains(.answered) }
-  /// Its answer has ended.
+  /// Whether the response has begun.
+  package var hasResponse: Bool { slot.pointee.flags.contains(.responded) }
+  /// Whether the response has ended.
   package var isFinished: Bool { slot.pointee.flags.contains(.finished) }
 }

@@ -40,17 +40,17 @@ extension ServerSession {
       waits = false
     }
     let length = slot.pointee.contentLength ?? 0
-    if length > UInt64(limits.bodyBytesMax) { return refuse(slot, .bodyTooLarge) }
+    if length > UInt64(limits.bodyBytesMax) { return reject(slot, .bodyTooLarge) }
     guard waits else { return }
-    if !budget.fits(Int(length), bodyBytes: Int(length)) { return refuse(slot, .overBudget) }
+    if !budget.fits(Int(length), bodyBytes: Int(length)) { return reject(slot, .overBudget) }
     events.append(.expectsContinue(slot.pointee.handle))
   }
 
-  /// Appends to the request body, or refuses the request if the bytes exceed a limit.
+  /// Appends to the request body, or rejects the request if the bytes exceed a limit.
   @inline(__always) func storeBody(_ slot: UnsafeMutablePointer<StreamSlot>, _ bytes: UnsafeRawPointer, _ count: Int) {
-    if slot.pointee.body.count + count > limits.bodyBytesMax { return refuse(slot, .bodyTooLarge) }
+    if slot.pointee.body.count + count > limits.bodyBytesMax { return reject(slot, .bodyTooLarge) }
     let bodyBytes = max(slot.pointee.body.count + count, Int(clamping: slot.pointee.contentLength ?? 0))
-    guard budget.take(count, bodyBytes: bodyBytes) else { return refuse(slot, .overBudget) }
+    guard budget.take(count, bodyBytes: bodyBytes) else { return reject(slot, .overBudget) }
     if slot.pointee.body.count == 0, let length = slot.pointee.contentLength, length <= UInt64(limits.bodyBytesMax) {
       // The announced length is trusted only up to 64 KiB.
       _ = slot.pointee.body.reserve(max(count, min(Int(length), 64 << 10)))
@@ -60,18 +60,18 @@ extension ServerSession {
 
   func completed(_ slot: UnsafeMutablePointer<StreamSlot>) {
     slot.pointee.flags.insert(.complete)
-    if slot.pointee.flags.contains(.refused) { return }
+    if slot.pointee.flags.contains(.rejected) { return }
     counters.requests += 1
     events.append(.request(slot.pointee.handle))
   }
 
-  func refuse(_ slot: UnsafeMutablePointer<StreamSlot>, _ reason: Refusal) {
-    if slot.pointee.flags.contains(.refused) { return }
-    slot.pointee.flags.insert(.refused)
-    counters.refused += 1
+  func reject(_ slot: UnsafeMutablePointer<StreamSlot>, _ reason: RejectionReason) {
+    if slot.pointee.flags.contains(.rejected) { return }
+    slot.pointee.flags.insert(.rejected)
+    counters.rejected += 1
     budget.give(slot.pointee.body.count)
     slot.pointee.body.clear(keeping: 0)
-    events.append(.refused(slot.pointee.handle, reason))
+    events.append(.rejected(slot.pointee.handle, reason))
   }
 
   func close(_ slot: UnsafeMutablePointer<StreamSlot>, error: UInt32) {

@@ -1,33 +1,34 @@
 import Primitives
 
 extension ServerSession {
-  /// Answers, all at once. `head` was begun by `answer(status)`; `content-length` is added to it. The body is copied. False
-  /// when the stream has gone or is answered already. With `trailers`, those follow the body.
+  /// Sends a complete response: headers, a copy of the body, then any `trailers`. `head` must have been started with
+  /// `beginResponse`; `content-length` is added to it. Returns false if the stream is closed or already has a response.
   @discardableResult package func respond(
     _ handle: StreamHandle, _ head: HeaderBlock,
     body: UnsafeRawBufferPointer = UnsafeRawBufferPointer(start: nil, count: 0),
     trailers: HeaderBlock? = nil
   ) -> Bool {
-    guard let slot = slab.find(handle), !slot.pointee.flags.contains(.answered) else { return false }
+    guard let slot = slab.find(handle), !slot.pointee.flags.contains(.responded) else { return false }
     if head.allowsBody, trailers == nil { head.add("content-length", UInt64(body.count)) }
-    slot.pointee.flags.insert([.answered, .finished])
+    slot.pointee.flags.insert([.responded, .finished])
     let isBodiless = slot.pointee.method == .head || !head.allowsBody
     if !isBodiless, let base = body.baseAddress { append(base, body.count, to: slot) }
     keepTrailers(slot, trailers)
     return submit(slot, head, isComplete: trailers == nil)
   }
 
-  /// Answers piece by piece: `write`, then `finish`. The request must allow it (`RequestView.allowsStreaming`).
+  /// Begins a streamed response, to be continued with `write` and `finish`. The request must allow it
+  /// (`RequestView.allowsStreaming`).
   @discardableResult package func respondStreaming(_ handle: StreamHandle, _ head: HeaderBlock) -> Bool {
-    guard let slot = slab.find(handle), !slot.pointee.flags.contains(.answered) else { return false }
-    slot.pointee.flags.insert(.answered)
+    guard let slot = slab.find(handle), !slot.pointee.flags.contains(.responded) else { return false }
+    slot.pointee.flags.insert(.responded)
     return submit(slot, head, isComplete: false)
   }
 
-  /// Adds to a streamed answer (copied). Returns the bytes that now wait in the stream, or nil when it has gone. Above the
-  /// low mark (`HTTPLimits.streamLowBytes`) stop and await `.drained`.
+  /// Appends a copy of the bytes to a streamed response. Returns the number of bytes buffered in the stream, or nil if
+  /// it is closed. Above the low-water mark (`HTTPLimits.streamLowBytes`), stop writing until `.drained`.
   @discardableResult package func write(_ handle: StreamHandle, _ bytes: UnsafeRawBufferPointer) -> Int? {
-    guard let slot = slab.find(handle), slot.pointee.flags.contains(.answered),
+    guard let slot = slab.find(handle), slot.pointee.flags.contains(.responded),
       !slot.pointee.flags.contains(.finished)
     else { return nil }
     if slot.pointee.outSent > 0, slot.pointee.outSent * 2 > slot.pointee.out.count {
@@ -41,9 +42,9 @@ extension ServerSession {
     return waiting
   }
 
-  /// Ends a streamed answer.
+  /// Ends a streamed response.
   @discardableResult package func finish(_ handle: StreamHandle, trailers: HeaderBlock? = nil) -> Bool {
-    guard let slot = slab.find(handle), slot.pointee.flags.contains(.answered),
+    guard let slot = slab.find(handle), slot.pointee.flags.contains(.responded),
       !slot.pointee.flags.contains(.finished)
     else { return false }
     slot.pointee.flags.insert(.finished)
@@ -61,7 +62,7 @@ extension ServerSession {
   /// Ends a stream at once with an error that the client sees. Unsent output is dropped, and no `.closed` follows.
   package func reset(_ handle: StreamHandle) {
     guard let slot = slab.find(handle) else { return }
-    slot.pointee.flags.insert([.answered, .finished])
+    slot.pointee.flags.insert([.responded, .finished])
     submitReset(slot, .responseFailed)
   }
 

@@ -1,26 +1,28 @@
 import Primitives
 
-/// The server side of one HTTP connection, without I/O: the part that is the same for all versions of HTTP.
+/// The server side of one HTTP connection, without I/O. This base class holds what all HTTP versions share.
 ///
 ///     session.receive(plaintext, at: now)
 ///     while let event = session.nextEvent() { … session.respond(handle, head, body: bytes) … }
 ///     session.produce(into: output)
 ///
-/// **How it works.** A subclass (`HTTP2ServerSession`, `HTTP1ServerSession`) parses and writes the wire format. It stores each request
-/// in a slot of a slab (`StreamSlot`) and this class announces the request once it is complete. The parts of a request are byte ranges
-/// in the slot, so no String, Dictionary or object is allocated for it. A handle names the stream. The handle goes stale when the stream
-/// is closed, and every call with a stale handle returns false or nil.
+/// **How it works.** A subclass (`HTTP2ServerSession`, `HTTP1ServerSession`) parses and writes the wire format. It
+/// stores each request in a slot of a slab (`StreamSlot`), and this class announces the request once it is complete.
+/// The parts of a request are byte ranges in the slot, so no String, Dictionary or object is allocated for it. A handle
+/// identifies the stream. The handle goes stale when the stream is closed, and every call with a stale handle returns
+/// false or nil.
 ///
-/// **Invariants.** An announced stream (`.request`, `.refused`) is either answered by the caller or reported as `.closed`, never both.
-/// Events are in the order of the input. Streams, header bytes and bodies are bounded by `HTTPLimits`.
+/// **Invariants.** An announced stream (`.request`, `.rejected`) either gets a response from the caller or is reported
+/// as `.closed`, never both. Events are in input order. Streams, header bytes and bodies are bounded by `HTTPLimits`.
 ///
-/// **What it does not do.** It knows no paths and has no timers: see `expireIncomplete` for clients that never finish a request.
+/// **Out of scope.** The session does no routing and has no timers. Use `expireIncomplete` for clients that never
+/// finish a request.
 package class ServerSession {
   package enum Event: Equatable, Sendable {
     /// The request is complete: see `request(handle)`.
     case request(StreamHandle)
     /// The request cannot be accepted and needs an error response. The rest of its body is discarded.
-    case refused(StreamHandle, Refusal)
+    case rejected(StreamHandle, RejectionReason)
     /// The headers have arrived with `expect: 100-continue`. Call `sendContinue`, or `declineBody` and then respond.
     case expectsContinue(StreamHandle)
     /// An announced stream has ended before its response was finished, by the client (with an error code of RFC 9113, section 7) or
@@ -32,7 +34,7 @@ package class ServerSession {
     case part(StreamHandle)
   }
 
-  package enum Refusal: Equatable, Sendable {
+  package enum RejectionReason: Equatable, Sendable {
     case headersTooLarge
     case bodyTooLarge
     /// The budget for the request bodies of all connections is used up.
@@ -44,20 +46,21 @@ package class ServerSession {
   package struct Counters: Equatable, Sendable {
     package var requests: UInt64 = 0
     package var resetsReceived: UInt64 = 0
-    package var refused: UInt64 = 0
+    package var rejected: UInt64 = 0
   }
 
   package final let limits: HTTPLimits
   @exclusivity(unchecked) package internal(set) final var counters = Counters()
-  /// Why the connection must end, for the log. The output may still hold a GOAWAY.
+  /// The reason why the connection must end, for the log. The output may still hold a GOAWAY.
   @exclusivity(unchecked) package internal(set) final var failure: String?
   /// Response bytes that wait in all streams, for the socket or for the client's flow-control window.
   @exclusivity(unchecked) package internal(set) final var waitingBytes = 0
   /// Response bytes that have left their streams so far.
   @exclusivity(unchecked) package internal(set) final var bodyBytesSent: UInt64 = 0
-  /// Charged by the session for frames, and by the caller for its own work. The caller pauses reading when it says so.
+  /// Charged by the session for frames, and by the caller for its own work. The caller pauses reading while the
+  /// throttle requires it.
   @exclusivity(unchecked) package final var throttle = WorkThrottle()
-  /// The path prefix of requests that are answered while they still arrive (HTTP/2 only). Empty if there are none.
+  /// The path prefix of full-duplex requests (HTTP/2 only). Empty if there are none.
   package final var duplexPrefix: [UInt8] = []
 
   final let budget: BodyBudget
@@ -90,7 +93,7 @@ package class ServerSession {
   /// True if nothing more will be received or produced: close the connection once the output is sent.
   package var isFinished: Bool { abstract() }
 
-  /// Tells the client to use another connection. Requests that have arrived are still served.
+  /// Directs the client to use another connection. Requests that have arrived are still served.
   package func drain() { abstract() }
 
   /// Ends a connection that has no open streams.
@@ -138,17 +141,17 @@ extension ServerSession {
     return nil
   }
 
-  /// Filters out the events of streams that ended before the caller heard of them.
+  /// Filters out the events of streams that ended before they were announced.
   private func isDeliverable(_ event: Event) -> Bool {
     switch event {
-    case .request(let handle), .refused(let handle, _):
+    case .request(let handle), .rejected(let handle, _):
       guard let slot = slab.find(handle), !slot.pointee.flags.contains(.delivered) else { return false }
       slot.pointee.flags.insert(.delivered)
       return true
     case .expectsContinue(let handle):
-      return slab.find(handle)?.pointee.flags.isDisjoint(with: [.complete, .refused]) == true
+      return slab.find(handle)?.pointee.flags.isDisjoint(with: [.complete, .rejected]) == true
     case .drained(let handle): return slab.find(handle) != nil
-    case .part(let handle): return slab.find(handle)?.pointee.flags.contains(.refused) == false
+    case .part(let handle): return slab.find(handle)?.pointee.flags.contains(.rejected) == false
     case .closed: return true
     }
   }
@@ -169,7 +172,7 @@ extension ServerSession {
 
   /// Declines `.expectsContinue`. The stream counts as announced, and the caller must respond to it.
   package func declineBody(_ handle: StreamHandle) {
-    slab.find(handle)?.pointee.flags.insert([.refused, .delivered])
+    slab.find(handle)?.pointee.flags.insert([.rejected, .delivered])
     dropBody(handle)
   }
 
@@ -190,7 +193,7 @@ extension ServerSession {
     return expired.count
   }
 
-  /// Records that the connection has ended, and reports each announced, unanswered stream as `.closed`.
+  /// Records that the connection has ended, and reports each announced stream without a finished response as `.closed`.
   package func connectionEnded() {
     failure = failure ?? "the connection has ended"
     hasEnded = true

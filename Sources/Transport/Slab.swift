@@ -1,6 +1,7 @@
 import Primitives
 
-/// Names a stream of a session for as long as it is open, and nothing afterwards: a slot's next stream has another generation.
+/// Identifies an open stream of a session. It goes stale when the stream closes, because the slot's next stream has a
+/// new generation.
 @usableFromInline package struct StreamHandle: Hashable, Sendable {
   @usableFromInline package let slot: UInt32
   @usableFromInline package let generation: UInt32
@@ -10,7 +11,7 @@ import Primitives
     self.generation = generation
   }
 
-  /// As one number, for tables of the caller's.
+  /// The handle as a single number, for use in the caller's tables.
   @inlinable package var rawValue: UInt64 { UInt64(generation) << 32 | UInt64(slot) }
   @inlinable package init(rawValue: UInt64) {
     slot = UInt32(truncatingIfNeeded: rawValue)
@@ -18,15 +19,15 @@ import Primitives
   }
 }
 
-/// What a slab holds: a value that is used again and again, told apart by its generation.
+/// A reusable slab element. Its generation distinguishes successive uses.
 protocol SlabSlot {
   init(index: UInt32)
   var index: UInt32 { get }
   var generation: UInt32 { get }
   var isFree: Bool { get }
-  /// Frees it for another use, with the next generation; small blocks are kept.
+  /// Frees the slot for reuse and advances its generation. Small buffers are retained.
   mutating func end()
-  /// Gives all memory back.
+  /// Frees all the slot's memory.
   mutating func release()
 }
 
@@ -34,7 +35,7 @@ extension SlabSlot {
   var handle: StreamHandle { StreamHandle(slot: index, generation: generation) }
 }
 
-/// Slots in chunks that never move, so that nghttp2 may hold pointers to them.
+/// A pool of slots with stable addresses, so that nghttp2 can hold pointers to them.
 final class Slab<Slot: SlabSlot> {
   @exclusivity(unchecked) private var chunks: [UnsafeMutablePointer<Slot>] = []
   @exclusivity(unchecked) private var free: [UInt32] = []
@@ -68,21 +69,21 @@ final class Slab<Slot: SlabSlot> {
     chunks[Int(index) / chunkSlots] + Int(index) % chunkSlots
   }
 
-  /// The slot while the handle's stream is open.
+  /// Returns the handle's slot, or nil if the handle is stale.
   func find(_ handle: StreamHandle) -> UnsafeMutablePointer<Slot>? {
     guard Int(handle.slot) < chunks.count * chunkSlots else { return nil }
     let slot = self[handle.slot]
     return slot.pointee.generation != handle.generation || slot.pointee.isFree ? nil : slot
   }
 
-  /// Every slot in use, in the order of the slab.
+  /// Calls `body` for every slot in use, in index order.
   func forEach(_ body: (UnsafeMutablePointer<Slot>) -> Void) {
     for chunk in chunks {
       for i in 0..<chunkSlots where !chunk[i].isFree { body(chunk + i) }
     }
   }
 
-  /// Slots that are free give back the blocks that they keep.
+  /// Frees the buffers retained by unused slots.
   func releaseSpare() {
     for chunk in chunks {
       for i in 0..<chunkSlots where chunk[i].isFree { chunk[i].release() }

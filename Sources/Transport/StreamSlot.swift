@@ -1,7 +1,7 @@
 import CNghttp2
 import Primitives
 
-/// A part of a slot's header bytes.
+/// A range within a slot's header bytes.
 struct HeaderRange {
   var offset: UInt32 = 0
   var count: UInt32 = 0
@@ -11,21 +11,21 @@ struct HeaderRange {
   }
 }
 
-/// All that is known of one request and its answer. Lives in a slab, is used again.
+/// The state of one request and its response. Slots are stored in a slab and reused.
 struct StreamSlot: SlabSlot {
   struct Flags: OptionSet {
     let rawValue: UInt16
-    /// All of the request has come.
+    /// The whole request has arrived.
     static let complete = Flags(rawValue: 1)
-    /// The caller has been told of it (request or refused).
+    /// The request has been announced to the caller, as `.request` or `.rejected`.
     static let delivered = Flags(rawValue: 2)
-    static let refused = Flags(rawValue: 4)
-    static let answered = Flags(rawValue: 8)
-    /// Nothing more will be added to the answer's body.
+    static let rejected = Flags(rawValue: 4)
+    static let responded = Flags(rawValue: 8)
+    /// Nothing more will be added to the response body.
     static let finished = Flags(rawValue: 16)
-    /// nghttp2 waits to be told of more body.
+    /// The body has run out of bytes, and nghttp2 must be resumed when there are more.
     static let deferred = Flags(rawValue: 32)
-    /// The caller wrote more than the low mark and waits for `.drained`.
+    /// The buffered body has reached the low-water mark, and the caller is waiting for `.drained`.
     static let filled = Flags(rawValue: 64)
     static let headersTooLarge = Flags(rawValue: 128)
     static let unknownFS = Flags(rawValue: 256)
@@ -39,21 +39,21 @@ struct StreamSlot: SlabSlot {
 
   let index: UInt32
   var generation: UInt32 = 1
-  /// 0: the slot is free.
+  /// Zero if the slot is free.
   var streamID: Int32 = 0
   var flags: Flags = []
   var method: HTTPMethod = .other
   var repeated: KnownHeader?
-  /// A bit for each known header that came.
+  /// One bit for each known header that was received.
   var present: UInt32 = 0
   var path = HeaderRange()
   var authority = HeaderRange()
   var unknownFS = HeaderRange()
   var known = InlineArray<21, HeaderRange>(repeating: HeaderRange())
-  /// Counted as HTTP/2 does: name, value and 32 for each field.
+  /// The header size as HTTP/2 counts it: the name, the value and 32 bytes for each field.
   var headerBytes = 0
   var contentLength: UInt64?
-  /// Bytes of a refused body that were thrown away.
+  /// The number of discarded bytes of a rejected body.
   var discarded = 0
   var startedAt: Instant = .zero
   var head = RawBlock()
@@ -81,7 +81,7 @@ struct StreamSlot: SlabSlot {
     startedAt = now
   }
 
-  /// Frees it for another stream; small blocks are kept.
+  /// Frees the slot for another stream. Small buffers are retained.
   mutating func end() {
     streamID = 0
     generation = generation == .max ? 1 : generation + 1
@@ -112,12 +112,12 @@ struct StreamSlot: SlabSlot {
   }
 }
 
-/// A request as it came. Valid until the session is next fed, asked to produce, or the stream's answer is given.
+/// A received request. Valid until the session next receives input or produces output, or the caller responds.
 package struct RequestView {
   let slot: UnsafePointer<StreamSlot>
 
   package var method: HTTPMethod { slot.pointee.method }
-  /// With the query, as sent: percent-encoded.
+  /// The path and query as sent, still percent-encoded.
   package var path: UnsafeRawBufferPointer { slot.pointee.path.bytes(in: slot.pointee.head) }
   package var authority: UnsafeRawBufferPointer { slot.pointee.authority.bytes(in: slot.pointee.head) }
   package var body: UnsafeRawBufferPointer { slot.pointee.body.bytes }
@@ -126,17 +126,17 @@ package struct RequestView {
   package var allowsStreaming: Bool { !slot.pointee.flags.contains(.http10) }
   package var isHTTP1: Bool { slot.pointee.flags.contains(.http1) }
 
-  /// The value; nil when it did not come. Of a repeated header the first.
+  /// Returns the header's value, or nil if it is absent. For a repeated header, returns the first value.
   package func header(_ name: KnownHeader) -> UnsafeRawBufferPointer? {
     guard slot.pointee.present & (1 << UInt32(name.rawValue)) != 0 else { return nil }
     return slot.pointee.known[name.rawValue].bytes(in: slot.pointee.head)
   }
 
-  /// The name of the first header with the prefix `fs-` that this version does not know: such a request is refused.
+  /// The name of the first unknown header with the prefix `fs-`. Such a request is rejected.
   package var unknownFSHeader: UnsafeRawBufferPointer? {
     slot.pointee.flags.contains(.unknownFS) ? slot.pointee.unknownFS.bytes(in: slot.pointee.head) : nil
   }
 
-  /// A known header that came twice.
+  /// A known header that appeared more than once.
   package var repeatedHeader: KnownHeader? { slot.pointee.repeated }
 }

@@ -2,10 +2,11 @@ import COpenSSL
 import Glibc
 import Primitives
 
-// Which certificates are accepted where. OpenSSL asks `verify` once for the other side's chain, in place of its own check;
-// the X509 error that it leaves chooses the TLS alert.
+// The rules for accepting certificates. OpenSSL calls `verify` once for the peer's chain instead of running its own
+// check. The resulting X509 error selects the TLS alert.
 
-/// Nonisolated on purpose: a callback made in isolated code would check its executor at each call.
+/// Installs the verification callback. This must be nonisolated: a callback created in isolated code would check its
+/// executor on every call.
 func installVerification(_ context: OpaquePointer) {
   SSL_CTX_set_cert_verify_callback(
     context,
@@ -20,7 +21,7 @@ func installVerification(_ context: OpaquePointer) {
     }, nil)
 }
 
-/// The server's choice among what the client offers: h2 first, since clients that offer both want it.
+/// Installs the server's ALPN selection. It prefers h2 to HTTP/1.1, since clients that offer both want h2.
 func installProtocolChoice(_ context: OpaquePointer) {
   SSL_CTX_set_alpn_select_cb(
     context,
@@ -47,7 +48,7 @@ func installProtocolChoice(_ context: OpaquePointer) {
 }
 
 extension Channel {
-  /// X509_V_OK, or the reason; `verifyText` then says it in words.
+  /// Returns X509_V_OK or an X509 error code. On failure, `verifyFailure` describes the reason.
   func verify(_ leaf: OpaquePointer, chain: OpaquePointer?) -> Int32 {
     guard let context else { return X509_V_ERR_UNSPECIFIED }
     if context.role == .client { return verifyServer(leaf, chain, context) }
@@ -72,15 +73,16 @@ extension Channel {
     }
     if let other, other.verify(leaf, chain: chain, purpose: "ssl_client") == X509_V_OK {
       let found = kind == "node" ? "client" : "node"
-      verifyFailure = TLSFailure(.wrongKind, "a \(found) certificate on a connection that asks for a \(kind)'s")
+      verifyFailure = TLSFailure(
+        .wrongKind, "a \(found) certificate was presented, but a \(kind) certificate is required")
       return X509_V_ERR_INVALID_PURPOSE
     }
-    return refuse(code)
+    return reject(code)
   }
 
   private func verifyServer(_ leaf: OpaquePointer, _ chain: OpaquePointer?, _ context: TLSContext) -> Int32 {
     let code = context.nodes.verify(leaf, chain: chain, purpose: "ssl_server")
-    guard code == X509_V_OK else { return refuse(code) }
+    guard code == X509_V_OK else { return reject(code) }
     switch expectation {
     case .anyNode: return X509_V_OK
     case .host(let name):
@@ -91,12 +93,13 @@ extension Channel {
       return X509_V_ERR_HOSTNAME_MISMATCH
     case .node(let cluster, let id):
       if case .node(cluster, id, _, _) = readIdentity(leaf) { return X509_V_OK }
-      verifyFailure = TLSFailure(.wrongPeer, "the server's certificate is not that of node \(id) of cluster \(cluster)")
+      verifyFailure = TLSFailure(
+        .wrongPeer, "the server's certificate does not identify node \(id) of cluster \(cluster)")
       return X509_V_ERR_HOSTNAME_MISMATCH
     }
   }
 
-  private func refuse(_ code: Int32) -> Int32 {
+  private func reject(_ code: Int32) -> Int32 {
     let words = String(cString: X509_verify_cert_error_string(Int(code)))
     let cause: TLSFailure.Cause =
       switch code {
@@ -109,12 +112,12 @@ extension Channel {
       case X509_V_ERR_INVALID_PURPOSE: .wrongKind
       default: .badCertificate
       }
-    verifyFailure = TLSFailure(cause, "the other side's certificate: \(words)")
+    verifyFailure = TLSFailure(cause, "invalid peer certificate: \(words)")
     return code
   }
 }
 
-/// Who a certificate names. Does not check it.
+/// Returns the identity in a certificate without verifying it.
 func readIdentity(_ certificate: OpaquePointer) -> PeerIdentity {
   let serial = readSerial(certificate)
   let expires = readTime(X509_get0_notAfter(certificate))
@@ -125,7 +128,7 @@ func readIdentity(_ certificate: OpaquePointer) -> PeerIdentity {
   return .client(user: name, serial: serial, expires: expires)
 }
 
-/// Lower-case hexadecimal without leading zeros.
+/// Returns the serial number in lower-case hexadecimal without leading zeros.
 func readSerial(_ certificate: OpaquePointer) -> String {
   guard let number = ASN1_INTEGER_to_BN(X509_get0_serialNumber(certificate), nil) else { return "" }
   defer { BN_free(number) }
@@ -135,7 +138,7 @@ func readSerial(_ certificate: OpaquePointer) -> String {
   return digits.isEmpty ? "0" : String(digits)
 }
 
-/// Seconds since 1970.
+/// Converts an ASN.1 time to seconds since 1970.
 func readTime(_ time: UnsafePointer<ASN1_TIME>?) -> UInt64 {
   guard let epoch = ASN1_TIME_set(nil, 0) else { return 0 }
   defer { ASN1_STRING_free(epoch) }
@@ -148,7 +151,7 @@ func readTime(_ time: UnsafePointer<ASN1_TIME>?) -> UInt64 {
 private func readCommonName(_ certificate: OpaquePointer) -> String? {
   let subject = X509_get_subject_name(certificate)
   let at = X509_NAME_get_index_by_NID(subject, NID_commonName, -1)
-  // Two common names would be two users.
+  // Reject a second common name, which would make the user ambiguous.
   guard at >= 0, X509_NAME_get_index_by_NID(subject, NID_commonName, at) < 0 else { return nil }
   guard let data = X509_NAME_ENTRY_get_data(X509_NAME_get_entry(subject, at)) else { return nil }
   var text: UnsafeMutablePointer<UInt8>?
@@ -158,7 +161,7 @@ private func readCommonName(_ certificate: OpaquePointer) -> String? {
   return String(validating: UnsafeBufferPointer(start: text, count: Int(count)), as: UTF8.self)
 }
 
-/// `filestore://CLUSTER/node/ID` of the subject's alternative names.
+/// Finds `filestore://CLUSTER/node/ID` among the subject alternative names.
 private func readNodeURI(_ certificate: OpaquePointer) -> (cluster: String, id: NodeID)? {
   guard let raw = X509_get_ext_d2i(certificate, NID_subject_alt_name, nil, nil) else { return nil }
   let names = OpaquePointer(raw)

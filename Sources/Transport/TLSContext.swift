@@ -1,20 +1,20 @@
 import COpenSSL
 import Primitives
 
-/// Certificates, keys and rules for many connections: TLS 1.3 only, no resumption (a resumed session would skip the check of a
-/// certificate that has expired meanwhile), no early data.
+/// The certificates, keys and policy shared by many connections. Only TLS 1.3 is allowed. Early data is disabled, and
+/// so is session resumption, which would skip the check for a certificate that has since expired.
 ///
-/// To change certificates make a new context; connections that are open keep theirs.
+/// To rotate certificates, create a new context. Open connections keep the old one.
 package final class TLSContext {
   package enum Role: Sendable { case server, client }
 
   package struct ServerSettings: Sendable {
-    /// The node's certificate, with its chain; its key.
+    /// The node's certificate chain and its private key.
     package var certificate: PEMSource
     package var key: PEMSource
-    /// Signs nodes' certificates.
+    /// The CA of node certificates.
     package var nodeAuthority: PEMSource
-    /// Signs clients' certificates and, with the same key, tokens.
+    /// The CA of client certificates. Its key also signs tokens.
     package var clientAuthority: PEMSource
 
     package init(certificate: PEMSource, key: PEMSource, nodeAuthority: PEMSource, clientAuthority: PEMSource) {
@@ -26,9 +26,9 @@ package final class TLSContext {
   }
 
   package struct ClientSettings: Sendable {
-    /// Signs the certificates of the nodes that we connect to.
+    /// The CA of the nodes to connect to.
     package var nodeAuthority: PEMSource
-    /// Our own: a client's for `.http2`, a node's for `.peer`.
+    /// The certificate to present: a client certificate for `.http2`, a node certificate for `.peer`.
     package var certificate: PEMSource?
     package var key: PEMSource?
     package var speaks: ApplicationProtocol
@@ -49,8 +49,8 @@ package final class TLSContext {
   let nodes: TrustStore
   let clients: TrustStore?
 
-  /// A server's: offers h2, filestore-peer/1 and http/1.1; asks for a client's certificate.
-  package init(server settings: ServerSettings) throws(TLSRefusal) {
+  /// Creates a server context, which offers h2, filestore-peer/1 and http/1.1 and requests a client certificate.
+  package init(server settings: ServerSettings) throws(TLSError) {
     nodes = try TrustStore(settings.nodeAuthority)
     clients = try TrustStore(settings.clientAuthority)
     role = .server
@@ -63,14 +63,14 @@ package final class TLSContext {
     installProtocolChoice(context)
   }
 
-  /// A client's: checks the server against the node authority, and its name or identity as each channel asks.
-  package init(client settings: ClientSettings) throws(TLSRefusal) {
+  /// Creates a client context, which verifies the server against the node CA and against each channel's `Expectation`.
+  package init(client settings: ClientSettings) throws(TLSError) {
     nodes = try TrustStore(settings.nodeAuthority)
     clients = nil
     role = .client
     context = try TLSContext.make(TLS_client_method())
     if let certificate = settings.certificate {
-      guard let key = settings.key else { throw TLSRefusal(certificate.name, "its key is not named") }
+      guard let key = settings.key else { throw TLSError(certificate.name, "no private key was specified") }
       try use(certificate: certificate, key: key)
     }
     SSL_CTX_set_verify(context, SSL_VERIFY_PEER, nil)
@@ -80,33 +80,33 @@ package final class TLSContext {
 
   deinit { SSL_CTX_free(context) }
 
-  private static func make(_ method: OpaquePointer?) throws(TLSRefusal) -> OpaquePointer {
-    guard let context = SSL_CTX_new(method) else { throw TLSRefusal("OpenSSL", takeOpenSSLError().text) }
-    guard fs_ssl_tls13_only(context) == 1 else { throw TLSRefusal("OpenSSL", "it has no TLS 1.3") }
+  private static func make(_ method: OpaquePointer?) throws(TLSError) -> OpaquePointer {
+    guard let context = SSL_CTX_new(method) else { throw TLSError("OpenSSL", takeOpenSSLError().text) }
+    guard fs_ssl_tls13_only(context) == 1 else { throw TLSError("OpenSSL", "TLS 1.3 is not supported") }
     fs_ssl_no_session_cache(context)
     SSL_CTX_set_num_tickets(context, 0)
     return context
   }
 
-  private func use(certificate: PEMSource, key: PEMSource) throws(TLSRefusal) {
+  private func use(certificate: PEMSource, key: PEMSource) throws(TLSError) {
     let chain = try readCertificates(certificate)
     defer { for one in chain { X509_free(one) } }
     let secret = try readKey(key)
     defer { EVP_PKEY_free(secret) }
     guard SSL_CTX_use_certificate(context, chain[0]) == 1 else {
-      throw TLSRefusal(certificate.name, takeOpenSSLError().text)
+      throw TLSError(certificate.name, takeOpenSSLError().text)
     }
     for one in chain.dropFirst() {
       X509_up_ref(one)
-      // SSL_CTX_add_extra_chain_cert, a macro: takes the reference.
+      // This is the SSL_CTX_add_extra_chain_cert macro, which takes ownership of the reference.
       guard SSL_CTX_ctrl(context, SSL_CTRL_EXTRA_CHAIN_CERT, 0, UnsafeMutableRawPointer(one)) == 1 else {
         X509_free(one)
-        throw TLSRefusal(certificate.name, takeOpenSSLError().text)
+        throw TLSError(certificate.name, takeOpenSSLError().text)
       }
     }
     guard SSL_CTX_use_PrivateKey(context, secret) == 1 else {
       _ = takeOpenSSLError()
-      throw TLSRefusal(key.name, "the key does not belong to the certificate \(certificate.name)")
+      throw TLSError(key.name, "the key does not belong to the certificate \(certificate.name)")
     }
   }
 
@@ -118,12 +118,12 @@ package final class TLSContext {
   }
 }
 
-/// Certificates that are believed, with the text that names them.
+/// A set of trusted CA certificates.
 final class TrustStore {
   let store: OpaquePointer
   private let roots: [OpaquePointer]
 
-  init(_ source: PEMSource) throws(TLSRefusal) {
+  init(_ source: PEMSource) throws(TLSError) {
     roots = try readCertificates(source)
     guard let store = X509_STORE_new() else { preconditionFailure("there is memory for a trust store") }
     self.store = store
@@ -135,12 +135,12 @@ final class TrustStore {
     for root in roots { X509_free(root) }
   }
 
-  /// Names the authorities to clients, so that they can choose among their certificates.
+  /// Advertises the CAs to clients, so that they can select a certificate.
   func announce(to context: OpaquePointer) {
     for root in roots { SSL_CTX_add_client_CA(context, root) }
   }
 
-  /// Checks a chain: signatures, times, purpose. X509_V_OK or the reason.
+  /// Verifies a chain's signatures, validity periods and purpose. Returns X509_V_OK or an error code.
   func verify(_ leaf: OpaquePointer, chain: OpaquePointer?, purpose: StaticString) -> Int32 {
     guard let check = X509_STORE_CTX_new() else { return X509_V_ERR_OUT_OF_MEM }
     defer { X509_STORE_CTX_free(check) }

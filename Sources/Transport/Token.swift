@@ -1,22 +1,22 @@
 import COpenSSL
 import Primitives
 
-/// What a token says.
+/// The claims of a bearer token.
 package struct TokenClaims: Equatable, Sendable {
   package var user: String
   /// The cluster's id.
   package var cluster: String
-  /// Seconds since 1970; the token holds before.
+  /// The expiry time in seconds since 1970. The token is valid strictly before it.
   package var expires: UInt64
-  /// By which it is revoked.
+  /// The identifier used to revoke the token.
   package var serial: String
-  /// Of a token that lets one node join, and nothing else: the certificate of the nodes' authority in PEM, by which its holder knows the
-  /// cluster.
+  /// Set only in a join token, which authorizes one node to join and nothing else: the node CA's certificate in PEM,
+  /// with which the holder authenticates the cluster.
   package var joinAuthority: String?
-  /// The only host at which that node may be.
+  /// The only host from which that node may join.
   package var joinHost: String?
 
-  /// `serial` nil: 64 random bits in hexadecimal.
+  /// Creates claims. A nil `serial` is replaced with 64 random bits in hexadecimal.
   package init(user: String, cluster: String, expires: UInt64, serial: String? = nil) {
     self.user = user
     self.cluster = cluster
@@ -25,7 +25,7 @@ package struct TokenClaims: Equatable, Sendable {
   }
 }
 
-/// Why a token is not accepted. Any is answered by 401; the words are for the log.
+/// The reason why a token was rejected. The response is always 401; the description is for the log.
 package enum TokenFailure: Error, Equatable, Sendable, CustomStringConvertible {
   case malformed(String)
   case badSignature
@@ -35,45 +35,47 @@ package enum TokenFailure: Error, Equatable, Sendable, CustomStringConvertible {
   package var description: String {
     switch self {
     case .malformed(let what): "the token is malformed: \(what)"
-    case .badSignature: "the token's signature is not that of this cluster's client authority"
+    case .badSignature: "the token was not signed by this cluster's client CA"
     case .expired: "the token has expired"
     case .otherCluster(let name): "the token is for another cluster (\(name))"
     }
   }
 }
 
-/// Makes tokens `fst1.PAYLOAD.SIGNATURE`: the payload is base64url of
-/// `{"sub":"USER","aud":"CLUSTER","exp":SECONDS,"jti":"SERIAL"}` (claims named as in RFC 7519: a token comes with every request,
-/// so it is short; one for joining has `"join":"PEM"` too), the signature base64url of ECDSA P-256 with SHA-256 (DER) over
-/// `fst1.PAYLOAD`, by the key of the client authority.
+/// Issues tokens of the form `fst1.PAYLOAD.SIGNATURE`.
+///
+/// The payload is the base64url encoding of `{"sub":"USER","aud":"CLUSTER","exp":SECONDS,"jti":"SERIAL"}`. The short
+/// claim names of RFC 7519 keep the token small, since it accompanies every request. A join token also has
+/// `"join":"PEM"`. The signature is the base64url encoding of an ECDSA P-256 SHA-256 signature (DER) over
+/// `fst1.PAYLOAD`, made with the client CA's key.
 package final class TokenAuthority {
   private let key: OpaquePointer
 
-  package init(key: PEMSource) throws(TLSRefusal) { self.key = try readKey(key) }
+  package init(key: PEMSource) throws(TLSError) { self.key = try readKey(key) }
   deinit { EVP_PKEY_free(key) }
 
-  package func issue(_ claims: TokenClaims) throws(TLSRefusal) -> String {
+  package func issue(_ claims: TokenClaims) throws(TLSError) -> String {
     let signed = Array("fst1.".utf8) + Base64URL.encode(TokenText.write(claims))
-    guard let context = EVP_MD_CTX_new() else { throw TLSRefusal("token", "no memory") }
+    guard let context = EVP_MD_CTX_new() else { throw TLSError("token", "out of memory") }
     defer { EVP_MD_CTX_free(context) }
     var count = 256
     var signature = [UInt8](repeating: 0, count: count)
     guard EVP_DigestSignInit(context, nil, EVP_sha256(), nil, key) == 1,
       EVP_DigestSign(context, &signature, &count, signed, signed.count) == 1
-    else { throw TLSRefusal("token", takeOpenSSLError().text) }
+    else { throw TLSError("token", takeOpenSSLError().text) }
     return String(decoding: signed + [46] + Base64URL.encode(Array(signature[..<count])), as: UTF8.self)
   }
 }
 
-/// Checks tokens against the client authority's certificate. A check costs about 0.1 ms: keep what was verified (by
-/// `Entropy.digest` of the token, with its claims), and ask again for expiry and revocation.
+/// Verifies tokens against the client CA's certificate. Verification takes about 0.1 ms, so cache the claims under the
+/// token's `Entropy.digest` and recheck only expiry and revocation.
 package final class TokenVerifier {
   package static let tokenBytesMax = 2048
   private let keys: [OpaquePointer]
   private let cluster: String
 
-  /// Every certificate in `authority` is accepted: two while the authority is being replaced.
-  package init(authority: PEMSource, cluster: String) throws(TLSRefusal) {
+  /// Trusts every certificate in `authority`. There are two during CA rotation.
+  package init(authority: PEMSource, cluster: String) throws(TLSError) {
     let certificates = try readCertificates(authority)
     defer { for one in certificates { X509_free(one) } }
     keys = certificates.compactMap { X509_get_pubkey($0) }
@@ -82,7 +84,7 @@ package final class TokenVerifier {
 
   deinit { for key in keys { EVP_PKEY_free(key) } }
 
-  /// `now` in seconds since 1970.
+  /// Verifies a token and returns its claims. `now` is in seconds since 1970.
   package func verify(_ token: UnsafeRawBufferPointer, now: UInt64) throws(TokenFailure) -> TokenClaims {
     let parts = try TokenParts(token)
     guard keys.contains(where: { isSigned(parts.signed, parts.signature, by: $0) }) else { throw .badSignature }
@@ -122,18 +124,19 @@ private struct TokenParts {
     guard token.count <= TokenVerifier.tokenBytesMax else { throw .malformed("longer than 2048 bytes") }
     let parts = token.split(separator: 46, omittingEmptySubsequences: false)
     guard parts.count == 3, parts[0].elementsEqual("fst1".utf8) else {
-      throw .malformed("it is not fst1.PAYLOAD.SIGNATURE")
+      throw .malformed("expected fst1.PAYLOAD.SIGNATURE")
     }
     guard let payload = Base64URL.decode(UnsafeRawBufferPointer(rebasing: parts[1])),
       let signature = Base64URL.decode(UnsafeRawBufferPointer(rebasing: parts[2]))
-    else { throw .malformed("it is not base64url") }
+    else { throw .malformed("invalid base64url") }
     (self.payload, self.signature) = (payload, signature)
     signed = UnsafeRawBufferPointer(rebasing: token[..<parts[1].endIndex])
   }
 }
 
 extension TokenClaims {
-  /// What a token says of itself. Its signature is not checked: for tools that speak of a token, not for who trusts one.
+  /// Decodes a token's claims without checking its signature. For tools that display a token; never use it for
+  /// authentication.
   package init(unverified token: String) throws(TokenFailure) {
     let bytes = Array(token.utf8)
     let payload = bytes.withUnsafeBytes { raw -> Result<[UInt8], TokenFailure> in
@@ -147,7 +150,7 @@ private func hexadecimal(_ byte: UInt8) -> String {
   String(UInt16(byte) + 256, radix: 16).dropFirst().description
 }
 
-/// The token's JSON: one object of texts and whole numbers. Written by us, so read strictly.
+/// The token's JSON: one object of strings and integers. Only FileStore writes it, so parsing is strict.
 enum TokenText {
   static func write(_ claims: TokenClaims) -> [UInt8] {
     var text = "{\"sub\":"
@@ -207,11 +210,13 @@ private struct TokenParser {
     repeat {
       let name = try text()
       try expect(58)
-      guard fields.count < 16, !fields.contains(where: { $0.0 == name }) else { throw .malformed("fields") }
+      guard fields.count < 16, !fields.contains(where: { $0.0 == name }) else {
+        throw .malformed("duplicate or too many fields")
+      }
       fields.append((name, peek == 34 ? .text(try text()) : .number(try number())))
     } while take(44)
     try expect(125)
-    guard at == bytes.count else { throw .malformed("bytes behind its end") }
+    guard at == bytes.count else { throw .malformed("trailing bytes after the payload") }
     return fields
   }
 
@@ -224,13 +229,15 @@ private struct TokenParser {
   }
 
   private mutating func expect(_ byte: UInt8) throws(TokenFailure) {
-    guard take(byte) else { throw .malformed("its payload is no JSON object") }
+    guard take(byte) else { throw .malformed("the payload is not a JSON object") }
   }
 
   private mutating func number() throws(TokenFailure) -> UInt64 {
     let start = at
     while let byte = peek, byte >= 48, byte <= 57 { at += 1 }
-    guard let value = UInt64(String(decoding: bytes[start..<at], as: UTF8.self)) else { throw .malformed("a number") }
+    guard let value = UInt64(String(decoding: bytes[start..<at], as: UTF8.self)) else {
+      throw .malformed("invalid number")
+    }
     return value
   }
 
@@ -242,18 +249,18 @@ private struct TokenParser {
       if byte == 92 { content.append(contentsOf: try escape()) } else { content.append(byte) }
     }
     try expect(34)
-    guard let text = String(validating: content, as: UTF8.self) else { throw .malformed("a text that is not UTF-8") }
+    guard let text = String(validating: content, as: UTF8.self) else { throw .malformed("a string is not valid UTF-8") }
     return text
   }
 
   private mutating func escape() throws(TokenFailure) -> [UInt8] {
-    guard let byte = peek else { throw .malformed("an escape") }
+    guard let byte = peek else { throw .malformed("invalid escape sequence") }
     at += 1
     if byte == 34 || byte == 92 || byte == 47 { return [byte] }
     guard byte == 117, at + 4 <= bytes.count,
       let code = UInt32(String(decoding: bytes[at..<at + 4], as: UTF8.self), radix: 16),
       let scalar = Unicode.Scalar(code)
-    else { throw .malformed("an escape") }
+    else { throw .malformed("invalid escape sequence") }
     at += 4
     return Array(String(Character(scalar)).utf8)
   }

@@ -1,25 +1,26 @@
-/// What stands between a socket's bytes and requests: TLS 1.3, HTTP/2, HTTP/1.1, frames between nodes, certificates, tokens.
+/// The layers between socket bytes and requests: TLS 1.3, HTTP/2, HTTP/1.1, peer frames, certificates and tokens.
 ///
-/// **How it works.** Everything works on memory and performs no I/O. Received bytes go in, events and output bytes come out:
+/// **How it works.** The target performs no I/O. Received bytes go in, and events and output bytes come out:
 ///
-///     socket bytes ─► Channel (TLS or plain) ─► what kind? ─► HTTP2ServerSession ─► events: request, closed, drained …
+///     socket bytes ─► Channel (TLS or plain) ─► protocol?  ─► HTTP2ServerSession ─► events: request, closed, drained …
 ///                                                        ├──► HTTP1ServerSession ─► the same events
-///                                                        └──► FrameReader: frames of another node
+///                                                        └──► PeerFrameReader: frames from another node
 ///     socket ◄─ OutputPair ◄─ Channel ◄─ frames of one turn in one TLS record ◄─ responses
 ///
-/// `ServerConnection` puts these together for an accepted socket, `ClientConnection` and `PeerConnection` for one that we
-/// opened. `CertificateAuthority` makes certificates, `TokenAuthority` and `TokenVerifier` make and check tokens.
+/// `ServerConnection` combines these for an accepted socket, and `ClientConnection` and `PeerConnection` for an
+/// outgoing one. `CertificateAuthority` issues certificates. `TokenAuthority` and `TokenVerifier` issue and verify
+/// tokens.
 ///
-/// **Invariants.** One thread per connection. Every buffer has a limit: headers, bodies (also in sum, `BodyBudget`), streams,
-/// frames, output of a turn. Events are pulled, never called back, so no code of the caller runs inside nghttp2 or OpenSSL.
+/// **Invariants.** A connection is used by one thread. Every buffer has a limit: headers, bodies (also in total,
+/// through `BodyBudget`), streams, frames, and output per turn. The caller pulls events instead of receiving callbacks,
+/// so its code never runs inside nghttp2 or OpenSSL.
 ///
-/// Fields that every request touches are `@exclusivity(unchecked)`: with the checks a request took 2 100 instructions more, of
-/// 14 000. What the checks would find, a field changed while it is being changed, needs a call back into the caller, and
-/// there is none.
+/// Fields that every request touches are `@exclusivity(unchecked)`, because the checks added 2 100 instructions to a
+/// request of 14 000. An exclusivity violation would require a callback into the caller, and there are none.
 ///
-/// **What it does not do.** It knows no path, no right, no deadline: the Server does. It reads no clock but OpenSSL's for
-/// the validity of certificates.
+/// **Out of scope.** Routing, authorization and deadlines belong to the Server target. The only clock read here is
+/// OpenSSL's, for certificate validity.
 package enum PeerProtocol {
-  /// What a node says first on a plain connection, where no ALPN tells.
+  /// The first bytes that a node sends on a plaintext connection, where ALPN is not available.
   package static let preface: StaticString = "filestore-peer/1\n"
 }

@@ -3,49 +3,52 @@ import Glibc
 import Logging
 import Server
 
-/// Runs one node. Settings come from the file, then the environment, then flags; a later source wins.
+/// Runs one node. Settings come from the file, the environment and flags; later sources take precedence.
 @main
 struct Filestored: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "filestored", abstract: "Runs one node of a FileStore cluster.",
     discussion: """
-      Every setting may stand in the configuration file, in the environment (FILESTORED_DISK_LIMIT for disk-limit) and in a \
-      flag. `fscluster init` writes a file for each node. SIGTERM stops gracefully, a second one at once.
+      Settings are read from the configuration file, the environment (FILESTORED_DISK_LIMIT for disk-limit) and \
+      flags; later sources take precedence. `fscluster init` writes a file for each node. SIGTERM shuts the node \
+      down gracefully; a second SIGTERM stops it immediately.
       """,
     version: Boot.version)
 
-  @Option(help: "The configuration file, YAML.") var config: String?
-  @Flag(help: "Check everything, print the effective settings, and end.") var check = false
+  @Option(help: "Path of the YAML configuration file.") var config: String?
+  @Flag(help: "Validate the configuration, print the effective settings and exit.") var check = false
 
   @Option(help: "Name of the cluster.") var cluster: String?
-  @Option(help: "This node: n1, n2, …") var node: String?
-  @Option(help: "Where to listen: HOST:PORT.") var address: String?
+  @Option(help: "Name of this node: n1, n2, …") var node: String?
+  @Option(help: "Address to listen on: HOST:PORT.") var address: String?
   @Option(help: "Data directory.") var data: String?
   @Option(help: "Directory with nodes.pem and clients.pem.") var ca: String?
   @Option(help: "This node's certificate.") var certificate: String?
-  @Option(help: "Its key.") var key: String?
+  @Option(help: "This node's private key.") var key: String?
   @Option(help: "All nodes: n1=HOST:PORT,n2=HOST:PORT,…") var peers: String?
-  @Option(help: "Threads.") var cores: String?
-  @Option(help: "Lanes of the data directory.") var lanes: String?
+  @Option(help: "Number of threads.") var cores: String?
+  @Option(help: "Number of lanes in the data directory.") var lanes: String?
   @Option(help: "Pin threads to cores: on or off.") var pin: String?
-  @Option(help: "Memory for pages: 256MiB.") var memory: String?
-  @Option(help: "Reads under the leader's lease: on or off.") var leases: String?
-  @Option(help: "How long the loop looks for new work before it sleeps, while clients work: 200us, or off.")
+  @Option(help: "Size of the page cache, such as 256MiB.") var memory: String?
+  @Option(help: "Serve reads under the leader lease: on or off.") var leases: String?
+  @Option(help: "How long the event loop polls before sleeping under load, such as 200us, or off.")
   var busyPoll: String?
-  @Option(help: "How long replaced and deleted versions of rows are kept: 1m, or off.") var historyRetention: String?
-  @Option(help: "Within this time everything on the disk is read again and compared: 168h, or off.")
+  @Option(help: "How long old row versions are retained, such as 1m, or off.") var historyRetention: String?
+  @Option(help: "Period in which all data on disk is read and verified, such as 168h, or off.")
   var scrubEvery: String?
-  @Option(help: "How fast replicas are copied while no write waits for them: 32MiB/s.") var catchUpRate: String?
-  @Option(help: "Most bytes on disk.") var diskLimit: String?
-  @Option(help: "Key for encryption at rest.") var encryptionKeyFile: String?
-  @Option(help: "Replicas are spread over datacenters first.") var datacenter: String?
-  @Option(help: "Lead shards rather than nodes without this: on or off.") var preferLeading: String?
-  @Option(help: "Nodes of one zone may fail together: replicas are spread over zones.") var zone: String?
-  @Option(help: "Split, merge and spread shards unasked: on or off.") var balance: String?
-  @Option(help: "The replicas of a node that is silent for so long are made anew: 5m.") var deadAfter: String?
+  @Option(help: "Rate limit for copying replicas while no write waits for them, such as 32MiB/s.") var catchUpRate:
+    String?
+  @Option(help: "Maximum disk usage, such as 50GiB.") var diskLimit: String?
+  @Option(help: "File with the master key for encryption at rest.") var encryptionKeyFile: String?
+  @Option(help: "This node's datacenter. Replicas are spread across datacenters first.") var datacenter: String?
+  @Option(help: "Prefer this node as shard leader: on or off.") var preferLeading: String?
+  @Option(help: "This node's failure zone. Replicas are spread across zones.") var zone: String?
+  @Option(help: "Split, merge and rebalance shards automatically: on or off.") var balance: String?
+  @Option(help: "How long a node may be unreachable before its replicas are rebuilt elsewhere, such as 5m.")
+  var deadAfter: String?
   @Option(help: "Fault injection, for tests: on or off.") var faults: String?
-  @Option(help: "Plain text, on loopback only: on or off.") var insecure: String?
-  @Option(help: "Level of the log (debug, info, warning, error), or LEVEL:FILE.") var log: String?
+  @Option(help: "Disable TLS (loopback addresses only): on or off.") var insecure: String?
+  @Option(help: "Log level (debug, info, warning, error), or LEVEL:FILE.") var log: String?
 
   func run() throws {
     let code = runNode(config: config, flags: flags, checkOnly: check)

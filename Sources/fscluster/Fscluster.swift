@@ -1,25 +1,25 @@
 import ArgumentParser
 
-/// `fscluster`: makes clusters on this machine, starts and stops their nodes, shows what a cluster does, moves data in and
-/// out.
+/// `fscluster`: creates local clusters, starts and stops their nodes, administers clusters, and imports and exports
+/// data.
 ///
-/// **How it works.** Each command is a file in `Commands`. Those that work on a directory (`init`, `start`, `stop`,
-/// `restart`, `inspect`, `verify`, `dump`, `keys`) need no running node; the others are clients of the API, through
-/// `FileStoreClient`, and know of the cluster only what it tells. `join`, `remove` and `replace` are both (`Members`).
+/// **How it works.** Each command is a file in `Commands`. Commands that work on a directory (`init`, `start`, `stop`,
+/// `restart`, `inspect`, `verify`, `dump`, `keys`) need no running node. The others are ordinary API clients that use
+/// `FileStoreClient`. `join`, `remove` and `replace` do both (see `Members`).
 ///
-/// **Conventions.** Results on standard output, everything else on standard error. Exit codes: 0 it did what it says, 1 it
-/// failed, 2 wrong usage or environment with nothing changed, 3 the cluster is degraded (`status`). An error says what to
-/// do next.
+/// **Conventions.** Results go to standard output, and everything else to standard error. The exit code is 0 for
+/// success, 1 for failure, 2 for a usage or environment error that changed nothing, and 3 if `status` finds the cluster
+/// degraded. Errors include a hint about what to do next.
 @main
 struct Fscluster: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "fscluster",
-    abstract: "Runs and inspects FileStore clusters.",
+    abstract: "Create, run and administer FileStore clusters.",
     discussion: """
-      A command finds its cluster by --directory, or by --endpoints, --ca and --token, or by the environment (FS_ENDPOINTS, \
-      FS_CA, FS_TOKEN), or in ./filestore.
+      Commands locate the cluster from, in order: --directory; --endpoints, --ca and --token; the environment \
+      (FS_ENDPOINTS, FS_CA, FS_TOKEN); or ./filestore.
 
-      Exit codes: 0 done, 1 failed, 2 wrong usage or environment (nothing was changed), 3 the cluster is degraded.
+      Exit codes: 0 success, 1 failure, 2 usage or environment error (nothing was changed), 3 the cluster is degraded.
       """,
     subcommands: [
       Init.self, Start.self, Stop.self, Restart.self, Status.self, Token.self, Import.self, Export.self,
@@ -40,7 +40,7 @@ struct Fscluster: ParsableCommand {
     }
   }
 
-  /// Help and version go to standard output with 0; wrong usage ends with 2.
+  /// Prints help or the version to standard output and exits with 0, or prints a usage error and exits with 2.
   private static func finish(_ error: any Error) -> Never {
     let text = fullMessage(for: error)
     guard exitCode(for: error) != .success else {

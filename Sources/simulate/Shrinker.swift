@@ -2,7 +2,7 @@ import ArgumentParser
 import Glibc
 import Simulator
 
-/// Runs a seed that fails again and again, each time in a process of its own since a trap ends it, with fewer faults.
+/// Reruns a failing seed with fewer and fewer faults. Each run has its own process, because a trap would end it.
 struct Shrinker {
   let options: SimulationOptions
   let bug: String?
@@ -26,7 +26,7 @@ struct Shrinker {
     return options.command + (bug.map { " --bug \($0)" } ?? "") + " --faults \(list)"
   }
 
-  /// What failed with these faults alone; nil when nothing did.
+  /// Runs with only these faults. Returns the failure, or nil if the run passes.
   private func failure(_ faults: [Int]) throws -> String? {
     let arguments = command(faults).dropFirst("simulate".count)
     guard let output = popen("exec /proc/\(getpid())/exe\(arguments) 2>&1", "r") else { throw ExitCode(2) }

@@ -6,29 +6,30 @@ import Simulator
 struct Simulate: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "simulate",
-    abstract: "Runs whole clusters from seeds and checks what they promised.",
+    abstract: "Simulate whole clusters from seeds and check their guarantees.",
     discussion: """
-      A failure prints its seed; --seed N replays it exactly, --trace tells what happened. Exit code 1: a checker failed, \
-      or in 100 seeds and more a kind of fault or an interesting state never occurred; 2: wrong arguments.
+      A failure prints its seed. --seed N replays it exactly, and --trace shows what happened. Exit code 1 means that \
+      a checker failed, or that a kind of fault or an interesting state never occurred in 100 or more seeds. Exit code \
+      2 means invalid arguments.
       """)
 
-  @Option(help: "Run this seed alone.") var seed: UInt64?
-  @Option(help: "The first seed of many.") var firstSeed: UInt64 = 1
-  @Option(help: "How many seeds.") var seeds: UInt64 = 100
-  @Option(help: "Virtual seconds of load, at least.") var seconds: UInt64 = 60
-  @Option(help: "Requests of clients, at least: a run goes on until they were sent.") var operations: UInt64 = 2000
-  @Option(help: "Only kill so many leaders under steady writes, and say how long these waited.") var kills: Int?
-  @Option(help: "In place of drawn faults: this failure mode, again and again.") var scenario: String?
+  @Option(help: "Run only this seed.") var seed: UInt64?
+  @Option(help: "The first seed of a range.") var firstSeed: UInt64 = 1
+  @Option(help: "Number of seeds.") var seeds: UInt64 = 100
+  @Option(help: "Minimum load duration, in virtual seconds.") var seconds: UInt64 = 60
+  @Option(help: "Minimum number of client requests per run.") var operations: UInt64 = 2000
+  @Option(help: "Kill this many leaders under steady writes and report the failover times.") var kills: Int?
+  @Option(help: "Run this scenario instead of random faults.") var scenario: String?
   @Flag(
-    inversion: .prefixedNo, help: "Shards are split, merged and moved in every seed, or in none (default: in half).")
+    inversion: .prefixedNo, help: "Split, merge and move shards in every seed or in none (default: in half).")
   var placement: Bool?
-  @Flag(help: "List the scenarios, one a line: failure mode, name, seeds that show all of it.") var listScenarios =
+  @Flag(help: "List the scenarios: failure mode, name and number of seeds.") var listScenarios =
     false
-  @Flag(help: "Tell the story of each run.") var trace = false
-  @Option(help: "Of the faults that the seed draws, only these, by number, as 3,17.") var faults: String?
-  @Flag(help: "With --seed, of one that fails: find the faults that it needs to fail.") var shrink = false
-  @Flag(help: "List the bugs that this build can plant, one a line.") var listBugs = false
-  @Option(help: "Plant this bug (only in a build made for it).") var bug: String?
+  @Flag(help: "Print the trace of each run.") var trace = false
+  @Option(help: "Inject only the planned faults with these numbers, e.g. 3,17.") var faults: String?
+  @Flag(help: "Find a minimal set of faults that makes --seed fail.") var shrink = false
+  @Flag(help: "List the bugs that this build can plant, one per line.") var listBugs = false
+  @Option(help: "Plant this bug (requires a PLANTED_BUGS build).") var bug: String?
 
   func run() throws {
     if listBugs {
@@ -39,10 +40,10 @@ struct Simulate: ParsableCommand {
       for scenario in Scenario.all { print(scenario.mode, scenario.name, scenario.seeds) }
       return
     }
-    if let bug, let refusal = SimulatorProgram.plant(bug) { throw refuse(refusal) }
+    if let bug, let message = SimulatorProgram.plant(bug) { throw usageError(message) }
     let options = try options()
     if shrink {
-      guard seed != nil else { throw refuse("--shrink is for one seed: name it by --seed") }
+      guard seed != nil else { throw usageError("--shrink requires --seed") }
       return try Shrinker(options: options, bug: bug).run()
     }
     Traps.watch()
@@ -64,26 +65,28 @@ struct Simulate: ParsableCommand {
 
   private func options() throws -> SimulationOptions {
     var options = SimulationOptions(seed: seed ?? firstSeed)
-    (options.duration, options.operationsMin, options.tellsStory) = (.seconds(seconds), operations, trace)
+    (options.duration, options.operationsMin, options.recordsTrace) = (.seconds(seconds), operations, trace)
     options.faults = try faults.map(numbers)
     options.placement = placement
     options.scenario = Scenario.all.first { $0.name == scenario }
     if let scenario, options.scenario == nil {
-      throw refuse("there is no scenario \(scenario); --list-scenarios names them")
+      throw usageError("unknown scenario \(scenario); see --list-scenarios")
     }
     return options
   }
 
-  /// Their numbers; none of them for an empty list.
+  /// Parses a list of fault indexes, which may be empty.
   private func numbers(_ list: String) throws -> Set<Int> {
     Set(
       try list.split(separator: ",").map {
-        guard let number = Int($0), number >= 0 else { throw refuse("--faults takes numbers, as 3,17: not \($0)") }
+        guard let number = Int($0), number >= 0 else {
+          throw usageError("invalid number \($0) in --faults; use a list such as 3,17")
+        }
         return number
       })
   }
 
-  private func refuse(_ text: String) -> ExitCode {
+  private func usageError(_ text: String) -> ExitCode {
     let line = Array("simulate: \(text)\n".utf8)
     _ = write(STDERR_FILENO, line, line.count)
     return ExitCode(2)

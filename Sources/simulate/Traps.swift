@@ -1,18 +1,18 @@
 import Glibc
 
-/// A trap in a node is a failed check as well, and must name its seed: that is said before the runtime's own handler,
-/// which prints where it happened and ends the process.
+/// Prints the current seed when a node traps, because a trap is also a failed check. The runtime's own handler then
+/// prints the location and ends the process.
 enum Traps {
-  /// What to say, ready before it is needed: a signal handler may not allocate.
+  /// The message, prepared in advance because a signal handler must not allocate.
   nonisolated(unsafe) private static let line = UnsafeMutableRawBufferPointer.allocate(byteCount: 256, alignment: 1)
   nonisolated(unsafe) private static var count = 0
-  /// The handlers of SIGILL and SIGTRAP before. On the heap: as a variable of its own Swift 6.3 gives a `sigaction` 148 bytes,
-  /// the system writes 152, and what stood behind it was overwritten.
+  /// The previous handlers of SIGILL and SIGTRAP. They are on the heap because Swift 6.3 reserves 148 bytes for a
+  /// `sigaction` variable while the system writes 152, which overwrote adjacent memory.
   nonisolated(unsafe) private static let previous = UnsafeMutablePointer<sigaction>.allocate(capacity: 2)
 
   static func watch() {
     var action = sigaction()
-    action.__sigaction_handler.sa_handler = { _ in Traps.tell() }
+    action.__sigaction_handler.sa_handler = { _ in Traps.report() }
     sigaction(SIGILL, &action, previous)
     sigaction(SIGTRAP, &action, previous + 1)
   }
@@ -23,8 +23,8 @@ enum Traps {
     line.copyBytes(from: text.prefix(count))
   }
 
-  /// Returns to the instruction that trapped, which then traps into the handler that was there before.
-  private static func tell() {
+  /// Prints the message and restores the previous handlers. The instruction then traps again and reaches them.
+  private static func report() {
     _ = write(STDERR_FILENO, line.baseAddress, count)
     sigaction(SIGILL, previous, nil)
     sigaction(SIGTRAP, previous + 1, nil)

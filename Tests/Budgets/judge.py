@@ -4,8 +4,8 @@
     Tests/Budgets/judge.py [--set] [--all] BUDGETS.json DIRECTORY PATH...
 
 For each path, DIRECTORY holds PATH.out (callgrind's) and PATH.json (the program's: units and allocations). A budget is
-instructions and allocations for a unit: {"get": {"instructions": 50000, "allocations": 60}}. --all: the paths are all there are, so a budget for
-another one is an error. --set writes budgets 5 % above what was measured, and with --all drops the others.
+instructions and allocations per unit: {"get": {"instructions": 50000, "allocations": 60}}. With --all, the list of paths is
+complete, so a budget for any other path is an error. --set writes budgets 5 % above what was measured, and with --all drops the others.
 """
 
 import argparse
@@ -15,7 +15,7 @@ import os
 import sys
 
 MARGIN = 1.05
-# Below this part of its budget a figure asks for a smaller one.
+# A measurement below this fraction of its budget suggests lowering the budget.
 LOOSE = 0.90
 
 
@@ -24,7 +24,7 @@ class Unreadable(Exception):
 
 
 def instructions_of(lines):
-    """The sum of a callgrind file."""
+    """Returns the total instruction count of a callgrind file."""
     for line in lines:
         if line.startswith("totals:") and int(line.split()[1]) > 0:
             return int(line.split()[1])
@@ -32,7 +32,7 @@ def instructions_of(lines):
 
 
 def measure(directory, path):
-    """Instructions and allocations for a unit, and what the unit is."""
+    """Returns the instructions and allocations per unit, and the unit."""
     with open(os.path.join(directory, path + ".json"), encoding="utf-8") as source:
         run = json.load(source)
     with open(os.path.join(directory, path + ".out"), encoding="utf-8", errors="replace") as source:
@@ -44,11 +44,11 @@ def budget_of(instructions, allocations):
     return {"instructions": math.ceil(instructions * MARGIN), "allocations": math.ceil(allocations * MARGIN * 100) / 100}
 
 
-def judge(figures, budgets, everything):
-    """Lines to print, and whether all is well."""
+def judge(measurements, budgets, everything):
+    """Returns the lines to print and whether all budgets are met."""
     lines = [f"{'path':16}{'instructions':>13}{'budget':>9}{'allocations':>13}{'budget':>9}  for each"]
     good = True
-    for path, (instructions, allocations, unit) in figures.items():
+    for path, (instructions, allocations, unit) in measurements.items():
         budget = budgets.get(path)
         if budget is None:
             lines.append(f"{path:16}{instructions:13.0f}{'none':>9}{allocations:13.2f}{'none':>9}  {unit}: FAIL: it has no budget")
@@ -59,7 +59,7 @@ def judge(figures, budgets, everything):
         lines.append(
             f"{path:16}{instructions:13.0f}{budget['instructions']:9}{allocations:13.2f}{budget['allocations']:9}  {unit}{remark}")
     if everything:
-        for path in sorted(set(budgets) - set(figures)):
+        for path in sorted(set(budgets) - set(measurements)):
             lines.append(f"{path:16}FAIL: it has a budget and is not there")
             good = False
     return lines, good
@@ -67,9 +67,9 @@ def judge(figures, budgets, everything):
 
 def remark_on(instructions, allocations, budget):
     over = [
-        f"{name} {100 * (figure / budget[name] - 1) if budget[name] else math.inf:.1f} % above the budget"
-        for name, figure in (("instructions", instructions), ("allocations", allocations))
-        if figure > budget[name]
+        f"{name} {100 * (measurement / budget[name] - 1) if budget[name] else math.inf:.1f} % above the budget"
+        for name, measurement in (("instructions", instructions), ("allocations", allocations))
+        if measurement > budget[name]
     ]
     if over:
         return ": FAIL: " + ", ".join(over)
@@ -78,9 +78,9 @@ def remark_on(instructions, allocations, budget):
     return ""
 
 
-def changed(budgets, figures, everything):
+def changed(budgets, measurements, everything):
     made = {} if everything else dict(budgets)
-    for path, (instructions, allocations, _) in figures.items():
+    for path, (instructions, allocations, _) in measurements.items():
         made[path] = budget_of(instructions, allocations)
     return made
 
@@ -102,18 +102,18 @@ def main(arguments):
     if os.path.exists(options.budgets) or not options.set:
         with open(options.budgets, encoding="utf-8") as source:
             budgets = json.load(source)
-    figures = {}
+    measurements = {}
     for path in options.paths:
         try:
-            figures[path] = measure(options.directory, path)
+            measurements[path] = measure(options.directory, path)
         except (OSError, ValueError, KeyError, ZeroDivisionError, Unreadable) as problem:
             print(f"{path}: FAIL: its counts cannot be read: {problem}")
             return 1
     if options.set:
-        budgets = changed(budgets, figures, options.all)
+        budgets = changed(budgets, measurements, options.all)
         with open(options.budgets, "w", encoding="utf-8") as target:
             target.write(text_of(budgets))
-    lines, good = judge(figures, budgets, options.all)
+    lines, good = judge(measurements, budgets, options.all)
     print("\n".join(lines))
     return 0 if good else 1
 

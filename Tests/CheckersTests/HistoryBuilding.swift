@@ -1,7 +1,7 @@
 import Checkers
 import Primitives
 
-// Short hand for hand-made histories.
+// Shorthand for handwritten histories.
 
 func version(_ number: UInt64) -> Timestamp { Timestamp(number) }
 
@@ -35,19 +35,18 @@ struct Script {
   var verdict: LinearizabilityVerdict { checkLinearizability(operations) }
 
   var violation: LinearizabilityViolation? {
-    if case .refused(let violation) = verdict { return violation }
+    if case .violated(let violation) = verdict { return violation }
     return nil
   }
 }
 
-/// A real register, driven by many clients whose calls and answers are late by chance: its histories are linearizable
-/// by construction.
+/// A correct register used by many clients with random delays. Its histories are linearizable by construction.
 struct RegisterWorld {
   var random: SeededRandom
   var clients: Int
-  /// Of a hundred operations, how many have an unknown outcome (half of them executed, perhaps much later).
+  /// The percentage of operations with unknown outcome. Half of them are executed, possibly much later.
   var unknownShare: UInt64 = 10
-  var tellsVersions = true
+  var reportsVersions = true
   var distinctValues = true
 
   private var value: UInt64?
@@ -109,12 +108,12 @@ struct RegisterWorld {
   private mutating func execute(_ call: Call) -> Answer {
     counter += 1 + random.below(3)
     switch call {
-    case .get: return value.map { .found(value: $0, version: told(current)) } ?? .notFound
+    case .get: return value.map { .found(value: $0, version: reported(current)) } ?? .notFound
     case .put(let new, let condition):
       if let failure = failure(condition) { return failure }
       let existed = value != nil
       (value, current) = (new, counter)
-      return existed ? .replaced(version: told(current)) : .created(version: told(current))
+      return existed ? .replaced(version: reported(current)) : .created(version: reported(current))
     case .delete(let condition):
       if let failure = failure(condition) { return failure }
       if value == nil { return .notFound }
@@ -132,8 +131,8 @@ struct RegisterWorld {
       case .ifVersion(let wanted): value != nil && wanted.rawValue == current
       }
     if holds { return nil }
-    return .conditionFailed(value == nil ? .absent : tellsVersions ? .version(version(current)) : .untold)
+    return .conditionFailed(value == nil ? .absent : reportsVersions ? .version(version(current)) : .unreported)
   }
 
-  private func told(_ number: UInt64) -> Timestamp? { tellsVersions ? version(number) : nil }
+  private func reported(_ number: UInt64) -> Timestamp? { reportsVersions ? version(number) : nil }
 }

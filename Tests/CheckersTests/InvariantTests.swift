@@ -50,8 +50,8 @@ import Testing
   }
 }
 
-/// Each rule by the shortest story that breaks it.
-@Suite struct InvariantStoryTests {
+/// Tests each rule with the shortest sequence of facts that violates it.
+@Suite struct InvariantRuleTests {
   private let n1 = NodeID(1)
   private let n2 = NodeID(2)
   private let n3 = NodeID(3)
@@ -131,12 +131,12 @@ import Testing
     #expect(run([n1, n2], [joint]) == "QuorumLogInv")
     #expect(run([n1, n4], [joint]) == "QuorumLogInv")
     #expect(run([n1, n2, n4], [joint]) == nil)
-    // By one of two, it is not known which.
+    // Either configuration may have committed the entry.
     #expect(run([n1, n2], [joint, VoterSets(voters: [n1, n2, n3])]) == nil)
     #expect(run([n1], [joint, VoterSets(voters: [n1, n2, n3])]) == "QuorumLogInv")
     let votes = elected(n1, 1, by: [n1, n2])
     #expect(rule([.configured([joint])] + votes) == "ElectedByDurableVotes")
-    // What was committed by the old voters stays so, whoever is to decide next.
+    // An entry that the old voters committed stays committed under any later configuration.
     let recovery = Recovery(term: .zero, vote: nil, applied: .zero, log: [])
     let lost: [RaftFact] = [.appended(n3, i(1), entry(1, 10)), .crashed(n3), .recovered(n3, recovery)]
     #expect(rule(votes + held([n1, n2], 1, entry(1, 10)) + commit + [.configured([joint])] + lost) == nil)
@@ -157,7 +157,8 @@ import Testing
     #expect(rule(facts + elected(n3, 2, by: [n2, n3])) == "LeaderCompletenessInv")
   }
 
-  /// Figure 8 of the Raft paper: an entry of an older term committed by counting its copies, without one of the own term.
+  /// Figure 8 of the Raft paper: a leader commits an entry of an older term by counting replicas, without an entry of
+  /// its own term.
   @Test func anOldTermsEntryCommittedByCounting() {
     let (n4, n5) = (NodeID(4), NodeID(5))
     let facts =
@@ -188,7 +189,7 @@ import Testing
     #expect(rule(facts + [.acknowledged(i(2), checksum: nil)]) == "AckedIsCommitted")
   }
 
-  @Test func aSnapshotStandsForTheEntriesItReplaces() {
+  @Test func aSnapshotCountsAsTheEntriesItReplaces() {
     let facts =
       elected(n1, 1, by: [n1, n2]) + held([n1, n2], 1, entry(1, 10)) + held([n1, n2], 2, entry(1, 20)) + [
         .committed(n1, i(1), entry(1, 10), in: Term(1)), .committed(n1, i(2), entry(1, 20), in: Term(1)),
@@ -198,7 +199,7 @@ import Testing
   }
 }
 
-@Suite struct PictureTests {
+@Suite struct RaftInvariantsTests {
   private func replica(
     _ node: UInt32, _ terms: [UInt64], committed: UInt64 = 0, role: ReplicaObservation.Role = .follower,
     term: UInt64 = 1,
@@ -214,7 +215,7 @@ import Testing
     checkRaftInvariants(replicas, voters: [NodeID(1), NodeID(2), NodeID(3)])?.rule
   }
 
-  @Test func eachRuleHasAPictureThatBreaksIt() {
+  @Test func eachRuleDetectsAViolatingState() {
     #expect(rule([replica(1, [1, 1], committed: 2, role: .leader), replica(2, [1, 1]), replica(3, [])]) == nil)
     #expect(rule([replica(1, [1], committed: 2)]) == "StateMachineSafety")
     #expect(rule([replica(1, [1], role: .leader), replica(2, [1], role: .leader)]) == "MoreThanOneLeaderInv")

@@ -28,7 +28,7 @@ import Testing
     #expect(ledger.check("a", found: row(1, 9)) != nil)
   }
 
-  @Test func twoValuesAtOneVersionAreRefused() {
+  @Test func twoValuesAtOneVersionAreRejected() {
     var ledger = AckedLedger()
     #expect(ledger.acknowledge("a", row(1, 10)) == nil)
     #expect(ledger.acknowledge("a", row(1, 10)) == nil)

@@ -3,9 +3,9 @@ import Primitives
 import Testing
 
 @Suite struct LinearizabilityTests {
-  @Test func nothingIsLinearizable() { #expect(checkLinearizability(History()) == .linearizable) }
+  @Test func anEmptyHistoryIsLinearizable() { #expect(checkLinearizability(History()) == .linearizable) }
 
-  @Test func oneClientAfterTheOther() {
+  @Test func aSequentialHistoryIsLinearizable() {
     var script = Script()
     script.op(1, 1, 2, .get, .notFound)
     script.op(1, 3, 4, .put(value: 5), .created(version: version(10)))
@@ -36,7 +36,7 @@ import Testing
     #expect(script.verdict == .linearizable)
   }
 
-  @Test func aStaleReadIsRefused() throws {
+  @Test func aStaleReadIsRejected() throws {
     var script = Script()
     script.op(1, 1, 2, .put(value: 1), .created(version: version(1)))
     script.op(1, 3, 4, .put(value: 2), .replaced(version: version(2)))
@@ -55,7 +55,7 @@ import Testing
         """)
   }
 
-  @Test func aReadThatGoesBackIsRefused() {
+  @Test func aReadThatGoesBackIsRejected() {
     var script = Script()
     script.op(1, 1, 20, .put(value: 1), .created(version: version(1)))
     script.op(2, 2, 3, .get, .found(value: 1, version: version(1)))
@@ -63,7 +63,7 @@ import Testing
     #expect(script.violation != nil)
   }
 
-  @Test func aLostUpdateIsRefused() {
+  @Test func aLostUpdateIsRejected() {
     var script = Script()
     script.op(1, 1, 2, .put(value: 1), .created(version: version(1)))
     script.op(1, 3, 6, .put(value: 2, .ifVersion(version(1))), .replaced(version: version(2)))
@@ -71,14 +71,14 @@ import Testing
     #expect(script.violation != nil)
   }
 
-  @Test func aLostAcknowledgedWriteIsRefused() {
+  @Test func aLostAcknowledgedWriteIsRejected() {
     var script = Script()
     script.op(1, 1, 2, .put(value: 1), .created(version: version(1)))
     script.op(2, 3, 4, .get, .notFound)
     #expect(script.violation != nil)
   }
 
-  @Test func aRepeatedVersionIsRefused() throws {
+  @Test func aRepeatedVersionIsRejected() throws {
     var script = Script()
     script.op(1, 1, 2, .put(value: 1), .created(version: version(1)))
     script.op(2, 3, 4, .put(value: 2), .replaced(version: version(1)))
@@ -86,7 +86,7 @@ import Testing
     #expect(violation.reason?.contains("the same version") == true)
   }
 
-  @Test func aVersionThatFallsIsRefused() {
+  @Test func aVersionThatFallsIsRejected() {
     var script = Script()
     script.op(1, 1, 2, .put(value: 1), .created(version: version(5)))
     script.op(1, 3, 4, .delete(), .deleted)
@@ -94,14 +94,14 @@ import Testing
     #expect(script.violation != nil)
   }
 
-  @Test func oneValueAtTwoVersionsIsRefused() {
+  @Test func oneValueAtTwoVersionsIsRejected() {
     var script = Script()
     script.op(1, 1, 2, .put(value: 1), .created(version: version(5)))
     script.op(1, 3, 4, .get, .found(value: 1, version: version(6)))
     #expect(script.violation != nil)
   }
 
-  @Test func createdTwiceWithoutADeleteIsRefused() {
+  @Test func createdTwiceWithoutADeleteIsRejected() {
     var script = Script()
     script.op(1, 1, 10, .put(value: 1, .ifAbsent), .created(version: version(1)))
     script.op(2, 1, 10, .put(value: 2, .ifAbsent), .created(version: version(2)))
@@ -130,7 +130,7 @@ import Testing
 }
 
 @Suite struct UnknownOutcomeTests {
-  @Test func itMayHaveHappenedOrNot() {
+  @Test func anUnknownWriteMayOrMayNotHappen() {
     for answer in [Answer.notFound, .found(value: 1, version: version(4))] {
       var script = Script()
       script.unknown(1, 1, .put(value: 1))
@@ -139,7 +139,7 @@ import Testing
     }
   }
 
-  @Test func itMayHappenMuchLater() {
+  @Test func anUnknownWriteMayHappenMuchLater() {
     var script = Script()
     script.unknown(1, 1, .put(value: 1))
     script.op(2, 2, 3, .put(value: 2), .created(version: version(2)))
@@ -149,7 +149,7 @@ import Testing
     #expect(script.verdict == .linearizable)
   }
 
-  @Test func itDoesNotHappenTwice() {
+  @Test func anUnknownWriteDoesNotHappenTwice() {
     var script = Script()
     script.unknown(1, 1, .put(value: 1))
     script.op(2, 2, 3, .get, .found(value: 1, version: version(1)))
@@ -158,14 +158,14 @@ import Testing
     #expect(script.violation != nil)
   }
 
-  @Test func itDoesNotHappenBeforeItsInvocation() {
+  @Test func anUnknownWriteDoesNotHappenBeforeItsInvocation() {
     var script = Script()
     script.op(2, 1, 2, .get, .found(value: 1, version: version(1)))
     script.unknown(1, 3, .put(value: 1))
     #expect(script.violation != nil)
   }
 
-  @Test func itsVersionIsOneAndRises() {
+  @Test func anUnknownWriteHasOneVersionAboveEarlierOnes() {
     var script = Script()
     script.op(1, 1, 2, .put(value: 1), .created(version: version(5)))
     script.unknown(1, 3, .put(value: 2))
@@ -182,7 +182,7 @@ import Testing
     #expect(below.violation != nil)
   }
 
-  @Test func twoInARowCanBeNeeded() {
+  @Test func twoConsecutiveUnknownWritesCanBeNeeded() {
     var script = Script()
     script.op(1, 1, 2, .put(value: 1), .created(version: version(1)))
     script.unknown(1, 3, .delete())
@@ -194,7 +194,7 @@ import Testing
     #expect(without.violation != nil)
   }
 
-  @Test func aToldVersionMayBeItsOwn() {
+  @Test func aReportedVersionMayBelongToAnUnknownWrite() {
     var script = Script()
     script.op(1, 1, 2, .put(value: 4), .created(version: nil))
     script.unknown(2, 3, .put(value: 6))
@@ -203,7 +203,7 @@ import Testing
     #expect(script.verdict == .linearizable)
   }
 
-  @Test func aConditionStillHoldsForIt() {
+  @Test func anUnknownWriteMustMeetItsCondition() {
     var script = Script()
     script.op(1, 1, 2, .put(value: 1), .created(version: version(1)))
     script.op(1, 3, 4, .put(value: 2), .replaced(version: version(2)))
@@ -214,7 +214,7 @@ import Testing
     #expect(script.verdict == .linearizable)
   }
 
-  @Test func manyOfThemDoNotSlowARefusal() {
+  @Test func manyUnknownWritesDoNotSlowDownARejection() {
     var script = Script()
     for n in 0..<300 { script.unknown(UInt32(n), 1, n % 3 == 0 ? .delete() : .put(value: UInt64(n))) }
     script.op(1, 2, 3, .put(value: 1000), .created(version: version(10)))

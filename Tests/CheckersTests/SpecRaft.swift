@@ -1,9 +1,9 @@
 import Checkers
 import Primitives
 
-/// Raft as its specification has it: any replica may do any allowed thing at any moment. No messages: an action reads the
-/// other replica directly, which allows more orders than a network would. Emits the facts of what it does, and can be told
-/// to make one of the mistakes that real implementations made.
+/// A model of the Raft specification, in which any replica may take any enabled action at any time. There are no
+/// messages: an action reads the other replica directly, which allows more interleavings than a network. The model
+/// emits facts and can make one of several mistakes known from real implementations.
 struct SpecRaft {
   enum Mistake: CaseIterable {
     case voteNotPersisted, staleLogElected, commitBeforeFlush, truncateOnStaleAppend, applyTwice,
@@ -35,17 +35,17 @@ struct SpecRaft {
     replicas = [Replica](repeating: Replica(), count: voters)
   }
 
-  static func node(_ place: Int) -> NodeID { NodeID(UInt32(place + 1)) }
+  static func node(_ slot: Int) -> NodeID { NodeID(UInt32(slot + 1)) }
   var nodes: [NodeID] { replicas.indices.map(Self.node) }
 
-  /// The picture for the slow invariants. Replicas that are down are shown with what is on their disks.
+  /// The state for `checkRaftInvariants`. Replicas that are down are represented by their durable state.
   var observations: [ReplicaObservation] {
-    replicas.indices.map { place in
-      let replica = replicas[place]
+    replicas.indices.map { slot in
+      let replica = replicas[slot]
       let log = replica.isUp ? replica.log : replica.durableLog
       let durable = zip(log, replica.durableLog).prefix { $0 == $1 }.count
       return ReplicaObservation(
-        node: Self.node(place), term: Term(replica.term), role: replica.leads ? .leader : .follower, log: log,
+        node: Self.node(slot), term: Term(replica.term), role: replica.leads ? .leader : .follower, log: log,
         committed: LogIndex(UInt64(replica.isUp ? replica.committed : 0)),
         applied: LogIndex(UInt64(replica.isUp ? replica.applied : 0)), durable: LogIndex(UInt64(durable)))
     }
@@ -53,39 +53,39 @@ struct SpecRaft {
 
   /// One action of one replica; its facts are appended to `facts`.
   mutating func act() {
-    let place = Int(random.below(UInt64(replicas.count)))
-    guard replicas[place].isUp else { return random.chance(1, outOf: 3) ? recover(place) : () }
+    let slot = Int(random.below(UInt64(replicas.count)))
+    guard replicas[slot].isUp else { return random.chance(1, outOf: 3) ? recover(slot) : () }
     switch random.below(100) {
-    case 0..<5: campaign(place)
-    case 5..<15: propose(leader ?? place)
-    case 15..<50: replicate(leader ?? place, to: place)
-    case 50..<60: replicate(place, to: Int(random.below(UInt64(replicas.count))))
-    case 60..<80: persist(place)
-    case 80..<90: advance(leader ?? place)
-    case 90..<99: apply(place)
-    default: crash(place)
+    case 0..<5: campaign(slot)
+    case 5..<15: propose(leader ?? slot)
+    case 15..<50: replicate(leader ?? slot, to: slot)
+    case 50..<60: replicate(slot, to: Int(random.below(UInt64(replicas.count))))
+    case 60..<80: persist(slot)
+    case 80..<90: advance(leader ?? slot)
+    case 90..<99: apply(slot)
+    default: crash(slot)
     }
   }
 
-  /// The leader of the highest term, while it is up.
+  /// The running leader with the highest term.
   private var leader: Int? {
     let leaders = replicas.indices.filter { replicas[$0].leads }
     return leaders.max { replicas[$0].term < replicas[$1].term }
   }
 
-  private mutating func campaign(_ place: Int) {
+  private mutating func campaign(_ slot: Int) {
     guard leader == nil || random.chance(1, outOf: 10) else { return }
-    let term = replicas[place].term + 1
+    let term = replicas[slot].term + 1
     var votes = 0
-    for voter in replicas.indices where replicas[voter].isUp && (voter == place || random.chance(3, outOf: 4)) {
-      guard replicas[voter].term < term, isUpToDate(replicas[place], than: replicas[voter]) else { continue }
-      becomeFollower(voter, term, vote: place)
+    for voter in replicas.indices where replicas[voter].isUp && (voter == slot || random.chance(3, outOf: 4)) {
+      guard replicas[voter].term < term, isUpToDate(replicas[slot], than: replicas[voter]) else { continue }
+      becomeFollower(voter, term, vote: slot)
       votes += 1
     }
-    guard votes > replicas.count / 2, replicas[place].vote == place, replicas[place].term == term else { return }
-    replicas[place].leads = true
-    facts.append(.becameLeader(Self.node(place), Term(term)))
-    append(place, LogFact(term: Term(term), checksum: term &* 1_000_000))
+    guard votes > replicas.count / 2, replicas[slot].vote == slot, replicas[slot].term == term else { return }
+    replicas[slot].leads = true
+    facts.append(.becameLeader(Self.node(slot), Term(term)))
+    append(slot, LogFact(term: Term(term), checksum: term &* 1_000_000))
   }
 
   private func isUpToDate(_ candidate: Replica, than voter: Replica) -> Bool {
@@ -94,24 +94,24 @@ struct SpecRaft {
     return (mine, candidate.log.count) >= (its, voter.log.count)
   }
 
-  private mutating func becomeFollower(_ place: Int, _ term: UInt64, vote: Int?) {
-    replicas[place].term = term
-    replicas[place].vote = vote
-    replicas[place].leads = false
+  private mutating func becomeFollower(_ slot: Int, _ term: UInt64, vote: Int?) {
+    replicas[slot].term = term
+    replicas[slot].vote = vote
+    replicas[slot].leads = false
     if mistake == .voteNotPersisted, random.chance(1, outOf: 2) { return }
-    replicas[place].durableVote = (term, vote)
-    facts.append(.votePersisted(Self.node(place), Term(term), vote: vote.map(Self.node)))
+    replicas[slot].durableVote = (term, vote)
+    facts.append(.votePersisted(Self.node(slot), Term(term), vote: vote.map(Self.node)))
   }
 
-  private mutating func append(_ place: Int, _ entry: LogFact) {
-    replicas[place].log.append(entry)
-    facts.append(.appended(Self.node(place), LogIndex(UInt64(replicas[place].log.count)), entry))
+  private mutating func append(_ slot: Int, _ entry: LogFact) {
+    replicas[slot].log.append(entry)
+    facts.append(.appended(Self.node(slot), LogIndex(UInt64(replicas[slot].log.count)), entry))
   }
 
-  private mutating func propose(_ place: Int) {
-    guard replicas[place].leads else { return }
+  private mutating func propose(_ slot: Int) {
+    guard replicas[slot].leads else { return }
     commands += 1
-    append(place, LogFact(term: Term(replicas[place].term), checksum: commands))
+    append(slot, LogFact(term: Term(replicas[slot].term), checksum: commands))
   }
 
   private mutating func replicate(_ leader: Int, to follower: Int) {
@@ -131,9 +131,9 @@ struct SpecRaft {
     commit(follower, through: min(end, replicas[leader].committed))
   }
 
-  private mutating func persist(_ place: Int) {
-    replicas[place].durableLog = replicas[place].log
-    facts.append(.logPersisted(Self.node(place), through: LogIndex(UInt64(replicas[place].log.count))))
+  private mutating func persist(_ slot: Int) {
+    replicas[slot].durableLog = replicas[slot].log
+    facts.append(.logPersisted(Self.node(slot), through: LogIndex(UInt64(replicas[slot].log.count))))
   }
 
   private mutating func advance(_ leader: Int) {
@@ -154,47 +154,47 @@ struct SpecRaft {
     return holders > replicas.count / 2
   }
 
-  private mutating func commit(_ place: Int, through end: Int) {
-    while replicas[place].committed < end {
-      let entry = replicas[place].log[replicas[place].committed]
-      if mistake == .acknowledgeEarly, end == replicas[place].log.count {
+  private mutating func commit(_ slot: Int, through end: Int) {
+    while replicas[slot].committed < end {
+      let entry = replicas[slot].log[replicas[slot].committed]
+      if mistake == .acknowledgeEarly, end == replicas[slot].log.count {
         facts.append(.acknowledged(LogIndex(UInt64(end + 1)), checksum: nil))
       }
-      replicas[place].committed += 1
-      let index = LogIndex(UInt64(replicas[place].committed))
-      facts.append(.committed(Self.node(place), index, entry, in: Term(replicas[place].term)))
-      if replicas[place].leads { facts.append(.acknowledged(index, checksum: entry.checksum)) }
+      replicas[slot].committed += 1
+      let index = LogIndex(UInt64(replicas[slot].committed))
+      facts.append(.committed(Self.node(slot), index, entry, in: Term(replicas[slot].term)))
+      if replicas[slot].leads { facts.append(.acknowledged(index, checksum: entry.checksum)) }
     }
   }
 
-  private mutating func apply(_ place: Int) {
-    guard replicas[place].applied < replicas[place].committed else { return }
-    let entry = replicas[place].log[replicas[place].applied]
-    if mistake != .applyTwice || random.chance(9, outOf: 10) { replicas[place].applied += 1 }
+  private mutating func apply(_ slot: Int) {
+    guard replicas[slot].applied < replicas[slot].committed else { return }
+    let entry = replicas[slot].log[replicas[slot].applied]
+    if mistake != .applyTwice || random.chance(9, outOf: 10) { replicas[slot].applied += 1 }
     facts.append(
-      .applied(Self.node(place), LogIndex(UInt64(replicas[place].applied)), checksum: entry.checksum))
-    let isDurable = replicas[place].durableLog.starts(with: replicas[place].log.prefix(replicas[place].applied))
-    if isDurable, random.chance(1, outOf: 5) { replicas[place].checkpoint = replicas[place].applied }
+      .applied(Self.node(slot), LogIndex(UInt64(replicas[slot].applied)), checksum: entry.checksum))
+    let isDurable = replicas[slot].durableLog.starts(with: replicas[slot].log.prefix(replicas[slot].applied))
+    if isDurable, random.chance(1, outOf: 5) { replicas[slot].checkpoint = replicas[slot].applied }
   }
 
-  private mutating func crash(_ place: Int) {
-    replicas[place].isUp = false
-    replicas[place].leads = false
-    facts.append(.crashed(Self.node(place)))
+  private mutating func crash(_ slot: Int) {
+    replicas[slot].isUp = false
+    replicas[slot].leads = false
+    facts.append(.crashed(Self.node(slot)))
   }
 
-  private mutating func recover(_ place: Int) {
-    var replica = replicas[place]
+  private mutating func recover(_ slot: Int) {
+    var replica = replicas[slot]
     replica.isUp = true
     // The last flush may have reached the disk without having been reported.
     if random.chance(1, outOf: 3) { replica.durableLog = replica.log }
     (replica.term, replica.vote) = replica.durableVote
     replica.log = replica.durableLog
     (replica.committed, replica.applied) = (replica.checkpoint, replica.checkpoint)
-    replicas[place] = replica
+    replicas[slot] = replica
     let recovery = Recovery(
       term: Term(replica.term), vote: replica.vote.map(Self.node), applied: LogIndex(UInt64(replica.checkpoint)),
       log: Array(replica.log[replica.checkpoint...]))
-    facts.append(.recovered(Self.node(place), recovery))
+    facts.append(.recovered(Self.node(slot), recovery))
   }
 }

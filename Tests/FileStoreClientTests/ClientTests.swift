@@ -8,14 +8,14 @@ private final class Counter: Sendable {
   let value = Mutex(0)
 }
 
-/// The client against small servers in this process, in plain text.
+/// Tests the client against small in-process servers, without TLS.
 @Suite struct ClientTests {
   private func client(_ servers: [LoopbackServer], identity: ClientIdentity = .token("t")) throws -> Client {
     let endpoints = servers.map { Endpoint(isSecure: false, host: "127.0.0.1", port: $0.port) }
     return try Client(ClientConfiguration(endpoints: endpoints, identity: identity))
   }
 
-  @Test func aRequestGetsItsAnswer() throws {
+  @Test func aRequestReceivesItsResponse() throws {
     let server = try LoopbackServer { .init(status: 201, body: "\($0.method) \($0.path) \($0.body)", etag: "\"7\"") }
     let response = try client([server]).send(ClientRequest(.put, "/v1/x", body: Array("row".utf8)))
     #expect(response.status == 201)
@@ -32,17 +32,17 @@ private final class Counter: Sendable {
   @Test func manyRequestsAreInFlightTogether() throws {
     let server = try LoopbackServer { .init(status: 200, body: $0.path) }
     let client = try client([server])
-    var answers: Set<String> = []
+    var bodies: Set<String> = []
     for number in 0..<1000 {
       client.submit(ClientRequest(.get, "/\(number)")) { result in
-        if case .success(let response) = result { answers.insert(String(decoding: response.body, as: UTF8.self)) }
+        if case .success(let response) = result { bodies.insert(String(decoding: response.body, as: UTF8.self)) }
       }
     }
     while client.openRequests > 0 { try client.turn() }
-    #expect(answers.count == 1000)
+    #expect(bodies.count == 1000)
   }
 
-  @Test func anotherNodeIsAskedWhenOneCannotBeReached() throws {
+  @Test func anUnreachableNodeFailsOverToTheNext() throws {
     let gone = try LoopbackServer { _ in .init(status: 200, body: "") }
     gone.stop()
     let server = try LoopbackServer { _ in .init(status: 200, body: "here") }
@@ -50,27 +50,27 @@ private final class Counter: Sendable {
     #expect(response.endpoint == 1)
   }
 
-  @Test func aLostWriteIsNotRepeatedWithoutLeave() throws {
+  @Test func aLostWriteIsNotRetriedUnlessSafe() throws {
     let cut = try LoopbackServer { _ in nil }
     let server = try LoopbackServer { _ in .init(status: 200, body: "") }
     let client = try client([cut, server])
-    #expect(throws: ClientError.self) { try client.send(ClientRequest(.put, "/", mayRepeat: false)) }
+    #expect(throws: ClientError.self) { try client.send(ClientRequest(.put, "/", isSafeToRetry: false)) }
     do {
-      _ = try client.send(ClientRequest(.put, "/", mayRepeat: false))
-      #expect(Bool(true), "the next write goes to the node that answers")
+      _ = try client.send(ClientRequest(.put, "/", isSafeToRetry: false))
+      #expect(Bool(true), "the next write goes to the working node")
     } catch {
-      #expect(Bool(false), "the cut node is not asked again: \(error)")
+      #expect(Bool(false), "the failed node must not be used again: \(error)")
     }
   }
 
-  @Test func aLostWriteThatMayBeRepeatedIsAnsweredByAnotherNode() throws {
+  @Test func aLostWriteThatIsSafeIsRetriedOnAnotherNode() throws {
     let cut = try LoopbackServer { _ in nil }
     let server = try LoopbackServer { _ in .init(status: 200, body: "") }
-    let response = try client([cut, server]).send(ClientRequest(.put, "/", mayRepeat: true))
+    let response = try client([cut, server]).send(ClientRequest(.put, "/", isSafeToRetry: true))
     #expect(response.endpoint == 1)
   }
 
-  @Test func theLeaderIsAskedWhenTheServerNamesIt() throws {
+  @Test func redirectsToTheLeaderAreFollowed() throws {
     let leader = try LoopbackServer { _ in .init(status: 200, body: "") }
     let problem =
       #"{"code":"wrong-node","retry":"elsewhere","leader":"n3","leader_address":"http://127.0.0.1:\#(leader.port)"}"#
@@ -81,16 +81,16 @@ private final class Counter: Sendable {
   }
 
   @Test(arguments: [#"{"code":"not-ready","retry":"later"}"#, #"{"code":"removed","retry":"elsewhere"}"#])
-  func aNodeThatCannotServeIsNotAskedForEver(problem: String) throws {
-    let asked = Counter()
+  func aNodeThatCannotServeIsAvoided(problem: String) throws {
+    let requested = Counter()
     let broken = try LoopbackServer { _ in
-      asked.value.withLock { $0 += 1 }
+      requested.value.withLock { $0 += 1 }
       return .init(status: 503, body: problem)
     }
     let server = try LoopbackServer { _ in .init(status: 200, body: "") }
     let client = try client([broken, server])
     for _ in 0..<2 { #expect(try client.send(ClientRequest(.put, "/")).endpoint == 1) }
-    #expect(asked.value.withLock { $0 } == 1)
+    #expect(requested.value.withLock { $0 } == 1)
   }
 
   @Test func aRequestEndsAtItsDeadline() throws {

@@ -4,8 +4,8 @@ import TestNodes
 import Testing
 
 @Suite(.serialized) struct FileStoreTests {
-  /// `body` gets a write that was executed, and whose answer is lost.
-  private func withLostAnswer(
+  /// Calls `body` with a write that was executed but whose response was dropped.
+  private func withLostResponse(
     _ body: (Task<FileStore.Version, any Error>, Relay, _ writer: Observed, _ other: Observed) async throws -> Void
   ) async throws {
     try await withCluster { cluster, other in
@@ -13,7 +13,7 @@ import Testing
       defer { relay.stop() }
       let writer = try await Observed(cluster, through: relay)
       _ = try await writer.counters.get(1)
-      relay.loseAnswers()
+      relay.dropResponses()
       let write = Task { try await writer.counters.put(1, CounterRow(count: 1)) }
       try await eventually { try await other.counters.get(1) != nil }
       try await body(write, relay, writer, other)
@@ -21,8 +21,8 @@ import Testing
     }
   }
 
-  @Test func aWriteWhoseAnswerIsLostTakesEffectOnce() async throws {
-    try await withLostAnswer { write, relay, writer, other in
+  @Test func aWriteWhoseResponseIsLostTakesEffectOnce() async throws {
+    try await withLostResponse { write, relay, writer, other in
       let version = try await other.counters.get(1)?.version
       try await other.counters.put(1, CounterRow(count: 2))
       relay.cut()
@@ -33,7 +33,7 @@ import Testing
   }
 
   @Test func aWriteThatIsCancelledInFlightMayHaveBeenExecuted() async throws {
-    try await withLostAnswer { write, relay, writer, other in
+    try await withLostResponse { write, relay, writer, other in
       write.cancel()
       #expect(await failure { try await write.value }?.mayHaveExecuted == true)
       relay.cut()
@@ -43,14 +43,14 @@ import Testing
   }
 
   @Test func closingEndsOpenCallsAndLaterOnes() async throws {
-    try await withLostAnswer { write, _, writer, _ in
+    try await withLostResponse { write, _, writer, _ in
       await writer.store.close()
       #expect(await failure { try await write.value }?.mayHaveExecuted == true)
       #expect(await failure { try await writer.counters.delete(1) } == .closed)
     }
   }
 
-  @Test func aWriteThatNeverLeftIsKnownNotToBeExecuted() async throws {
+  @Test func anUnsentWriteIsKnownNotToHaveExecuted() async throws {
     let client = try await Observed(plain: freePorts(1)[0])
     let write = Task { try await client.counters.delete(1) }
     let error = await failure { try await client.counters.withTimeout(.milliseconds(100)).delete(2) }
@@ -60,7 +60,7 @@ import Testing
     await client.store.close()
   }
 
-  @Test func aRefusalOfTheRepeatSaysNothingOfTheFirstAttempt() async throws {
+  @Test func aRejectedRetryLeavesTheOutcomeUnknown() async throws {
     let isFirst = Locked(true)
     let server = try LoopbackServer { request in
       if request.path.hasSuffix("/1"), isFirst.withLock({ exchange(&$0, with: false) }) { return nil }
@@ -73,7 +73,7 @@ import Testing
     await client.store.close()
   }
 
-  @Test func aLeaderThatCannotBeReachedIsAskedThroughAnotherNode() async throws {
+  @Test func requestsForAnUnreachableLeaderAreForwarded() async throws {
     let problem = #"{"retry":"elsewhere","leader_address":"http://127.0.0.1:\#(try freePorts(1)[0])"}"#
     let server = try LoopbackServer { $0.isDirect ? .init(status: 421, body: problem) : .init(status: 204, body: "") }
     defer { server.stop() }
@@ -83,17 +83,17 @@ import Testing
     await client.store.close()
   }
 
-  @Test func settingsThatCannotWorkAreRefusedAtOnce() async throws {
+  @Test func anInvalidConfigurationFailsImmediately() async throws {
     let environment = ["FS_ENDPOINTS": "a:1,b:2", "FS_TOKEN": "t", "FS_CA": "/nowhere"]
     let error = await failure { try await FileStore(.fromEnvironment(environment)) }
     #expect(error?.description.contains("/nowhere") == true)
   }
 
-  @Test func callsFollowTheLeaderAndOutliveTheOnlyNodeThatWasNamed() async throws {
+  @Test func callsFollowTheLeaderAndSurviveLosingTheSeedNode() async throws {
     try await withCluster(nodes: 3) { cluster, client in
       let isOver = Locked(false)
       defer { isOver.withLock { $0 = true } }
-      // A write that was executed twice, or lost, would fail its condition or the next one's.
+      // A duplicated or lost write would fail its own condition or that of the next write.
       let writers = (1...4).map { key in
         Task {
           var version = try await client.counters.put(key, CounterRow(count: 0), if: .absent)
@@ -105,13 +105,13 @@ import Testing
       }
       for node in [2, 3, 1] {
         try await eventually {
-          try await handOver(to: node, client.store)
-          return try await nodeHitAtOnce(client) == cluster.endpoints[node - 1]
+          try await transferLeadership(to: node, client.store)
+          return try await nodeReachedDirectly(client) == cluster.endpoints[node - 1]
         }
       }
       cluster.node(1).signal()
       try await eventually { cluster.node(1).end != nil }
-      try await eventually { try await nodeHitAtOnce(client) != nil }
+      try await eventually { try await nodeReachedDirectly(client) != nil }
       isOver.withLock { $0 = true }
       for writer in writers { try await writer.value }
     }
@@ -121,7 +121,7 @@ import Testing
     try await withCluster { _, client in
       let (counters, keys) = (client.counters, [30, 1, 20, 2])
       try await counters.put(0, CounterRow(count: 0))
-      // Behind the client's back.
+      // Split the shard without updating the client's map.
       _ = try await client.store.send(
         "split", ClientRequest(.post, "/v1/shards/100/split", body: Array(#"{"at":"10"}"#.utf8)))
       try await eventually {
@@ -148,17 +148,18 @@ import Testing
     }
   }
 
-  private func nodeHitAtOnce(_ client: Observed) async throws -> Endpoint? {
+  private func nodeReachedDirectly(_ client: Observed) async throws -> Endpoint? {
     try await client.counters.delete(0)
     return client.calls.last { $0.operation == "delete" }.flatMap { $0.isDirect && $0.sends == 1 ? $0.node : nil }
   }
 
-  private func handOver(to node: Int, _ store: FileStore) async throws {
+  private func transferLeadership(to node: Int, _ store: FileStore) async throws {
     struct Shard: Decodable { var id: Int }
     struct Map: Decodable { var shards: [Shard] }
     let map = try await store.send("shards", ClientRequest(.get, "/v1/shards?table=counters"))
     let shard = try JSONDecoder().decode(Map.self, from: Data(map.body)).shards[0].id
     let body = Array(#"{"to":"n\#(node)"}"#.utf8)
-    _ = try await store.send("leader", ClientRequest(.post, "/v1/shards/\(shard)/leader", body: body, mayRepeat: true))
+    _ = try await store.send(
+      "leader", ClientRequest(.post, "/v1/shards/\(shard)/leader", body: body, isSafeToRetry: true))
   }
 }

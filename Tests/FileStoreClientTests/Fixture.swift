@@ -5,21 +5,21 @@ import Testing
 
 struct CounterRow: Codable, Equatable { var count: Int }
 
-/// A client, and what its hook was told. Its timeouts are such that a loaded machine does not meet them.
+/// A client that records the metrics of its calls. Its timeouts are long enough for a heavily loaded machine.
 struct Observed: Sendable {
   let store: FileStore
-  private let told = Locked<[FileStore.CallMetrics]>([])
+  private let recorded = Locked<[FileStore.CallMetrics]>([])
 
   init(_ configuration: FileStore.Configuration) async throws {
     var configuration = configuration
     configuration.timeout = .seconds(900)
     configuration.attemptTimeout = .seconds(60)
     configuration.connectTimeout = .seconds(60)
-    configuration.onCall = { [told] call in told.withLock { $0.append(call) } }
+    configuration.onCall = { [recorded] call in recorded.withLock { $0.append(call) } }
     store = try await FileStore(configuration)
   }
 
-  /// Knows only the first node, or the relay.
+  /// Creates a client that knows only the first node, or the relay.
   init(_ cluster: TestCluster, through relay: Relay? = nil) async throws {
     var configuration = FileStore.Configuration(
       endpoints: [Endpoint(host: "127.0.0.1", port: relay?.port ?? cluster.ports[0])],
@@ -32,10 +32,10 @@ struct Observed: Sendable {
     try await self.init(.init(endpoints: [Endpoint(isSecure: false, host: "127.0.0.1", port: port)], identity: .none))
   }
 
-  var calls: [FileStore.CallMetrics] { told.withLock { $0 } }
+  var calls: [FileStore.CallMetrics] { recorded.withLock { $0 } }
   var counters: FileStore.Table<CounterRow> { store.table("counters") }
 
-  /// Also when an election comes between.
+  /// Creates a table, retrying if an election interrupts the request.
   func create(_ schema: FileStore.Schema) async throws {
     try await eventually {
       do throws(FileStoreError) { try await store.createTable(schema, ifAbsent: true) } catch {
@@ -47,7 +47,7 @@ struct Observed: Sendable {
   }
 }
 
-/// Real nodes with the table `counters`.
+/// Runs `body` against real nodes that have the table `counters`.
 func withCluster(nodes: Int = 1, _ body: (TestCluster, Observed) async throws -> Void) async throws {
   let cluster = try TestCluster(nodes: nodes)
   defer { cluster.destroy() }
@@ -59,17 +59,17 @@ func withCluster(nodes: Int = 1, _ body: (TestCluster, Observed) async throws ->
   await client.store.close()
 }
 
-/// Counts tries, not time: other tests may keep this task from running for long.
+/// Waits for a condition. It limits attempts rather than time, because other tests may starve this task.
 func eventually(at place: SourceLocation = #_sourceLocation, _ condition: () async throws -> Bool) async throws {
   var tries = 0
   while try await !condition() {
     tries += 1
-    try #require(tries < 3000, "it did not come about", sourceLocation: place)
+    try #require(tries < 3000, "the condition was not met in time", sourceLocation: place)
     try await Task.sleep(for: .milliseconds(20))
   }
 }
 
-/// Nil when it succeeds.
+/// Returns the error that `call` throws, or nil if it succeeds.
 func failure<Value>(of call: () async throws -> Value) async -> FileStoreError? {
   do { _ = try await call() } catch { return error as? FileStoreError }
   return nil

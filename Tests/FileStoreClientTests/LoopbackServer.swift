@@ -4,8 +4,8 @@ import Ring
 import Synchronization
 import Transport
 
-/// A server for tests: HTTP/2 in plain text, a thread for each connection, answers from a closure. An answer of nil cuts the
-/// connection.
+/// A plain-text HTTP/2 test server with one thread per connection. A closure provides the responses, and returning nil
+/// closes the connection.
 final class LoopbackServer: Sendable {
   struct Request {
     var method: String
@@ -15,7 +15,7 @@ final class LoopbackServer: Sendable {
     var isDirect: Bool
   }
 
-  struct Answer {
+  struct Response {
     var status: Int
     var body: String
     var etag: String?
@@ -25,18 +25,19 @@ final class LoopbackServer: Sendable {
 
   let port: UInt16
   private let listener: Int32
-  private let answer: @Sendable (Request) -> Answer?
+  private let handler: @Sendable (Request) -> Response?
 
-  init(_ answer: @escaping @Sendable (Request) -> Answer?) throws {
+  init(_ handler: @escaping @Sendable (Request) -> Response?) throws {
     (listener, port) = try listenOnLoopback()
-    self.answer = answer
+    self.handler = handler
     Thread { [self] in acceptAll() }.start()
   }
 
-  /// Nobody is accepted any more.
+  /// Stops accepting connections.
   func stop() { shutdown(listener, Int32(SHUT_RDWR)) }
 
-  /// Closes what it accepts from: were it closed elsewhere, its number could be another server's by the next accept.
+  /// Accepts connections, then closes the listener. If another thread closed it, a different server could reuse the
+  /// descriptor before the next accept.
   private func acceptAll() {
     defer { close(listener) }
     while true {
@@ -73,11 +74,11 @@ final class LoopbackServer: Sendable {
     let request = Request(
       method: "\(view.method)", path: text(view.path), body: text(view.body),
       authorization: text(view.header(.authorization)), isDirect: text(view.header(.fsRoute)) == "direct")
-    guard let answer = answer(request) else { return false }
-    head.answer(answer.status)
-    if let etag = answer.etag { head.add("etag", etag) }
-    Array(answer.body.utf8).withUnsafeBytes { body in
-      guard answer.isAborted else { return _ = session.respond(handle, head, body: body) }
+    guard let response = handler(request) else { return false }
+    head.beginResponse(response.status)
+    if let etag = response.etag { head.add("etag", etag) }
+    Array(response.body.utf8).withUnsafeBytes { body in
+      guard response.isAborted else { return _ = session.respond(handle, head, body: body) }
       session.respondStreaming(handle, head)
       session.write(handle, body)
       session.abort(handle)
@@ -86,7 +87,7 @@ final class LoopbackServer: Sendable {
   }
 }
 
-/// On a port that the kernel chooses.
+/// Listens on a port that the kernel chooses.
 func listenOnLoopback() throws -> (socket: Int32, port: UInt16) {
   let address = try SocketAddress("127.0.0.1:0")
   let socket = try Sockets.make(for: address)

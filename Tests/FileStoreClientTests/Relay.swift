@@ -2,11 +2,11 @@ import Foundation
 import Ring
 import TestNodes
 
-/// Passes the bytes of connections on to a port of 127.0.0.1, and loses those that come back when it is told to.
+/// A TCP proxy to a port on 127.0.0.1 that can drop responses on demand.
 final class Relay: Sendable {
   private struct State {
-    var losesAnswers = false
-    /// Connections that were accepted before the latest cut end.
+    var dropsResponses = false
+    /// The number of calls to `cut`. Connections accepted before the latest one are closed.
     var cuts = 0
   }
 
@@ -25,9 +25,9 @@ final class Relay: Sendable {
     }.start()
   }
 
-  func loseAnswers() { state.withLock { $0.losesAnswers = true } }
+  func dropResponses() { state.withLock { $0.dropsResponses = true } }
 
-  /// Ends all connections; new ones are sound.
+  /// Closes all connections. New connections work normally.
   func cut() { state.withLock { $0 = State(cuts: $0.cuts + 1) } }
 
   func stop() {
@@ -49,7 +49,7 @@ final class Relay: Sendable {
         let count = recv(end.fd, &buffer, buffer.count, 0)
         let now = state.withLock { $0 }
         guard count > 0, now.cuts == cuts else { return }
-        if end.fd == node, now.losesAnswers { continue }
+        if end.fd == node, now.dropsResponses { continue }
         guard send(end.fd == node ? client : node, buffer, count, Int32(MSG_NOSIGNAL)) == count else { return }
       }
     }

@@ -14,27 +14,27 @@ import Testing
 
   init() {
     _ = routes.beginMap(of: "t", second(1))
-    _ = routes.mend("t", leader: "http://b:1", second(2))
+    _ = routes.updateLeader("t", leader: "http://b:1", second(2))
   }
 
-  @Test func noAnswerLeadsIntoPlainText() { #expect(routes.endpoints[1].description == "https://b:1") }
+  @Test func aRedirectCannotDowngradeToPlainText() { #expect(routes.endpoints[1].description == "https://b:1") }
 
-  @Test mutating func anOlderMapDoesNotUndoWhatAnAnswerSaid() {
-    routes.take(map(leader: "c"), of: "t", askedAt: second(1))
-    #expect(routes.way(to: "t") == .leader(1))
-    routes.take(map(leader: "c"), of: "t", askedAt: second(3))
-    #expect(routes.way(to: "t") == .leader(2))
+  @Test mutating func anOlderMapDoesNotOverrideARedirect() {
+    routes.take(map(leader: "c"), of: "t", requestedAt: second(1))
+    #expect(routes.routing(to: "t") == .leader(1))
+    routes.take(map(leader: "c"), of: "t", requestedAt: second(3))
+    #expect(routes.routing(to: "t") == .leader(2))
   }
 
   @Test mutating func aNodeThatLeftIsNotTried() {
-    routes.take(map(leader: "a"), of: "t", askedAt: second(3))
+    routes.take(map(leader: "a"), of: "t", requestedAt: second(3))
     #expect([0, 2].map(routes.endpoint(after:)) == [2, 0])
   }
 
-  @Test mutating func anAvoidedLeaderIsLookedAfterEachSecond() {
+  @Test mutating func anAvoidedLeaderIsProbedEverySecond() {
     routes.avoid(1, second(2))
-    let asked = [2, 2, 3].map { routes.beginMap(of: "t", second($0)) }
-    #expect(routes.way(to: "t") == .forwarded && asked == [true, false, true])
+    let requested = [2, 2, 3].map { routes.beginMap(of: "t", second($0)) }
+    #expect(routes.routing(to: "t") == .forwarded && requested == [true, false, true])
     #expect([2, 3].map { routes.leaderToProbe(of: "t", second($0)) } == [nil, 1])
   }
 
@@ -43,45 +43,45 @@ import Testing
     let ten = Data([0x80, 0, 0, 0, 0, 0, 0, 10])
     var halves = map(leader: "a")
     halves.shards = [.init(id: id, end: ten, leader: "a"), .init(id: id + 1, start: ten, leader: "c")]
-    routes.take(halves, of: "t", askedAt: second(1))
+    routes.take(halves, of: "t", requestedAt: second(1))
     let description = #"{"name":"t","columns":[{"name":"k","type":"int64"}],"primary_key":["k"]}"#
     if isDescribed { routes.take(description: Array(description.utf8), of: "t") }
   }
 
-  private func ways(_ endings: String...) -> [Routes.Way] {
+  private func routings(_ endings: String...) -> [Routes.Routing] {
     endings.map {
-      routes.way(to: "t", shard: routes.shard(of: "t", key: ClientRequest(.get, "/v1/tables/t/rows" + $0).pathKey))
+      routes.routing(to: "t", shard: routes.shard(of: "t", key: ClientRequest(.get, "/v1/tables/t/rows" + $0).pathKey))
     }
   }
 
   @Test mutating func aKeyGoesToTheLeaderOfItsShard() {
     split()
-    #expect(ways("/-20", "/9", "/10", "/100?columns=k") == [.leader(0), .leader(0), .leader(2), .leader(2)])
+    #expect(routings("/-20", "/9", "/10", "/100?columns=k") == [.leader(0), .leader(0), .leader(2), .leader(2)])
   }
 
-  @Test mutating func whatCannotBePlacedIsForwardedOnceTheTableIsSplit() {
-    #expect(ways("?start=1", "/x") == [.leader(1), .leader(1)])
+  @Test mutating func unroutableRequestsAreForwardedAfterASplit() {
+    #expect(routings("?start=1", "/x") == [.leader(1), .leader(1)])
     #expect(!routes.needsDescription(of: "t"))
     split()
-    #expect(ways("?start=1", "/x") == [.forwarded, .forwarded])
-    let asked = routes.beginMap(of: "t", shard: nil, second(9))
-    #expect(!asked)
+    #expect(routings("?start=1", "/x") == [.forwarded, .forwarded])
+    let requested = routes.beginMap(of: "t", shard: nil, second(9))
+    #expect(!requested)
   }
 
-  @Test mutating func anAnswerMendsOneShardAndHasTheMapAskedForOnce() {
+  @Test mutating func aRedirectUpdatesOneShardAndRefreshesTheMapOnce() {
     split()
-    _ = routes.mend("t", shard: 1, leader: "https://b:1", second(3))
-    #expect(ways("/9", "/10") == [.leader(0), .leader(1)])
-    let asked = [1, 3, 4].map { routes.beginMap(of: "t", second($0)) }
-    #expect(asked == [false, true, false])
+    _ = routes.updateLeader("t", shard: 1, leader: "https://b:1", second(3))
+    #expect(routings("/9", "/10") == [.leader(0), .leader(1)])
+    let requested = [1, 3, 4].map { routes.beginMap(of: "t", second($0)) }
+    #expect(requested == [false, true, false])
   }
 
-  @Test mutating func aTableThatWasMadeAnewIsDescribedAnew() {
+  @Test mutating func aRecreatedTableNeedsANewDescription() {
     split()
     split(isDescribed: false)
     #expect(!routes.needsDescription(of: "t"))
     split(id: 200, isDescribed: false)
     #expect(routes.needsDescription(of: "t"))
-    #expect(ways("/9") == [.forwarded])
+    #expect(routings("/9") == [.forwarded])
   }
 }

@@ -43,7 +43,7 @@ import Testing
     }
   }
 
-  @Test func everyTypeComesBackAsValueAndIsFoundAsKey() async throws {
+  @Test func everyTypeRoundTripsAsValueAndKey() async throws {
     try await withCluster { _, client in
       try await client.create(Everything.schema)
       #expect(try await client.store.schema(of: "everything") == Everything.schema)
@@ -65,11 +65,11 @@ import Testing
     }
   }
 
-  @Test func aSnapshotShowsOneMomentWhileWritesGoOn() async throws {
+  @Test func aSnapshotIsUnaffectedByLaterWrites() async throws {
     try await withCluster { _, client in
       let (table, one) = (client.counters, CounterRow(count: 1))
       try await table.batch((1...3).map { .put($0, one) })
-      let snapshot = try await client.store.keepSnapshot(for: .seconds(3600))
+      let snapshot = try await client.store.pinSnapshot(for: .seconds(3600))
       try await client.store.renew(snapshot, for: .seconds(7200))
       let unknown = await failure { try await client.store.renew(.init(number: 1), for: .seconds(60)) }
       #expect(unknown?.problem?.code == "not-found")
@@ -105,7 +105,7 @@ import Testing
     }
   }
 
-  @Test func aScanFetchesOnlyWhatIsReadAndGoesOnBehindABrokenConnection() async throws {
+  @Test func aScanFetchesLazilyAndResumesAfterABrokenConnection() async throws {
     try await withCluster { cluster, client in
       try await client.counters.batch((0..<30).map { .put($0, CounterRow(count: $0)) })
       let relay = try Relay(to: cluster.ports[0])

@@ -1,18 +1,15 @@
 import CFuzzer
 import Glibc
 
-// # The fuzzers of everything that parses bytes from outside
+// # Fuzzers for all parsers of external input
 //
-// A *target* (`FuzzTarget`) is a function over one input; `fuzzTargets` lists them. libFuzzer makes inputs, guided by the
-// coverage of our code, and the address sanitizer watches memory. A target does not only wait for traps: it checks what must
-// hold of every input (`require`): what was read is written again as it was, a refusal is typed and changes nothing, two ways
-// to the same answer agree, memory stays within so many bytes for each byte of input (`Meter`).
+// A *target* (`FuzzTarget`) is a function of one input, and `fuzzTargets` lists them all. libFuzzer generates inputs
+// guided by code coverage, and the address sanitizer checks memory accesses. Besides detecting traps, targets assert
+// properties of every input (`require`): values survive a round trip, errors are typed and have no side effects, two
+// ways to compute a result agree, and memory use is proportional to the input size (`Meter`).
 //
-// Where a checksum keeps damage out, the target makes it right again behind the edits that the input describes, so that
-// what stands behind the checksum is reached too.
-//
-// `Tests/Fuzz/run` builds and starts this program; which target is chosen stands in FUZZ_TARGET, because libFuzzer starts
-// the program anew with its own arguments when it makes an input smaller.
+// Where a checksum would reject a mutated input, the target recomputes it after applying the input's edits, so that the
+// code behind the check is also exercised.
 
 @main struct Fuzz {
   static func main() {
@@ -44,7 +41,7 @@ import Glibc
     }
   }
 
-  /// Gives libFuzzer the limits of the target, behind them what the command line says.
+  /// Runs libFuzzer with the target's limits, followed by the command-line arguments.
   private static func drive(_ target: FuzzTarget, _ arguments: [String]) -> Never {
     running = target
     Meter.install()

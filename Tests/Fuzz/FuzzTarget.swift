@@ -1,10 +1,10 @@
-/// One parser, or several that belong together, and what must hold of them.
+/// A parser or a group of related parsers, and the properties to check.
 struct FuzzTarget: Sendable {
   let name: String
-  /// Longest input, in bytes.
+  /// The maximum input size, in bytes.
   let inputBytesMax: Int
   let memory: MemoryBound
-  /// Inputs to begin with that are made here, because in git they would be binary. Texts stand in `Seeds/NAME`.
+  /// Generates the binary seed inputs, which keeps them out of git. Text seeds are stored in `Seeds/NAME`.
   let seeds: @Sendable () -> [[UInt8]]
   let run: @Sendable (Input) -> Void
 
@@ -25,14 +25,14 @@ let fuzzTargets: [FuzzTarget] = [
   .http1, .http2Client, .peerFrames, .token, .certificate, .router, .grpc, .configuration, .importedFile,
 ]
 
-/// What one run may hold in memory at most.
+/// The maximum memory that one run may hold.
 struct MemoryBound: Sendable {
-  /// Bytes, whatever the input is.
+  /// The bytes allowed regardless of the input size.
   let base: Int
   let perInputByte: Int
 }
 
-/// Ends the process with `fact`, which does not hold of this input.
+/// Traps with the message `fact` unless the condition holds.
 func require(_ holds: Bool, _ fact: @autoclosure () -> String) {
-  if !holds { fatalError("does not hold: \(fact())") }
+  if !holds { fatalError("property violated: \(fact())") }
 }

@@ -1,4 +1,4 @@
-/// Takes an input apart from its beginning. Behind its end stand zeros and empty lines, so that every input means something.
+/// Reads an input from the front. Reads past the end return zeros and empty lines, so that every input is meaningful.
 struct Input {
   let bytes: [UInt8]
   private(set) var at = 0
@@ -13,26 +13,26 @@ struct Input {
     return bytes[at - 1]
   }
 
-  /// Little-endian.
+  /// Reads a little-endian integer.
   mutating func number<T: FixedWidthInteger>(_: T.Type = T.self) -> T {
     var value: T = 0
     for shift in 0..<T.bitWidth / 8 { value |= T(truncatingIfNeeded: byte()) << T(truncatingIfNeeded: 8 * shift) }
     return value
   }
 
-  /// The next `count` bytes, or as many as there are.
+  /// Reads the next `count` bytes, or all remaining bytes if there are fewer.
   mutating func take(_ count: Int) -> [UInt8] {
     let end = min(bytes.count, at + count)
     defer { at = end }
     return Array(bytes[at..<end])
   }
 
-  /// A length in one byte, then so many bytes.
+  /// Reads a one-byte length, and then that many bytes.
   mutating func sized() -> [UInt8] { take(Int(byte())) }
 
   mutating func rest() -> [UInt8] { take(bytes.count - at) }
 
-  /// What stands before the next line feed, which is passed.
+  /// Reads up to the next line feed, and skips the line feed.
   mutating func line() -> [UInt8] {
     let end = bytes[at...].firstIndex(of: 10) ?? bytes.count
     let line = Array(bytes[at..<end])
@@ -45,7 +45,7 @@ func utf8(_ text: String) -> [UInt8] { Array(text.utf8) }
 func text(_ bytes: some Sequence<UInt8>) -> String { String(decoding: Array(bytes), as: UTF8.self) }
 
 extension Array where Element == UInt8 {
-  /// The words between spaces, at most `count` of them; the last one is all the rest.
+  /// Splits at spaces into at most `count` words. The last word includes the remainder.
   func words(_ count: Int) -> [[UInt8]] {
     split(separator: 0x20, maxSplits: count - 1, omittingEmptySubsequences: false).map { Array($0) }
   }

@@ -1,6 +1,6 @@
 import CFuzzer
 
-/// Counts the bytes that a run has allocated and not freed, by hooks of the address sanitizer.
+/// Counts a run's live heap bytes, using the address sanitizer's hooks.
 enum Meter {
   private struct Count {
     var isOn = false
@@ -14,13 +14,13 @@ enum Meter {
     return count
   }()
 
-  /// Once, before the first run.
+  /// Installs the hooks. Call once, before the first run.
   static func install() {
-    count.pointee.isOn = false  // made before the hooks, which must not allocate
-    _ = __sanitizer_install_malloc_and_free_hooks({ _, size in Meter.took(size) }, { Meter.freed($0) })
+    count.pointee.isOn = false  // allocate this first, because the hooks must not allocate
+    _ = __sanitizer_install_malloc_and_free_hooks({ _, size in Meter.allocated(size) }, { Meter.freed($0) })
   }
 
-  private static func took(_ size: Int) {
+  private static func allocated(_ size: Int) {
     guard count.pointee.isOn else { return }
     count.pointee.held += size
     count.pointee.peak = max(count.pointee.peak, count.pointee.held)

@@ -4,9 +4,9 @@ import Testing
 
 @testable import Journal
 
-/// A start on a log in which entries were written again.
+/// Recovery of a log that contains carried entries.
 @Suite struct CarriedLogTests {
-  /// The log of group 2 stands in a run only, all of it committed.
+  /// Returns a journal in which group 2's log is fully committed and exists only as a carried run.
   private func carriedWorld() throws -> Harness {
     let harness = try Harness.opened()
     harness.append(2, hardState: hardState(1), (1...3).map { entry($0, 1, 1200) })
@@ -32,31 +32,31 @@ import Testing
     #expect(taken == [1, 2, 3])
   }
 
-  /// The checksum is right, and a run says another term than the log: nobody wrote that.
-  @Test func aRunThatIsNotTheShardsLogIsDamage() throws {
+  /// The checksum matches, but the run contradicts the log, which no correct writer produces.
+  @Test func aRunThatContradictsTheLogIsDamage() throws {
     let harness = try Harness.carrying([entry(1, 1), entry(2, 1)])
     harness.completeReads()
     let write = try #require(harness.disk.pending.first).write
     harness.disk.settle(write.id)
     #expect(try harness.recover().entriesOfIdle?.count == 2)
-    // One that no checkpoint knows could be gone.
+    // Without a checkpoint, the shard could be treated as deleted.
     harness.checkpoints[ShardID(2)] = ShardCheckpoint(shard: ShardID(2), appliedIndex: .zero, hardState: nil)
     var bytes = harness.disk.bytes(write.file, write.offset, write.count)
     let first = JournalFormat.headerBytes + Int(bytes.withUnsafeBytes { read32($0, 80) })
     #expect(bytes[first] == RecordKind.carry.rawValue)
-    // Another term; another index; not the entry's beginning.
+    // A different term, a different index, and a missing first fragment.
     for (offset, value) in [(28, UInt8(2)), (20, 3), (1, 2)] {
       let old = bytes[first + offset]
       bytes[first + offset] = value
       withUnsafeBytes(of: crc32c(Array(bytes[8...])).littleEndian) { bytes.replaceSubrange(4..<8, with: $0) }
       harness.disk.overwrite(write.file, Int(write.offset), bytes)
-      #expect(throws: JournalRefusal.self, "offset \(offset)") { try harness.recover() }
+      #expect(throws: JournalError.self, "offset \(offset)") { try harness.recover() }
       bytes[first + offset] = old
     }
   }
 
-  /// Whatever stands in a run's records, with a right checksum: a refusal, or a log that can be written on.
-  @Test func anyRunIsReadWithoutATrap() throws {
+  /// Arbitrary carry records with a valid checksum must result in an error or in a usable log.
+  @Test func arbitraryRunsNeverTrap() throws {
     let harness = try Harness.carrying((1...3).map { entry($0, 1, 600) })
     harness.completeReads()
     let write = try #require(harness.disk.pending.first).write
@@ -64,7 +64,7 @@ import Testing
     let whole = harness.disk.bytes(write.file, write.offset, write.count)
     let start = JournalFormat.headerBytes + Int(whole.withUnsafeBytes { read32($0, 80) })
     var random = SeededRandom(seed: 11)
-    var refusals = 0
+    var failures = 0
     for _ in 0..<400 {
       var bytes = whole
       for _ in 0..<1 + random.below(3) {
@@ -75,7 +75,7 @@ import Testing
       let disk = harness.disk.copy()
       disk.overwrite(write.file, Int(write.offset), bytes)
       guard let recovered = try? harness.recover(disk) else {
-        refusals += 1
+        failures += 1
         continue
       }
       for shard in recovered.shards {
@@ -83,6 +83,6 @@ import Testing
       }
       Journal(recovered: recovered, identity: Harness.identity(9), settings: harness.settings).checkInvariants()
     }
-    #expect(refusals > 100 && refusals < 400)
+    #expect(failures > 100 && failures < 400)
   }
 }

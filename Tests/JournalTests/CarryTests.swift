@@ -5,18 +5,18 @@ import Testing
 
 @testable import Journal
 
-/// What little keeps the oldest segment is written again, for it to go.
+/// A small amount of live data in the oldest segment is copied forward so that the segment can be freed.
 @Suite struct CarryTests {
   private func load(_ harness: Harness, _ from: UInt64, _ through: UInt64) {
     harness.journal.load(
-      LoadOrder(shard: ShardID(2), id: from, from: LogIndex(from), through: LogIndex(through), bytesMax: 1 << 20),
+      LoadRequest(shard: ShardID(2), id: from, from: LogIndex(from), through: LogIndex(through), bytesMax: 1 << 20),
       into: &harness.effects)
     harness.turn()
   }
 
-  // MARK: What it is for
+  // MARK: When entries are carried
 
-  @Test func anIdleGroupDoesNotKeepTheLogOfABusyOne() throws {
+  @Test func anIdleGroupDoesNotPinTheLogOfABusyOne() throws {
     let harness = try Harness.opened()
     let idle = (1...3).map { entry($0, 1) }
     harness.append(2, hardState: hardState(1, 2), idle)
@@ -35,7 +35,7 @@ import Testing
     #expect(try harness.restart().entriesOfIdle == idle)
   }
 
-  /// Each of many has little in many segments, and all are carried together.
+  /// Many groups each have a few entries in several segments, and all are carried together.
   @Test func manyIdleGroupsAreCarriedTogether() throws {
     let harness = try Harness.opened()
     for shard: UInt64 in 2...20 { harness.append(shard, hardState: hardState(1), [entry(1, 1, 80)]) }
@@ -48,8 +48,8 @@ import Testing
     #expect(recovered.shards.filter { $0.shard != ShardID(1) }.allSatisfy { $0.entries.count == 2 })
   }
 
-  /// What it lacks to be freed follows the log's end, as a checkpoint or a voter does: there is nothing to carry.
-  @Test func theLogOfASingleGroupIsLeftAsItIs() throws {
+  /// The live entries track the end of the log, as with a trailing checkpoint or voter, so nothing needs carrying.
+  @Test func theLogOfASingleGroupIsNotCarried() throws {
     var settings = Harness.smallSettings()
     settings.logBytesMax = 4 * settings.segmentBytes
     let harness = try Harness.opened(settings)
@@ -63,7 +63,7 @@ import Testing
     #expect(harness.journal.statistics.segmentsFreed > 5 && harness.journal.statistics.entriesCarried == 0)
   }
 
-  @Test func aShortLogIsLeftAsItIs() throws {
+  @Test func aShortLogIsNotCarried() throws {
     let harness = try Harness.opened()
     harness.append(2, [entry(1, 1)])
     while harness.journal.segmentCount < harness.settings.segmentsBeforeCarry { harness.work() }
@@ -83,8 +83,8 @@ import Testing
     #expect(harness.model.open.isEmpty)
   }
 
-  /// Too much to be written again: the log is as long as it has to be.
-  @Test func whatIsMoreThanLittleKeepsItsSegment() throws {
+  /// Live data above the limit is not carried, and the log grows as needed.
+  @Test func liveDataAboveTheCarryLimitPinsItsSegment() throws {
     let limit = Harness.smallSettings().carriedBytesMax
     for (bytes, isCarried) in [(limit - 36, true), (limit - 35, false)] {
       let harness = try Harness.opened()
@@ -95,8 +95,9 @@ import Testing
     }
   }
 
-  /// Each start takes a segment: a log that many starts have filled would take no entries, and so be full for ever.
-  @Test func aFullLogIsCarriedThoughItIsMoreThanLittle() throws {
+  /// Each startup takes a segment. Without carrying, a log filled by restarts would accept no entries and stay full
+  /// forever.
+  @Test func aFullSparseLogIsCarriedAboveTheUsualLimit() throws {
     let harness = try Harness.opened()
     harness.append(1, [entry(1, 1, harness.settings.carriedBytesMax + 1000)])
     harness.settle()
@@ -110,8 +111,8 @@ import Testing
     #expect(try harness.restart().shards.first?.entries.count == 1)
   }
 
-  /// A log that begins anew needs its record until every checkpoint has the snapshot; then its entries are carried like others.
-  @Test func aLogThatBeganAnewIsCarriedOnceCheckpointsHaveIt() throws {
+  /// A restart record is needed until every checkpoint has the snapshot. After that, the entries are carried as usual.
+  @Test func aRestartedLogIsCarriedOnceItsSnapshotIsCheckpointed() throws {
     for entries: [Entry] in [[], [entry(21, 3), entry(22, 3)]] {
       let harness = try Harness.opened()
       harness.append(2, hardState: hardState(3), installed: LogPosition(index: LogIndex(20), term: Term(3)), entries)
@@ -126,10 +127,10 @@ import Testing
     }
   }
 
-  // MARK: While it goes on
+  // MARK: During a carry
 
-  /// Lets everything happen one by one, and looks after each what a crash would leave, as long as something is carried and until
-  /// blocks say that the segment is gone.
+  /// Completes I/O one operation at a time and checks crash recovery after each, from the start of a carry until the
+  /// segment is durably freed.
   private func settleWithCrashes(_ harness: Harness) throws {
     harness.turn()
     while true {
@@ -147,7 +148,7 @@ import Testing
     }
   }
 
-  /// Of what is being written nothing, a part or all is there; what stands in free files never matters.
+  /// Checks recovery with none, part or all of the pending writes on disk. The contents of free files must not matter.
   private func checkCrashes(_ harness: Harness) throws {
     for sectors in [0, 1, 5, Int.max] {
       let disk = harness.disk.copy()
@@ -163,7 +164,7 @@ import Testing
     }
   }
 
-  /// Small entries, some over two blocks, and one in fragments.
+  /// Small entries, entries that span two blocks, and a fragmented entry.
   @Test(arguments: [[20, 20, 20], [1200, 1200, 1200], [4000], [30, 3900]])
   func aCrashAtAnyWriteLosesNothing(sizes: [Int]) throws {
     let harness = try Harness.opened()
@@ -178,7 +179,7 @@ import Testing
     #expect(harness.journal.statistics.segmentsFreed > 3)
   }
 
-  /// What a group writes while it is carried.
+  /// A write by a group while it is being carried.
   enum Change: CaseIterable {
     case more, anotherLast, anotherTail, all, somethingLarge, snapshot, snapshotAndMore
 
@@ -200,7 +201,7 @@ import Testing
     }
   }
 
-  /// At each step between the first read and the last write, whatever the group writes is what counts.
+  /// The group's own write takes precedence at every step between the first read and the last write.
   @Test(arguments: Change.allCases, scaled([1, 3], long: Array(0..<6)))
   func aGroupMayWriteWhileItIsCarried(change: Change, steps: Int) throws {
     let harness = try Harness.carrying((1...3).map { entry($0, 1, 1200) })
@@ -222,8 +223,8 @@ import Testing
     try harness.restart()
   }
 
-  /// Entries are read at their old places until the new ones are durable.
-  @Test func entriesAreServedAllTheWhile() throws {
+  /// Entries are read from their old locations until the copies are durable.
+  @Test func entriesStayLoadableDuringACarry() throws {
     let idle = (1...3).map { entry($0, 1, 1200) }
     let harness = try Harness.carrying(idle)
     harness.completeReads()
@@ -243,7 +244,7 @@ import Testing
     #expect(harness.loadFailures.isEmpty && harness.loaded.count > 1 && harness.loaded.allSatisfy { $0.1 == idle })
   }
 
-  @Test func theOldSegmentStaysWhileSomebodyReadsThere() throws {
+  @Test func theOldSegmentStaysWhileALoadReadsIt() throws {
     let idle = (1...3).map { entry($0, 1, 1200) }
     let harness = try Harness.carrying(idle)
     let carried = harness.reads.removeFirst()
@@ -259,8 +260,8 @@ import Testing
     #expect(harness.loadFailures.isEmpty && harness.loaded.map(\.1) == [idle])
   }
 
-  /// A client's write shares its block with what is carried, and is never behind it.
-  @Test func clientsDoNotWaitForIt() throws {
+  /// A client's write shares a block with carried entries and never queues behind them.
+  @Test func clientWritesDoNotWaitForACarry() throws {
     let harness = try Harness.carrying((1...3).map { entry($0, 1, 1200) })
     let count = harness.writeLog.count
     harness.completeReads()
@@ -274,7 +275,7 @@ import Testing
     #expect(harness.model.open.isEmpty)
   }
 
-  @Test func rotIsReportedAndKeepsTheSegment() throws {
+  @Test func corruptionIsReportedAndKeepsTheSegment() throws {
     let harness = try Harness.carrying([entry(1, 1)])
     let read = try #require(harness.reads.first)
     harness.disk.flip(read.file, Int(read.offset) + 300, 4)
@@ -294,7 +295,7 @@ import Testing
     #expect(harness.journal.segments.oldest?.use == 1)
   }
 
-  @Test func shutdownDoesNotWaitForIt() throws {
+  @Test func shutdownDoesNotWaitForACarry() throws {
     for steps in 0..<4 {
       let harness = try Harness.carrying((1...3).map { entry($0, 1, 1200) })
       for _ in 0..<steps where harness.reads.isEmpty == false || !harness.disk.pending.isEmpty {
@@ -320,7 +321,7 @@ extension Harness {
     return harness
   }
 
-  /// Group 1 writes an entry, which all have as soon as it is durable.
+  /// Group 1 writes an entry, which is checkpointed and held by all voters as soon as it is durable.
   func work() {
     append(1, [entry(lastIndex(1) + 1, 1, 8000)])
     settle()
@@ -334,7 +335,7 @@ extension Harness {
     hold(1, durable)
   }
 
-  /// Group 2 wrote `entries` and stopped, and group 1 goes on until they are about to be read, to be carried.
+  /// Returns a journal in which group 2 wrote `entries` and group 1 kept writing until their carry started reading.
   static func carrying(_ entries: [Entry]) throws -> Harness {
     let harness = try opened()
     harness.append(2, hardState: hardState(1), entries)
@@ -350,7 +351,7 @@ extension Harness {
     return harness
   }
 
-  /// Everything but reads.
+  /// Completes all I/O except reads.
   private func writeAll() {
     while !disk.pending.isEmpty || !preparations.isEmpty {
       if preparations.isEmpty { completeWrite(disk.pending[0].write.id) } else { completePreparation() }
@@ -359,6 +360,6 @@ extension Harness {
 }
 
 extension RecoveredJournal {
-  /// Of group 2.
+  /// The recovered entries of group 2.
   var entriesOfIdle: [Entry]? { shards.first { $0.shard == ShardID(2) }?.entries }
 }

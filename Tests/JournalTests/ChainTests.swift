@@ -4,9 +4,9 @@ import Testing
 
 @testable import Journal
 
-/// A whole block, with the right checksum, that does not belong where it stands is not taken.
+/// An intact block with a valid checksum is not accepted if it does not belong at its location.
 @Suite struct ChainTests {
-  /// Start, one records block, and a last records block that no watermark covers.
+  /// Returns a log with a start block, a record block, and a last record block that no watermark covers.
   func log() throws -> (Harness, last: JournalWrite) {
     let harness = try Harness()
     harness.settle()
@@ -17,7 +17,7 @@ import Testing
     return (harness, harness.writeLog.last!)
   }
 
-  /// Changes bytes of the last block and makes its checksum right again.
+  /// Modifies a block and recomputes its checksum.
   func forge(_ harness: Harness, _ block: JournalWrite, _ offset: Int, _ change: [UInt8]) {
     var bytes = harness.disk.bytes(block.file, block.offset, block.count)
     bytes.replaceSubrange(offset..<offset + change.count, with: change)
@@ -26,7 +26,7 @@ import Testing
     harness.disk.overwrite(block.file, Int(block.offset), bytes)
   }
 
-  @Test func theForgeryItselfIsAccepted() throws {
+  @Test func aForgedBlockWithValidFieldsIsAccepted() throws {
     let (harness, last) = try log()
     forge(harness, last, 34, [1])
     #expect(try harness.recover().shards[0].lastIndex == LogIndex(2))
@@ -41,9 +41,9 @@ import Testing
     #expect(try harness.recover().shards[0].lastIndex == LogIndex(1), "field at \(offset)")
   }
 
-  /// Nobody can have counted so far; the next use or sequence would not exist.
+  /// No counter can reach these values, and the next use number or sequence would overflow.
   @Test(arguments: [40, 48, 64])
-  func aFirstBlockWithAnImpossibleNumberIsNone(offset: Int) throws {
+  func aFirstBlockWithAnImpossibleNumberIsIgnored(offset: Int) throws {
     let (harness, last) = try log()
     harness.disk.prepare(SegmentPreparation(file: 9, bytes: 64 << 10, isFresh: true))
     harness.disk.overwrite(9, 0, harness.disk.bytes(last.file, last.offset, last.count))
@@ -55,17 +55,17 @@ import Testing
     #expect(recovered.nextUse < 100 && recovered.oldestUse == 1)
   }
 
-  /// Offsets in the header of a record: index, term.
+  /// The offsets are those of the index and the term in a record header.
   @Test(arguments: [(20, [UInt8](repeating: 0xFF, count: 8)), (28, [UInt8](repeating: 0xFF, count: 8)), (28, [0])])
   func aRecordWithAnImpossibleNumberIsDamage(offset: Int, change: [UInt8]) throws {
     let (harness, last) = try log()
     let summaries = harness.disk.bytes(last.file, last.offset, last.count).withUnsafeBytes { read32($0, 80) }
     forge(harness, last, JournalFormat.headerBytes + Int(summaries) + offset, change)
     let damage = JournalDamage(kind: .malformed, file: last.file, offset: last.offset, sequence: last.id, held: nil)
-    #expect(throws: JournalRefusal.damage(damage)) { try harness.recover() }
+    #expect(throws: JournalError.damage(damage)) { try harness.recover() }
   }
 
-  /// Version 3 has one kind of record more.
+  /// Version 3 only adds a record kind.
   @Test func aBlockOfVersion2IsRead() throws {
     let (harness, last) = try log()
     forge(harness, last, 8, [2])
@@ -93,7 +93,7 @@ import Testing
   }
 
   @Test func aTailThatComesBackAfterTheNextStartIsNotTaken() throws {
-    // The second of three writes is lost, later it is there again: whole, in the chain, and behind a named end.
+    // The second of three writes is lost and later reappears, intact and in the chain, but past the recorded end.
     let (harness, _) = try log()
     for index in 3...5 {
       harness.append(1, [entry(UInt64(index), 1)])
@@ -112,7 +112,7 @@ import Testing
     #expect(recovered.shards[0].entries.map(\.term.rawValue) == [1, 1, 1, 2])
   }
 
-  @Test func ordersAreNotReportedWhenTheirBlockIsOnlyFormed() throws {
+  @Test func requestsAreNotReportedBeforeTheirBlockIsWritten() throws {
     let (harness, _) = try log()
     let before = harness.persisted.count
     harness.append(1, [entry(3, 1)])

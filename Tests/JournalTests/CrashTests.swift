@@ -5,9 +5,10 @@ import Testing
 
 @testable import Journal
 
-/// Work, crash, recovery, again and again, by seed: what comes back is what was reported persisted and a prefix of the rest.
+/// Seeded cycles of work, crash and recovery. Recovery must return everything reported as persisted, plus a prefix of
+/// the rest.
 @Suite struct CrashTests {
-  /// What the seeds met, so that a run that met nothing fails.
+  /// Counts of the situations that the seeds reached, so that a run that exercises nothing fails.
   struct Coverage {
     var crashes = 0
     var tornTails = 0
@@ -20,12 +21,12 @@ import Testing
     var taken = 0
     var installed = 0
     var installedFound = 0
-    /// Entries that were written again, and crashes while that went on: by how far it was.
+    /// The number of carried entries, and the number of crashes in each stage of a carry.
     var carried: UInt64 = 0
     var crashesCarrying: [Carry.Stage: Int] = [:]
   }
 
-  @Test func whatComesBackAfterCrashesIsWhatWasPersistedAndAPrefixOfTheRest() throws {
+  @Test func recoveryReturnsAllPersistedRecordsAndAPrefixOfTheRest() throws {
     var coverage = Coverage()
     for seed in 1...scaled(UInt64(40), long: 300) { try run(seed: seed, &coverage) }
     #expect(coverage.crashes > scaled(130, long: 1000))
@@ -37,8 +38,8 @@ import Testing
     #expect(coverage.taken > scaled(40, long: 300))
   }
 
-  /// The same with logs that begin anew behind snapshots.
-  @Test func aLogThatBeginsAnewComesBackAsItIs() throws {
+  /// Adds log restarts after snapshots.
+  @Test func aLogWithSnapshotsSurvivesCrashes() throws {
     var coverage = Coverage()
     for seed in 1...scaled(UInt64(25), long: 300) { try run(seed: 10_000 + seed, installs: true, &coverage) }
     #expect(coverage.installed > scaled(80, long: 1000))
@@ -46,8 +47,8 @@ import Testing
     #expect(coverage.freed > scaled(25, long: 300))
   }
 
-  /// The same with whole segments that are larger than those which starts begin with.
-  @Test func aLogWhoseStartsBeginInSmallSegmentsComesBackAsItIs() throws {
+  /// Uses regular segments that are larger than the startup segments.
+  @Test func aLogWithSmallStartupSegmentsSurvivesCrashes() throws {
     var coverage = Coverage()
     for seed in 1...scaled(UInt64(6), long: 60) {
       try run(seed: 20_000 + seed, settings: Harness.settingsWithStartFiles(), sizeFactor: 12, &coverage)
@@ -56,8 +57,8 @@ import Testing
     #expect(coverage.freed > scaled(5, long: 50))
   }
 
-  /// The same with groups that stop for long, so that what little they wrote is carried, and crashes come in the middle of that.
-  @Test func aLogInWhichGroupsStopComesBackAsItIs() throws {
+  /// Adds groups that stay idle for long, so that their entries are carried and crashes interrupt the carry.
+  @Test func aLogWithIdleGroupsSurvivesCrashes() throws {
     var coverage = Coverage()
     for seed in 1...scaled(UInt64(10), long: 400) {
       try run(seed: 30_000 + seed, installs: seed % 4 == 0, stops: true, &coverage)
@@ -88,7 +89,7 @@ import Testing
         worker.act(on: harness, &coverage)
         if !harness.faults.isEmpty { Issue.record("seed \(seed): fault") }
       }
-      // Half of the crashes come while something is carried, if that happens soon.
+      // Half of the crashes happen during a carry, if one starts soon.
       if stops, random.chance(1, outOf: 2) {
         for _ in 0..<300 where harness.journal.carry.stage == .idle { worker.act(on: harness, &coverage) }
         for _ in 0..<random.below(12) { worker.act(on: harness, &coverage) }
@@ -103,7 +104,7 @@ import Testing
       do {
         recovered = try harness.restart()
       } catch {
-        Issue.record("seed \(seed): refused: \(error)")
+        Issue.record("seed \(seed): recovery failed: \(error)")
         return
       }
       if recovered.tornTail != nil { coverage.tornTails += 1 }
@@ -115,18 +116,18 @@ import Testing
   }
 }
 
-/// Draws what a node would do: orders that Raft could give, checkpoints, completions in any order.
+/// Generates a node's workload: valid Raft persist requests, checkpoints, and completions in any order.
 struct Worker {
   let shards: UInt64
   var random: SeededRandom
-  /// How often, of ten times, a write is completed.
+  /// The probability, in tenths, of completing a write.
   var eagerness: UInt64 = 10
-  /// Now and then a snapshot takes the place of a shard's log.
+  /// Whether a snapshot occasionally replaces a shard's log.
   var installs = false
-  /// One group works at a time; the others stand still for long.
+  /// Whether only one group writes at a time while the others stay idle.
   var stops = false
   private var working: UInt64 = 1
-  /// Of entries.
+  /// The multiplier for entry sizes.
   var sizeFactor = 1
 
   init(shards: UInt64, random: SeededRandom) {
@@ -138,8 +139,8 @@ struct Worker {
     !stops || random.chance(1, outOf: 60) ? 1 + random.below(shards) : working
   }
 
-  /// Another group works from now on. All have what the last one wrote, but for its last entries.
-  private mutating func changeShift(_ harness: Harness) {
+  /// Switches to another active group. All but the last few entries of the previous one are checkpointed and held.
+  private mutating func switchActiveGroup(_ harness: Harness) {
     if let indexes = coverable(harness, working) {
       let index = max(indexes.lowerBound, indexes.upperBound - min(indexes.upperBound, random.below(4)))
       harness.checkpoint(working, index, hardState: harness.checkpoints[ShardID(working)]?.hardState)
@@ -149,9 +150,9 @@ struct Worker {
   }
 
   mutating func act(on harness: Harness, _ coverage: inout CrashTests.Coverage) {
-    if stops, random.chance(1, outOf: 60) { changeShift(harness) }
+    if stops, random.chance(1, outOf: 60) { switchActiveGroup(harness) }
     switch random.below(20) {
-    case 0..<7: order(harness, &coverage)
+    case 0..<7: request(harness, &coverage)
     case 7..<9: harness.turn()
     case 9..<14: if random.below(10) < eagerness { completeAWrite(harness) }
     case 14: if !harness.preparations.isEmpty { harness.completePreparation() }
@@ -168,7 +169,7 @@ struct Worker {
     harness.completeWrite(harness.disk.pending[pick].write.id)
   }
 
-  private mutating func order(_ harness: Harness, _ coverage: inout CrashTests.Coverage) {
+  private mutating func request(_ harness: Harness, _ coverage: inout CrashTests.Coverage) {
     let shard = pickShard()
     let state = harness.model.newest[ShardID(shard)] ?? LogModel.Shard()
     var term = max(state.hardState?.term.rawValue ?? 0, state.entries.last?.term.rawValue ?? 1, 1)
@@ -209,7 +210,7 @@ struct Worker {
     }
   }
 
-  /// Entries up to here are never replaced.
+  /// Returns the index through which entries are never replaced.
   private func committed(_ harness: Harness, _ shard: UInt64) -> UInt64 {
     let checkpointed = harness.checkpoints[ShardID(shard)]?.appliedIndex.rawValue ?? 0
     let committed = harness.committed[ShardID(shard)]?.rawValue ?? 0
@@ -217,7 +218,7 @@ struct Worker {
     return max(checkpointed, harness.held[ShardID(shard)]?.rawValue ?? 0, committed, base)
   }
 
-  /// Through where a checkpoint or every voter may hold the shard: only what is durable and not about to be replaced.
+  /// Returns the valid indexes for a checkpoint or for `held`: those that are durable and not about to be replaced.
   private func coverable(_ harness: Harness, _ shard: UInt64) -> ClosedRange<UInt64>? {
     let state = harness.model.durable[ShardID(shard)] ?? LogModel.Shard()
     let newest = harness.model.newest[ShardID(shard)] ?? LogModel.Shard()
@@ -251,17 +252,17 @@ struct Worker {
     let span = indexes.upperBound.rawValue - indexes.lowerBound.rawValue + 1
     let from = indexes.lowerBound + random.below(span)
     harness.journal.load(
-      LoadOrder(shard: ShardID(shard), id: 1, from: from, through: from + random.below(20), bytesMax: 50_000),
+      LoadRequest(shard: ShardID(shard), id: 1, from: from, through: from + random.below(20), bytesMax: 50_000),
       into: &harness.effects)
     harness.turn()
     check(harness, &coverage)
   }
 
-  /// What was loaded is what the model holds, unless it was replaced since.
+  /// Checks that loads returned contiguous entries, or failed only because the entries are gone.
   private func check(_ harness: Harness, _ coverage: inout CrashTests.Coverage) {
-    for (order, entries) in harness.loaded {
+    for (request, entries) in harness.loaded {
       coverage.loads += 1
-      #expect(entries.first?.index == order.from)
+      #expect(entries.first?.index == request.from)
       #expect(zip(entries, entries.dropFirst()).allSatisfy { $1.index == $0.index.next })
     }
     for (_, failure) in harness.loadFailures {
@@ -272,7 +273,7 @@ struct Worker {
     harness.loadFailures = []
   }
 
-  /// At the end everything is durable: all entries still in the log are read back and compared.
+  /// Reads back all entries still in the log and compares them with the model, once everything is durable.
   mutating func readAllBack(_ harness: Harness, seed: UInt64, _ coverage: inout CrashTests.Coverage) throws {
     check(harness, &coverage)
     for shard in 1...shards {
@@ -282,7 +283,7 @@ struct Worker {
       #expect(UInt64(model.last) == indexes.upperBound.rawValue)
       while next <= indexes.upperBound {
         harness.journal.load(
-          LoadOrder(shard: ShardID(shard), id: 2, from: next, through: indexes.upperBound, bytesMax: 64_000),
+          LoadRequest(shard: ShardID(shard), id: 2, from: next, through: indexes.upperBound, bytesMax: 64_000),
           into: &harness.effects)
         harness.turn()
         harness.completeReads()

@@ -5,9 +5,9 @@ import Testing
 
 @testable import Journal
 
-/// Blocks that are encrypted on disk: the journal sees them by the eyes of its source.
+/// Blocks that are encrypted on disk, which the journal's source decrypts.
 @Suite struct EncryptionTests {
-  /// A log of several segments with entries over several blocks; the blocks for which `isSealed` says so are encrypted.
+  /// Returns a log of several segments with multi-block entries. The blocks selected by `isSealed` are encrypted.
   private func log(isSealed: (UInt64) -> Bool) throws -> Harness {
     let harness = try Harness()
     harness.settle()
@@ -42,8 +42,8 @@ import Testing
     #expect(parts.allSatisfy { if case .block(let block) = $0 { !block.isMalformed } else { false } })
   }
 
-  /// As with a wrong checksum: below a watermark it is damage, above all of them a torn tail.
-  @Test func aBlockThatCannotBeOpenedIsDamageOrATornTail() throws {
+  /// Like a checksum mismatch, this is damage below a watermark and a torn tail above all watermarks.
+  @Test func aBlockThatCannotBeDecryptedIsDamageOrATornTail() throws {
     let harness = try log { _ in true }
     let last = try #require(harness.writeLog.last)
     harness.disk.unopenable = [last.id]
@@ -52,13 +52,13 @@ import Testing
     #expect(recovered.accepted.sequence == last.id - 1)
     let middle = harness.writeLog[harness.writeLog.count / 2]
     harness.disk.unopenable = [middle.id]
-    let refusal = #expect(throws: JournalRefusal.self) { try harness.recover() }
-    guard case .damage(let damage) = refusal else { throw TestProblem() }
+    let recoveryError = #expect(throws: JournalError.self) { try harness.recover() }
+    guard case .damage(let damage) = recoveryError else { throw TestProblem() }
     #expect(damage.sequence == middle.id && damage.file == middle.file && damage.offset == middle.offset)
   }
 
-  /// Nobody opened it: the checksum in its header is that of other bytes, and its tail says why.
-  @Test func aBlockThatWasNotOpenedIsNoBlock() throws {
+  /// A block that was not decrypted is recognized by its nonzero tail, even if its checksum matches.
+  @Test func aBlockThatWasNotDecryptedFailsVerification() throws {
     let harness = try log { _ in false }
     let last = try #require(harness.writeLog.last)
     for offset in 0..<JournalFormat.tailBytes {
@@ -70,10 +70,10 @@ import Testing
     }
   }
 
-  @Test func entriesAreLoadedFromBlocksThatTheDriverOpened() throws {
+  @Test func entriesAreLoadedFromBlocksThatTheDriverDecrypted() throws {
     let harness = try log { _ in true }
-    let order = LoadOrder(shard: ShardID(1), id: 1, from: LogIndex(3), through: LogIndex(13), bytesMax: 1 << 20)
-    harness.journal.load(order, into: &harness.effects)
+    let request = LoadRequest(shard: ShardID(1), id: 1, from: LogIndex(3), through: LogIndex(13), bytesMax: 1 << 20)
+    harness.journal.load(request, into: &harness.effects)
     harness.turn()
     harness.completeReads { bytes in
       openBlocks(in: bytes) { block in
@@ -84,7 +84,7 @@ import Testing
     #expect(harness.loaded.first?.1.map(\.index.rawValue) == Array(3...13))
   }
 
-  @Test func anyBytesAreCutIntoBlocksWithoutATrap() {
+  @Test func splittingArbitraryBytesIntoBlocksNeverTraps() {
     var random = SeededRandom(seed: 8)
     for _ in 0..<scaled(300, long: 2_000) {
       var bytes = (0..<Int(random.below(20_000))).map { _ in UInt8(random.below(256)) }

@@ -4,9 +4,9 @@ import Testing
 
 @testable import Journal
 
-/// Segment files that were cut short or taken away: what they held must never be missed in silence.
+/// Truncated and deleted segment files must never cause silent data loss.
 @Suite struct FileTests {
-  /// Some segments of two starts, all durable; the last one is in use.
+  /// Returns a durable log of several segments from two boots. The last segment is in use.
   func log() throws -> Harness {
     let harness = try Harness()
     harness.settle()
@@ -26,7 +26,7 @@ import Testing
   }
 
   func damage(_ harness: Harness, _ disk: VirtualDisk) -> JournalDamage? {
-    do throws(JournalRefusal) {
+    do throws(JournalError) {
       let recovered = try harness.recover(disk)
       Issue.record("through \(recovered.shards.map(\.lastIndex)) is accepted")
       return nil
@@ -38,14 +38,14 @@ import Testing
     }
   }
 
-  @Test func aSegmentCutShortAnywhereIsDamage() throws {
+  @Test func aSegmentTruncatedAnywhereIsDamage() throws {
     let harness = try log()
     for file in harness.disk.files {
       for count in [0, 1, 511, 4095, 4096, 4097, 8192, 12_288, 40_000, 61_440, 65_535] {
         let disk = harness.disk.copy()
         disk.truncate(file.file, count)
         let damage = damage(harness, disk)
-        // Where a later segment tells that blocks are gone, the first of these is named.
+        // If a later segment shows that blocks are missing, the first missing block is reported.
         let isNamed = damage?.file == file.file && damage?.offset ?? .max <= UInt64(count)
         #expect(damage?.kind == .shortFile ? damage?.offset == UInt64(count) : damage?.kind == .lostBlock)
         #expect(isNamed || damage?.kind == .lostBlock, "\(file.file) cut to \(count): \(String(describing: damage))")
@@ -53,7 +53,7 @@ import Testing
     }
   }
 
-  @Test func theSegmentInUseCutShortIsNamedWithItsEnd() throws {
+  @Test func aTruncatedCurrentSegmentIsReportedWithItsLength() throws {
     let harness = try log()
     let current = harness.journal.segments.current!.file
     for count in stride(from: 0, to: 64 << 10, by: 512) {
@@ -77,7 +77,7 @@ import Testing
     }
   }
 
-  @Test func theMissingSegmentInUseIsNamed() throws {
+  @Test func aMissingCurrentSegmentIsReported() throws {
     let harness = try log()
     let disk = harness.disk.copy()
     disk.remove(harness.journal.segments.current!.file)
@@ -85,8 +85,8 @@ import Testing
     #expect(damage(harness, disk)?.kind == .missingFile)
   }
 
-  /// A start's first segment has nothing before it that could name it, but the list of starts does.
-  @Test func theMissingSegmentOfTheLastStartIsNamed() throws {
+  /// No earlier block refers to a startup's first segment, but the record of startups outside the log does.
+  @Test func aMissingStartupSegmentIsReported() throws {
     let harness = try Harness()
     harness.settle()
     fill(harness, 1...3)
@@ -101,12 +101,12 @@ import Testing
     #expect(damage(harness, disk)?.kind == .missingStart, "all of the log")
   }
 
-  /// Also where nobody remembers a start: the checkpoint came from somewhere.
-  @Test func noLogAtAllBehindACheckpointIsDamage() throws {
+  /// Even without a recorded startup, a checkpoint proves that a log existed.
+  @Test func aCheckpointWithoutAnyLogIsDamage() throws {
     let checkpoint = ShardCheckpoint(shard: ShardID(1), appliedIndex: LogIndex(4), hardState: nil)
-    do throws(JournalRefusal) {
+    do throws(JournalError) {
       _ = try recoverJournal(VirtualDisk(), identity: Harness.identity(2), checkpoints: [checkpoint])
-      Issue.record("it is damage")
+      Issue.record("recovery should have reported damage")
     } catch {
       #expect(
         error
@@ -114,21 +114,21 @@ import Testing
     }
   }
 
-  /// A file has its size before it has its name.
-  @Test func filesThatAreNoSegmentsAtAllAreDamage() throws {
+  /// A file gets its name only at its full size.
+  @Test func filesTooShortToBeSegmentsAreDamage() throws {
     for count in [0, 4096, 61_440] {
       let disk = VirtualDisk()
       for file: UInt32 in 1...3 {
         disk.prepare(SegmentPreparation(file: file, bytes: UInt64(count), isFresh: true))
       }
-      #expect(throws: JournalRefusal.self) {
+      #expect(throws: JournalError.self) {
         try recoverJournal(disk, identity: Harness.identity(2), checkpoints: [])
       }
     }
   }
 
-  /// A file that was freed holds nothing any more: it is made anew.
-  @Test func aFreedSegmentCutShortIsOfNoAccount() throws {
+  /// A freed file holds no live data and is recreated.
+  @Test func aTruncatedFreeSegmentIsIgnored() throws {
     let harness = try log()
     harness.checkpoint(1, 29)
     harness.hold(1, 29)
@@ -142,8 +142,8 @@ import Testing
     #expect(harness.lastIndex(1) == 60)
   }
 
-  /// A restart may leave more files than the cap allows. The surplus goes when the new start is on record, not before: the last
-  /// block of the old one may name it.
+  /// A restart may leave more files than the cap allows. The surplus is deleted only after the new start block is
+  /// durable, because the last block of the previous boot may refer to it.
   @Test func aCrashBeforeTheStartBlockFindsAllFiles() throws {
     let harness = try log()
     harness.checkpoint(1, 29)
@@ -157,18 +157,18 @@ import Testing
     #expect(files > 4)
     try harness.restart()
     harness.settle()
-    #expect(harness.disk.files.count < files, "the surplus goes then")
+    #expect(harness.disk.files.count < files, "the surplus files are deleted")
     try harness.restart()
     #expect(harness.lastIndex(1) == 33)
   }
 
-  /// Each start takes a small file. When they are as many as there may be, no large ones are made and removed again and again.
-  @Test func aLogOfManyStartsComesToRest() throws {
+  /// Each startup takes a small file. Once they reach the cap, large files must not be created and deleted in a loop.
+  @Test func repeatedRestartsDoNotCauseEndlessFileChurn() throws {
     let harness = try Harness(Harness.settingsWithStartFiles())
     for start in 1...12 {
       harness.append(1, [entry(UInt64(start), 1, 100)])
       harness.turn()
-      // As `settle`, which would not end.
+      // A bounded version of `settle`, which would not terminate if the bug were present.
       for _ in 0..<60 {
         if !harness.preparations.isEmpty { harness.completePreparation() }
         if let first = harness.disk.pending.first { harness.completeWrite(first.write.id) }
@@ -179,9 +179,9 @@ import Testing
     }
   }
 
-  /// Random work, and at its end each file cut or removed: a refusal, or all that was acknowledged.
+  /// After a random workload, truncating or deleting any file must either fail recovery or lose nothing acknowledged.
   @Test(arguments: 1...12)
-  func whateverFileIsCutNothingIsMissedInSilence(seed: UInt64) throws {
+  func truncatingAnyFileNeverLosesDataSilently(seed: UInt64) throws {
     var random = SeededRandom(seed: seed)
     let harness = try Harness()
     harness.settle()

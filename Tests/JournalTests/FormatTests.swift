@@ -4,9 +4,9 @@ import Testing
 
 @testable import Journal
 
-/// The bytes on disk, as Docs/Formats-journal.md says them. A failure here means that old logs cannot be read.
+/// The on-disk format as described in Docs/Formats-journal.md. A failure here means that existing logs cannot be read.
 @Suite struct FormatTests {
-  /// A new journal with two records blocks and a seal, as bytes.
+  /// Returns the blocks of a new journal with two record blocks and a seal.
   func blocks() throws -> [[UInt8]] {
     let harness = try Harness()
     harness.settle()
@@ -25,7 +25,7 @@ import Testing
 
   func hex(_ byte: UInt8) -> String { (byte < 16 ? "0" : "") + String(byte, radix: 16) }
 
-  /// `expected` in hexadecimal; what it leaves out at the end is zeros.
+  /// Checks that the block is the hexadecimal `expected` followed by zeros.
   func check(_ block: [UInt8], _ expected: String) {
     #expect(block.count == 4096)
     let digits = expected.filter { !$0.isWhitespace }
@@ -113,7 +113,7 @@ import Testing
     #expect(text == "06030000" + "0000000000000000" + "0500000000000000" + "0100000000000000" + "0200000000000000")
   }
 
-  /// Two entries of a run, the second with its end.
+  /// Two entries of a run; the second ends the run.
   @Test func carriedRecordsHaveTheirGoldenBytes() throws {
     let harness = try Harness()
     harness.settle()
@@ -134,9 +134,9 @@ import Testing
         + "0200000000000000")
   }
 
-  /// Logs of versions that lack a kind of record are read, and written on.
+  /// Logs in older format versions can be read and appended to.
   @Test(arguments: JournalFormat.oldestVersion..<JournalFormat.version)
-  func aLogOfAnOlderVersionIsReadAndWrittenOn(version: UInt16) throws {
+  func aLogOfAnOlderVersionIsReadAndAppendedTo(version: UInt16) throws {
     let harness = try Harness()
     harness.settle()
     for index: UInt64 in 1...20 {
@@ -169,7 +169,7 @@ import Testing
     #expect(text == "01020200020100000605040307000000000000000800000000000000" + "0900000000000000")
   }
 
-  @Test func headersAndSummariesComeBackAsWritten() throws {
+  @Test func summariesRoundTrip() throws {
     var random = SeededRandom(seed: 4)
     for _ in 0..<200 {
       var groups: [GroupSummary] = []
@@ -199,7 +199,7 @@ import Testing
     }
   }
 
-  @Test func anyBytesAreRefusedWithoutATrap() {
+  @Test func arbitraryBytesNeverTrap() {
     var random = SeededRandom(seed: 5)
     for _ in 0..<2000 {
       var bytes = (0..<512).flatMap { _ in withUnsafeBytes(of: random.next()) { Array($0) } }
@@ -242,7 +242,7 @@ import Testing
     #expect(parts[2] == .badBlock(offset: last.offset, claimedLength: 4096))
   }
 
-  @Test func summariesTellWhatTheBlocksBeforeHeld() throws {
+  @Test func summariesDescribeThePrecedingBlocks() throws {
     let harness = try Harness()
     harness.settle()
     for index in 1...4 {
@@ -253,7 +253,7 @@ import Testing
     harness.settle()
     let parts = try inspectSegment(harness.disk, file: harness.disk.files[0])
     guard case .block(let block)? = parts.last else { return }
-    // Block 5 was made while 2, 3 and 4 were in flight.
+    // Block 5 was built while blocks 2, 3 and 4 were in flight.
     #expect(block.header.sequence == newest.id)
     #expect(block.header.watermark == 1)
     #expect(block.summaries.map(\.sequence) == [2, 3, 4])

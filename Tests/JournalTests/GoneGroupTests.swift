@@ -4,7 +4,7 @@ import Testing
 
 @testable import Journal
 
-/// A group that is gone from the lane: its log holds nothing up, and no start asks for it.
+/// The log of a group that has left the lane pins no segment and is not required by recovery.
 @Suite struct GoneGroupTests {
   private func fill(_ harness: Harness, _ shard: UInt64, _ indexes: ClosedRange<UInt64>) {
     for index in indexes {
@@ -15,7 +15,7 @@ import Testing
     }
   }
 
-  /// Group 2 begins the log and is in every checkpoint, until it is gone; group 1 fills segments behind it.
+  /// Returns a journal in which group 2 writes first and group 1 then fills several segments.
   private func world() throws -> Harness {
     let harness = try Harness()
     harness.settle()
@@ -24,8 +24,7 @@ import Testing
     return harness
   }
 
-  private func recover(_ harness: Harness, _ checkpoints: [ShardCheckpoint]) throws(JournalRefusal) -> RecoveredJournal
-  {
+  private func recover(_ harness: Harness, _ checkpoints: [ShardCheckpoint]) throws(JournalError) -> RecoveredJournal {
     try recoverJournal(harness.disk, identity: Harness.identity(harness.boot + 1), checkpoints: checkpoints)
   }
 
@@ -46,8 +45,8 @@ import Testing
     #expect(found.shards.map(\.shard) == [ShardID(1)])
   }
 
-  /// Its last records may stand behind the segments that were freed, or all of them before.
-  @Test(arguments: [false, true]) func aStartWithoutItDoesNotMissWhatWasFreed(writesMore: Bool) throws {
+  /// The deleted group's last records may be after the freed segments or entirely within them.
+  @Test(arguments: [false, true]) func recoveryDoesNotNeedADeletedGroupsFreedEntries(writesMore: Bool) throws {
     let harness = try world()
     if writesMore { harness.append(2, [entry(4, 1)]) }
     harness.settle()
@@ -85,7 +84,7 @@ import Testing
     #expect(harness.journal.statistics.segmentsFreed > 0, "the first checkpoint replaces the older one")
   }
 
-  /// Not to be mistaken for it: a group that no checkpoint has yet keeps all of its log.
+  /// In contrast to a deleted group, a new group that is in no checkpoint yet keeps its whole log.
   @Test func aNewGroupIsFound() throws {
     let harness = try world()
     harness.checkpoint(1, 12, hardState: hardState(1))

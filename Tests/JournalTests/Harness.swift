@@ -4,10 +4,10 @@ import Testing
 
 @testable import Journal
 
-/// The plain model: what was appended, record by record, in the order of the log.
+/// The reference model: the appended records in log order.
 struct LogModel {
   struct Shard: Equatable {
-    /// Those behind `base`, which is where the log began.
+    /// The entries after `base`, the index at which the log last restarted.
     var entries: [Entry] = []
     var base = 0
     var hardState: HardState?
@@ -38,29 +38,29 @@ struct LogModel {
     let content: Content
   }
 
-  /// The state of what is known to be durable, and the records after it that may or may not be there.
+  /// The state known to be durable, and the later records that may or may not be on disk.
   var durable: [ShardID: Shard] = [:]
   var open: [Record] = []
-  /// Of each order that is not durable: shard, id, records up to its end (counted from the start of `open`).
-  var orders: [(shard: ShardID, id: PersistID, end: Int)] = []
+  /// The shard, id and end of each pending request. The end is a record count from the start of `open`.
+  var requests: [(shard: ShardID, id: PersistID, end: Int)] = []
 
-  mutating func append(_ shard: ShardID, _ order: PersistOrder) {
+  mutating func append(_ shard: ShardID, _ request: PersistRequest) {
     let before = open.count
-    if let hardState = order.hardState { open.append(Record(shard: shard, content: .hardState(hardState))) }
-    if let position = order.installed { open.append(Record(shard: shard, content: .installed(position))) }
-    open += order.entries.map { Record(shard: shard, content: .entry($0)) }
+    if let hardState = request.hardState { open.append(Record(shard: shard, content: .hardState(hardState))) }
+    if let position = request.installed { open.append(Record(shard: shard, content: .installed(position))) }
+    open += request.entries.map { Record(shard: shard, content: .entry($0)) }
     for record in open[before...] { newest[shard, default: Shard()].apply(record) }
-    orders.append((shard, order.id, open.count))
+    requests.append((shard, request.id, open.count))
   }
 
   mutating func persisted(_ shard: ShardID, _ id: PersistID) {
-    guard let position = orders.lastIndex(where: { $0.shard == shard && $0.id <= id }) else {
-      Issue.record("\(shard) \(id) was persisted and never ordered")
+    guard let position = requests.lastIndex(where: { $0.shard == shard && $0.id <= id }) else {
+      Issue.record("\(shard) \(id) was persisted but never requested")
       return
     }
-    let end = orders[position].end
+    let end = requests[position].end
     advance(by: end)
-    orders = orders[(position + 1)...].map { ($0.shard, $0.id, $0.end - end) }
+    requests = requests[(position + 1)...].map { ($0.shard, $0.id, $0.end - end) }
   }
 
   private mutating func advance(by count: Int) {
@@ -68,16 +68,16 @@ struct LogModel {
     open.removeFirst(count)
   }
 
-  /// All that was appended, durable or not.
+  /// The state after all appended records, durable or not.
   private(set) var newest: [ShardID: Shard] = [:]
 
-  /// After a crash: the recovered state must be the durable one and some number of the records after it.
+  /// Returns whether the recovered state equals the durable state plus a prefix of the later records.
   mutating func settle(_ recovered: RecoveredJournal, checkpoints: [ShardID: ShardCheckpoint]) -> Bool {
     for count in 0...open.count {
       if count > 0 { durable[open[count - 1].shard, default: Shard()].apply(open[count - 1]) }
       if Self.matches(durable, recovered, checkpoints) {
         open = []
-        orders = []
+        requests = []
         newest = durable
         return true
       }
@@ -105,7 +105,7 @@ struct LogModel {
   }
 }
 
-/// A journal, its disk, and the model, driven by hand or by seed.
+/// A journal with its disk and model, driven manually or by a seed.
 final class Harness {
   static let directory: UInt64 = 0xD1CE_0000_0000_0001
   let disk: VirtualDisk
@@ -117,25 +117,25 @@ final class Harness {
   var model = LogModel()
   var checkpoints: [ShardID: ShardCheckpoint] = [:]
   var held: [ShardID: LogIndex] = [:]
-  /// What the group said to be committed.
+  /// The commit index that each group reported.
   var committed: [ShardID: LogIndex] = [:]
-  /// Entries that were taken early by the starts so far.
+  /// The number of entries taken early by all recoveries so far.
   var takenCount = 0
   var nextID: [ShardID: PersistID] = [:]
-  /// What is remembered outside the log: the last start that has its start block.
+  /// The last startup with a durable start block, as recorded outside the log.
   var opened: OpenedStart?
 
-  // What came out and waits to be performed or looked at.
+  // Effects waiting to be performed or inspected.
   var preparations: [SegmentPreparation] = []
   var reads: [JournalRead] = []
   var persisted: [(ShardID, PersistID)] = []
-  var loaded: [(LoadOrder, [Entry])] = []
-  var loadFailures: [(LoadOrder, LoadFailure)] = []
+  var loaded: [(LoadRequest, [Entry])] = []
+  var loadFailures: [(LoadRequest, LoadFailure)] = []
   var faults: [JournalFault] = []
   var writeLog: [JournalWrite] = []
   var isOpen = false
   var isClosed = false
-  /// What has to be made finds no room.
+  /// Whether creating a file fails with ENOSPC.
   var isDiskFull = false
 
   static func smallSettings() -> JournalSettings {
@@ -146,7 +146,7 @@ final class Harness {
     return settings
   }
 
-  /// Whole segments are larger than those that starts begin with, and some are made ahead.
+  /// Returns settings with preallocated segments that are larger than the startup segments.
   static func settingsWithStartFiles() -> JournalSettings {
     var settings = JournalSettings()
     settings.segmentBytes = JournalFormat.startSegmentBytes + 256 << 10
@@ -171,7 +171,7 @@ final class Harness {
 
   // MARK: Turns
 
-  /// Ends a turn and takes the effects.
+  /// Ends a turn and collects the effects.
   func turn() {
     journal.flush(at: now, into: &effects)
     journal.checkInvariants()
@@ -190,14 +190,14 @@ final class Harness {
     case .write(let write):
       writeLog.append(write)
       disk.pending.append(.init(write: write, bytes: Array(journal.bytes(of: write))))
-    case .prepare(let order): preparations.append(order)
+    case .prepare(let request): preparations.append(request)
     case .remove(let file): disk.remove(file)
     case .read(let read): reads.append(read)
     case .persisted(let shard, let id):
       persisted.append((shard, id))
       model.persisted(shard, id)
-    case .loaded(let order, let entries): loaded.append((order, entries))
-    case .loadFailed(let order, let failure): loadFailures.append((order, failure))
+    case .loaded(let request, let entries): loaded.append((request, entries))
+    case .loadFailed(let request, let failure): loadFailures.append((request, failure))
     case .opened:
       isOpen = true
       opened = journal.openedStart
@@ -212,10 +212,10 @@ final class Harness {
   }
 
   func completePreparation() {
-    let order = preparations.removeFirst()
-    if order.isFresh, isDiskFull { return step(.segmentFailed(file: order.file, errno: 28)) }
-    disk.prepare(order)
-    step(.segmentReady(file: order.file))
+    let request = preparations.removeFirst()
+    if request.isFresh, isDiskFull { return step(.segmentFailed(file: request.file, errno: 28)) }
+    disk.prepare(request)
+    step(.segmentReady(file: request.file))
   }
 
   func completeReads(opening: (UnsafeMutableRawBufferPointer) -> Void = { _ in }) {
@@ -232,7 +232,7 @@ final class Harness {
     }
   }
 
-  /// Performs everything in order until nothing is left to perform.
+  /// Completes all I/O in order until none is left.
   func settle() {
     turn()
     while true {
@@ -253,7 +253,7 @@ final class Harness {
     step(.tick)
   }
 
-  // MARK: Orders
+  // MARK: Requests
 
   @discardableResult
   func append(
@@ -262,9 +262,9 @@ final class Harness {
     let shard = ShardID(shard)
     let id = nextID[shard, default: 0] + 1
     nextID[shard] = id
-    let order = PersistOrder(id: id, hardState: hardState, installed: installed, entries: entries)
-    model.append(shard, order)
-    journal.append(shard: shard, order: order)
+    let request = PersistRequest(id: id, hardState: hardState, installed: installed, entries: entries)
+    model.append(shard, request)
+    journal.append(shard: shard, request: request)
     return id
   }
 
@@ -287,20 +287,20 @@ final class Harness {
 
   // MARK: Restart
 
-  /// What stands in files that the journal may use again is of no account.
+  /// Zeroes the reusable files, whose contents must not matter.
   func wipeFreeFiles() {
     for file in journal.files.free where file.bytes == settings.segmentBytes {
       disk.prepare(SegmentPreparation(file: file.file, bytes: file.bytes, isFresh: true))
     }
   }
 
-  func recover(_ disk: VirtualDisk? = nil) throws(JournalRefusal) -> RecoveredJournal {
+  func recover(_ disk: VirtualDisk? = nil) throws(JournalError) -> RecoveredJournal {
     try recoverJournal(
       disk ?? self.disk, identity: Self.identity(boot + 1),
       checkpoints: checkpoints.values.sorted { $0.shard < $1.shard }, opened: opened)
   }
 
-  /// Whatever is not settled is lost or torn by now: recover, compare with the model, go on with a new boot.
+  /// Drops the pending writes, recovers, compares the result with the model, and continues with a new boot.
   @discardableResult
   func restart() throws -> RecoveredJournal {
     disk.pending = []
@@ -309,8 +309,8 @@ final class Harness {
     isOpen = false
     let recovered = try recover()
     let isRight = model.settle(recovered, checkpoints: checkpoints)
-    #expect(isRight, "what came back is not what was appended")
-    try expectTheSameWithABudget(recovered)
+    #expect(isRight, "the recovered state differs from what was appended")
+    try expectSameResultWithCacheLimit(recovered)
     for count in [0, 3, Int.max] { try expectTakenIsCommitted(recovered, atMost: count) }
     boot += 1
     journal = Journal(recovered: recovered, identity: Self.identity(boot), settings: settings)
@@ -326,7 +326,7 @@ final class Harness {
     return recovered
   }
 
-  /// Who takes entries early gets committed ones in order, each once, and what is left is all the others.
+  /// Checks that `take` receives committed entries once each and in order, and that recovery returns all the others.
   private func expectTakenIsCommitted(_ all: RecoveredJournal, atMost count: Int) throws {
     var taken: [ShardID: [Entry]] = [:]
     var rest = count
@@ -341,7 +341,7 @@ final class Harness {
       })
     for (shard, full) in zip(some.shards, all.shards) {
       if let position = full.installed {
-        // What was taken is void: another state is in its place.
+        // A snapshot replaced the state, so the entries taken are void.
         #expect(shard == full && full.taken == position.index)
         continue
       }
@@ -357,8 +357,8 @@ final class Harness {
     takenCount += taken.values.reduce(0) { $0 + $1.count }
   }
 
-  /// However little is kept in memory, the rest is the same.
-  private func expectTheSameWithABudget(_ all: RecoveredJournal) throws {
+  /// Checks that the cache limit affects only which entries are returned.
+  private func expectSameResultWithCacheLimit(_ all: RecoveredJournal) throws {
     let whole = all.shards.flatMap(\.entries).reduce(0) { $0 + $1.cost }
     for budget in [0, 100, whole / 2] {
       let some = try recoverJournal(
@@ -386,7 +386,7 @@ private let pattern: [UInt8] = {
   return (0..<1_400_000 / 8).flatMap { _ in withUnsafeBytes(of: random.next()) { Array($0) } }
 }()
 
-/// An entry whose payload is different for each index and term.
+/// Returns an entry whose payload is unique to its index and term.
 func entry(_ index: UInt64, _ term: UInt64, _ count: Int = 20, kind: EntryKind = .command) -> Entry {
   let from = Int((index &* 97 &+ term &* 7919) % 100_000)
   return Entry(index: LogIndex(index), term: Term(term), kind: kind, payload: Array(pattern[from..<from + count]))

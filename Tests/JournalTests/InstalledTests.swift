@@ -4,11 +4,11 @@ import Testing
 
 @testable import Journal
 
-/// A log that begins anew behind a snapshot: *installed* voids what stands before it.
+/// Log restarts after a snapshot: an *installed* record voids the earlier log.
 @Suite struct InstalledTests {
   private let shard = ShardID(1)
 
-  /// Entries 1 … 8 of term 1, then a snapshot of (20, 3), then entries 21 … 23.
+  /// Writes entries 1 … 8 in term 1, a snapshot at (20, 3), and entries 21 … 23.
   private func world(_ harness: Harness) {
     harness.settle()
     harness.append(1, hardState: hardState(1), (1...8).map { entry($0, 1) })
@@ -24,14 +24,14 @@ import Testing
     harness.settle()
   }
 
-  private func recover(_ harness: Harness, applied: UInt64) throws(JournalRefusal) -> RecoveredShard {
+  private func recover(_ harness: Harness, applied: UInt64) throws(JournalError) -> RecoveredShard {
     let checkpoint = ShardCheckpoint(shard: shard, appliedIndex: LogIndex(applied), hardState: nil)
     let recovered = try recoverJournal(
       harness.disk, identity: Harness.identity(harness.boot + 1), checkpoints: [checkpoint])
     return recovered.shards[0]
   }
 
-  @Test func aStartWithAnOlderCheckpointIsToldOfTheSnapshot() throws {
+  @Test func recoveryFromAnOlderCheckpointReportsTheSnapshot() throws {
     let harness = try Harness()
     world(harness)
     for applied in [UInt64(0), 5, 8, 19] {
@@ -43,7 +43,7 @@ import Testing
     }
   }
 
-  @Test func aCheckpointThatHoldsItNeedsNoMore() throws {
+  @Test func aSnapshotCoveredByTheCheckpointIsNotReported() throws {
     let harness = try Harness()
     world(harness)
     for applied in [UInt64(20), 22] {
@@ -53,25 +53,25 @@ import Testing
     }
   }
 
-  @Test func whatIsBeforeItCannotBeLoadedAndWhatIsBehindCan() throws {
+  @Test func onlyEntriesAfterTheSnapshotCanBeLoaded() throws {
     let harness = try Harness()
     world(harness)
     #expect(harness.journal.firstIndex(of: shard) == LogIndex(21))
     for from in [UInt64(1), 8, 20] {
-      let order = LoadOrder(
+      let request = LoadRequest(
         shard: shard, id: from, from: LogIndex(from), through: LogIndex(23), bytesMax: 1 << 20)
-      harness.journal.load(order, into: &harness.effects)
+      harness.journal.load(request, into: &harness.effects)
       harness.settle()
-      #expect(harness.loadFailures.contains { $0.0 == order && $0.1 == .notHere })
+      #expect(harness.loadFailures.contains { $0.0 == request && $0.1 == .notHere })
     }
-    let order = LoadOrder(shard: shard, id: 99, from: LogIndex(21), through: LogIndex(23), bytesMax: 1 << 20)
-    harness.journal.load(order, into: &harness.effects)
+    let request = LoadRequest(shard: shard, id: 99, from: LogIndex(21), through: LogIndex(23), bytesMax: 1 << 20)
+    harness.journal.load(request, into: &harness.effects)
     harness.settle()
-    #expect(harness.loaded.first { $0.0 == order }?.1.count == 3)
+    #expect(harness.loaded.first { $0.0 == request }?.1.count == 3)
   }
 
-  /// What was committed before is not handed out early for a state that another one takes the place of.
-  @Test func nothingBehindItIsTakenEarly() throws {
+  /// Entries after the snapshot must not be applied early to the state that the snapshot replaces.
+  @Test func entriesAfterTheSnapshotAreNotTakenEarly() throws {
     let harness = try Harness()
     world(harness)
     harness.journal.noteCommitted(shard, LogIndex(23), Term(3))
@@ -88,9 +88,9 @@ import Testing
     #expect(taken.allSatisfy { $0 < 20 })
   }
 
-  /// After a loss the log begins anew at the checkpoint, and is shorter than it was. Whoever took its entries, even part of one, is
-  /// ahead of it.
-  @Test(arguments: [true, false]) func whatWasTakenBeforeALogBeganAnewAtTheCheckpointIsVoid(takesAll: Bool) throws {
+  /// After a loss, the log restarts at the checkpoint and is shorter than before. A caller that took even part of an
+  /// old entry is ahead of the log.
+  @Test(arguments: [true, false]) func entriesTakenBeforeARestartAtTheCheckpointAreVoid(takesAll: Bool) throws {
     let harness = try Harness()
     harness.settle()
     harness.append(1, hardState: hardState(1), (1...8).map { entry($0, 1) })
@@ -101,17 +101,17 @@ import Testing
     harness.append(1, (4...6).map { entry($0, 1) })
     harness.settle()
     let checkpoint = ShardCheckpoint(shard: shard, appliedIndex: LogIndex(5), hardState: nil)
-    let refusal = #expect(throws: JournalRefusal.self) {
+    let recoveryError = #expect(throws: JournalError.self) {
       try recoverJournal(
         harness.disk, identity: Harness.identity(harness.boot + 1), checkpoints: [checkpoint],
         take: { _, _ in takesAll })
     }
-    guard case .damage = refusal else { return #expect(Bool(false), "only damage makes a start begin again") }
+    guard case .damage = recoveryError else { return #expect(Bool(false), "only damage makes recovery restart") }
     #expect(try recover(harness, applied: 5).entries.map(\.index.rawValue) == [6])
   }
 
-  /// The record keeps its segment like the entry in whose place it stands: until every checkpoint has it.
-  @Test func itsSegmentStaysUntilCheckpointsHoldIt() throws {
+  /// The record pins its segment like the entry that it represents, until every checkpoint includes that entry.
+  @Test func theInstalledRecordPinsItsSegmentUntilCheckpointed() throws {
     let harness = try Harness()
     world(harness)
     var next: UInt64 = 24
@@ -144,13 +144,13 @@ import Testing
     #expect(found.entries.isEmpty && found.lastIndex == LogIndex(40))
   }
 
-  /// A log that lost the record: what is behind it does not continue what is before.
+  /// Without the record, the later entries do not continue the earlier ones.
   @Test func aLogWithoutTheRecordIsDamaged() throws {
     let harness = try Harness()
     harness.settle()
     harness.append(1, hardState: hardState(1), (1...8).map { entry($0, 1) })
     harness.settle()
     #expect(try recover(harness, applied: 5).lastIndex == LogIndex(8))
-    #expect(throws: JournalRefusal.self) { try recover(harness, applied: 9) }
+    #expect(throws: JournalError.self) { try recover(harness, applied: 9) }
   }
 }

@@ -15,13 +15,13 @@ import Testing
   }
 
   func load(_ harness: Harness, _ from: UInt64, _ through: UInt64, bytesMax: Int = 1 << 20) {
-    let order = LoadOrder(
+    let request = LoadRequest(
       shard: ShardID(1), id: 1, from: LogIndex(from), through: LogIndex(through), bytesMax: bytesMax)
-    harness.journal.load(order, into: &harness.effects)
+    harness.journal.load(request, into: &harness.effects)
     harness.turn()
   }
 
-  @Test func entriesComeBackAsTheyWereAppended() throws {
+  @Test func loadedEntriesMatchAppendedOnes() throws {
     let entries = (1...20).map { entry($0, 1, 100) }
     let harness = try harness(entries)
     load(harness, 3, 9)
@@ -38,7 +38,7 @@ import Testing
     #expect(harness.loaded.first?.1 == [entry(1, 1), entry(2, 1), entry(3, 2), entry(4, 2)])
   }
 
-  @Test func anEntryOverSeveralSegmentsIsPutTogether() throws {
+  @Test func anEntrySpanningSegmentsIsReassembled() throws {
     let entries = [entry(1, 1, 10), entry(2, 1, 200_000), entry(3, 1, 10)]
     let harness = try harness(entries)
     load(harness, 2, 3)
@@ -46,7 +46,7 @@ import Testing
     #expect(harness.loaded.first?.1 == Array(entries[1...]))
   }
 
-  @Test func theLimitCutsTheAnswerButNeverToNothing() throws {
+  @Test func theByteLimitShortensALoadToAtLeastOneEntry() throws {
     let entries = (1...10).map { entry($0, 1, 1000) }
     let harness = try harness(entries)
     load(harness, 1, 10, bytesMax: 3500)
@@ -55,13 +55,13 @@ import Testing
     #expect(harness.loaded.map(\.1) == [Array(entries[0..<3]), [entries[4]]])
   }
 
-  @Test func whatIsNotOnDiskIsSaidSo() throws {
+  @Test func entriesNotOnDiskFailWithNotHere() throws {
     let harness = try harness([entry(1, 1)])
     load(harness, 2, 5)
     harness.append(1, [entry(2, 1)])
     harness.turn()
     load(harness, 2, 2)
-    let unknown = LoadOrder(shard: ShardID(99), id: 1, from: LogIndex(1), through: LogIndex(1), bytesMax: 10)
+    let unknown = LoadRequest(shard: ShardID(99), id: 1, from: LogIndex(1), through: LogIndex(1), bytesMax: 10)
     harness.journal.load(unknown, into: &harness.effects)
     harness.turn()
     #expect(harness.loadFailures.map(\.1) == [.notHere, .notHere, .notHere])
@@ -76,7 +76,7 @@ import Testing
     #expect(harness.loadFailures.map(\.1) == [.notHere])
   }
 
-  @Test func rotIsAFaultWithFileAndOffset() throws {
+  @Test func corruptionIsAFaultWithFileAndOffset() throws {
     let harness = try harness([entry(1, 1)])
     let block = harness.writeLog.last!
     harness.disk.flip(block.file, Int(block.offset) + 300, 4)

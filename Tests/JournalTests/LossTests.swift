@@ -4,20 +4,20 @@ import Testing
 
 @testable import Journal
 
-/// A start does without a block that is lost, and knows what that means for each group.
+/// Recovery skips a lost block and determines the effect on each group.
 @Suite struct LossTests {
-  private func recover(_ harness: Harness, doesWithout: Bool = true) throws(JournalRefusal) -> RecoveredJournal {
+  private func recover(_ harness: Harness, skipsLostBlocks: Bool = true) throws(JournalError) -> RecoveredJournal {
     try recoverJournal(
       harness.disk, identity: Harness.identity(harness.boot + 1),
       checkpoints: harness.checkpoints.values.sorted { $0.shard < $1.shard }, opened: harness.opened,
-      doesWithout: doesWithout)
+      skipsLostBlocks: skipsLostBlocks)
   }
 
   private func lose(_ write: JournalWrite, _ harness: Harness) {
     harness.disk.flip(write.file, Int(write.offset) + 200, 4)
   }
 
-  @Test func onlyGroupsThatItHeldLackTheirLog() throws {
+  @Test func onlyGroupsInTheLostBlockLoseTheirLog() throws {
     let harness = try Harness()
     harness.settle()
     harness.append(1, hardState: hardState(1), (1...3).map { entry($0, 1) })
@@ -32,16 +32,16 @@ import Testing
       harness.settle()
     }
     lose(lost, harness)
-    #expect(throws: JournalRefusal.self) { try recover(harness, doesWithout: false) }
+    #expect(throws: JournalError.self) { try recover(harness, skipsLostBlocks: false) }
     let recovered = try recover(harness)
     #expect(recovered.losses.map(\.offset) == [lost.offset])
     #expect(recovered.shards[0].lostThrough == LogPosition(index: LogIndex(9), term: Term(2)))
-    #expect(recovered.shards[0].hardState == hardState(2, 3), "the block behind it knows the vote")
+    #expect(recovered.shards[0].hardState == hardState(2, 3), "the next block's summary has the vote")
     #expect(recovered.shards[0].entries.isEmpty)
     #expect(recovered.shards[1].lostThrough == nil && recovered.shards[1].entries.count == 6)
   }
 
-  @Test func aSnapshotMakesUpForIt() throws {
+  @Test func aSnapshotRepairsALostLog() throws {
     let harness = try Harness()
     harness.settle()
     harness.append(1, hardState: hardState(1), (1...3).map { entry($0, 1) })
@@ -51,16 +51,16 @@ import Testing
     harness.settle()
     let recovered = try recover(harness)
     #expect(recovered.shards[0].lostThrough?.index == LogIndex(4))
-    // The next process gets one, and finds it at its next start, though the lost block is still in the log.
+    // The next process installs a snapshot and recovers it, even though the lost block is still in the log.
     harness.boot += 1
     harness.journal = Journal(
       recovered: recovered, identity: Harness.identity(harness.boot), settings: harness.settings)
     harness.settle()
     let position = LogPosition(index: LogIndex(6), term: Term(1))
     harness.journal.append(
-      shard: ShardID(1), order: PersistOrder(id: 1, hardState: hardState(1), installed: position, entries: []))
+      shard: ShardID(1), request: PersistRequest(id: 1, hardState: hardState(1), installed: position, entries: []))
     harness.journal.append(
-      shard: ShardID(1), order: PersistOrder(id: 2, hardState: nil, installed: nil, entries: [entry(7, 1)]))
+      shard: ShardID(1), request: PersistRequest(id: 2, hardState: nil, installed: nil, entries: [entry(7, 1)]))
     harness.turn()
     while let write = harness.disk.pending.first?.write {
       harness.disk.settle(write.id)
@@ -72,8 +72,8 @@ import Testing
     #expect(again.shards[0].entries.map(\.index) == [LogIndex(7)])
   }
 
-  /// What a start says of a group that lost entries: it begins anew, and how far it was.
-  @Test func aPromiseIsKeptOnRecord() throws {
+  /// A group that lost entries records a log restart and its promised position.
+  @Test func aPromiseIsPersisted() throws {
     let harness = try Harness()
     harness.settle()
     harness.append(1, hardState: hardState(1), (1...3).map { entry($0, 1) })
@@ -82,9 +82,9 @@ import Testing
     let state = HardState(term: Term(2), vote: hardState(2, 3).vote, promised: promised)
     let checkpoint = LogPosition(index: .zero, term: .zero)
     harness.journal.append(
-      shard: ShardID(1), order: PersistOrder(id: 2, hardState: state, installed: checkpoint, entries: []))
+      shard: ShardID(1), request: PersistRequest(id: 2, hardState: state, installed: checkpoint, entries: []))
     harness.journal.append(
-      shard: ShardID(1), order: PersistOrder(id: 3, hardState: nil, entries: [entry(1, 1)]))
+      shard: ShardID(1), request: PersistRequest(id: 3, hardState: nil, entries: [entry(1, 1)]))
     harness.turn()
     while let write = harness.disk.pending.first?.write {
       harness.disk.settle(write.id)
@@ -101,7 +101,7 @@ import Testing
     #expect(try decode(writer.bytes) { (reader) throws(DecodeError) in try GroupSummary(from: &reader) } == summary)
   }
 
-  /// Random logs of four groups, with entries in parts, replaced ones, checkpoints and carried entries.
+  /// Returns a random log of four groups with fragmented, replaced and carried entries, and checkpoints.
   private func randomLog(_ seed: UInt64) throws -> Harness {
     var random = SeededRandom(seed: seed)
     let harness = try Harness()
@@ -123,7 +123,7 @@ import Testing
       if !random.chance(1, outOf: 3) { harness.settle() }
       if random.chance(1, outOf: 6) {
         harness.settle()
-        // A full log has not taken all.
+        // A full log may not have accepted every entry.
         let index = UInt64(harness.model.durable[ShardID(shard)]?.last ?? 0)
         harness.checkpoint(shard, index)
         harness.hold(shard, index)
@@ -136,16 +136,17 @@ import Testing
     return harness
   }
 
-  /// Any block of such logs: what is told of each group is what an undamaged log says, or that the log is lost, and how far it reached.
-  @Test(arguments: 0..<24) func whateverIsLostNothingWrongIsTold(seed: UInt64) throws {
+  /// After losing any block, each group either matches the undamaged log or reports the loss and how far its log
+  /// reached.
+  @Test(arguments: 0..<24) func losingAnyBlockNeverYieldsWrongEntries(seed: UInt64) throws {
     let harness = try randomLog(seed)
-    let whole = try recover(harness, doesWithout: false)
-    var (lossCount, refusals) = (0, 0)
+    let whole = try recover(harness, skipsLostBlocks: false)
+    var (lossCount, failures) = (0, 0)
     for write in harness.writeLog.dropLast(2) {
       lose(write, harness)
       defer { lose(write, harness) }
       guard let recovered = try? recover(harness) else {
-        refusals += 1
+        failures += 1
         continue
       }
       #expect(recovered.shards.map(\.shard) == whole.shards.map(\.shard))
@@ -159,11 +160,11 @@ import Testing
         }
       }
     }
-    #expect(lossCount > 0 && refusals <= 2, "\(refusals) of \(harness.writeLog.count) blocks cannot be done without")
+    #expect(lossCount > 0 && failures <= 2, "\(failures) of \(harness.writeLog.count) blocks cannot be skipped")
   }
 
-  /// Between two starts others write, make checkpoints, and free segments: what was lost is still known.
-  @Test(arguments: 0..<12) func theNextStartKnowsOfTheSameLosses(seed: UInt64) throws {
+  /// A loss is still reported after other groups write, checkpoint and free segments between two startups.
+  @Test(arguments: 0..<12) func theNextRecoveryReportsTheSameLosses(seed: UInt64) throws {
     var harness = try randomLog(seed)
     let count = harness.writeLog.count
     for place in stride(from: count / 3, to: count - 2, by: 9) {
@@ -182,7 +183,7 @@ import Testing
       for index in 1...90 {
         harness.append(9, [entry(UInt64(index), 1, 4000)])
         harness.settle()
-        // A full log has not taken all.
+        // A full log may not have accepted every entry.
         let durable = UInt64(harness.model.durable[ShardID(9)]?.last ?? 0)
         harness.checkpoint(9, durable)
         harness.hold(9, durable)
@@ -191,7 +192,7 @@ import Testing
       let second = try recover(harness)
       for (before, after) in zip(first.shards, second.shards) {
         #expect(before.lostThrough == after.lostThrough && before.hardState == after.hardState)
-        #expect(before.entries == after.entries && before.remains == after.remains)
+        #expect(before.entries == after.entries && before.salvagedEntries == after.salvagedEntries)
       }
     }
   }

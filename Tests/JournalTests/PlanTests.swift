@@ -12,8 +12,8 @@ import Testing
     return harness
   }
 
-  /// What is remembered outside the log is looked for at the next start: it must be there.
-  @Test func aStartWhoseFirstBlockFailedIsNotRemembered() throws {
+  /// A startup that is recorded outside the log must be found in the log by the next recovery.
+  @Test func aStartupWhoseFirstBlockFailedIsNotRecorded() throws {
     let harness = try Harness(Harness.smallSettings())
     harness.turn()
     while harness.disk.pending.isEmpty { harness.completePreparation() }
@@ -22,7 +22,7 @@ import Testing
     #expect(try harness.recover().shards.isEmpty)
   }
 
-  @Test func nothingLeavesBeforeFlush() throws {
+  @Test func nothingIsWrittenBeforeFlush() throws {
     let harness = try open()
     let before = harness.writeLog.count
     harness.append(1, [entry(1, 1)])
@@ -34,7 +34,7 @@ import Testing
     #expect(harness.persisted.map(\.1) == [1])
   }
 
-  @Test func allThatWaitsGoesIntoOneBlock() throws {
+  @Test func pendingRequestsShareOneBlock() throws {
     let harness = try open()
     for shard in 1...50 { harness.append(UInt64(shard), hardState: hardState(1), [entry(1, 1, 100)]) }
     harness.turn()
@@ -88,7 +88,7 @@ import Testing
     #expect(UInt(bitPattern: harness.journal.bytes(of: write).baseAddress!) % 4096 == 0)
   }
 
-  @Test func aSealFollowsIdlenessAndThenNothing() throws {
+  @Test func anIdleJournalWritesExactlyOneSeal() throws {
     let harness = try open()
     #expect(harness.journal.nextDeadline == .never)
     harness.append(1, [entry(1, 1)])
@@ -105,7 +105,7 @@ import Testing
     #expect(harness.journal.statistics.seals == 1)
   }
 
-  @Test func shutdownWritesWhatWaitsAndSeals() throws {
+  @Test func shutdownWritesPendingRequestsAndSeals() throws {
     let harness = try open()
     harness.append(1, [entry(1, 1)])
     harness.step(.shutdown)
@@ -134,7 +134,7 @@ import Testing
     harness.completeWrite(ids[3])
     #expect(harness.persisted.map(\.1) == [1])
     let count = harness.writeLog.count
-    harness.journal.append(shard: ShardID(1), order: PersistOrder(id: 5, hardState: nil, entries: [entry(5, 1)]))
+    harness.journal.append(shard: ShardID(1), request: PersistRequest(id: 5, hardState: nil, entries: [entry(5, 1)]))
     harness.settle()
     #expect(harness.writeLog.count == count)
     #expect(harness.persisted.map(\.1) == [1])
@@ -146,8 +146,8 @@ import Testing
     harness.turn()
     harness.completePreparation()
     harness.completeWrite(harness.disk.pending[0].write.id)
-    let refused = harness.preparations.removeFirst()
-    harness.step(.segmentFailed(file: refused.file, errno: 28))
+    let rejected = harness.preparations.removeFirst()
+    harness.step(.segmentFailed(file: rejected.file, errno: 28))
     #expect(harness.journal.isFull)
     #expect(harness.faults.isEmpty)
     harness.append(1, [entry(1, 1, 1000)])
@@ -161,7 +161,7 @@ import Testing
     #expect(!harness.journal.isFull)
   }
 
-  @Test func withNoRoomAtAllOrdersWaitUntilThereIs() throws {
+  @Test func requestsStallUntilDiskSpaceIsAvailable() throws {
     let harness = try Harness()
     harness.turn()
     harness.completePreparation()
@@ -199,7 +199,7 @@ import Testing
     }
     #expect(harness.persisted.last!.1 == index)
     #expect(harness.journal.fileCount == files && !harness.journal.isStalled)
-    // And the number that could not be used is used when there is room.
+    // The file number that could not be created is used once there is space.
     harness.isDiskFull = false
     for _ in 0..<40 {
       index += 1
@@ -227,18 +227,19 @@ import Testing
       try #require(index < 1000)
     }
     #expect(harness.journal.segmentCount == 4 && harness.journal.shortage == .disk)
-    #expect(harness.journal.takesDeletes && harness.journal.roomBytes < settings.segmentBytes)
-    while harness.journal.takesDeletes {
+    #expect(harness.journal.acceptsDeletes && harness.journal.writableBytes < settings.segmentBytes)
+    while harness.journal.acceptsDeletes {
       index += 1
       harness.append(1, [entry(index, 1, 3000)])
       harness.settle()
     }
-    #expect(!harness.journal.isStalled && harness.journal.hasRoomForEntries)
+    #expect(!harness.journal.isStalled && harness.journal.hasSpaceForEntries)
     try harness.restart()
   }
 
-  /// The log can do without it: nothing is refused, it is tried again, and what is needed at once comes first.
-  @Test func aReserveThatTheDiskHasNoRoomForIsNoShortage() throws {
+  /// The reserve is optional: no write is rejected, creation is retried, and a segment that is needed now takes
+  /// priority.
+  @Test func failingToCreateTheReserveIsNotAShortage() throws {
     var settings = Harness.smallSettings()
     settings.segmentsReserved = 3
     let harness = try Harness(settings)
@@ -251,7 +252,7 @@ import Testing
     #expect(harness.journal.nextDeadline <= harness.now + .seconds(1))
     harness.advance(.seconds(1))
     #expect(harness.preparations.count == 1)
-    // The segment in use is full meanwhile: the file that is being made for the reserve is the next one.
+    // The current segment fills up in the meantime, so the reserve file being created becomes the next segment.
     for index in 1...40 { harness.append(1, [entry(UInt64(index), 1, 3000)]) }
     harness.turn()
     while let first = harness.disk.pending.first { harness.completeWrite(first.write.id) }
@@ -260,7 +261,7 @@ import Testing
     #expect(harness.persisted.last!.1 == 40 && harness.journal.fileCount >= settings.segmentsReserved)
   }
 
-  @Test func aFailedPreparationThatIsNoFullDiskIsFinal() throws {
+  @Test func aPreparationErrorOtherThanDiskFullIsFatal() throws {
     let harness = try Harness()
     harness.turn()
     harness.step(.segmentFailed(file: harness.preparations.removeFirst().file, errno: 5))
@@ -268,7 +269,7 @@ import Testing
     #expect(harness.journal.fault?.kind == .prepare)
   }
 
-  @Test func aFullLogSaysSoWhileRaftStillHasRoom() throws {
+  @Test func theLogReportsFullWhileRaftStillHasSpace() throws {
     let harness = try open()
     var index: UInt64 = 0
     while !harness.journal.isFull {
@@ -284,7 +285,7 @@ import Testing
     }
     #expect(harness.model.open.isEmpty)
     #expect(harness.journal.fileCount <= harness.settings.segmentsMax)
-    // Far beyond the reserve it stalls, within its files, and goes on when segments are freed.
+    // Far past the reserve, the journal stalls within its cap and resumes when segments are freed.
     for _ in 0..<60 {
       index += 1
       harness.append(1, [entry(index, 10, 3000)])
@@ -365,7 +366,7 @@ import Testing
     try harness.restart()
   }
 
-  @Test func anOrderWithoutContentIsAsDurableAsTheOneBefore() throws {
+  @Test func anEmptyRequestIsDurableWithThePreviousOne() throws {
     let harness = try open()
     harness.append(1)
     harness.turn()

@@ -18,7 +18,7 @@ import Testing
     #expect(recovered.nextUse == 1)
   }
 
-  @Test func entriesAfterTheCheckpointComeBackWithTermVoteAndStart() throws {
+  @Test func entriesAfterTheCheckpointAreRecoveredWithHardStateAndLogStart() throws {
     let harness = try opened()
     harness.append(1, hardState: hardState(3, 2), (1...10).map { entry($0, 3) })
     harness.append(9, hardState: hardState(1), [entry(1, 1, 0, kind: .noop), entry(2, 1, 50, kind: .configuration)])
@@ -43,7 +43,7 @@ import Testing
     #expect(recovered.shards[0].entries.map(\.term.rawValue) == [1, 1, 1, 2])
   }
 
-  private func taken(_ harness: Harness) throws(JournalRefusal) -> [Entry] {
+  private func taken(_ harness: Harness) throws(JournalError) -> [Entry] {
     var taken: [Entry] = []
     _ = try recoverJournal(
       harness.disk, identity: Harness.identity(harness.boot + 1), checkpoints: [],
@@ -54,7 +54,7 @@ import Testing
     return taken
   }
 
-  /// A follower may know that an entry is committed whose record stands behind that knowledge, and an older one before it.
+  /// A follower's commit record may precede the entry that it refers to, while an older entry still has that index.
   @Test func anEntryThatALaterBlockReplacesIsNotTaken() throws {
     let harness = try opened()
     harness.append(1, hardState: hardState(1), (1...5).map { entry($0, 1) })
@@ -77,11 +77,11 @@ import Testing
     harness.settle()
     harness.append(1, [entry(5, 2)])
     harness.settle()
-    #expect(throws: JournalRefusal.self) { try taken(harness) }
+    #expect(throws: JournalError.self) { try taken(harness) }
     #expect(try harness.recover().shards[0].lastIndex == LogIndex(5))
   }
 
-  @Test func theNewestEntriesAreKeptAsFarAsTheBudgetGoes() throws {
+  @Test func theNewestEntriesAreCachedUpToTheLimit() throws {
     let harness = try opened()
     harness.append(1, hardState: hardState(2), (1...20).map { entry($0, $0 < 8 ? 1 : 2, 1000) })
     harness.settle()
@@ -134,26 +134,26 @@ import Testing
     #expect(try harness.restart().shards[0].lastIndex == LogIndex(4))
   }
 
-  @Test func aForeignDirectoryLaneOrBootIsRefusedByName() throws {
+  @Test func aForeignDirectoryLaneOrBootIsRejected() throws {
     let harness = try opened()
     harness.append(1, [entry(1, 1)])
     harness.settle()
     var identity = Harness.identity(2)
     identity.directory = 77
-    #expect(throws: JournalRefusal.foreign(file: 1, directory: Harness.directory, lane: LaneID(3))) {
+    #expect(throws: JournalError.foreign(file: 1, directory: Harness.directory, lane: LaneID(3))) {
       try recoverJournal(harness.disk, identity: identity, checkpoints: [])
     }
     identity = Harness.identity(2)
     identity.lane = LaneID(1)
-    #expect(throws: JournalRefusal.foreign(file: 1, directory: Harness.directory, lane: LaneID(3))) {
+    #expect(throws: JournalError.foreign(file: 1, directory: Harness.directory, lane: LaneID(3))) {
       try recoverJournal(harness.disk, identity: identity, checkpoints: [])
     }
-    #expect(throws: JournalRefusal.bootNotRaised(file: 1, found: 1)) {
+    #expect(throws: JournalError.bootNotRaised(file: 1, found: 1)) {
       try recoverJournal(harness.disk, identity: Harness.identity(1), checkpoints: [])
     }
   }
 
-  @Test func anotherFormatVersionIsRefusedByNumber() throws {
+  @Test func anUnknownFormatVersionIsRejected() throws {
     let harness = try opened()
     let block = harness.writeLog[0]
     var bytes = harness.disk.bytes(block.file, block.offset, block.count)
@@ -161,15 +161,15 @@ import Testing
     let checksum = crc32c(Array(bytes[8...]))
     withUnsafeBytes(of: checksum.littleEndian) { bytes.replaceSubrange(4..<8, with: $0) }
     harness.disk.overwrite(block.file, Int(block.offset), bytes)
-    #expect(throws: JournalRefusal.unknownVersion(file: 1, version: JournalFormat.version + 1)) {
+    #expect(throws: JournalError.unknownVersion(file: 1, version: JournalFormat.version + 1)) {
       try harness.recover()
     }
   }
 
-  @Test func anUnreadablePlaceIsRefusedWithFileAndOffset() throws {
+  @Test func aReadErrorIsReportedWithFileAndOffset() throws {
     let harness = try opened()
     harness.disk.unreadable = (1, 4096)
-    #expect(throws: JournalRefusal.unreadable(file: 1, offset: 0, errno: 5)) { try harness.recover() }
+    #expect(throws: JournalError.unreadable(file: 1, offset: 0, errno: 5)) { try harness.recover() }
   }
 
   @Test func aMissingSegmentIsDamage() throws {
@@ -183,7 +183,7 @@ import Testing
     for file in used.dropLast() {
       let disk = harness.disk.copy()
       disk.remove(file)
-      #expect(throws: JournalRefusal.self, "file \(file)") { try harness.recover(disk) }
+      #expect(throws: JournalError.self, "file \(file)") { try harness.recover(disk) }
     }
   }
 
@@ -192,11 +192,11 @@ import Testing
     harness.append(1, (1...5).map { entry($0, 1) })
     harness.settle()
     harness.checkpoints[ShardID(1)] = ShardCheckpoint(shard: ShardID(1), appliedIndex: LogIndex(6), hardState: nil)
-    #expect(throws: JournalRefusal.self) { try harness.recover() }
+    #expect(throws: JournalError.self) { try harness.recover() }
   }
 
-  @Test func aBlockAtAWrongPlaceIsNotTaken() throws {
-    // A copy of the last block at the place of the next one: same sequence, so the chain refuses it.
+  @Test func aBlockAtTheWrongOffsetIsNotAccepted() throws {
+    // A copy of the last block is placed at the next offset. It has the same sequence, so the chain rejects it.
     let harness = try opened()
     harness.append(1, [entry(1, 1)])
     harness.settle()
@@ -208,7 +208,7 @@ import Testing
   }
 
   @Test func aLostFirstBlockOfASegmentIsDamageOnceLaterBlocksAreDurable() throws {
-    // The file is recycled: where the first block was lost, a whole but older one stands.
+    // The file is recycled, so an intact but older block remains where the first block was lost.
     let harness = try opened()
     var index: UInt64 = 0
     while harness.writeLog.last.map({ $0.offset != 0 || harness.journal.statistics.segmentsFreed < 3 }) ?? true {
@@ -235,17 +235,17 @@ import Testing
       harness.settle()
     }
     harness.disk.overwrite(head.file, 0, before.bytes(head.file, 0, head.count))
-    do throws(JournalRefusal) {
+    do throws(JournalError) {
       _ = try harness.recover()
       Issue.record("a lost block was not noticed")
     } catch .damage(let damage) {
       #expect(damage.file == head.file && damage.offset == 0 && damage.sequence == head.id)
     } catch {
-      Issue.record("refused by \(error)")
+      Issue.record("recovery failed with \(error)")
     }
   }
 
-  @Test func damageInAFreedSegmentIsOfNoAccount() throws {
+  @Test func damageInAFreedSegmentIsIgnored() throws {
     let harness = try opened()
     for index in 1...60 { harness.append(1, [entry(UInt64(index), 1, 3000)]) }
     harness.settle()
@@ -264,7 +264,7 @@ import Testing
 
   @Test func everyRestartOfAnIdleNodeStartsInAFreshSegment() throws {
     let harness = try opened()
-    // Too much to be carried.
+    // Too large to be carried.
     harness.append(1, [entry(1, 1, 40_000)])
     harness.settle()
     for count in 1...20 {

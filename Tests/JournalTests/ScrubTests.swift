@@ -12,7 +12,7 @@ import Testing
     var damages: [JournalFault] = []
   }
 
-  /// One pass; ends where damage is found. `before` is called before each read is performed.
+  /// Runs one pass, which stops at the first damage. `before` is called before each read.
   private func pass(
     _ harness: Harness, opening: (UnsafeMutableRawBufferPointer) -> Void = { _ in },
     before: (LogScrubRead) -> Void = { _ in }
@@ -39,7 +39,7 @@ import Testing
     return pass
   }
 
-  /// Several segments, entries that go on in the next one, two starts.
+  /// Returns a log from two boots with several segments and entries that span segments.
   private func harness() throws -> Harness {
     let harness = try Harness()
     harness.settle()
@@ -63,8 +63,8 @@ import Testing
     #expect(Set(found.reads.map(\.file)).count == harness.journal.segmentCount)
   }
 
-  /// In each block a few bytes at its beginning, some inside and at its end.
-  @Test func rotOfAnyBlockIsFoundWithFileAndOffset() throws {
+  /// Corrupts several bytes at the start, middle and end of each block.
+  @Test func corruptionOfAnyBlockIsFoundWithFileAndOffset() throws {
     let harness = try harness()
     let live = Set(harness.journal.segments.live.map(\.file))
     var blocks: [(file: UInt32, offset: UInt64, count: Int)] = []
@@ -85,8 +85,8 @@ import Testing
     #expect(pass(harness).damages.isEmpty)
   }
 
-  /// A block that is whole, and not the one that belongs there.
-  @Test func aBlockInAnothersPlaceIsDamage() throws {
+  /// The block is intact but does not belong at that location.
+  @Test func aMisplacedBlockIsDamage() throws {
     let harness = try Harness()
     harness.settle()
     for i in 1...6 {
@@ -101,8 +101,9 @@ import Testing
       pass(harness).damages == [JournalFault(kind: .damage, file: other.file, offset: other.offset, errno: 0)])
   }
 
-  /// Right by itself and in its place, of another history: the block behind it names another one.
-  @Test func aWholeBlockThatIsNotTheRightOneBreaksTheChain() throws {
+  /// The block is valid for its location but from another history, so the next block's previous checksum does not
+  /// match.
+  @Test func anIntactBlockFromAnotherHistoryBreaksTheChain() throws {
     func history(_ term: UInt64) throws -> Harness {
       let harness = try Harness()
       harness.settle()
@@ -135,7 +136,7 @@ import Testing
     #expect(pass(harness).damages.map(\.offset) == [block.offset + UInt64(block.count)])
   }
 
-  @Test func segmentsThatAreFreedMeanwhileArePassedOver() throws {
+  @Test func segmentsFreedDuringAPassAreSkipped() throws {
     let harness = try harness()
     let first = try #require(harness.journal.segments.oldest)
     var isFreed = false
@@ -164,7 +165,7 @@ import Testing
     #expect(harness.journal.bytesToScrub > end)
   }
 
-  @Test func whatIsBeingWrittenIsNotRead() throws {
+  @Test func blocksInFlightAreNotRead() throws {
     let harness = try harness()
     let end = harness.journal.bytesToScrub
     harness.append(1, [entry(22, 20, 5000)])
@@ -175,7 +176,7 @@ import Testing
     #expect(pass(harness).bytes > Int(end))
   }
 
-  @Test func aFailedReadIsDamageOfItsPlace() throws {
+  @Test func aFailedReadIsDamageAtItsOffset() throws {
     let harness = try harness()
     var scrub = LogScrub()
     let first = scrub.next(harness.journal)
@@ -185,9 +186,9 @@ import Testing
         == .damaged(JournalFault(kind: .read, file: read.file, offset: read.offset, errno: 5)))
   }
 
-  @Test func whatCouldNotBeDecryptedIsDamage() throws {
+  @Test func anUndecryptableBlockIsDamage() throws {
     let harness = try harness()
-    let spoiled = pass(harness, opening: { piece in openBlocks(in: piece) { $0[$0.count - 1] = 0xFF } })
+    let spoiled = pass(harness, opening: { chunk in openBlocks(in: chunk) { $0[$0.count - 1] = 0xFF } })
     #expect(spoiled.damages.count == 1)
   }
 }

@@ -4,7 +4,7 @@ import Testing
 
 @testable import Journal
 
-/// A start needs a segment of its own. It is a small one, and one lies ready: a full disk keeps no node from starting.
+/// Each startup needs a new segment. It is small and preallocated, so a full disk does not prevent startup.
 @Suite struct StartFileTests {
   private func open() throws -> Harness {
     let harness = try Harness(Harness.settingsWithStartFiles())
@@ -30,7 +30,7 @@ import Testing
       try harness.restart()
       harness.settle()
       try #require(harness.isOpen)
-      // What a checkpoint lets go is ready for the next start, and for the log.
+      // Files freed by a checkpoint are available to the next startup and to the log.
       harness.checkpoint(1, index, hardState: hardState(1))
       harness.hold(1, index)
       harness.settle()
@@ -42,8 +42,8 @@ import Testing
     #expect(harness.persisted.last!.1 == 1)
   }
 
-  /// The file is there under its name and holds nothing yet.
-  @Test func aCrashBeforeTheFirstBlockOfAStartIsNoDamage() throws {
+  /// The file has its name but no blocks yet.
+  @Test func aCrashBeforeTheStartBlockIsNotDamage() throws {
     let harness = try Harness(Harness.settingsWithStartFiles())
     harness.turn()
     harness.completePreparation()
@@ -51,7 +51,7 @@ import Testing
     try harness.restart()
     harness.settle()
     #expect(harness.isOpen)
-    // So that blocks of a whole segment say how long those are.
+    // Write into a regular segment, so that its blocks record the regular size.
     for index in UInt64(1)...15 {
       harness.append(1, hardState: hardState(1), [entry(index, 1, 100_000)])
       harness.settle()
@@ -67,7 +67,7 @@ import Testing
     #expect(harness.isOpen && harness.journal.indexes(of: ShardID(1)) == LogIndex(1)...LogIndex(15))
   }
 
-  /// `disk-limit` decides how long segments are. Files that were made ahead with another length hold nothing.
+  /// `disk-limit` determines the segment size. Files preallocated with another size hold no data.
   @Test(arguments: [false, true]) func theLengthOfSegmentsMayChange(grows: Bool) throws {
     let harness = try open()
     var index: UInt64 = 0
@@ -100,7 +100,7 @@ import Testing
     return settings
   }
 
-  /// Appends entries until they wait for room that does not come; returns the last one.
+  /// Appends entries until the journal stalls, and returns the last index.
   private func fill(_ harness: Harness) throws -> UInt64 {
     var index: UInt64 = 0
     while !harness.journal.isStalled {
@@ -112,8 +112,8 @@ import Testing
     return index
   }
 
-  /// The file that lies ready for a start is no room for the log.
-  @Test func aFullLogGoesOnWhenSegmentsAreFreed() throws {
+  /// The preallocated startup file does not count as space for the log.
+  @Test func aFullLogResumesWhenSegmentsAreFreed() throws {
     let harness = try open()
     _ = try fill(harness)
     let covered = UInt64(harness.model.durable[ShardID(1)]!.entries.count)
@@ -123,7 +123,7 @@ import Testing
     #expect(!harness.journal.isStalled && harness.model.open.isEmpty && !harness.journal.isFull)
   }
 
-  /// Orders that wait for room that never comes hold nobody up; with some just before the end they are written.
+  /// Stalled requests do not block shutdown. They are written if space is freed just before it.
   @Test(arguments: [false, true]) func aFullLogCloses(isFreed: Bool) throws {
     let harness = try open()
     let index = try fill(harness)

@@ -5,9 +5,9 @@ import Testing
 
 @testable import Journal
 
-/// Small logs, exhaustively: every way in which the last writes may be torn, every byte that may rot.
+/// Exhaustive tests on small logs: every way to tear the last writes, and corruption of every byte.
 @Suite struct TornWriteTests {
-  /// A log with three blocks in flight behind durable ones; the second replaces entries of the first.
+  /// Returns a log with three blocks in flight after durable ones. The second replaces entries of the first.
   func logInFlight() throws -> Harness {
     let harness = try Harness()
     harness.settle()
@@ -25,15 +25,15 @@ import Testing
     return harness
   }
 
-  /// Recovers from `disk` and holds it against the model as it was at the crash.
+  /// Recovers from `disk` and compares the result with the model at the time of the crash.
   func check(_ harness: Harness, _ disk: VirtualDisk, _ what: @autoclosure () -> String) {
     var model = harness.model
-    do throws(JournalRefusal) {
+    do throws(JournalError) {
       let recovered = try harness.recover(disk)
       let isRight = model.settle(recovered, checkpoints: harness.checkpoints)
       #expect(isRight, "\(what()): not what was persisted and a prefix of the rest")
     } catch {
-      Issue.record("\(what()): refused \(error)")
+      Issue.record("\(what()): recovery failed: \(error)")
     }
   }
 
@@ -75,8 +75,8 @@ import Testing
     }
   }
 
-  @Test func aTornTailIsDeadForEverOnceAStartBlockNamedTheEnd() throws {
-    // The second write is torn, the third is whole; after the restart the torn sectors come back.
+  @Test func aTornTailStaysDeadOnceAStartBlockRecordsTheEnd() throws {
+    // The second write is torn and the third is intact. The missing sectors reappear after the restart.
     let harness = try logInFlight()
     let lost = harness.disk.pending
     harness.disk.tear(0) { _ in true }
@@ -94,22 +94,22 @@ import Testing
   @Test func everyFlippedByteIsDamageOrInTheTornTail() throws {
     let harness = try sealedLog()
     let blocks = harness.writeLog
-    var refused = 0
+    var rejected = 0
     var cut = 0
     for (position, block) in blocks.enumerated() {
       for offset in interesting(block) {
         for mask in scaled([UInt8(0x01)], long: [0x01, 0x80]) {
           let disk = harness.disk.copy()
           disk.flip(block.file, Int(block.offset) + offset, mask)
-          judge(harness, disk, block, isLast: position == blocks.count - 1, &refused, &cut)
+          judge(harness, disk, block, isLast: position == blocks.count - 1, &rejected, &cut)
         }
       }
     }
-    #expect(refused > scaled(200, long: 1000))
+    #expect(rejected > scaled(200, long: 1000))
     #expect(cut > scaled(20, long: 100))
   }
 
-  /// A sealed log over two boots and two segments.
+  /// Returns a sealed log that spans two boots and two segments.
   private func sealedLog() throws -> Harness {
     let harness = try Harness()
     harness.settle()
@@ -129,28 +129,28 @@ import Testing
     return harness
   }
 
-  /// All bytes with content, and a sample of the padding.
+  /// Returns the offsets of all content bytes and a sample of the padding.
   private func interesting(_ block: JournalWrite) -> [Int] {
     Array(stride(from: 0, to: 600, by: scaled(3, long: 1))) + stride(from: 600, to: block.count, by: 128)
   }
 
   private func judge(
-    _ harness: Harness, _ disk: VirtualDisk, _ block: JournalWrite, isLast: Bool, _ refused: inout Int,
+    _ harness: Harness, _ disk: VirtualDisk, _ block: JournalWrite, isLast: Bool, _ rejected: inout Int,
     _ cut: inout Int
   ) {
-    do throws(JournalRefusal) {
+    do throws(JournalError) {
       let recovered = try harness.recover(disk)
-      // Only the seal itself lies above every watermark; it holds nothing.
-      #expect(isLast, "block \(block.id) was dropped in silence")
+      // Only the seal is above every watermark, and it holds no records.
+      #expect(isLast, "block \(block.id) was dropped silently")
       #expect(LogModel.matches(harness.model.durable, recovered, [:]))
       cut += 1
     } catch .damage(let damage) {
       #expect(!isLast)
       #expect(damage.file == block.file && damage.offset == block.offset && damage.sequence == block.id)
       #expect(damage.held != nil)
-      refused += 1
+      rejected += 1
     } catch {
-      Issue.record("refused by \(error)")
+      Issue.record("recovery failed with \(error)")
     }
   }
 
@@ -168,7 +168,7 @@ import Testing
         #expect(try harness.recover(disk).shards[0].lastIndex == LogIndex(4))
         #expect(try harness.recover(disk).tornTail == TornTail(file: block.file, offset: block.offset))
       } else {
-        #expect(throws: JournalRefusal.self) { try harness.recover(disk) }
+        #expect(throws: JournalError.self) { try harness.recover(disk) }
       }
     }
   }

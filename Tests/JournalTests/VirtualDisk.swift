@@ -3,7 +3,7 @@ import Primitives
 
 @testable import Journal
 
-/// Files in memory. Writes wait until they are settled; a crash keeps, tears or loses each of them by sectors.
+/// In-memory files. Writes stay pending until settled; a crash keeps, loses or tears each one at sector boundaries.
 final class VirtualDisk: JournalSource {
   static let sector = 512
 
@@ -16,7 +16,7 @@ final class VirtualDisk: JournalSource {
   var pending: [Pending] = []
   /// Reads of this file and offset range fail with EIO.
   var unreadable: (file: UInt32, offset: UInt64)?
-  /// What was begun to be read: nothing else may happen before it is finished.
+  /// The asynchronous read in progress, which must finish before any other call.
   private var begun: (file: UInt32, offset: UInt64, target: UnsafeMutableRawBufferPointer)?
   private(set) var readsBegun = 0
 
@@ -31,7 +31,7 @@ final class VirtualDisk: JournalSource {
   }
 
   func read(file: UInt32, offset: UInt64, into target: UnsafeMutableRawBufferPointer) throws(JournalReadError) {
-    precondition(begun == nil, "what was begun is finished first")
+    precondition(begun == nil, "the pending read must finish first")
     if let bad = unreadable, bad.file == file, bad.offset >= offset, bad.offset < offset + UInt64(target.count) {
       throw JournalReadError(errno: 5)
     }
@@ -40,7 +40,7 @@ final class VirtualDisk: JournalSource {
     }
   }
 
-  /// The bytes come as late as they may; until then others stand there.
+  /// Delivers the bytes as late as possible, and fills the target with garbage until then.
   func beginReading(file: UInt32, offset: UInt64, into target: UnsafeMutableRawBufferPointer) -> Bool {
     precondition(begun == nil, "one read at a time")
     if let base = target.baseAddress { memset(base, 0xA5, target.count) }
@@ -55,15 +55,15 @@ final class VirtualDisk: JournalSource {
     try self.read(file: read.file, offset: read.offset, into: read.target)
   }
 
-  // MARK: Encryption, in its plainest form
+  // MARK: Mock encryption
 
-  /// Not to be opened: the sequences of these blocks.
+  /// The sequences of the blocks that fail to decrypt.
   var unopenable: Set<UInt64> = []
   private var scratch = UnsafeMutableRawBufferPointer.allocate(byteCount: JournalFormat.blockBytesMax, alignment: 16)
 
   deinit { scratch.deallocate() }
 
-  /// Makes a block look as if it were encrypted.
+  /// Returns a mock-encrypted copy of a block.
   static func sealed(_ block: [UInt8]) -> [UInt8] {
     let end = block.count - JournalFormat.tailBytes
     return Array(block[..<JournalFormat.headerBytes]) + block[JournalFormat.headerBytes..<end].map { $0 ^ 0x5A }
@@ -84,11 +84,11 @@ final class VirtualDisk: JournalSource {
     Array(content[file]![Int(offset)..<Int(offset) + count])
   }
 
-  func prepare(_ order: SegmentPreparation) {
-    if order.isFresh {
-      content[order.file] = [UInt8](repeating: 0, count: Int(order.bytes))
+  func prepare(_ request: SegmentPreparation) {
+    if request.isFresh {
+      content[request.file] = [UInt8](repeating: 0, count: Int(request.bytes))
     } else {
-      precondition(content[order.file]!.count == Int(order.bytes), "a recycled file has its size")
+      precondition(content[request.file]!.count == Int(request.bytes), "a recycled file has its size")
     }
   }
 
@@ -101,13 +101,13 @@ final class VirtualDisk: JournalSource {
     for sector in 0..<pending.bytes.count / Self.sector { store(pending, sector) }
   }
 
-  /// Stores those sectors of the pending write at `position` that `keeps` says.
+  /// Stores the sectors selected by `keeps` from the pending write at `position`.
   func tear(_ position: Int, keeps: (Int) -> Bool) {
     let pending = pending[position]
     for sector in 0..<pending.bytes.count / Self.sector where keeps(sector) { store(pending, sector) }
   }
 
-  /// Power is lost: each pending write is kept, lost or torn.
+  /// Simulates a power loss, in which each pending write is kept, lost or torn.
   func crash(_ random: inout SeededRandom) {
     for position in pending.indices {
       let mode = random.below(5)

@@ -39,7 +39,7 @@ import Testing
     try restore(backup)
     #expect(isRefused)
     try put(2)
-    #expect(throws: OpenRefusal.self) { try world.restart(follower) }
+    #expect(throws: OpenError.self) { try world.restart(follower) }
   }
 
   @Test func aCloneIsRefusedHoweverOftenItHasStarted() throws {

@@ -137,7 +137,7 @@ final class Harness {
       directory: UInt64(node) * 1000)
   }
 
-  static func founders(_ count: Int) -> Configuration {
+  static func initialVoters(_ count: Int) -> Configuration {
     Configuration(
       voters: (1...UInt32(count)).map { Member(node: NodeID($0), incarnation: identity($0).incarnation) })
   }
@@ -152,7 +152,7 @@ final class Harness {
   static func open(
     _ files: MemoryFiles, _ identity: StoreIdentity, of count: Int, nonce: UInt64,
     now: Instant, _ limits: NodeLimits = NodeLimits(), _ room: Room = Room(), _ retention: Nanoseconds = .zero
-  ) throws(OpenRefusal) -> Node {
+  ) throws(OpenError) -> Node {
     var journal = JournalSettings()
     journal.segmentBytes = room.segmentBytes
     journal.logBytesMax = room.logBytesMax
@@ -182,7 +182,7 @@ final class Harness {
     self.retention = retention
     for number in 1...UInt32(count) {
       let identity = Harness.identity(number)
-      let files = MemoryFiles(pages: formatLane(identity: identity, founders: Harness.founders(count)))
+      let files = MemoryFiles(pages: formatLane(identity: identity, initialVoters: Harness.initialVoters(count)))
       boots += 1
       let node = try Harness.open(files, identity, of: count, nonce: boots, now: now, limits, room, retention)
       machines.append(Machine(identity: identity, files: files, node: node))
@@ -225,7 +225,7 @@ final class Harness {
       identity.incarnation = Incarnation(incarnation)
       identity.directory = incarnation
     }
-    let files = MemoryFiles(pages: formatLane(identity: identity, founders: .unknown))
+    let files = MemoryFiles(pages: formatLane(identity: identity, initialVoters: .unknown))
     boots += 1
     machines.removeAll { $0.identity.node.rawValue == number }
     let node = try Harness.open(

@@ -149,15 +149,16 @@ import struct Tables.NodeRecord
   }
 
   @Test func aDamagedLogCountsUpToItsFirstGap() {
-    let founders = Harness.founders(3)
+    let initialVoters = Harness.initialVoters(3)
     var restored = RestoredGroup(
-      hardState: HardState(term: Term(1)), configuration: founders, configurationIndex: .zero, appliedIndex: .zero,
+      hardState: HardState(term: Term(1)), configuration: initialVoters, configurationIndex: .zero, appliedIndex: .zero,
       appliedTerm: .zero,
       committedIndex: .zero, lastIndex: .zero, terms: [], configurations: [], entries: [])
     restored.lostThrough = LogPosition(index: LogIndex(4), term: Term(1))
-    restored.remains = [1, 2, 4].map { Entry(index: LogIndex($0), term: Term(1), kind: .noop, payload: []) }
+    restored.salvagedEntries = [1, 2, 4].map { Entry(index: LogIndex($0), term: Term(1), kind: .noop, payload: []) }
     let group = RaftGroup(
-      shard: Harness.rows, me: founders.voters[0], settings: SharedRaftSettings(RaftSettings()), restored: restored,
+      shard: Harness.rows, me: initialVoters.voters[0], settings: SharedRaftSettings(RaftSettings()),
+      restored: restored,
       random: SeededRandom(seed: 1), now: .zero)
     var effects = RaftEffects()
     group.step(.majorityLost(Generation(1), survivors: [group.me]), at: .zero, into: &effects)

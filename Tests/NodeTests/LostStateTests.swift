@@ -275,7 +275,7 @@ import struct Foundation.Data
   @Test func theOnlyReplicaThatLostPartOfItsLogDoesNotStart() throws {
     let world = try makeWorld(1, checkpointLogBytes: 1 << 30)
     try loseLogBlock(world.machines[0])
-    #expect(throws: OpenRefusal.self) { try world.restart(0) }
+    #expect(throws: OpenError.self) { try world.restart(0) }
   }
 
   @Test func theOnlyReplicaEndsTheNode() throws {

@@ -37,7 +37,7 @@ import Testing
   /// The next election would need a term above it, and after a restart again.
   @Test func theLastTermOfAllIsNotTakenFromAPeer() throws {
     let world = try Harness(3)
-    let members = Harness.founders(3).voters
+    let members = Harness.initialVoters(3).voters
     var writer = ByteWriter()
     PayloadEnvelope.reserve(in: &writer)
     PeerMessage.raft(
@@ -197,14 +197,14 @@ import Testing
 
 @Suite struct NodeOpeningTests {
   private let identity = Harness.identity(1)
-  private var image: [UInt8] { formatLane(identity: identity, founders: Harness.founders(3)) }
+  private var image: [UInt8] { formatLane(identity: identity, initialVoters: Harness.initialVoters(3)) }
 
-  private func open(_ pages: [UInt8], as other: StoreIdentity? = nil) throws(OpenRefusal) -> Node {
+  private func open(_ pages: [UInt8], as other: StoreIdentity? = nil) throws(OpenError) -> Node {
     try Harness.open(MemoryFiles(pages: pages), other ?? identity, of: 3, nonce: 1, now: Instant(nanoseconds: 1))
   }
 
-  private func refusal(_ body: () throws(OpenRefusal) -> Node) -> OpenRefusal? {
-    do throws(OpenRefusal) {
+  private func rejection(_ body: () throws(OpenError) -> Node) -> OpenError? {
+    do throws(OpenError) {
       _ = try body()
       return nil
     } catch { return error }
@@ -213,18 +213,24 @@ import Testing
   @Test func aFormattedLaneOpensWithItsFounders() throws {
     #expect(try readIdentity(MemoryFiles(pages: image)) == identity)
     let node = try open(image)
-    #expect(node.rows.raft.configuration == Harness.founders(3))
+    #expect(node.rows.raft.configuration == Harness.initialVoters(3))
     #expect(node.rows.raft.me == Member(node: NodeID(1), incarnation: identity.incarnation))
     #expect(node.rows.appliedIndex == .zero)
     #expect(node.rows.raft.term == .zero)
   }
 
+  @Test(arguments: [0, 1]) func aFormattedLaneOpensFromEitherSuperblock(damaged: Int) throws {
+    var pages = image
+    pages[damaged * Store.pageBytes + 100] ^= 1
+    #expect(try open(pages).rows.appliedIndex == .zero)
+  }
+
   @Test func noFileAndAShortFileAreTold() {
-    guard case .noPageFile = refusal({ () throws(OpenRefusal) in try open([]) }) else {
+    guard case .noPageFile = rejection({ () throws(OpenError) in try open([]) }) else {
       Issue.record("an empty directory")
       return
     }
-    guard case .store(.truncated) = refusal({ () throws(OpenRefusal) in try open([1, 2, 3]) }) else {
+    guard case .store(.truncated) = rejection({ () throws(OpenError) in try open([1, 2, 3]) }) else {
       Issue.record("a truncated page file")
       return
     }
@@ -232,23 +238,23 @@ import Testing
 
   @Test func aForeignFileIsRefused() {
     let foreign = [UInt8](repeating: 0x41, count: 4 * Store.pageBytes)
-    guard case .store = refusal({ () throws(OpenRefusal) in try open(foreign) }) else {
+    guard case .store = rejection({ () throws(OpenError) in try open(foreign) }) else {
       Issue.record("a foreign file")
       return
     }
-    #expect(throws: OpenRefusal.self) { try readIdentity(MemoryFiles(pages: foreign)) }
+    #expect(throws: OpenError.self) { try readIdentity(MemoryFiles(pages: foreign)) }
   }
 
   @Test func anotherNodesFileIsRefused() {
     var other = identity
     other.node = NodeID(2)
-    guard case .store = refusal({ () throws(OpenRefusal) in try open(image, as: other) }) else {
+    guard case .store = rejection({ () throws(OpenError) in try open(image, as: other) }) else {
       Issue.record("another node's file")
       return
     }
     var elsewhere = identity
     elsewhere.cluster = Array(2...17)
-    guard case .store = refusal({ () throws(OpenRefusal) in try open(image, as: elsewhere) }) else {
+    guard case .store = rejection({ () throws(OpenError) in try open(image, as: elsewhere) }) else {
       Issue.record("another cluster's file")
       return
     }
@@ -257,12 +263,12 @@ import Testing
   @Test func damagedSuperblocksAndPagesAreRefused() {
     var bad = image
     for page in 0..<2 { bad[page * Store.pageBytes + 100] ^= 1 }
-    #expect(refusal { () throws(OpenRefusal) in try open(bad) } != nil)
+    #expect(rejection { () throws(OpenError) in try open(bad) } != nil)
     var damagedPages = image
     for offset in stride(from: 2 * Store.pageBytes + 200, to: image.count, by: Store.pageBytes) {
       damagedPages[offset] ^= 1
     }
-    guard case .page = refusal({ () throws(OpenRefusal) in try open(damagedPages) }) else {
+    guard case .page = rejection({ () throws(OpenError) in try open(damagedPages) }) else {
       Issue.record("damaged pages")
       return
     }

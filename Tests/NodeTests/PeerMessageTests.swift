@@ -36,7 +36,7 @@ enum PeerSamples {
     .appendReply(
       AppendReply(
         outcome: .rejected(previousIndex: LogIndex(7), hintIndex: LogIndex(3), hintTerm: Term(2)), sentAt: .zero,
-        readRound: 0, room: .exhausted)),
+        readRound: 0, capacity: .exhausted)),
     .timeoutNow(target: b), .removed(LogIndex(77), by: Configuration(voters: [a, b])),
     .wanted(from: LogIndex(5), through: LogPosition(index: LogIndex(9), term: Term(3))),
     .found(
@@ -176,12 +176,12 @@ private func encoded(_ messages: [PeerMessage]) -> [UInt8] {
 
   @Test func aReportAndAJoinHaveTheirGoldenBytes() {
     var writer = ByteWriter()
-    NodeReport(labels: NodeLabels(datacenter: "d", zone: "z", prefersLeading: true), isStrained: false, shards: [])
+    NodeReport(labels: NodeLabels(datacenter: "d", zone: "z", prefersLeading: true), isDegraded: false, shards: [])
       .encode(into: &writer)
     #expect(writer.bytes == [1, 0x7A, 6, 1, 0x64])
     writer = ByteWriter()
     let disk = DiskUse(used: 30 << 20, free: 70 << 20)
-    NodeReport(labels: NodeLabels(), isStrained: true, disk: disk, shards: []).encode(into: &writer)
+    NodeReport(labels: NodeLabels(), isDegraded: true, disk: disk, shards: []).encode(into: &writer)
     #expect(writer.bytes == [0, 9, 30, 20])
     writer = ByteWriter()
     Operation.join(token: "t", .enrol(name: NodeID(4), incarnation: Incarnation(5), address: "a", publicKey: "k"))

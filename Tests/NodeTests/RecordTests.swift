@@ -99,7 +99,7 @@ import Testing
     var totals = ShardTotals()
     totals.stateHash = 0x55
     totals.rows = 3
-    totals.history.isKept = true
+    totals.history.isRetained = true
     totals.history.horizon = Timestamp(0x66)
     totals.history.clock = 0x77
     let member = Member(node: NodeID(2), incarnation: Incarnation(0x22))

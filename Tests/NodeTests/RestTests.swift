@@ -24,6 +24,6 @@ import Testing
     let next = try world.elect()
     #expect(world.now - since < .milliseconds(1500) && world.reply(world.request(next, Harness.put(1)))?.status == 201)
     world.pass(.milliseconds(200))
-    #expect(!next.node.raft.isResting)
+    #expect(!next.node.raft.usesIdleHeartbeats)
   }
 }

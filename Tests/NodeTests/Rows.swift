@@ -11,5 +11,5 @@ extension Replica { var totals: ShardTotals { machine.totals } }
 
 extension Harness {
   /// The shard of the first table.
-  static let rows = TableID.firstOfUsers.shard
+  static let rows = TableID.firstUserTable.shard
 }

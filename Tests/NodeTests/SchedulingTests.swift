@@ -65,7 +65,7 @@ import Testing
     func isBalanced() throws -> Bool { try four.text(.listJobs(.running)).contains(#""balanced":true"#) }
     #expect(try isBalanced())
     let leader = four.machine(four.holders[0]).node
-    leader.reporter.reported(NodeReport(labels: NodeLabels(), isStrained: true, disk: nil, shards: []), by: four.spare)
+    leader.reporter.reported(NodeReport(labels: NodeLabels(), isDegraded: true, disk: nil, shards: []), by: four.spare)
     #expect(!leader.placementAdvisor.isBalanced(leader.placementAdvisor.nodeViews), "as before a node's first report")
     four.world.harness.pass(.seconds(1))
     four.world.harness.isolated = [four.spare.rawValue]

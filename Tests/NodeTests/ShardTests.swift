@@ -280,15 +280,17 @@ import Testing
   }
 
   @Test func reportsAndOrdersAreReadAsWrittenAndRefusedWhenCutShort() throws {
-    let (shard, members) = (ShardID(101), Harness.founders(3))
+    let (shard, members) = (ShardID(101), Harness.initialVoters(3))
     let report = ShardReport(
       shard: shard, term: Term(2), configuration: members, configurationIndex: LogIndex(3), isCommitted: true, bytes: 4,
-      load: 5, keptBytes: 8, epoch: 6, hasHotKey: true, splitKey: [7])
-    let steps: [Reshape.Step] = [.fence, .freeze, .split(at: [1], into: shard), .absorb([2])]
+      load: 5, retainedBytes: 8, epoch: 6, hasHotKey: true, splitKey: [7])
+    let steps: [SplitMergeCommand.Step] = [.fence, .freeze, .split(at: [1], into: shard), .absorb([2])]
     let orders: [ShardOrder] = [
       .hold(milliseconds: 1, epoch: 2), .close, .place(members.voters), .piece(from: [3]), .confirmSaved,
     ]
-    var operations = (orders + steps.map { .reshape(Reshape($0, epoch: 9)) }).map { Operation.steer(shard, $0) }
+    var operations = (orders + steps.map { .splitOrMerge(SplitMergeCommand($0, epoch: 9)) }).map {
+      Operation.steer(shard, $0)
+    }
     operations += [
       .listJobs(.running), .listJobs(.ended), .listJobs(.one(1)), .job(.move(shard, from: NodeID(1), to: NodeID(2))),
       .join(token: "t", .enter),
@@ -297,7 +299,7 @@ import Testing
     let forwards = operations.map { PeerMessage.forward(shard, id: 1, remaining: .zero, $0) }
     let reports = [NodeLabels(zone: "a"), NodeLabels(datacenter: "b", zone: "a", prefersLeading: true)].map {
       PeerMessage.report(
-        NodeReport(labels: $0, isStrained: true, disk: DiskUse(used: 1, free: 0), shards: [report, report]))
+        NodeReport(labels: $0, isDegraded: true, disk: DiskUse(used: 1, free: 0), shards: [report, report]))
     }
     for message in forwards + reports {
       var writer = ByteWriter()

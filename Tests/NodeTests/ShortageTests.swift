@@ -65,11 +65,11 @@ import Testing
     world.request(try world.elect(), Self.createWide)
     let leader = try world.elect()
     let followers = world.machines.filter { $0 !== leader }
-    for machine in followers { machine.node.raftDriver.stepRaft(machine.node.rows, .roomChanged(.scarce)) }
+    for machine in followers { machine.node.raftDriver.stepRaft(machine.node.rows, .capacityChanged(.scarce)) }
     world.pass(.seconds(3))
     #expect(world.reply(world.request(leader, Self.wide(1)))?.problem?.code == .diskFull)
     #expect(leader.node.rows.raft.isQuiescent)
-    for machine in followers { machine.node.raftDriver.stepRaft(machine.node.rows, .roomChanged(.ample)) }
+    for machine in followers { machine.node.raftDriver.stepRaft(machine.node.rows, .capacityChanged(.ample)) }
     world.pass(.milliseconds(100))
     #expect(world.reply(world.request(leader, Self.wide(1)))?.status == 201)
   }
@@ -327,7 +327,7 @@ import Testing
       let node = machine.node
       #expect(
         node.shortage == nil && node.replicaSet.replica(Harness.rows) == nil,
-        "\(node.lane.store.room) \(node.rows.totals.rows) rows")
+        "\(node.lane.store.freeSpace) \(node.rows.totals.rows) rows")
     }
     #expect(world.reply(world.request(try world.leader(), Self.createWide))?.status == 201)
     allAreEqual(world)

@@ -66,7 +66,7 @@ import Testing
     world.isolated = []
     world.pass(.seconds(3))
     #expect(installed(away) == 1)
-    #expect(world.machines.allSatisfy { !$0.node.rows.raft.isAnyoneAwaitingSnapshot })
+    #expect(world.machines.allSatisfy { !$0.node.rows.raft.hasFollowerAwaitingSnapshot })
     try expectEqual(world)
     // The place that the old state took is free again, and nothing is held back for the snapshot.
     world.pass(.seconds(5))

@@ -7,12 +7,12 @@ private func members(_ numbers: UInt32...) -> [Member] {
   numbers.map { Member(node: NodeID($0), incarnation: Incarnation(1)) }
 }
 
-/// A cluster in which every decision is carried out at once. At first n1, n2 and n3 have all shards, and n1 leads them.
+/// A cluster that applies every decision immediately. Initially n1, n2 and n3 have all shards, and n1 leads them.
 private struct World {
   var nodes: [NodeView]
   var shards: [ShardView]
   var settings = PlacementSettings()
-  /// Bytes of each node's disk, if they say; rows take half as much again there.
+  /// The disk size of each node in bytes, if reported. Rows take 1.5 times their size on disk.
   var disks: [UInt64] = []
 
   init(nodes: UInt32, shards: UInt64) {
@@ -25,15 +25,15 @@ private struct World {
   mutating func measureDisks() {
     for (n, size) in disks.enumerated() {
       let used = shards.filter { $0.voters.contains(nodes[n].member) }.reduce(0) {
-        $0 + ($1.bytes + $1.keptBytes) * 3 / 2
+        $0 + ($1.bytes + $1.retainedBytes) * 3 / 2
       }
       nodes[n].disk = DiskUse(used: used, free: size - min(size, used))
     }
   }
 
-  /// Returns how many replicas have moved.
+  /// Applies decisions until there are none, and returns the number of replicas moved.
   @discardableResult
-  mutating func comeToRest() -> Int {
+  mutating func converge() -> Int {
     var moves = 0
     for _ in 0..<100 {
       measureDisks()
@@ -47,11 +47,11 @@ private struct World {
         if !voters.contains(where: { $0.node == shards[i].leader }) { shards[i].leader = voters[0].node }
       }
     }
-    Issue.record("it never comes to rest")
+    Issue.record("the scheduler does not converge")
     return moves
   }
 
-  /// The greatest distance of a node from the mean, as a share of that.
+  /// Returns the largest deviation of a node from the mean, as a fraction of the mean.
   func deviation(_ measure: (ShardView, Member) -> UInt64) -> Double {
     let sums = nodes.map { node in Double(shards.reduce(0) { $0 + measure($1, node.member) }) }
     let mean = sums.reduce(0, +) / Double(sums.count)
@@ -60,24 +60,24 @@ private struct World {
 }
 
 @Suite struct SchedulerTests {
-  @Test func aDecisionForBalanceSaysWhatItGains() {
+  @Test func aBalancingDecisionReportsItsGain() {
     // 4, 4, 4 and 0 replicas become 3, 4, 4 and 1.
     let reason = World(nodes: 4, shards: 4).decisions.first?.reason
     #expect(reason == "n1 has 4 replicas, n4 has 0 (imbalance 57.7 %, then 40.8 %)")
   }
 
-  @Test func shardsThatCoolDownAreNotBalancedAndOneThatIsToSplitIs() {
+  @Test func isBalancedIgnoresCoolDownsAndSplits() {
     var world = World(nodes: 4, shards: 4)
     var isBalanced: Bool { Scheduler.isBalanced(world.shards, among: world.nodes, settings: world.settings) }
     for i in world.shards.indices { world.shards[i].sinceJob = .zero }
     #expect(world.decisions.isEmpty && !isBalanced)
     for i in world.shards.indices { world.shards[i].sinceJob = .seconds(10) }
-    world.comeToRest()
+    world.converge()
     world.shards[0].splitKey = [1]
     #expect(!world.decisions.isEmpty && isBalanced)
   }
 
-  @Test func aSuspectNodeGetsOnlyWhatHasToGoSomewhere() {
+  @Test func aSuspectNodeReceivesReplicasOnlyForRepair() {
     var world = World(nodes: 4, shards: 4)
     world.nodes[3].state = .suspect
     #expect(world.decisions.isEmpty)
@@ -85,8 +85,8 @@ private struct World {
     #expect(world.decisions.map(\.action) == Array(repeating: .move(voters: members(1, 2, 4)), count: 4))
   }
 
-  @Test func aNodeIsSuspectFromItsSecondSilenceUntilItHasAnsweredForLong() {
-    var silences = Silences()
+  @Test func aNodeIsSuspectFromItsSecondOutageUntilItIsStable() {
+    var silences = FlapDetector()
     let story: [(second: UInt64, NodeView.State, isSuspect: Bool)] = [
       (0, .down, false), (1, .up, false), (2, .down, false), (3, .up, false), (33, .down, false), (34, .up, false),
       (63, .down, true), (200, .down, true), (201, .up, true), (230, .up, true), (231, .up, false),
@@ -101,15 +101,15 @@ private struct World {
     var (world, random) = (World(nodes: 5, shards: 300), SeededRandom(seed: 1))
     world.settings.leadersSlack = 2
     for i in world.shards.indices { world.shards[i].bytes = random.below(1 << (14 + random.below(9))) }
-    #expect(world.comeToRest() < 400, "360 is the least for exactly even")
+    #expect(world.converge() < 400, "a perfect balance needs at least 360 moves")
     #expect(world.deviation { $0.voters.contains($1) ? 1 : 0 } < 0.1)
     #expect(world.deviation { $0.voters.contains($1) ? $0.bytes : 0 } < 0.1)
     #expect(world.deviation { $0.leader == $1.node ? 1 : 0 } < 0.1)
   }
 
-  @Test func shardsThatWereMadeTogetherAreLedByAllNodes() {
+  @Test func shardsCreatedTogetherAreLedByAllNodes() {
     var world = World(nodes: 3, shards: 600)
-    world.comeToRest()
+    world.converge()
     for first in stride(from: 0, to: 600, by: 100) {
       for node in world.nodes {
         let led = world.shards[first..<first + 100].count { $0.leader == node.member.node }
@@ -118,7 +118,7 @@ private struct World {
     }
   }
 
-  @Test(arguments: 0..<40 as Range<UInt64>) func anyClusterComesToRestInAsManyZonesAsCanBe(seed: UInt64) {
+  @Test(arguments: 0..<40 as Range<UInt64>) func anyClusterConvergesWithMaximalZoneSpread(seed: UInt64) {
     var random = SeededRandom(seed: seed)
     var world = World(nodes: 3 + UInt32(random.below(5)), shards: 1 + random.below(40))
     world.settings.leadersSlack = 1
@@ -126,7 +126,7 @@ private struct World {
     for i in world.shards.indices {
       (world.shards[i].bytes, world.shards[i].load) = (1 << random.below(28), 1 << random.below(14))
     }
-    world.comeToRest()
+    world.converge()
     for shard in world.shards {
       #expect(
         Set(world.nodes.filter { shard.voters.contains($0.member) }.map(\.labels.zone))
@@ -143,7 +143,7 @@ private struct World {
         datacenter: "\(random.below(3))", zone: "\(random.below(3))", prefersLeading: random.chance(1, outOf: 3))
     }
     for i in world.shards.indices { world.shards[i].load = 1 << random.below(14) }
-    world.comeToRest()
+    world.converge()
     for shard in world.shards {
       let voters = world.nodes.filter { shard.voters.contains($0.member) }
       #expect(Set(voters.map(\.labels.datacenter)) == Set(world.nodes.map(\.labels.datacenter)))
@@ -152,17 +152,17 @@ private struct World {
     }
   }
 
-  @Test func aPreferredNodeThatIsDrainedOrStrainedGetsNoLeaders() {
+  @Test func aPreferredNodeThatIsDrainedOrDegradedGetsNoLeaders() {
     var world = World(nodes: 3, shards: 1)
     world.nodes[2].labels.prefersLeading = true
     #expect(world.decisions.map(\.action) == [.lead(members(3)[0])])
-    for state in [NodeView.State.drained, .strained] {
+    for state in [NodeView.State.drained, .degraded] {
       world.nodes[2].state = state
       #expect(world.decisions.isEmpty)
     }
   }
 
-  @Test func aSilentNodeIsReplacedOnlyOnceItIsDeadAndSomebodyCan() {
+  @Test func aSilentNodeIsReplacedOnlyWhenDeadAndAReplacementExists() {
     var world = World(nodes: 4, shards: 1)
     world.nodes[2].state = .down
     #expect(world.decisions.isEmpty)
@@ -182,42 +182,42 @@ private struct World {
     #expect(world.decisions.count == 48)
     for i in world.shards.indices { world.shards[i].bytes = 60 << 20 }
     #expect(world.decisions.count == 3)
-    world.nodes[3].state = .strained
-    #expect(world.comeToRest() == 0)
+    world.nodes[3].state = .degraded
+    #expect(world.converge() == 0)
   }
 
   @Test(arguments: 0..<40 as Range<UInt64>) func smallDisksAreRelievedAndGetNoMoreThanFits(seed: UInt64) {
     var random = SeededRandom(seed: seed)
     var world = World(nodes: 6, shards: 20 + random.below(60))
     for i in world.shards.indices { world.shards[i].bytes = random.below(1 << (16 + random.below(11))) }
-    for i in stride(from: 0, to: world.shards.count, by: 5) { world.shards[i].keptBytes = random.below(1 << 26) }
-    let all = world.shards.reduce(0) { $0 + ($1.bytes + $1.keptBytes) * 3 / 2 }
+    for i in stride(from: 0, to: world.shards.count, by: 5) { world.shards[i].retainedBytes = random.below(1 << 26) }
+    let all = world.shards.reduce(0) { $0 + ($1.bytes + $1.retainedBytes) * 3 / 2 }
     world.disks = [all, 4 * all, 4 * all, all / (3 + random.below(20)), 4 * all, 4 * all]
     world.measureDisks()
     #expect(world.decisions.first?.reason.hasPrefix("the disk of n1 is 100 % full") == true)
-    world.comeToRest()
+    world.converge()
     #expect(world.nodes.allSatisfy { $0.disk?.percent ?? 100 < 90 } && world.nodes[3].disk?.percent ?? 100 <= 80)
   }
 
-  @Test func aNearlyFullDiskGetsAReplicaOnlyForWantOfAnother() {
+  @Test func aNearlyFullDiskGetsAReplicaOnlyAsALastResort() {
     var world = World(nodes: 5, shards: 1)
     (world.nodes[2].state, world.nodes[3].disk) = (.dead, DiskUse(percent: 85, scale: 30))
     #expect(world.decisions.map(\.action) == [.move(voters: members(1, 2, 5))])
-    #expect(Scheduler.founders(3, among: world.nodes, turn: 3) == members(1, 2, 5))
+    #expect(Scheduler.initialVoters(3, among: world.nodes, turn: 3) == members(1, 2, 5))
     world.nodes.removeLast()
     #expect(world.decisions.map(\.action) == [.move(voters: members(1, 2, 4))])
   }
 
-  @Test func aZoneKeepsItsReplicasUntilItsDiskWouldGiveThemUp() {
+  @Test func aZoneGetsReplicasUntilItsDiskWouldShedThem() {
     var world = World(nodes: 4, shards: 0)
     for (n, zone) in ["a", "a", "b", "c"].enumerated() { world.nodes[n].labels.zone = zone }
-    for (percent, founders) in [(UInt8(85), members(1, 3, 4)), (90, members(1, 2, 3))] {
+    for (percent, initialVoters) in [(UInt8(85), members(1, 3, 4)), (90, members(1, 2, 3))] {
       world.nodes[3].disk = DiskUse(percent: percent, scale: 30)
-      #expect(Scheduler.founders(3, among: world.nodes, turn: 0) == founders)
+      #expect(Scheduler.initialVoters(3, among: world.nodes, turn: 0) == initialVoters)
     }
   }
 
-  @Test func whatIsStillArrivingIsNoReasonToGiveReplicasUp() {
+  @Test func incomingMovesDoNotTriggerShedding() {
     var world = World(nodes: 4, shards: 2)
     (world.shards[0].bytes, world.shards[1].bytes, world.shards[1].hasJob) = (1 << 20, 9 << 20, true)
     world.shards[1].arriving = members(1)
@@ -225,21 +225,21 @@ private struct World {
     #expect(!world.decisions.contains { $0.reason.contains("disk") })
   }
 
-  @Test func busyShardsAreLedApartAndOneAloneStays() {
+  @Test func busyShardsGetDifferentLeadersButASingleOneStays() {
     var world = World(nodes: 3, shards: 3)
     world.shards[0].load = 9000
     #expect(world.decisions.isEmpty)
     (world.shards[1].load, world.shards[2].load) = (8000, 7000)
-    world.comeToRest()
+    world.converge()
     #expect(Set(world.shards.map(\.leader)).count == 3)
   }
 
-  @Test func aDrainedNodeLeadsNothingAlsoWithoutBalance() {
+  @Test func aDrainedNodeLeadsNothingEvenWithBalancingOff() {
     var world = World(nodes: 4, shards: 50)
     world.settings.balances = false
     #expect(world.decisions.isEmpty)
     world.nodes[0].state = .drained
-    #expect(world.comeToRest() == 0)
+    #expect(world.converge() == 0)
     #expect(world.shards.count { $0.leader == NodeID(2) } == 25 && world.shards.count { $0.leader == NodeID(3) } == 25)
   }
 
@@ -258,14 +258,14 @@ private struct World {
     }
   }
 
-  @Test func aSampleDividesOnlyWhatASplitWould() {
-    func divider(_ key: (Int) -> Int) -> [UInt8]? {
+  @Test func aSampleYieldsASplitKeyOnlyIfItDividesTheLoad() {
+    func splitKey(_ key: (Int) -> Int) -> [UInt8]? {
       var sample = LoadSample()
       for number in 0..<200 { sample.add([UInt8(key(number))]) }
-      return sample.divider
+      return sample.splitKey
     }
-    #expect(divider { $0 % 8 } == [4])
-    #expect(divider { $0 % 10 == 0 ? $0 : 100 } == nil, "one hot key")
-    #expect(divider { $0 } == nil, "keys that only grow")
+    #expect(splitKey { $0 % 8 } == [4])
+    #expect(splitKey { $0 % 10 == 0 ? $0 : 100 } == nil, "one hot key")
+    #expect(splitKey { $0 } == nil, "keys that only grow")
   }
 }

@@ -4,7 +4,7 @@ import Raft
 import Testing
 
 @Suite struct WriteCensusTests {
-  /// Who is to have the oracle after each period, in which n2 and the oracle's own node had so many writes.
+  /// Returns whether the oracle moves to n2 after each period, given the writes on n2 and on the oracle's node.
   private func successors(
     _ periods: [(other: UInt64, own: UInt64)], state: NodeView.State = .up, me: NodeLabels = NodeLabels()
   ) -> [Bool] {
@@ -18,12 +18,12 @@ import Testing
     }
   }
 
-  @Test func theOracleGoesWhereMostWritesStay() {
+  @Test func theOracleMovesToTheNodeWithConsistentlyMostWrites() {
     #expect(successors([(5000, 2000), (5000, 2000)]) == [false, true])
     #expect(successors([(5000, 0), (0, 0), (5000, 0)]) == [false, false, false])
   }
 
-  @Test func itStaysForFewWritesASmallLeadOrANodeThatIsNotToHaveIt() {
+  @Test func theOracleStaysForFewWritesASmallLeadOrAnIneligibleNode() {
     #expect(successors([(900, 0), (900, 0)]) == [false, false])
     #expect(successors([(5000, 2500), (5000, 2500)]) == [false, false])
     #expect(successors([(5000, 0), (5000, 0)], state: .drained) == [false, false])

@@ -9,7 +9,7 @@ import Testing
   }
 
   @Test(arguments: [0, 1, 7, 8, 3071, 3072, 3073, 4096, 6144, 10_001, 16_384])
-  func crc32cOfAnyLengthIsThatBitByBit(count: Int) {
+  func crc32cOfAnyLengthMatchesTheBitwiseAlgorithm(count: Int) {
     var random = SeededRandom(seed: 9)
     let bytes = (0..<count).map { _ in UInt8(random.below(256)) }
     var plain: UInt32 = 0xFFFF_FFFF
@@ -52,7 +52,7 @@ import Testing
     #expect(together.bytes == single.bytes)
   }
 
-  @Test(arguments: 0..<6) func aDrainedListHandsOutAllInOrderAndKeepsItsMemory(count: Int) {
+  @Test(arguments: 0..<6) func drainYieldsAllElementsInOrderAndKeepsCapacity(count: Int) {
     var list = (0..<count).map { [$0] }
     let (copy, capacity) = (list.map { $0 + [] }, list.capacity)
     var taken: [[Int]] = []
@@ -60,7 +60,7 @@ import Testing
     #expect(taken == copy && list.isEmpty && list.capacity == capacity)
   }
 
-  @Test func everyTruncationIsRefused() {
+  @Test func everyTruncationIsRejected() {
     var writer = ByteWriter()
     writer.write(UInt64(1))
     writer.writeSized([1, 2, 3])
@@ -74,7 +74,7 @@ import Testing
     }
   }
 
-  @Test func overlongVarintsAndForeignTextAreRefused() {
+  @Test func overlongVarintsAndInvalidUTF8AreRejected() {
     #expect(throws: DecodeError.self) {
       try decode([UInt8](repeating: 0xff, count: 10)) { (reader) throws(DecodeError) in try reader.readVarint() }
     }
@@ -109,14 +109,14 @@ import Testing
     for _ in 0..<1000 { #expect(a.below(10) < 10) }
   }
 
-  @Test func nodeNamesReadBackAndNothingElseDoes() {
+  @Test func onlyCanonicalNodeNamesParse() {
     #expect(NodeID(name: "n12") == NodeID(12))
     for name in ["", "n", "n0", "n01", "12", "m1", "n-1", "n4294967296"] { #expect(NodeID(name: name) == nil) }
   }
 }
 
 @Suite struct IncarnationTests {
-  @Test func theDigitsOfAnIncarnationAreReadAsTheyWereWritten() {
+  @Test func incarnationDigitsRoundTrip() {
     for raw in [1, 0xFF, 1 << 60, UInt64.max] {
       let incarnation = Incarnation(raw)
       #expect(incarnation.digits.utf8.count == 16 && Incarnation(digits: incarnation.digits) == incarnation)

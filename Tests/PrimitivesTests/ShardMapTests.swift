@@ -2,7 +2,7 @@ import Primitives
 import Testing
 
 @Test(arguments: 1...5 as ClosedRange<UInt64>)
-func aShardMapHoldsWhatADictionaryHolds(seed: UInt64) {
+func aShardMapMatchesADictionary(seed: UInt64) {
   var random = SeededRandom(seed: seed)
   let shards = (Array(0..<40) + [1 << 63, .max]).map(ShardID.init)
   var (map, model) = (ShardMap<Int>(), [ShardID: Int]())

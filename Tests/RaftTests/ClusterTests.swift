@@ -1,5 +1,5 @@
-// Whole groups under seeds: losses, delays, cuts, pauses, drifting clocks, crashes; everything checked after each step.
-// RAFT_SEEDS=N runs more of them, RAFT_SEED=S only one.
+// Seeded simulations of a whole group with message loss, delays, partitions, pauses, clock drift and crashes. All
+// invariants are checked after each step. RAFT_SEEDS=N runs more seeds, and RAFT_SEED=S runs only one.
 
 import Foundation
 import Primitives
@@ -9,8 +9,8 @@ import Testing
 @testable import Raft
 
 @Suite struct ClusterTests {
-  /// Four quarters, so that they may run side by side.
-  @Test(arguments: 0..<UInt64(4)) func everyRunIsSafeAndEndsWithAWorkingGroup(quarter: UInt64) {
+  /// The seeds are split into four quarters that can run in parallel.
+  @Test(arguments: 0..<UInt64(4)) func everyRunIsSafeAndRecoversAfterHealing(quarter: UInt64) {
     let environment = ProcessInfo.processInfo.environment
     if let only = environment["RAFT_SEED"].flatMap(UInt64.init) { return only % 4 == quarter ? run(only) : () }
     let seeds = environment["RAFT_SEEDS"].flatMap(UInt64.init) ?? scaled(20, long: 120)
@@ -33,16 +33,16 @@ import Testing
         let promised = group.hardState.promised.map { ", promised \($0.index)/\($0.term)" } ?? ""
         return
           "\(group.role) \(group.term) by \(group.configuration.text) has \(group.lastIndex)/\(group.lastTerm)\(promised)"
-          + " found \(group.remains.map(\.index)) files from \(replica.logStart)"
+          + " found \(group.salvagedEntries.map(\.index)) files from \(replica.logStart)"
       } ?? "down"
     }
-    // The only voter may have lost what others had before they left.
-    let mayStand = cluster.weather.hasChurn && cluster.counts.losses > 0
+    // A sole voter may have lost entries that only former members had.
+    let mayStall = cluster.profile.hasChurn && cluster.counts.losses > 0
     #expect(
-      mayStand || cluster.checker.committedIndex > before, "seed \(seed): nothing commits after healing: \(states)")
+      mayStall || cluster.checker.committedIndex > before, "seed \(seed): nothing commits after healing: \(states)")
   }
 
-  /// A candidate's term and then the votes have to be durable, which takes longer than any election timeout.
+  /// The candidate's term and then the votes must become durable, which takes longer than any initial election timeout.
   @Test func disksThatTakeHalfASecondStillElectALeader() {
     for seed in 0..<UInt64(20) {
       let cluster = TestCluster(seed: seed, diskTime: 500_000_000)
@@ -52,7 +52,7 @@ import Testing
     }
   }
 
-  @Test func theSeedsSeeWhatTheyAreFor() {
+  @Test func seedsCoverEveryKindOfEvent() {
     var total = TestCluster.Counts()
     for seed in 1000..<UInt64(1060) {
       let cluster = TestCluster(seed: seed)

@@ -24,11 +24,11 @@ import Testing
     #expect(try Configuration(decoding: preparing.encoded()) == preparing)
   }
 
-  @Test func decodingGivesBackWhatWasEncoded() throws {
+  @Test func encodingRoundTrips() throws {
     #expect(try Configuration(decoding: sample.encoded()) == sample)
   }
 
-  @Test func everyShorterOrLongerTextIsRefused() {
+  @Test func truncatedOrExtendedEncodingIsRejected() {
     let bytes = sample.encoded()
     for count in 0..<bytes.count {
       #expect(throws: DecodeError.self) { try Configuration(decoding: Array(bytes.prefix(count))) }
@@ -36,19 +36,19 @@ import Testing
     #expect(throws: DecodeError.self) { try Configuration(decoding: bytes + [0]) }
   }
 
-  @Test func nonsenseIsRefused() {
+  @Test func invalidConfigurationsAreRejected() {
     let one: [UInt8] = [1, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0]
     let other: [UInt8] = [2, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0]
     for bytes in [
       [3, 1] + one + [0, 0, 0], [1, 0, 0, 1] + one, [1, 2] + one + one + [0, 0], [1, 65] + one,
-      // A goal with a stranger, a joint configuration with a goal, a voter that learns.
+      // A goal with a non-member, a joint configuration with a goal, and a voter that is also a learner.
       [2, 1] + one + [0, 0, 1] + other, [2, 1] + one + [1] + other + [0, 1] + one, [2, 1] + one + [0, 1] + one + [0],
     ] {
       #expect(throws: DecodeError.self) { try Configuration(decoding: bytes) }
     }
   }
 
-  @Test func peersAreAllOthersOnce() {
+  @Test func peersListsEveryOtherMemberOnce() {
     let configuration = Configuration(
       voters: [member(3), member(1)], outgoing: [member(1), member(2)], learners: [member(4)])
     #expect(configuration.peers(of: member(1)) == [member(2), member(3), member(4)])

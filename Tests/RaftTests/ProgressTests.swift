@@ -27,7 +27,7 @@ import Testing
     #expect(progress.next == LogIndex(7) && progress.match == LogIndex(3) && !progress.isProbing)
   }
 
-  @Test func acknowledgementsFreeWhatTheyCover() {
+  @Test func acknowledgementsReleaseInflightMessages() {
     var progress = replicating
     #expect(progress.inflightCount == 2 && progress.next == LogIndex(10))
     progress.accepted(match: LogIndex(8), received: LogIndex(9))
@@ -47,16 +47,16 @@ import Testing
     #expect(progress.next == LogIndex(6))
   }
 
-  @Test func aRejectionNeverGoesBackBehindWhatMatches() {
+  @Test func aRejectionNeverMovesNextBelowMatch() {
     var progress = replicating
     progress.rejected(previousIndex: LogIndex(6), agreed: .zero)
     #expect(progress.next == LogIndex(5))
   }
 
-  @Test func lateAnswersDoNotTakeBackTime() {
+  @Test func lateRepliesDoNotMoveTheAckedTimeBackward() {
     var progress = replicating
-    progress.heard(sentAt: Instant(nanoseconds: 9), readRound: 3, room: .ample)
-    progress.heard(sentAt: Instant(nanoseconds: 7), readRound: 2, room: .ample)
-    #expect(progress.answeredSentAt == Instant(nanoseconds: 9) && progress.answeredRound == 3)
+    progress.recordReply(sentAt: Instant(nanoseconds: 9), readRound: 3, capacity: .ample)
+    progress.recordReply(sentAt: Instant(nanoseconds: 7), readRound: 2, capacity: .ample)
+    #expect(progress.ackedSentAt == Instant(nanoseconds: 9) && progress.ackedRound == 3)
   }
 }

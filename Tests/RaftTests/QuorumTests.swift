@@ -4,7 +4,7 @@ import Testing
 @testable import Raft
 
 @Suite struct QuorumTests {
-  /// Plain and slow: the largest value v such that those at v or above are a majority of each list.
+  /// The reference model: the largest value that a majority of each list has reached.
   private func model(_ lists: [[Member]], _ values: [Member: UInt64]) -> UInt64 {
     let candidates = [0] + values.values.sorted()
     return candidates.last { v in
@@ -33,24 +33,24 @@ import Testing
     for code in 0..<27 {
       let answers = [code % 3, code / 3 % 3, code / 9]
       let granted = voters.indices.filter { answers[$0] == 1 }.map { voters[$0] }
-      let refused = voters.indices.filter { answers[$0] == 2 }.map { voters[$0] }
-      let expected: VoteOutcome = granted.count >= 2 ? .won : refused.count >= 2 ? .lost : .pending
-      #expect(configuration.outcome(granted: granted, refused: refused) == expected)
+      let rejected = voters.indices.filter { answers[$0] == 2 }.map { voters[$0] }
+      let expected: VoteOutcome = granted.count >= 2 ? .won : rejected.count >= 2 ? .lost : .pending
+      #expect(configuration.outcome(granted: granted, rejected: rejected) == expected)
     }
   }
 
   @Test func aJointVoteNeedsBothMajorities() {
     let joint = Configuration(voters: (1...3).map(member), outgoing: (3...5).map(member))
-    #expect(joint.outcome(granted: [member(1), member(2)], refused: []) == .pending)
-    #expect(joint.outcome(granted: [member(1), member(2), member(4)], refused: []) == .pending)
-    #expect(joint.outcome(granted: [member(1), member(3), member(4)], refused: []) == .won)
-    #expect(joint.outcome(granted: [member(1), member(2), member(3)], refused: [member(4), member(5)]) == .lost)
+    #expect(joint.outcome(granted: [member(1), member(2)], rejected: []) == .pending)
+    #expect(joint.outcome(granted: [member(1), member(2), member(4)], rejected: []) == .pending)
+    #expect(joint.outcome(granted: [member(1), member(3), member(4)], rejected: []) == .won)
+    #expect(joint.outcome(granted: [member(1), member(2), member(3)], rejected: [member(4), member(5)]) == .lost)
   }
 
-  @Test func strangersDoNotCount() {
+  @Test func nonMembersDoNotCount() {
     let configuration = Configuration(voters: (1...3).map(member))
     let wiped = Member(node: NodeID(2), incarnation: Incarnation(99))
-    #expect(configuration.outcome(granted: [member(1), wiped, member(7)], refused: []) == .pending)
+    #expect(configuration.outcome(granted: [member(1), wiped, member(7)], rejected: []) == .pending)
     #expect(!configuration.contains(wiped))
   }
 }

@@ -4,22 +4,22 @@ import Testing
 @testable import Raft
 
 @Suite struct RaftLogTests {
-  /// Random appends, overwrites and late persistence against a disk that performs the orders: what the log calls durable
-  /// is on the disk, and stays there whatever orders are still to come.
-  @Test func durableMeansDurableWhateverIsStillOnTheWay() {
+  /// Runs random appends, overwrites and delayed persistence against a test disk. Entries that the log reports as
+  /// durable must be on the disk and stay there as the pending requests complete.
+  @Test func durableEntriesSurviveAllPendingRequests() {
     for seed in 0..<UInt64(300) {
       var random = SeededRandom(seed: seed)
       var log = RaftLog()
       var disk = TestDisk()
-      var (term, order) = (Term(1), PersistID(0))
+      var (term, request) = (Term(1), PersistID(0))
       for _ in 0..<60 {
         if random.chance(2, outOf: 3) {
-          order += 1
+          request += 1
           if random.chance(1, outOf: 3) { term = term.next }
           let from = term > log.lastTerm ? 1 + random.below(log.lastIndex.rawValue + 1) : log.lastIndex.rawValue + 1
           let entries = (from..<from + 1 + random.below(4)).map { entry($0, term) }
-          log.append(entries[...], order: order)
-          disk.accept(PersistOrder(id: order, hardState: nil, entries: entries))
+          log.append(entries[...], request: request)
+          disk.accept(PersistRequest(id: request, hardState: nil, entries: entries))
         } else if let last = disk.queue.last {
           let id = disk.queue[0].id + random.below(last.id - disk.queue[0].id + 1)
           disk.perform(through: id)
@@ -35,8 +35,8 @@ import Testing
         }
         log.checkEntries()
       }
-      disk.perform(through: order)
-      log.persisted(through: order)
+      disk.perform(through: request)
+      log.persisted(through: request)
       #expect(log.durableIndex == log.lastIndex)
       #expect(disk.entries == log.entries(from: LogIndex(1), through: log.lastIndex))
     }
@@ -44,8 +44,8 @@ import Testing
 
   @Test func entriesLeaveMemoryOldestFirstAndOnlyWhenAppliedAndDurable() {
     var log = RaftLog()
-    log.append((1...4).map { entry($0, Term(1)) }[...], order: 1)
-    log.append([entry(5, Term(1))], order: 2)
+    log.append((1...4).map { entry($0, Term(1)) }[...], request: 1)
+    log.append([entry(5, Term(1))], request: 2)
     log.commit(through: LogIndex(5))
     log.applied(through: LogIndex(5))
     log.evict(cacheBytesMax: 0)
@@ -59,9 +59,9 @@ import Testing
     log.checkEntries()
   }
 
-  @Test func aBatchHoldsAtLeastOneEntryAndKeepsItsLimit() {
+  @Test func aBatchHasAtLeastOneEntryAndRespectsItsLimit() {
     var log = RaftLog()
-    log.append((1...5).map { entry($0, Term(1)) }[...], order: 1)
+    log.append((1...5).map { entry($0, Term(1)) }[...], request: 1)
     let cost = entry(1, Term(1)).cost
     #expect(log.entries(from: LogIndex(2), bytesMax: 0).map(\.index) == [LogIndex(2)])
     #expect(log.entries(from: LogIndex(2), bytesMax: 3 * cost - 1).count == 2)
@@ -70,7 +70,7 @@ import Testing
     #expect(log.entries(from: LogIndex(6), bytesMax: .max).isEmpty)
   }
 
-  /// Ten entries were recovered, the last three are in memory.
+  /// A recovered log of ten entries, the last three of which are in memory.
   private var recovered: RaftLog {
     let starts = [(5, 2), (7, 3), (10, 4)].map { TermStart(index: LogIndex($0), term: Term($1)) }
     return RaftLog(
@@ -78,7 +78,7 @@ import Testing
       entries: [entry(8, Term(3)), entry(9, Term(3)), entry(10, Term(4))])
   }
 
-  @Test func whatRecoveryLeftOnDiskIsKnownByItsTerms() {
+  @Test func termsOfUncachedRecoveredEntriesAreKnown() {
     var log = recovered
     log.checkEntries()
     #expect((4...11).map { log.term(at: LogIndex($0))?.rawValue } == [1, 2, 2, 3, 3, 3, 4, nil])
@@ -96,10 +96,10 @@ import Testing
     log.checkEntries()
   }
 
-  @Test func aLeaderMayCutOffWhatRecoveryLeftOnDisk() {
+  @Test func uncachedRecoveredEntriesCanBeTruncated() {
     for from in UInt64(5)...11 {
       var log = recovered
-      log.append([entry(from, Term(5))][...], order: 1)
+      log.append([entry(from, Term(5))][...], request: 1)
       log.checkEntries()
       #expect(log.lastIndex == LogIndex(from) && log.durableIndex == LogIndex(from - 1))
       #expect(log.floor == LogIndex(min(from - 1, 7)) && log.term(at: LogIndex(from)) == Term(5))
@@ -107,12 +107,12 @@ import Testing
     }
   }
 
-  @Test func aLogOfWhichNothingIsInMemoryGoesOn() {
+  @Test func aLogWithNoCachedEntriesAcceptsAppends() {
     var log = RaftLog(
       appliedIndex: LogIndex(4), appliedTerm: Term(1), lastIndex: LogIndex(6),
       terms: [TermStart(index: LogIndex(5), term: Term(1))], entries: [])
     #expect(log.floor == LogIndex(6) && log.lastTerm == Term(1) && log.lastIndex == LogIndex(6))
-    log.append([entry(7, Term(2))][...], order: 1)
+    log.append([entry(7, Term(2))][...], request: 1)
     #expect(log.entries(from: LogIndex(7), bytesMax: .max).map(\.index) == [LogIndex(7)])
     log.checkEntries()
   }
@@ -123,13 +123,13 @@ import Testing
 }
 
 extension RaftLog {
-  /// An empty one.
+  /// Creates an empty log.
   init() { self.init(appliedIndex: .zero, appliedTerm: .zero, lastIndex: .zero, terms: [], entries: []) }
 }
 
 @Suite struct TermRunsTests {
-  /// All logs of up to six entries in terms 1...3: every question against a plain array.
-  @Test func everySmallLogAnswersAsAPlainArrayWould() {
+  /// Compares every lookup with a plain array, for all logs of up to six entries in terms 1...3.
+  @Test func everySmallLogMatchesAPlainArray() {
     var pending: [[UInt64]] = [[]]
     while let terms = pending.popLast() {
       check(terms)

@@ -1,5 +1,5 @@
-// Stories of a group: each file in Scripts is a list of commands with what happened below `----`.
-// RAFT_REWRITE=1 writes down what happens now; read the difference before you keep it.
+// Data-driven tests: each file in Scripts lists commands, with their expected output below `----`. RAFT_REWRITE=1
+// rewrites the expected output; review the diff before committing it.
 
 import Foundation
 import Testing
@@ -16,19 +16,20 @@ import Testing
 
   @Test func thereAreScripts() { #expect(Self.names.count >= 60) }
 
-  @Test(arguments: names) func happensAsWritten(name: String) throws {
+  @Test(arguments: names) func outputMatchesScript(name: String) throws {
     let file = Self.folder.appending(path: name)
     let written = try String(contentsOf: file, encoding: .utf8)
     let happened = Self.run(written)
     if ProcessInfo.processInfo.environment["RAFT_REWRITE"] != nil {
       try happened.write(to: file, atomically: true, encoding: .utf8)
     } else {
-      #expect(happened == written, "run with RAFT_REWRITE=1 and look at the difference")
+      #expect(happened == written, "run with RAFT_REWRITE=1 and review the diff")
     }
     #expect(!happened.contains("VIOLATION"))
   }
 
-  /// The same text with each block's output as it happens now. A block: comments and commands, `----`, output, a blank line.
+  /// Returns the script with each block's actual output. A block is comments and commands, `----`, output and a blank
+  /// line.
   static func run(_ text: String) -> String {
     let world = ScriptWorld()
     var blocks: [String] = []

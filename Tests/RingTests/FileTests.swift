@@ -53,11 +53,11 @@ import Testing
     do { _ = try FileSystem.read(path, limit: 2) } catch { #expect(error.code == EFBIG) }
   }
 
-  @Test func anExchangedFileKeepsItsRoomAndLeavesTheOldContentBeside() throws {
+  @Test func exchangeReservesSpaceAndLeavesTheOldContentInTheSpare() throws {
     let directory = try TemporaryDirectory()
     let path = directory.path + "/state"
     for text in ["first", "2nd", "third, longer"] {
-      try FileSystem.exchange(path, with: Array(text.utf8), room: 10_000)
+      try FileSystem.exchange(path, with: Array(text.utf8), reserving: 10_000)
       #expect(try FileSystem.read(path) == Array(text.utf8))
     }
     #expect(try FileSystem.read(path + ".spare") == Array("2nd".utf8))
@@ -67,7 +67,7 @@ import Testing
     }
   }
 
-  @Test func aMissingFileIsToldApart() throws {
+  @Test func aMissingFileIsReportedAsMissing() throws {
     do {
       _ = try File("/var/tmp/filestore-no-such-file", .read)
       Issue.record("opened a file that is not there")
@@ -77,18 +77,18 @@ import Testing
     }
   }
 
-  @Test func addressesAreReadAndWritten() throws {
+  @Test func addressesAreParsedAndFormatted() throws {
     #expect(try SocketAddress("127.0.0.1:7101").description == "127.0.0.1:7101")
     #expect(try SocketAddress("[::1]:7101").description == "[::1]:7101")
     #expect(try SocketAddress("127.0.0.1:7101").isLoopback)
     #expect(try !SocketAddress("10.0.0.1:1").isLoopback)
     for bad in ["", "7101", "::1:7101", "localhost:", "localhost:70000", "[::1]"] {
-      #expect(throws: SocketAddress.Refusal.self) { try SocketAddress(bad) }
+      #expect(throws: SocketAddress.ParseError.self) { try SocketAddress(bad) }
     }
   }
 
   @Test(arguments: [false, true]) func aSignalArrivesAsARecordOnADescriptor(emulated: Bool) throws {
-    // Blocked for this thread only; sent to this thread only.
+    // The signal is blocked for, and sent to, this thread only.
     let signals = try Signals()
     let ring = try Ring(entries: 8, emulated: emulated)
     let buffer = AlignedBuffer(count: 4096)
@@ -99,7 +99,7 @@ import Testing
     #expect(Signals.number(in: UnsafeRawBufferPointer(record)) == SIGTERM)
   }
 
-  @Test func theHolderOfAPortIsNamed() throws {
+  @Test func theProcessHoldingAPortIsFound() throws {
     let port: UInt16
     do {
       let listener = try Listener(SocketAddress("127.0.0.1:0"))

@@ -3,7 +3,7 @@ import Primitives
 import Ring
 import Testing
 
-/// Waits until the operation with `token` has completed, at most a minute.
+/// Waits up to a minute for the operation with `token` to complete.
 func completion(of token: UInt64, on ring: Ring) -> Completion? {
   let deadline = ring.now() + .seconds(60)
   while ring.now() < deadline {
@@ -12,7 +12,7 @@ func completion(of token: UInt64, on ring: Ring) -> Completion? {
   return nil
 }
 
-/// Waits until all of `tokens` have completed, at most a minute; the results by token.
+/// Waits up to a minute for all `tokens` to complete, and returns the results by token.
 func results(of tokens: Set<UInt64>, on ring: Ring) -> [UInt64: Int32] {
   var found: [UInt64: Int32] = [:]
   let deadline = ring.now() + .seconds(60)
@@ -72,7 +72,7 @@ private func useManyRings() throws {
     Sockets.closeNow(socket)
   }
 
-  @Test func aTakenAddressIsToldApart() throws {
+  @Test func anAddressInUseIsReportedAsSuch() throws {
     let first = try Listener(SocketAddress("[::1]:0"))
     do {
       _ = try Listener(first.address)
@@ -83,7 +83,7 @@ private func useManyRings() throws {
     }
   }
 
-  @Test(arguments: [false, true]) func waitingEndsAtTheDeadlineWithNothing(emulated: Bool) throws {
+  @Test(arguments: [false, true]) func waitReturnsNothingAtTheDeadline(emulated: Bool) throws {
     let ring = try Ring(entries: 8, emulated: emulated)
     let start = ring.now()
     #expect(ring.wait(until: start + .milliseconds(20)).isEmpty)
@@ -92,7 +92,7 @@ private func useManyRings() throws {
     #expect(ring.wait(until: start).isEmpty)
   }
 
-  @Test(arguments: [false, true]) func pollingFindsWhatIsThereAndWhatComesLater(emulated: Bool) throws {
+  @Test(arguments: [false, true]) func pollingFindsCurrentAndLaterCompletions(emulated: Bool) throws {
     let ring = try Ring(entries: 8, emulated: emulated)
     let wake = try WakeUp()
     let buffer = AlignedBuffer(count: 4096)
@@ -127,7 +127,7 @@ private func useManyRings() throws {
     #expect(ring.wait(until: .zero, polling: .seconds(5)).isEmpty)
   }
 
-  @Test(arguments: [false, true]) func aTimeoutFiresAtItsMomentAndACancelledOneCompletesAtOnce(emulated: Bool) throws {
+  @Test(arguments: [false, true]) func aTimeoutFiresOnTimeAndACancelledOneCompletesImmediately(emulated: Bool) throws {
     let ring = try Ring(entries: 8, emulated: emulated)
     let start = ring.now()
     ring.timeout(at: start + .milliseconds(10), token: 1)
@@ -159,7 +159,7 @@ private func useManyRings() throws {
     #expect(results(of: [1, 2], on: ring) == [1: -ECANCELED, 2: -ECANCELED])
   }
 
-  @Test(arguments: [false, true]) func aFaultLayerAnswersInPlaceOfTheKernel(emulated: Bool) throws {
+  @Test(arguments: [false, true]) func aFaultLayerInterceptsOperations(emulated: Bool) throws {
     final class Broken: FaultLayer {
       func decide(_ operation: RingOperation, descriptor: Int32, token: UInt64, count: Int) -> Int32? {
         operation == .synchronize ? -EIO : nil
@@ -171,7 +171,7 @@ private func useManyRings() throws {
     #expect(completion(of: 7, on: ring)?.code == EIO)
   }
 
-  @Test(arguments: [false, true]) func aFaultLayerShowsCompletionsLate(emulated: Bool) throws {
+  @Test(arguments: [false, true]) func aFaultLayerDelaysCompletions(emulated: Bool) throws {
     final class Slow: FaultLayer {
       func decide(_ operation: RingOperation, descriptor: Int32, token: UInt64, count: Int) -> Int32? { nil }
       func delay(of completion: Completion) -> Nanoseconds { completion.token == 1 ? .milliseconds(30) : .zero }
@@ -188,7 +188,7 @@ private func useManyRings() throws {
     #expect(ring.wait(until: .zero).isEmpty)
   }
 
-  @Test func memoryForPagesIsAlignedAndComesOneBehindTheOther() {
+  @Test func pageMemoryIsAlignedAndContiguous() {
     let part = 2 << 20
     let memory = ResidentMemory(byteCount: 3 * part + 4096)
     let first = memory.take(part)
@@ -200,8 +200,8 @@ private func useManyRings() throws {
     #expect(first.load(as: UInt8.self) == 1)
   }
 
-  /// On a machine of one node all memory is near; on others what is touched here is, unless the node is full.
-  @Test func memoryForPagesIsNear() {
+  /// With one NUMA node all memory is local. With several, the memory touched here is local unless the node is full.
+  @Test func pageMemoryIsOnTheLocalNUMANode() {
     #expect(MemoryNodes.count >= 1 && MemoryNodes.stay(on: MemoryNodes.current))
     let memory = ResidentMemory(byteCount: 8 << 20)
     _ = memory.take(4 << 20).initializeMemory(as: UInt8.self, repeating: 1, count: 4 << 20)
@@ -213,7 +213,7 @@ private func useManyRings() throws {
     #expect(found.resident == 0)
   }
 
-  @Test func memoryForPagesIsThereBeforeItIsWanted() {
+  @Test func pageMemoryIsPrefaulted() {
     let (part, ahead) = (2 << 20, ResidentMemory.bytesAhead)
     let memory = ResidentMemory(byteCount: 4 * ahead)
     let start = memory.take(part)
@@ -227,18 +227,18 @@ private func useManyRings() throws {
       usleep(10_000)
       rests += 1
     }
-    #expect(resident(part) == ahead / 4096, "nobody has touched it")
-    #expect(resident(2 * ahead) == 0, "what is far off is left alone")
+    #expect(resident(part) == ahead / 4096, "the memory is resident without being touched")
+    #expect(resident(2 * ahead) == 0, "distant memory is not prefaulted")
     _ = memory.take(part)
     #expect(memory.take(part) == start + 2 * part)
   }
 
-  @Test func memoryThatIsExpectedIsClearedAtLeisure() {
+  @Test func expectedMemoryIsPrefaultedGradually() {
     let part = 2 << 20
     let memory = ResidentMemory(byteCount: 64 << 20)
     let start = memory.take(part) + part
     memory.expect(ResidentMemory.bytesAhead)
-    #expect(memory.preparesAt == .never, "it is on its way")
+    #expect(memory.preparesAt == .never, "the memory is already being prefaulted")
     memory.expect(2 * ResidentMemory.bytesAhead)
     var (now, parts) = (Instant.zero, 0)
     while memory.preparesAt != .never, parts < 100 {
@@ -253,12 +253,12 @@ private func useManyRings() throws {
       usleep(10_000)
       #expect(mincore(start, 2 * ResidentMemory.bytesAhead, &pages) == 0)
     }
-    #expect(pages.allSatisfy { $0 & 1 == 1 }, "nobody has touched it")
+    #expect(pages.allSatisfy { $0 & 1 == 1 }, "the memory is resident without being touched")
     memory.expect(1 << 40)
-    #expect(memory.preparesAt != .never, "not more than there is")
+    #expect(memory.preparesAt != .never, "the expectation is capped at the reserved size")
   }
 
-  /// Bytes of `range` that the kernel was told to give small pages.
+  /// Returns how many bytes of `range` are marked MADV_NOHUGEPAGE.
   private func smallBytes(in range: Range<UnsafeMutableRawPointer>) throws -> Int {
     let file = try #require(fopen("/proc/self/smaps", "r"))
     defer { fclose(file) }
@@ -274,7 +274,7 @@ private func useManyRings() throws {
   }
 
   @Test(.enabled(if: access("/sys/kernel/mm/transparent_hugepage", F_OK) == 0), arguments: [true, false])
-  func inTheBackgroundSlowHugePagesGiveWayToSmallOnes(isSlow: Bool) throws {
+  func backgroundModeUsesSmallPagesWhenHugePagesAreSlow(isSlow: Bool) throws {
     let (ahead, small) = (ResidentMemory.bytesAhead, ResidentMemory.smallBytes)
     let memory = ResidentMemory(byteCount: 4 * small, slowClearing: isSlow ? .zero : .seconds(100))
     memory.isInBackground = true
@@ -282,7 +282,7 @@ private func useManyRings() throws {
     #expect(memory.preparesAt == .never)
     let start = memory.take(ahead)
     let all = start..<start + 4 * small
-    #expect(try smallBytes(in: all) == 0, "that was ordered before")
+    #expect(try smallBytes(in: all) == 0, "that memory was already prefaulted")
     memory.take(4096).storeBytes(of: 7, as: UInt8.self)
     #expect(try smallBytes(in: all) == (isSlow ? small : 0))
     if isSlow {
@@ -295,19 +295,19 @@ private func useManyRings() throws {
     #expect(memory.preparesAt != .never)
   }
 
-  /// The kernel gives the memory of a closed ring to the next one, also to that of another thread: the thread sanitizer has to
-  /// know that the first is done with it.
-  @Test func ringsOfManyThreadsComeAndGo() async throws {
+  /// The kernel reuses a closed ring's memory for the next ring, possibly on another thread. The thread sanitizer must
+  /// see that the first thread has finished with it.
+  @Test func ringsAreCreatedAndClosedOnManyThreads() async throws {
     try await withThrowingTaskGroup(of: Void.self) { group in
       for _ in 0..<4 { group.addTask { try useManyRings() } }
       try await group.waitForAll()
     }
   }
 
-  @Test func eachRefusalOfTheKernelNamesItsRemedy() {
-    #expect(RingRefusal(code: EPERM).remedy.contains("kernel.io_uring_disabled=0"))
-    #expect(RingRefusal(code: ENOSYS).remedy.contains("seccomp"))
-    #expect(RingRefusal(code: ENOMEM).remedy.contains("ulimit -l"))
-    #expect(RingRefusal(code: EMFILE).description.contains("ulimit -n"))
+  @Test func eachSetupErrorHasARemedy() {
+    #expect(RingError(code: EPERM).remedy.contains("kernel.io_uring_disabled=0"))
+    #expect(RingError(code: ENOSYS).remedy.contains("seccomp"))
+    #expect(RingError(code: ENOMEM).remedy.contains("ulimit -l"))
+    #expect(RingError(code: EMFILE).description.contains("ulimit -n"))
   }
 }

@@ -1,6 +1,6 @@
 import Ring
 
-/// A directory of its own for one test, in the working directory's file system: /tmp may be a tmpfs, which knows no O_DIRECT.
+/// A private directory for one test. It is in /var/tmp because /tmp may be a tmpfs, which does not support O_DIRECT.
 struct TemporaryDirectory: ~Copyable {
   let path: String
 

@@ -3,7 +3,7 @@ import Testing
 
 @testable import Sealing
 
-/// The primitives against the vectors of those who defined them.
+/// Checks the primitives against their published test vectors.
 @Suite struct CipherTests {
   struct Vector: Sendable, CustomTestStringConvertible {
     let name: String
@@ -11,7 +11,7 @@ import Testing
     var testDescription: String { name }
   }
 
-  /// McGrew and Viega, "The Galois/Counter Mode of Operation", appendix B; the same in NIST's CAVP.
+  /// From McGrew and Viega, "The Galois/Counter Mode of Operation", appendix B. Also in NIST's CAVP.
   static let vectors = [
     Vector(
       name: "case 13", key: String(repeating: "00", count: 32), nonce: String(repeating: "00", count: 12), plain: "",
@@ -41,11 +41,11 @@ import Testing
     var opened = sealed
     let key = secret(bytes(vector.key))
     let (seal, open) = (Cipher(key, .seal), Cipher(key, .open))
-    // Twice, because a context is used again.
+    // Run twice, because contexts are reused.
     for _ in 0..<2 {
       bytes(vector.nonce).withUnsafeBytes { nonce in
         bytes(vector.associated).withUnsafeBytes { associated in
-          // The associated bytes come in two parts.
+          // The associated data is passed in two parts.
           let first = UnsafeRawBufferPointer(rebasing: associated.prefix(7))
           let second = UnsafeRawBufferPointer(rebasing: associated.dropFirst(7))
           plain.withUnsafeBytes { plain in
@@ -57,7 +57,7 @@ import Testing
               }
             }
           }
-          let isRight = sealed.withUnsafeBytes { sealed in
+          let isAuthentic = sealed.withUnsafeBytes { sealed in
             opened.withUnsafeMutableBytes { target in
               tag.withUnsafeBytes {
                 open.open(
@@ -66,7 +66,7 @@ import Testing
               }
             }
           }
-          #expect(isRight)
+          #expect(isAuthentic)
         }
       }
       #expect(hex(sealed) == vector.sealed)

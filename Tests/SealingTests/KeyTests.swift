@@ -4,7 +4,7 @@ import Testing
 @testable import Sealing
 
 @Suite struct KeyTests {
-  // MARK: The operator's file
+  // MARK: The master key file
 
   @Test func aKeyFileIsReadLineByLine() throws {
     let keys = try masters("# made in November\r\n\n  \(line(1))\(line(2).uppercased())")
@@ -19,23 +19,23 @@ import Testing
     (line(1) + "zz" + String(repeating: "0", count: 62), "line 2, is not hexadecimal"),
     (line(1) + "plain\n", "line 2, has 5 characters"), (String(repeating: line(1), count: 65), "more than 64"),
   ])
-  func aBadKeyFileIsRefusedWithItsPlace(_ text: String, _ reason: String) {
-    let refusal = #expect(throws: KeyRefusal.self) { try masters(text) }
-    #expect(refusal?.description.contains(reason) == true, "\(refusal.map(\.description) ?? "")")
-    #expect(refusal?.description.contains("master.key") == true)
+  func anInvalidKeyFileIsRejectedWithTheLocation(_ text: String, _ reason: String) {
+    let rejection = #expect(throws: KeyError.self) { try masters(text) }
+    #expect(rejection?.description.contains(reason) == true, "\(rejection.map(\.description) ?? "")")
+    #expect(rejection?.description.contains("master.key") == true)
   }
 
   @Test(arguments: [0o640, 0o604, 0o666, 0o610] as [UInt32])
-  func aKeyFileThatOthersCanReadIsRefused(_ mode: UInt32) {
-    let refusal = #expect(throws: KeyRefusal.self) { try masters(line(1), mode: mode) }
-    #expect(refusal?.description.contains("chmod 600 master.key") == true)
+  func aKeyFileThatOthersCanReadIsRejected(_ mode: UInt32) {
+    let rejection = #expect(throws: KeyError.self) { try masters(line(1), mode: mode) }
+    #expect(rejection?.description.contains("chmod 600 master.key") == true)
   }
 
   @Test func secretsAreNotShown() { #expect("\(secret([UInt8](repeating: 1, count: 32)))" == "a secret key") }
 
-  // MARK: The table
+  // MARK: The key table
 
-  /// When this fails, directories encrypted yesterday cannot be opened.
+  /// A failure here means that existing encrypted directories can no longer be opened.
   @Test func aKeyTableHasItsGoldenBytes() throws {
     let ring = try keyring(random: counting())
     ring.limitPlain(epoch: 0x0A0B, sequence: 0x0C0D)
@@ -55,7 +55,7 @@ import Testing
     #expect(try KeyTable(decoding: encoded) == ring.table)
   }
 
-  @Test func aTableComesBackUnderItsMasterKey() throws {
+  @Test func aTableRoundTripsWithItsMasterKey() throws {
     let ring = try keyring()
     #expect(ring.isChanged)
     let again = try keyring(ring.table.encoded())
@@ -66,37 +66,37 @@ import Testing
     #expect(Sealer(again, lane: 0).opened(.page, sealed) == page(5, birth: 9))
   }
 
-  @Test func everyChangedByteOfATableIsRefused() throws {
+  @Test func everyChangedByteOfATableIsRejected() throws {
     let ring = try keyring()
     let encoded = ring.table.encoded()
     for index in encoded.indices {
       var changed = encoded
       changed[index] ^= 0x10
-      #expect(throws: KeyRefusal.self, "byte \(index)") { try keyring(changed) }
-      #expect(throws: KeyRefusal.self, "\(index) bytes") { try keyring(Array(encoded[..<index])) }
-      // Also when somebody made its checksum right again: the directory, the ids and the key are authenticated.
+      #expect(throws: KeyError.self, "byte \(index)") { try keyring(changed) }
+      #expect(throws: KeyError.self, "\(index) bytes") { try keyring(Array(encoded[..<index])) }
+      // Fixing the checksum does not help, because the directory, the ids and the key are authenticated.
       guard (16..<24).contains(index) || (48..<52).contains(index) || (56..<124).contains(index) else { continue }
       changed.replaceSubrange(
         (encoded.count - 4)..., with: withUnsafeBytes(of: crc32c(Array(changed.dropLast(4)))) { Array($0) })
-      #expect(throws: KeyRefusal.self, "byte \(index)") { try keyring(changed) }
+      #expect(throws: KeyError.self, "byte \(index)") { try keyring(changed) }
     }
   }
 
-  @Test func anotherMasterKeyIsRefusedByName() throws {
+  @Test func aWrongMasterKeyIsRejectedWithTheKeyIDs() throws {
     let ring = try keyring()
-    let refusal = #expect(throws: KeyRefusal.self) { try keyring(ring.table.encoded(), line(2)) }
-    let text = refusal?.description ?? ""
+    let rejection = #expect(throws: KeyError.self) { try keyring(ring.table.encoded(), line(2)) }
+    let text = rejection?.description ?? ""
     #expect(text.contains(keyName(ring.active ?? 0)) && text.contains(keyName(master(1).id)), "\(text)")
     #expect(text.contains(keyName(master(2).id)) && text.contains("master.key"), "\(text)")
   }
 
-  @Test func aTableOfAnotherDirectoryIsRefused() throws {
+  @Test func aTableOfAnotherDirectoryIsRejected() throws {
     let ring = try keyring(directory: 8)
-    let refusal = #expect(throws: KeyRefusal.self) { try keyring(ring.table.encoded(), directory: 7) }
-    #expect(refusal?.description.contains("another data directory") == true)
+    let rejection = #expect(throws: KeyError.self) { try keyring(ring.table.encoded(), directory: 7) }
+    #expect(rejection?.description.contains("another data directory") == true)
   }
 
-  @Test func aNewFirstLineWrapsAnew() throws {
+  @Test func aNewFirstMasterKeyRewrapsTheDataKeys() throws {
     let old = try keyring()
     let changed = try keyring(old.table.encoded(), line(2) + line(1))
     #expect(changed.isChanged)
@@ -104,10 +104,10 @@ import Testing
     #expect(changed.active == old.active)
     // Now the new one alone suffices, and the old one does not.
     #expect(try keyring(changed.table.encoded(), line(2)).active == old.active)
-    #expect(throws: KeyRefusal.self) { try keyring(changed.table.encoded(), line(1)) }
+    #expect(throws: KeyError.self) { try keyring(changed.table.encoded(), line(1)) }
   }
 
-  @Test func rotationBeginsANewDataKeyAndKeepsTheOld() throws {
+  @Test func rotationAddsADataKeyAndRetainsTheOldOne() throws {
     let ring = try keyring()
     let sealer = Sealer(ring, lane: 0)
     let first = ring.active
@@ -123,22 +123,22 @@ import Testing
     for sealed in [before, after] { #expect(again.opened(.page, sealed) == page(5, birth: 9)) }
   }
 
-  /// A key that is not durable seals nothing.
+  /// A key that is not durable must not be used for encryption.
   @Test func aRotationThatCannotBeWrittenChangesNothing() throws {
     let ring = try keyring()
     let (table, active) = (ring.table, ring.active)
-    #expect(throws: KeyRefusal("full")) {
-      try ring.rotate(masters(line(2) + line(1))) { _ throws(KeyRefusal) in throw KeyRefusal("full") }
+    #expect(throws: KeyError("full")) {
+      try ring.rotate(masters(line(2) + line(1))) { _ throws(KeyError) in throw KeyError("full") }
     }
     #expect(ring.table == table && ring.active == active && ring.secret(active ?? 0) != nil)
     let sealed = Sealer(ring, lane: 0).sealed(.page, page(5, birth: 9))
     #expect(SealedForm.page.keyID(of: sealed) == active)
   }
 
-  @Test func thereIsAMostOfDataKeys() throws {
+  @Test func theNumberOfDataKeysIsLimited() throws {
     let ring = try keyring()
     for _ in 1..<KeyTable.countMax { try ring.rotate(masters(line(1))) { _ in } }
-    #expect(throws: KeyRefusal.self) { try ring.rotate(masters(line(1))) { _ in } }
+    #expect(throws: KeyError.self) { try ring.rotate(masters(line(1))) { _ in } }
     #expect(try keyring(ring.table.encoded()).table.keys.count == KeyTable.countMax)
   }
 
@@ -153,17 +153,17 @@ import Testing
     #expect(!reader.isSealing)
     #expect(reader.opened(.page, sealed) == page(5, birth: 9))
     #expect(reader.opened(.page, page(5, birth: 99)) != nil, "plain pages are taken while nothing is encrypted")
-    #expect(throws: KeyRefusal.self) { try off.rotate(masters(line(1))) { _ in } }
+    #expect(throws: KeyError.self) { try off.rotate(masters(line(1))) { _ in } }
     let on = try keyring(off.table.encoded())
     on.limitPlain(epoch: 100, sequence: 100)
     #expect(on.active == ring.active)
     #expect(Sealer(on, lane: 0).opened(.page, page(5, birth: 99)) != nil)
     #expect(Sealer(on, lane: 0).opened(.page, page(5, birth: 101)) == nil)
-    #expect(throws: KeyRefusal.self) { try keyring(nil, "plain\n" + line(1)) }
+    #expect(throws: KeyError.self) { try keyring(nil, "plain\n" + line(1)) }
   }
 
-  /// Tables, key files and pages made of anything are refused, or are what they say; nothing traps.
-  @Test func anyBytesAreRefusedWithoutATrap() throws {
+  /// Mutated key tables, key files and pages are either rejected or decoded correctly, and never trap.
+  @Test func arbitraryBytesNeverTrap() throws {
     var random = SeededRandom(seed: 31)
     let ring = try keyring()
     let (table, sealer) = (ring.table.encoded(), Sealer(ring, lane: 0))
@@ -181,11 +181,11 @@ import Testing
       var file = text
       change(&file, &random)
       if let keys = try? MasterKeys(file, mode: 0o600, path: "f") { #expect((1...3).contains(keys.keys.count)) }
-      var piece = sealed
-      change(&piece, &random)
+      var chunk = sealed
+      change(&chunk, &random)
       for form in [SealedForm.page, .block] {
-        let opened = sealer.opened(form, piece)
-        #expect(opened == nil || form.keyID(of: piece) == nil || piece == sealed)
+        let opened = sealer.opened(form, chunk)
+        #expect(opened == nil || form.keyID(of: chunk) == nil || chunk == sealed)
       }
     }
   }

@@ -4,7 +4,7 @@ import Testing
 @testable import Sealing
 
 @Suite struct SealerTests {
-  /// A block with text in it: zeros at 96 and in the last 32 bytes.
+  /// Returns a block of text with zeros at offset 96 and in the last 32 bytes.
   private func block(_ sequence: UInt64, count: Int = 4096) -> [UInt8] {
     var bytes = page(0, birth: .max, count: count)
     withUnsafeBytes(of: sequence.littleEndian) { bytes.replaceSubrange(48..<56, with: $0) }
@@ -12,7 +12,7 @@ import Testing
     return bytes
   }
 
-  @Test func whatIsSealedComesBackAndShowsNothing() throws {
+  @Test func sealedDataRoundTripsAndHidesThePlaintext() throws {
     let sealer = Sealer(try keyring(), lane: 0)
     for (form, plain) in [(SealedForm.page, page(5, birth: 9)), (.block, block(9))] {
       let sealed = sealer.sealed(form, plain)
@@ -24,7 +24,7 @@ import Testing
     }
   }
 
-  @Test func openingInPlaceGivesTheSame() throws {
+  @Test func openingInPlaceGivesTheSamePlaintext() throws {
     let sealer = Sealer(try keyring(), lane: 0)
     var bytes = sealer.sealed(.page, page(5, birth: 9))
     let outcome = bytes.withUnsafeMutableBytes { sealer.open(.page, UnsafeRawBufferPointer($0), into: $0) }
@@ -32,7 +32,8 @@ import Testing
     #expect(bytes == page(5, birth: 9))
   }
 
-  /// The layout of the tail and what is derived from what: when this fails, data encrypted yesterday is not read.
+  /// Covers the tail layout and key derivation. A failure here means that existing encrypted data can no longer be
+  /// read.
   @Test func aSealedPageHasItsGoldenBytes() throws {
     let sealer = Sealer(try keyring(random: counting()), lane: 3, startNonce: Array(0x50...0x5F))
     let sealed = sealer.sealed(.page, page(5, birth: 9, count: 128))
@@ -55,8 +56,8 @@ import Testing
         """)
   }
 
-  /// Every byte of a small page: header, encrypted bytes, start nonce, key id, tag.
-  @Test func aChangedByteIsRefused() throws {
+  /// Changes every byte of a small page: header, ciphertext, start nonce, key id and tag.
+  @Test func aChangedByteIsRejected() throws {
     let sealer = Sealer(try keyring(), lane: 0)
     let plain = page(5, birth: 9, count: 256)
     let sealed = sealer.sealed(.page, plain)
@@ -70,26 +71,26 @@ import Testing
     #expect(sealer.opened(.page, sealed) == plain)
   }
 
-  /// With the key id zeroed a page claims to be plain. It is not taken when it is younger than encryption is.
-  @Test func youngerPlainOnesAreRefused() throws {
+  /// A page with a zero key id claims to be plaintext. It is rejected if it was born after encryption was turned on.
+  @Test func plaintextNewerThanEncryptionIsRejected() throws {
     let ring = try keyring()
     let sealer = Sealer(ring, lane: 0)
     #expect(sealer.opened(.page, page(5, birth: 9)) != nil, "before the limit is known")
     ring.limitPlain(epoch: 9, sequence: 100)
     #expect(sealer.opened(.page, page(5, birth: 9)) == page(5, birth: 9))
     #expect(sealer.opened(.page, page(5, birth: 10)) == nil)
-    // In place it gets a tail, so that a reader that knows of no encryption does not take it.
+    // Opening in place sets the tail, so that a reader unaware of encryption rejects the page too.
     var inPlace = page(5, birth: 10)
     inPlace.withUnsafeMutableBytes { sealer.openInPlace(.page, $0) }
     #expect(inPlace.last == 0xFF)
-    // Once is for ever.
+    // The limit cannot be changed once it is set.
     ring.limitPlain(epoch: 50, sequence: 500)
     #expect(sealer.opened(.page, page(5, birth: 10)) == nil)
     #expect(sealer.opened(.block, block(100)) != nil)
     #expect(sealer.opened(.block, block(101)) == nil)
   }
 
-  @Test func anotherKeyPlaceLaneOrPurposeIsRefused() throws {
+  @Test func aWrongKeyLaneOrPurposeIsRejected() throws {
     let ring = try keyring()
     let sealer = Sealer(ring, lane: 0)
     let sealed = sealer.sealed(.page, page(5, birth: 9))
@@ -101,7 +102,7 @@ import Testing
     #expect(!other.holds(ring.active ?? 0) && sealer.holds(ring.active ?? 0))
   }
 
-  /// Same page, epoch and bytes: each start, purpose and data key has its own stream; one start has one for a place.
+  /// The same plaintext gets a different key stream for each start, location, lane, purpose and data key.
   @Test func noKeyStreamRepeats() throws {
     let ring = try keyring()
     let (one, other) = (Sealer(ring, lane: 0), Sealer(ring, lane: 0))
@@ -117,7 +118,7 @@ import Testing
     #expect(Set(content).count == content.count)
   }
 
-  /// More starts than are kept at once, in any order.
+  /// Reads pages from more starts than the key cache holds, in random order.
   @Test func pagesOfManyStartsAreRead() throws {
     let ring = try keyring()
     var random = SeededRandom(seed: 1)
@@ -131,7 +132,7 @@ import Testing
     }
   }
 
-  @Test func sizesThatCannotBeAreRefused() throws {
+  @Test func invalidSizesAreRejected() throws {
     let sealer = Sealer(try keyring(), lane: 0)
     for count in 0..<64 {
       #expect(sealer.opened(.page, [UInt8](repeating: 1, count: count)) == nil)

@@ -13,10 +13,10 @@ func hex(_ bytes: some Sequence<UInt8>) -> String {
 
 func secret(_ bytes: [UInt8]) -> SecretKey { bytes.withUnsafeBytes { SecretKey($0)! } }
 
-/// 32 equal bytes, as a master key.
+/// Returns a master key of 32 equal bytes.
 func master(_ byte: UInt8) -> MasterKey { MasterKey(secret([UInt8](repeating: byte, count: 32))) }
 
-/// 1, 2, 3, … in place of random bytes.
+/// Returns a generator of 1, 2, 3, … to use instead of random bytes.
 func counting() -> (Int) -> [UInt8] {
   var next: UInt8 = 0
   return { count in
@@ -27,7 +27,7 @@ func counting() -> (Int) -> [UInt8] {
   }
 }
 
-func masters(_ text: String, mode: UInt32 = 0o600) throws(KeyRefusal) -> MasterKeys {
+func masters(_ text: String, mode: UInt32 = 0o600) throws(KeyError) -> MasterKeys {
   try MasterKeys(Array(text.utf8), mode: mode, path: "master.key")
 }
 
@@ -41,7 +41,7 @@ func keyring(
     file, masters: try masters(text), directory: directory, path: "data/keys", keyFile: "master.key", random: random)
 }
 
-/// A page with text in it, as the store makes it: zeros at 28 and in the last 32 bytes.
+/// Returns a page of text with zeros at offset 28 and in the last 32 bytes, as the store produces it.
 func page(_ id: UInt32, birth: UInt64, text: String = "a row", count: Int = 16_384) -> [UInt8] {
   var writer = ByteWriter()
   writer.write(UInt32(0x0001_5046))
@@ -65,7 +65,7 @@ extension Sealer {
     return result
   }
 
-  /// Nil when it is refused.
+  /// Returns the plaintext, or nil if the bytes are rejected.
   func opened(_ form: SealedForm, _ sealed: [UInt8]) -> [UInt8]? {
     var result = [UInt8](repeating: 0xEE, count: sealed.count)
     let outcome = sealed.withUnsafeBytes { sealed in
@@ -74,7 +74,7 @@ extension Sealer {
     switch outcome {
     case .plain: return sealed
     case .opened: return result
-    case .refused: return nil
+    case .rejected: return nil
     }
   }
 }

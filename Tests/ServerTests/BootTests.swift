@@ -7,25 +7,25 @@ import Transport
 
 @testable import Server
 
-/// What keeps a node from starting, and that nothing is changed by it.
+/// Tests the reasons why a node fails to start, and that a failed start changes nothing.
 @Suite(.serialized) struct BootTests {
   private let cluster: TestCluster
 
   init() throws { cluster = try TestCluster(nodes: 1) }
 
-  private func refusal(_ changes: [(Setting, String)] = []) throws -> String {
+  private func startupError(_ changes: [(Setting, String)] = []) throws -> String {
     defer { cluster.destroy() }
     let before = try contents()
     try cluster.start(1, changes: changes)
-    guard case .failure(let refusal)? = cluster.node(1).waitForEnd() else {
-      Issue.record("it is refused")
+    guard case .failure(let error)? = cluster.node(1).waitForEnd() else {
+      Issue.record("the node should fail to start")
       return ""
     }
     #expect(try contents() == before, "nothing was changed")
-    return refusal.description
+    return error.description
   }
 
-  /// Every file below the node's data, with its bytes.
+  /// Returns the contents of every file in the node's data directory.
   private func contents() throws -> [String: Data] {
     var found: [String: Data] = [:]
     let data = cluster.path(1, "data")
@@ -40,117 +40,117 @@ import Transport
     try certificate.write(certificateFile: cluster.path(1, "node.pem"), keyFile: cluster.path(1, "node.key"))
   }
 
-  @Test func theCertificateOfAnotherNodeIsRefused() throws {
+  @Test func theCertificateOfAnotherNodeIsRejected() throws {
     try writeNode(cluster.nodeAuthority.issueNode(cluster: cluster.id, id: NodeID(2)))
-    #expect(try refusal().hasSuffix("node.pem: the certificate is that of n2, this is n1"))
+    #expect(try startupError().hasSuffix("node.pem: the certificate is for n2, but this node is n1"))
   }
 
-  @Test func aClientsCertificateIsRefused() throws {
+  @Test func aClientsCertificateIsRejected() throws {
     try writeNode(cluster.nodeAuthority.issueClient(user: "alice"))
-    #expect(try refusal().contains("no node's certificate"))
+    #expect(try startupError().contains("not a node certificate"))
   }
 
-  @Test func anExpiredCertificateIsRefused() throws {
+  @Test func anExpiredCertificateIsRejected() throws {
     let past = CertificateAuthority.Validity(from: -7200, until: -3600)
     try writeNode(cluster.nodeAuthority.issueNode(cluster: cluster.id, id: NodeID(1), validity: past))
-    #expect(try refusal().contains("expired"))
+    #expect(try startupError().contains("expired"))
   }
 
-  @Test func theCertificateOfAnotherClusterIsRefused() throws {
+  @Test func theCertificateOfAnotherClusterIsRejected() throws {
     try writeNode(cluster.nodeAuthority.issueNode(cluster: String(repeating: "a", count: 32), id: NodeID(1)))
-    #expect(try refusal().contains("belongs to cluster \(cluster.id)"))
+    #expect(try startupError().contains("belongs to cluster \(cluster.id)"))
   }
 
-  @Test func aKeyThatIsMissingIsNamed() throws {
+  @Test func aMissingKeyFileIsReported() throws {
     try FileSystem.remove(cluster.path(1, "node.key"))
-    #expect(try refusal().contains("node.key"))
+    #expect(try startupError().contains("node.key"))
   }
 
-  /// It may have been removed long ago: a check names it, a start looks for it again and again.
-  @Test func aPeerThatIsNotFoundIsNoReasonNotToStart() throws {
+  /// The peer may have been removed long ago. `--check` reports it, but a starting node only keeps retrying.
+  @Test func anUnresolvablePeerDoesNotPreventStartup() throws {
     defer { cluster.destroy() }
     let peers = [(Setting.peers, "n1=127.0.0.1:1,n2=no.such.host.invalid:1")]
-    #expect(try Boot.checkRefusal(cluster.configuration(1, peers)).contains("no.such.host.invalid"))
+    #expect(try Boot.checkError(cluster.configuration(1, peers)).contains("no.such.host.invalid"))
     try cluster.start(1, changes: peers)
     #expect(try cluster.client().waitUntilReady(1))
-    #expect(cluster.node(1).lines.contains("a peer's address is not found"))
+    #expect(cluster.node(1).lines.contains("cannot resolve a peer's address"))
     #expect(cluster.node(1).lines.contains("no.such.host.invalid"))
   }
 
-  @Test func aDirectoryThatIsMissingEmptyOrForeignIsRefused() throws {
+  @Test func aDirectoryThatIsMissingEmptyOrForeignIsRejected() throws {
     let other = cluster.path(1, "other")
-    for word in ["there is no data directory", "is empty", "no data directory of FileStore"] {
-      #expect(try Boot.checkRefusal(cluster.configuration(1, [(.data, other)])).contains(word))
-      if word.contains("there is no") { try FileSystem.makeDirectory(other) }
+    for word in ["does not exist", "is empty", "not a FileStore data directory"] {
+      #expect(try Boot.checkError(cluster.configuration(1, [(.data, other)])).contains(word))
+      if word.contains("does not exist") { try FileSystem.makeDirectory(other) }
       if word.contains("empty") { try FileSystem.replace(other + "/notes.txt", with: [1]) }
     }
     #expect(try FileSystem.list(other) == ["notes.txt"])
     cluster.destroy()
   }
 
-  @Test func theDataOfAnotherNodeIsRefused() throws {
+  @Test func theDataOfAnotherNodeIsRejected() throws {
     let three = try TestCluster(nodes: 3)
     defer { three.destroy() }
-    let text = try Boot.checkRefusal(three.configuration(1, [(.data, three.path(2, "data"))]))
+    let text = try Boot.checkError(three.configuration(1, [(.data, three.path(2, "data"))]))
     #expect(text.contains("belongs to node n2"))
     cluster.destroy()
   }
 
-  @Test func aDirectoryInUseIsRefused() throws {
+  @Test func aDirectoryInUseIsRejected() throws {
     try cluster.start()
     #expect(try cluster.client().waitUntilReady(1))
     let second = try RunningNode(cluster.configuration(1), log: cluster.path(1, "second"))
-    guard case .failure(let refusal)? = second.waitForEnd() else {
-      Issue.record("it is refused")
+    guard case .failure(let error)? = second.waitForEnd() else {
+      Issue.record("the node should fail to start")
       return
     }
-    #expect(refusal.description.hasSuffix("another filestored uses it"))
+    #expect(error.description.hasSuffix("in use by another filestored"))
     cluster.destroy()
   }
 
-  @Test func aPortInUseIsNamedWithItsHolder() throws {
+  @Test func aPortInUseIsReportedWithItsProcess() throws {
     defer { cluster.destroy() }
     let listener = try Listener(SocketAddress("127.0.0.1:\(cluster.ports[0])"))
     try cluster.start()
-    guard case .failure(let refusal)? = cluster.node(1).waitForEnd() else {
-      Issue.record("it is refused")
+    guard case .failure(let error)? = cluster.node(1).waitForEnd() else {
+      Issue.record("the node should fail to start")
       return
     }
-    #expect(refusal.description.hasPrefix("127.0.0.1:\(listener.address.port) is taken by "))
-    #expect(refusal.description.contains("process \(getpid())"))
+    #expect(error.description.hasPrefix("127.0.0.1:\(listener.address.port) is in use by "))
+    #expect(error.description.contains("process \(getpid())"))
   }
 
-  @Test func aLogThatIsDamagedIsRefusedWithItsPlace() throws {
+  @Test func aCorruptLogIsRejectedWithItsLocation() throws {
     try cluster.start()
     let client = try cluster.client()
     try #require(client.waitUntilReady(1))
     let table = #"{"name":"t","columns":[{"name":"k","type":"text"}],"primary_key":["k"]}"#
-    #expect(try client.ask(.post, "/v1/tables", table).status == 201)
+    #expect(try client.send(.post, "/v1/tables", table).status == 201)
     #expect(cluster.node(1).stop() == .success(0))
     let segment = cluster.path(1, "data/lane-0/log/00000001.log")
     let file = try File(segment, .write)
-    // The third block, with the first entries: what follows proves that it was durable.
+    // Corrupt the third block, which has the first entries. The blocks after it prove that it was durable.
     [UInt8](repeating: 0x55, count: 64).withUnsafeBytes { bytes in
       do throws(SystemError) { try file.write(bytes, at: 8192 + 100) } catch { Issue.record("\(error)") }
     }
     let log = try FileSystem.read(segment, limit: 1 << 30)
     let boots = try FileSystem.read(cluster.path(1, "data/boots"))
-    try cluster.startAgain(1)
-    guard case .failure(let refusal)? = cluster.node(1).waitForEnd() else {
-      Issue.record("it is refused")
+    try cluster.restart(1)
+    guard case .failure(let error)? = cluster.node(1).waitForEnd() else {
+      Issue.record("the node should fail to start")
       return
     }
-    #expect(refusal.description.contains("the log is damaged: 00000001.log at offset 8192"), "\(refusal)")
+    #expect(error.description.contains("the log is corrupt: 00000001.log at offset 8192"), "\(error)")
     #expect(try FileSystem.read(cluster.path(1, "data+/lane-0/log/00000001.log"), limit: 1 << 30) == log)
-    #expect(try FileSystem.read(cluster.path(1, "data+/boots")) == boots, "a start that is refused is not counted")
+    #expect(try FileSystem.read(cluster.path(1, "data+/boots")) == boots, "a failed start is not recorded")
     cluster.destroy()
   }
 
   @Test(arguments: [[], [1, 2, 3], Array("FSboots1 of another kind, long enough to be read".utf8)])
-  func aListOfStartsThatIsDamagedIsRefused(bytes: [UInt8]) throws {
+  func aCorruptBootHistoryIsRejected(bytes: [UInt8]) throws {
     try FileSystem.replace(cluster.path(1, "data/LOCK"), with: [])
     try FileSystem.replace(cluster.path(1, "data/boots"), with: bytes)
-    #expect(try refusal().contains("the list of starts is damaged"))
+    #expect(try startupError().contains("the boot history is corrupt"))
   }
 
   @Test func aCheckChangesNothing() throws {
@@ -169,9 +169,9 @@ import Transport
 }
 
 extension Boot {
-  /// Why a node with these settings would not start.
-  static func checkRefusal(_ configuration: Configuration) -> String {
-    do throws(StartRefusal) {
+  /// Returns the reason why a node with these settings would fail to start, or an empty string.
+  static func checkError(_ configuration: Configuration) -> String {
+    do throws(StartupError) {
       try check(configuration)
       return ""
     } catch { return error.description }

@@ -9,7 +9,7 @@ import Transport
 
 @testable import Server
 
-// A message is its fields, one behind the other.
+// A message is the concatenation of its fields.
 private func field(_ number: Int, _ text: String) -> [UInt8] { ProtoWriter { $0.add(number, text) }.bytes }
 private func field(_ number: Int, is value: UInt64) -> [UInt8] { ProtoWriter { $0.add(number, unsigned: value) }.bytes }
 private func field(_ number: Int, of fields: [UInt8]...) -> [UInt8] {
@@ -26,7 +26,7 @@ private func code<T>(_ bytes: [UInt8], _ read: (UnsafeRawBufferPointer) throws -
   return nil
 }
 
-/// The codec by itself. Tests/api/test_grpc.py holds it against stock protobuf.
+/// Unit tests of the codec. Tests/api/test_grpc.py checks it against the standard protobuf library.
 @Suite struct CallCodecTests {
   private static let values: [(ColumnType, String, [UInt8])] = [
     (.bool, "false", [0x08, 0]), (.int64, "-150", [0x10, 0xAB, 0x02]), (.int64, "null", []),
@@ -35,12 +35,12 @@ private func code<T>(_ bytes: [UInt8], _ read: (UnsafeRawBufferPointer) throws -
     (.timestamp, #""1969-12-31T23:59:59.999999Z""#, [0x38, 1]), (.json, "[]", [0x4A, 2, 91, 93]),
   ]
 
-  @Test(arguments: values) func aValueIsTheSameBothWays(type: ColumnType, json: String, bytes: [UInt8]) throws {
+  @Test(arguments: values) func valuesRoundTrip(type: ColumnType, json: String, bytes: [UInt8]) throws {
     #expect(Array(json.utf8).withUnsafeBytes { RowTypes.message(JSONPart($0), type) }?.bytes == bytes)
     #expect(try bytes.withUnsafeBytes { try RowTypes.json(ProtoMessage($0), type, column: "c") } == Array(json.utf8))
   }
 
-  @Test func aValueThatItsColumnCannotHoldIsRefused() {
+  @Test func aValueThatItsColumnCannotHoldIsRejected() {
     let values: [(ColumnType, [UInt8])] = [
       (.bytes, field(5, "AAAA")), (.json, field(9, #"1,"b":2"#)), (.json, field(9, "null,")),
       (.timestamp, field(7, is: .max)), (.float64, ProtoWriter { $0.add(3, double: .nan) }.bytes),
@@ -50,7 +50,7 @@ private func code<T>(_ bytes: [UInt8], _ read: (UnsafeRawBufferPointer) throws -
     }
   }
 
-  @Test func whatIsNoMessageIsRefused() {
+  @Test func malformedMessagesAreRejected() {
     let wrong: [[UInt8]] = [[0, 0], [0x0A], [0x0A, 2, 1], [0x0B], [0x0D, 0, 0, 0, 0], [0x0A, 1, 0xFF], [0x10, 1]]
     for bytes in wrong { #expect(code(bytes) { try ProtoMessage($0, known: 1).string(1) } == .invalidArgument) }
     #expect(code([UInt8](repeating: 8, count: 40_000)) { try ProtoMessage($0) } == .tooLarge)
@@ -58,7 +58,7 @@ private func code<T>(_ bytes: [UInt8], _ read: (UnsafeRawBufferPointer) throws -
     for bytes in frames { #expect(code(bytes, CallFraming.only) == .invalidArgument) }
   }
 
-  @Test func theOrderOfAMapDoesNotShowInARow() throws {
+  @Test func mapOrderDoesNotAffectTheRow() throws {
     let table = #"{"columns":[{"name":"a","type":"text"},{"name":"b","type":"text"}]}"#
     let types = Array(table.utf8).withUnsafeBytes { RowTypes(described: JSONPart($0)) }
     let row = entry("b", field(5, "old")) + entry("a", []) + entry("b", field(5, "new"))
@@ -66,7 +66,7 @@ private func code<T>(_ bytes: [UInt8], _ read: (UnsafeRawBufferPointer) throws -
     #expect(code(Array(#"{"a":1}"#.utf8)) { try types.message(row: JSONPart($0)) } == .conflict)
   }
 
-  @Test func aTimeoutLeavesTimeForTheAnswer() {
+  @Test func aTimeoutLeavesTimeForTheResponse() {
     func time(_ text: String) -> Nanoseconds? { try? Array(text.utf8).withUnsafeBytes(CallFraming.time) }
     #expect(time("100m") == .milliseconds(90))
     #expect(time("5S") == .milliseconds(4900))
@@ -74,7 +74,7 @@ private func code<T>(_ bytes: [UInt8], _ read: (UnsafeRawBufferPointer) throws -
     for text in ["", "S", "5", "-1S", "123456789S"] { #expect(time(text) == nil) }
   }
 
-  @Test func whatMayHaveBeenExecutedIsNeverUnavailable() {
+  @Test func anUnknownOutcomeIsNeverReportedAsUnavailable() {
     for code in ErrorCode.allCases { #expect(CallStatus(Problem(code, "", retry: .unknown)) != .unavailable) }
     #expect(CallStatus(Problem(.noQuorum, "")) == .unavailable)
   }
@@ -86,7 +86,7 @@ private func code<T>(_ bytes: [UInt8], _ read: (UnsafeRawBufferPointer) throws -
   }
 }
 
-/// A node, and a connection to it.
+/// A node and a gRPC connection to it.
 private final class Caller {
   typealias Answer = (error: String?, body: [UInt8])
   var token: String
@@ -100,8 +100,8 @@ private final class Caller {
     _ = try cluster.client().waitUntilReady(1)
     token = try cluster.token()
     socket = try Sockets.connectBlocking(to: SocketAddress("127.0.0.1:\(cluster.ports[0])"))
-    var patience = timeval(tv_sec: 60, tv_usec: 0)
-    setsockopt(socket, SOL_SOCKET, SO_RCVTIMEO, &patience, socklen_t(MemoryLayout<timeval>.size))
+    var receiveTimeout = timeval(tv_sec: 60, tv_usec: 0)
+    setsockopt(socket, SOL_SOCKET, SO_RCVTIMEO, &receiveTimeout, socklen_t(MemoryLayout<timeval>.size))
   }
 
   deinit {
@@ -122,10 +122,10 @@ private final class Caller {
     let handle = try #require(body.withUnsafeBytes { session.submit(head, body: $0) })
     defer { session.release(handle) }
     while session.nextEvent() != .response(handle) { try exchange() }
-    let answer = try #require(session.response(handle))
-    let error = answer.header("fs-error") ?? answer.trailer("fs-error")
-    #expect((error == nil) == (answer.trailer("grpc-status")?.text == "0"))
-    return (error?.text, Array(answer.body))
+    let response = try #require(session.response(handle))
+    let error = response.header("fs-error") ?? response.trailer("fs-error")
+    #expect((error == nil) == (response.trailer("grpc-status")?.text == "0"))
+    return (error?.text, Array(response.body))
   }
 
   private func exchange() throws {
@@ -188,17 +188,17 @@ private final class Caller {
     #expect(try node.call(path: "/grpc.health.v1.Health/Check", framed(table)).error == "not-found")
   }
 
-  @Test func reflectionAnswersQuestionsThatComeInPieces() throws {
+  @Test func reflectionHandlesFragmentedRequests() throws {
     let node = try Caller()
     let path = "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo"
     #expect(try node.call(path: path, framed(field(7, ""))).body.contains(field(1, "filestore.v1.Rows")))
     let file = framed(field(3, "filestore.proto"))
     #expect(try node.call(path: path, file).body.contains(ProtoFile.all[0].descriptor))
-    // Longer than a frame, and than what a node reads at once.
+    // Together these exceed a frame and the size of one receive.
     let question = framed(field(4, String(repeating: "x", count: 201)))
-    let answer = try node.call(path: path, question).body
+    let response = try node.call(path: path, question).body
     func repeated(_ bytes: [UInt8]) -> [UInt8] { Array(repeatElement(bytes, count: 300).joined()) }
-    #expect(try node.call(path: path, repeated(question)).body == repeated(answer))
+    #expect(try node.call(path: path, repeated(question)).body == repeated(response))
     #expect(try node.call(path: path, file + [0]).error == "invalid-argument")
     #expect(try node.call(path: path, repeated(file)).error == "overloaded")
   }

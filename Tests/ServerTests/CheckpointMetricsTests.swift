@@ -4,23 +4,23 @@ import Testing
 
 @testable import Server
 
-/// What a node tells of its checkpoints.
+/// Tests the checkpoint metrics.
 @Suite(.serialized) struct CheckpointMetricsTests {
-  @Test func aCheckpointTellsWhenItBeganAndEnded() throws {
+  @Test func metricsReportWhenACheckpointStartedAndFinished() throws {
     let cluster = try TestCluster(nodes: 1)
     defer { cluster.destroy() }
-    // A good part of it is dirty after some large rows.
+    // With a small cache, a few large rows dirty enough pages to trigger a checkpoint.
     try cluster.start(1, changes: [(.memory, "64MiB")])
     let client = try cluster.client()
     try #require(client.waitUntilReady(1), "\(cluster.node(1).lines)")
     #expect(try client.metric("filestore_checkpoint_begun_uptime_seconds") == 0)
     let table =
       #"{"name":"t","columns":[{"name":"k","type":"text"},{"name":"v","type":"text"}],"primary_key":["k"]}"#
-    try #require(try client.ask(.post, "/v1/tables", table).status == 201)
+    try #require(try client.send(.post, "/v1/tables", table).status == 201)
     let row = #"{"v":""# + String(repeating: "x", count: 900_000) + #""}"#
     var rows = 0
     while rows < 40, try client.metric("filestore_checkpoint_begun_uptime_seconds") == 0 {
-      try #require(try client.ask(.put, "/v1/tables/t/rows/\(rows)", row).status == 201)
+      try #require(try client.send(.put, "/v1/tables/t/rows/\(rows)", row).status == 201)
       rows += 1
     }
     try #require(waitUntil { try client.metric("filestore_checkpoints_total") == 1 })

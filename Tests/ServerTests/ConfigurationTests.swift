@@ -16,8 +16,8 @@ private let good = """
 
 private func read(
   _ yaml: String, environment: [(String, String)] = [], flags: [(Setting, String)] = []
-) -> Result<Configuration, ConfigurationRefusal> {
-  do throws(ConfigurationRefusal) {
+) -> Result<Configuration, ConfigurationError> {
+  do throws(ConfigurationError) {
     var raw = RawSettings()
     try raw.readYAML(yaml, path: "/etc/fs/n1/config.yaml")
     raw.readEnvironment(environment.map { (name: $0.0, value: $0.1) })
@@ -27,7 +27,7 @@ private func read(
 }
 
 private func lines(_ yaml: String, environment: [(String, String)] = []) -> [String] {
-  if case .failure(let refusal) = read(yaml, environment: environment) { return refusal.lines }
+  if case .failure(let error) = read(yaml, environment: environment) { return error.lines }
   return []
 }
 
@@ -42,7 +42,7 @@ private func lines(_ yaml: String, environment: [(String, String)] = []) -> [Str
     #expect(settings.leases && !settings.insecure && settings.log == .init(level: .info, file: nil))
   }
 
-  @Test func aLaterSourceWinsAndIsNamed() throws {
+  @Test func aLaterSourceWinsAndIsRecorded() throws {
     let settings = try read(
       good + "\nmemory: 1GiB\nlog: {level: debug, file: log}",
       environment: [("FILESTORED_MEMORY", "128MiB"), ("PATH", "x")],
@@ -56,7 +56,7 @@ private func lines(_ yaml: String, environment: [(String, String)] = []) -> [Str
     #expect(settings.sources[.log] == .file("/etc/fs/n1/config.yaml", line: 10))
   }
 
-  @Test func theEffectiveSettingsAreAFileAgain() throws {
+  @Test func theEffectiveSettingsParseAsAConfigurationFile() throws {
     let settings = try read(good, flags: [(.peers, "n1=127.0.0.1:1,n2=127.0.0.1:2")]).get()
     var raw = RawSettings()
     try raw.readYAML(settings.text, path: "/copy")
@@ -64,7 +64,7 @@ private func lines(_ yaml: String, environment: [(String, String)] = []) -> [Str
     #expect(settings.text.contains("# default") && settings.text.contains("# flag --peers"))
   }
 
-  @Test func textsThatYAMLWouldTakeForItsOwnAreShownInQuotes() throws {
+  @Test func valuesWithYAMLSyntaxAreQuoted() throws {
     for path in ["/a: b", "/a #b", "/a\"b\\c", "/a\nb", "/ü\u{7F}", "/a:", "- /a", "{a}", "'a'", "/a b "] {
       let settings = try read(good, flags: [(.data, path), (.log, "debug:" + path), (.peers, "n1=[::1]:1")]).get()
       var raw = RawSettings()
@@ -75,19 +75,20 @@ private func lines(_ yaml: String, environment: [(String, String)] = []) -> [Str
     #expect(try read(good).get().text.contains("data: /etc/fs/n1/data "))
   }
 
-  @Test func anUnknownSettingIsRefusedWithItsLine() {
+  @Test func anUnknownSettingIsRejectedWithItsLine() {
     #expect(
       lines(good + "\nmemori: 1GiB") == [
-        "/etc/fs/n1/config.yaml:9: there is no setting `memori`; did you mean `memory`?"
+        "/etc/fs/n1/config.yaml:9: unknown setting `memori`; did you mean `memory`?"
       ])
     #expect(lines(good, environment: [("FILESTORED_COLOUR", "red")]).first?.contains("FILESTORED_COLOUR") == true)
   }
 
-  @Test func aWrongValueIsRefusedWithItsLine() {
+  @Test func aWrongValueIsRejectedWithItsLine() {
     for (line, word) in [
       ("memory: lots", "256MiB"), ("memory: 1MiB", "at least"), ("leases: maybe", "`on` or `off`"),
-      ("log: loud", "no level"), ("log: {level: info, colour: red}", "colour"), ("memory: [1]", "list"),
-      ("memory: {a: 1}", "one value"), ("log: ''", "empty"), ("log: ':'", "no level"), ("log: 'info:'", "no file"),
+      ("log: loud", "not a log level"), ("log: {level: info, colour: red}", "colour"), ("memory: [1]", "list"),
+      ("memory: {a: 1}", "single value"), ("log: ''", "empty"), ("log: ':'", "not a log level"),
+      ("log: 'info:'", "missing file name"),
     ] {
       let found = lines(good + "\n" + line)
       #expect(
@@ -96,13 +97,13 @@ private func lines(_ yaml: String, environment: [(String, String)] = []) -> [Str
     }
   }
 
-  @Test func allThatIsWrongIsSaidAtOnce() {
+  @Test func allErrorsAreReportedTogether() {
     let found = lines("node: one\naddress: nowhere\ncluster: a b\npeers: {n1: x}\n")
     #expect(found.count == 8)
     #expect(found.filter { $0.hasSuffix("is not set") }.count == 4)
   }
 
-  @Test func aSettingWhosePartIsNotBuiltIsRefusedUnlessItHasItsDefault() {
+  @Test func anUnimplementedSettingAcceptsOnlyItsDefault() {
     for line in ["cores: 2", "lanes: 2", "pin: on"] {
       let found = lines(good + "\n" + line)
       #expect(found.count == 1 && found[0].contains("not supported"), "\(line): \(found)")
@@ -123,8 +124,8 @@ private func lines(_ yaml: String, environment: [(String, String)] = []) -> [Str
     #expect(try Configuration(raw).text.contains("disk-limit: 50GiB "))
   }
 
-  /// Log and pages together stay below the limit, also when a start of a full log takes one segment more.
-  @Test func theLimitIsSharedOutBetweenLogAndPages() {
+  /// Log and pages together stay below the limit, including the extra segment for starting with a full log.
+  @Test func theDiskLimitIsDividedBetweenLogAndPages() {
     #expect(DiskBudget(limit: nil).logBytesMax == 1 << 30)
     #expect(DiskBudget(limit: nil).journal.reserveBytes == 128 << 20)
     for limit: UInt64 in [256 << 20, 300 << 20, 448 << 20, 1 << 30, 4 << 30, (4 << 30) - 1, 50 << 30, 1 << 50] {
@@ -137,7 +138,7 @@ private func lines(_ yaml: String, environment: [(String, String)] = []) -> [Str
   }
 
   @Test(arguments: [("off", 0), ("1us", 1), ("1000us", 1000)])
-  func theTimeOfPollingIsRead(text: String, microseconds: UInt64) throws {
+  func busyPollIsParsed(text: String, microseconds: UInt64) throws {
     var raw = RawSettings()
     try raw.readYAML(good + "\nbusy-poll: \(text)", path: "c.yaml")
     let configuration = try Configuration(raw)
@@ -146,13 +147,13 @@ private func lines(_ yaml: String, environment: [(String, String)] = []) -> [Str
   }
 
   @Test(arguments: ["0us", "1001us", "50", "us", "-1us", "1ms", "on"])
-  func aWrongTimeOfPollingIsRefused(text: String) {
+  func anInvalidBusyPollIsRejected(text: String) {
     let found = lines(good + "\nbusy-poll: \(text)")
     #expect(found.count == 1 && found[0].contains("from 1us to 1000us"), "\(found)")
   }
 
   @Test(arguments: [("off", 0), ("1s", 1), ("90s", 90), ("5m", 300), ("168h", 604_800)])
-  func theTimeThatVersionsAreKeptIsRead(text: String, seconds: UInt64) throws {
+  func historyRetentionIsParsed(text: String, seconds: UInt64) throws {
     var raw = RawSettings()
     try raw.readYAML(good + "\nhistory-retention: \(text)", path: "c.yaml")
     let configuration = try Configuration(raw)
@@ -161,13 +162,13 @@ private func lines(_ yaml: String, environment: [(String, String)] = []) -> [Str
   }
 
   @Test(arguments: ["0s", "169h", "1000001s", "5", "m", "-1s", "1d", "on", "18446744073709551615h"])
-  func aWrongTimeOfKeepingIsRefused(text: String) {
+  func anInvalidHistoryRetentionIsRejected(text: String) {
     let found = lines(good + "\nhistory-retention: \(text)")
     #expect(found.count == 1 && found[0].contains("from 1s to 168h"), "\(found)")
   }
 
   @Test(arguments: [("off", 0), ("1s", 1), ("12h", 43_200), ("168h", 604_800), ("8760h", 31_536_000)])
-  func theTimeOfScrubbingIsRead(text: String, seconds: UInt64) throws {
+  func scrubEveryIsParsed(text: String, seconds: UInt64) throws {
     var raw = RawSettings()
     try raw.readYAML(good + "\nscrub-every: \(text)", path: "c.yaml")
     let configuration = try Configuration(raw)
@@ -176,7 +177,7 @@ private func lines(_ yaml: String, environment: [(String, String)] = []) -> [Str
   }
 
   @Test(arguments: [("1MiB/s", 1 << 20), ("200MiB/s", 200 << 20), ("16GiB/s", 16 << 30)])
-  func theRateOfCatchingUpIsRead(text: String, bytes: Int) throws {
+  func catchUpRateIsParsed(text: String, bytes: Int) throws {
     var raw = RawSettings()
     try raw.readYAML(good + "\ncatch-up-rate: \(text)", path: "c.yaml")
     let configuration = try Configuration(raw)
@@ -185,37 +186,37 @@ private func lines(_ yaml: String, environment: [(String, String)] = []) -> [Str
   }
 
   @Test(arguments: ["0/s", "1023KiB/s", "17GiB/s", "32MiB", "32MB/s", "/s", "off"])
-  func aWrongRateOfCatchingUpIsRefused(text: String) {
+  func anInvalidCatchUpRateIsRejected(text: String) {
     let found = lines(good + "\ncatch-up-rate: \(text)")
     #expect(found.count == 1 && found[0].contains("from 1MiB/s to 16GiB/s"), "\(found)")
   }
 
   @Test(arguments: ["4s", "169h", "5", "off"])
-  func aWrongTimeUntilANodeIsDeadIsRefused(text: String) {
+  func anInvalidDeadAfterIsRejected(text: String) {
     let found = lines(good + "\ndead-after: \(text)")
     #expect(found.count == 1 && found[0].contains("from 5s to 168h"), "\(found)")
   }
 
   @Test(arguments: ["0s", "8761h", "5", "on", "7d"])
-  func aWrongTimeOfScrubbingIsRefused(text: String) {
+  func anInvalidScrubEveryIsRejected(text: String) {
     let found = lines(good + "\nscrub-every: \(text)")
     #expect(found.count == 1 && found[0].contains("from 1s to 8760h"), "\(found)")
   }
 
-  @Test func whatDoesNotFitTogetherIsRefused() {
-    #expect(lines(good.replacing("node: n1", with: "node: n4")).first?.contains("not among them") == true)
+  @Test func inconsistentSettingsAreRejected() {
+    #expect(lines(good.replacing("node: n1", with: "node: n4")).first?.contains("is not listed") == true)
     let open = good.replacing("address: 127.0.0.1:7101", with: "address: 0.0.0.0:7101") + "\ninsecure: on"
     #expect(lines(open).first?.contains("loopback") == true)
     #expect(lines(good + "\ninsecure: on").isEmpty)
   }
 
   @Test(arguments: ["Demo", "de_mo", "-demo", "dé", "a b", String(repeating: "a", count: 64)])
-  func aNameThatInitRefusesIsRefused(name: String) {
+  func anInvalidClusterNameIsRejected(name: String) {
     let found = lines(good.replacing("cluster: demo", with: "cluster: \(name)"))
     #expect(found.count == 1 && found[0].contains("lower-case"), "\(found)")
   }
 
-  @Test func brokenYAMLIsRefusedWithItsLine() {
+  @Test func brokenYAMLIsRejectedWithItsLine() {
     #expect(lines("cluster: demo\n  node: [").first?.hasPrefix("/etc/fs/n1/config.yaml:2") == true)
     #expect(lines("- a\n- b").first?.contains("setting: value") == true)
     #expect(lines("").first?.contains("empty") == true)
@@ -227,7 +228,7 @@ private func lines(_ yaml: String, environment: [(String, String)] = []) -> [Str
     #expect(try parseSize("3KiB") == 3072)
     #expect(formatSize(256 << 20) == "256MiB" && formatSize(1000) == "1000" && formatSize(0) == "0")
     for wrong in ["", "MiB", "1MB", "1 MiB", "-1", "9999999999999TiB", "0x10"] {
-      #expect(throws: ValueRefusal.self, "\(wrong)") { try parseSize(wrong) }
+      #expect(throws: ValueError.self, "\(wrong)") { try parseSize(wrong) }
     }
   }
 }

@@ -8,7 +8,7 @@ import Testing
 
 @testable import Server
 
-/// One node whose data is encrypted, with real files.
+/// Tests encryption at rest on one node with real files.
 @Suite(.serialized) struct EncryptionTests {
   private let cluster: TestCluster
   private let keyFile: String
@@ -46,20 +46,20 @@ import Testing
   private func makeTable(_ client: TestClient) throws {
     let table =
       #"{"name":"t","columns":[{"name":"k","type":"text"},{"name":"v","type":"text"}],"primary_key":["k"]}"#
-    try #require(try client.ask(.post, "/v1/tables", table).status == 201)
+    try #require(try client.send(.post, "/v1/tables", table).status == 201)
   }
 
   private func put(_ client: TestClient, _ key: String, _ value: String) throws {
-    let status = try client.ask(.put, "/v1/tables/t/rows/\(key)", #"{"v":""# + value + #""}"#).status
+    let status = try client.send(.put, "/v1/tables/t/rows/\(key)", #"{"v":""# + value + #""}"#).status
     try #require(status == 201 || status == 200)
   }
 
   private func expect(_ client: TestClient, _ key: String, _ value: String) throws {
-    let answer = try client.ask(.get, "/v1/tables/t/rows/\(key)")
-    #expect(answer.status == 200 && answer.text.contains(value), "\(key): \(answer.text.prefix(200))")
+    let response = try client.send(.get, "/v1/tables/t/rows/\(key)")
+    #expect(response.status == 200 && response.text.contains(value), "\(key): \(response.text.prefix(200))")
   }
 
-  /// Large rows until so many checkpoints are durable.
+  /// Writes large rows until the given number of checkpoints are durable.
   private func fill(_ client: TestClient, checkpoints: Double, value: String) throws {
     let row = String(String(repeating: value, count: 900_000 / value.utf8.count + 1).prefix(900_000))
     for number in 0..<150 {
@@ -71,15 +71,15 @@ import Testing
 
   private func stop() { #expect(cluster.node(1).stop() == .success(0)) }
 
-  private func refusal() -> String {
-    guard case .failure(let refusal)? = cluster.node(1).waitForEnd() else {
-      Issue.record("it is refused: \(cluster.node(1).lines)")
+  private func startupError() -> String {
+    guard case .failure(let error)? = cluster.node(1).waitForEnd() else {
+      Issue.record("the node should fail to start: \(cluster.node(1).lines)")
       return ""
     }
-    return refusal.description
+    return error.description
   }
 
-  // MARK: What stands on disk
+  // MARK: Data on disk
 
   private func files(_ data: String) throws -> [String: Data] {
     var found: [String: Data] = [:]
@@ -90,14 +90,14 @@ import Testing
     return found
   }
 
-  /// The files that hold `text`.
+  /// Returns the files that contain `text`.
   private func holders(of text: String, in files: [String: Data]) -> [String] {
     files.filter { $0.value.withUnsafeBytes { $0.contains(text: text) } }.map(\.key).sorted()
   }
 
-  /// Keys and values of rows, short and long, in log and pages. Without encryption they are found in both, so the search
-  /// finds what there is.
-  @Test(arguments: [false, true]) func noRowTextStandsInTheDataDirectory(isEncrypted: Bool) throws {
+  /// Searches the log and the pages for keys and for short and long values. The unencrypted case proves that the search
+  /// works.
+  @Test(arguments: [false, true]) func theDataDirectoryContainsNoPlaintextRows(isEncrypted: Bool) throws {
     defer { cluster.destroy() }
     try cluster.start(1, changes: isEncrypted ? encrypted : [(.memory, "64MiB")])
     let client = try ready()
@@ -120,8 +120,8 @@ import Testing
     if isEncrypted { #expect(try FileSystem.mode(cluster.path(1, "data/keys")) == 0o600) }
   }
 
-  /// Pages and log blocks come back after a restart, also those of a start before.
-  @Test func encryptedDataIsReadAgain() throws {
+  /// Pages and log blocks are readable after a restart, including those from earlier boots.
+  @Test func encryptedDataSurvivesARestart() throws {
     defer { cluster.destroy() }
     try cluster.start(1, changes: encrypted)
     var client = try ready()
@@ -131,7 +131,7 @@ import Testing
     try put(client, "second", "two")
     stop()
     for round in 0..<2 {
-      try cluster.startAgain(1, changes: encrypted)
+      try cluster.restart(1, changes: encrypted)
       client = try ready()
       for (key, value) in [("first", "one"), ("second", "two"), ("large0", "texttext")] {
         try expect(client, key, value)
@@ -142,8 +142,8 @@ import Testing
     #expect(try table("data").keys == table("data++").keys, "the keys stay")
   }
 
-  /// Nothing is touched by a start without the key.
-  @Test func withoutItsKeyADirectoryIsRefusedAndStaysAsItIs() throws {
+  /// A start without the key modifies nothing.
+  @Test func aDirectoryWithoutItsKeyIsRejectedUnchanged() throws {
     defer { cluster.destroy() }
     try cluster.start(1, changes: encrypted)
     let client = try ready()
@@ -155,12 +155,12 @@ import Testing
     let changes: [(Setting, String)] = [(.data, cluster.path(1, "other"))]
     func check(_ words: [String], _ settings: [(Setting, String)]) throws {
       try cluster.start(1, changes: changes + settings)
-      let text = refusal()
+      let text = startupError()
       for word in words { #expect(text.contains(word), "\(text)") }
-      #expect(try Boot.checkRefusal(cluster.configuration(1, changes + settings)) == text)
+      #expect(try Boot.checkError(cluster.configuration(1, changes + settings)) == text)
       #expect(try files("other") == before)
     }
-    try check(["it is encrypted", "encryption-key-file"], [])
+    try check(["is encrypted", "encryption-key-file"], [])
     let key = try #require(table("other").keys.first)
     try write(keys: line(2))
     try check(["data key \(keyName(key.id))", "master key \(keyName(key.master))", keyFile], encrypted)
@@ -169,26 +169,26 @@ import Testing
     try write(keys: line(1), mode: 0o644)
     try check(["can be read by others (mode 644)", "chmod 600"], encrypted)
     try FileSystem.remove(keyFile)
-    try check(["there is no file \(keyFile)"], encrypted)
+    try check(["\(keyFile) does not exist"], encrypted)
     try write(keys: line(1))
-    // A file of keys that belongs to another directory, then a damaged one.
+    // A corrupt `keys` file.
     var bytes = try FileSystem.read(cluster.path(1, "other/keys"))
     bytes[60] ^= 1
     try FileSystem.replace(cluster.path(1, "other/keys"), with: bytes)
     try cluster.start(1, changes: changes + encrypted)
-    #expect(refusal().contains("keys cannot be read: its checksum does not match"))
-    // Gone altogether: with the setting and without it.
+    #expect(startupError().contains("keys cannot be read: its checksum does not match"))
+    // A missing `keys` file, with and without the setting.
     try FileSystem.remove(cluster.path(1, "other/keys"))
     for settings in [encrypted, []] {
       try cluster.start(1, changes: changes + settings)
-      let text = refusal()
+      let text = startupError()
       #expect(text.contains("data key \(keyName(key.id))") && text.contains("restore"), "\(text)")
-      #expect(!FileSystem.exists(cluster.path(1, "other/keys")), "no other keys take the place of the lost ones")
+      #expect(!FileSystem.exists(cluster.path(1, "other/keys")), "the lost keys are not replaced by new ones")
     }
   }
 
-  /// A directory that was plain, from some start on encrypted, with other keys while it was written to, and plain again.
-  @Test func encryptionIsSwitchedOnTurnedOverAndOffAgain() throws {
+  /// Encrypts a plaintext directory, rotates its keys during writes, and then turns encryption off.
+  @Test func encryptionIsEnabledRotatedAndDisabled() throws {
     defer { cluster.destroy() }
     try cluster.start(1, changes: [(.memory, "64MiB")])
     var client = try ready()
@@ -197,7 +197,7 @@ import Testing
     try fill(client, checkpoints: 1, value: "oldtext")
     stop()
 
-    try cluster.startAgain(1, changes: encrypted)
+    try cluster.restart(1, changes: encrypted)
     client = try ready()
     try expect(client, "plain", "zero")
     try expect(client, "large0", "oldtext")
@@ -217,16 +217,16 @@ import Testing
     #expect(Set(turned.keys.map(\.master)).count == 1 && turned.keys.first?.master != first.keys.first?.master)
     #expect(holders(of: "secretword", in: try files("data+")) == [])
 
-    // The old master key is needed no more.
+    // The old master key is no longer needed.
     try write(keys: line(2))
-    try cluster.startAgain(1, changes: encrypted)
+    try cluster.restart(1, changes: encrypted)
     client = try ready()
     for number in stride(from: 0, to: 300, by: 7) { try expect(client, "turned\(number)", "secretword\(number)") }
     try expect(client, "plain", "zero")
     stop()
 
     try write(keys: "plain\n" + line(2))
-    try cluster.startAgain(1, changes: encrypted)
+    try cluster.restart(1, changes: encrypted)
     client = try ready()
     try expect(client, "turned7", "secretword7")
     try put(client, "open", "legibleagain")
@@ -235,8 +235,8 @@ import Testing
     #expect(try table("data+++").isPlain)
   }
 
-  /// Several writers, checkpoints on their way, and new keys again and again: every acknowledged row is there afterwards, also
-  /// for a node that starts anew, and some pages and blocks stand under each of the keys.
+  /// Rotates keys repeatedly during concurrent writes and checkpoints. Every acknowledged row must survive a restart,
+  /// and the pages and blocks must use several keys.
   @Test func keysRotateUnderLoad() throws {
     defer { cluster.destroy() }
     try cluster.start(1, changes: encrypted)
@@ -249,13 +249,13 @@ import Testing
     for writer in 0..<writers {
       let thread = Thread {
         defer { isOver.withLock { $0 += 1 } }
-        // A client belongs to its thread.
+        // A client can only be used on one thread.
         guard let client = try? box.cluster.client() else { return }
         for number in 0..<(writer == 0 ? 40 : 400) {
           let (key, word) = ("w\(writer)-\(number)", "loadedword\(writer)-\(number) ")
           let value = writer == 0 ? String(repeating: word, count: 900_000 / word.utf8.count) : word
           do throws(ClientError) {
-            let status = try client.ask(.put, "/v1/tables/t/rows/\(key)", #"{"v":""# + value + #""}"#).status
+            let status = try client.send(.put, "/v1/tables/t/rows/\(key)", #"{"v":""# + value + #""}"#).status
             if status == 201 { acknowledged.withLock { $0.append(key) } }
           } catch { failures.withLock { $0.append("\(key): \(error)") } }
         }
@@ -276,7 +276,7 @@ import Testing
     let rows = acknowledged.withLock { $0 }
     #expect(rows.count == 40 + 3 * 400 && rotations >= 3, "\(rows.count) rows, \(rotations) rotations")
     stop()
-    try cluster.startAgain(1, changes: encrypted)
+    try cluster.restart(1, changes: encrypted)
     let again = try ready()
     for key in rows { try expect(again, key, "loadedword\(key.dropFirst()) ") }
     stop()
@@ -285,40 +285,40 @@ import Testing
     #expect(keys.count > 2, "\(keys)")
   }
 
-  @Test func aRotationThatCannotBeDoneChangesNothing() throws {
+  @Test func aFailedRotationChangesNothing() throws {
     defer { cluster.destroy() }
     try cluster.start(1, changes: encrypted)
     let client = try ready()
     let before = try table("data")
     try write(keys: "abc\n")
     cluster.node(1).signal(SIGHUP)
-    try #require(waitUntil { cluster.node(1).lines.contains("keys were not rotated") }, "\(cluster.node(1).lines)")
+    try #require(waitUntil { cluster.node(1).lines.contains("key rotation failed") }, "\(cluster.node(1).lines)")
     #expect(cluster.node(1).lines.contains("64 hexadecimal digits"))
     try makeTable(client)
     #expect(try table("data") == before)
     stop()
   }
 
-  @Test func theSignalEndsNothingWhereNothingIsEncrypted() throws {
+  @Test func sighupIsIgnoredWithoutEncryption() throws {
     defer { cluster.destroy() }
     try cluster.start(1)
     let client = try ready()
     cluster.node(1).signal(SIGHUP)
-    try #require(waitUntil { cluster.node(1).lines.contains("nothing is encrypted") })
+    try #require(waitUntil { cluster.node(1).lines.contains("ignoring SIGHUP") })
     #expect(client.waitUntilReady(1))
     stop()
   }
 
   // MARK: Key streams
 
-  /// Only asked for clients.
+  /// Used only to create clients.
   private struct ClusterBox: @unchecked Sendable { let cluster: TestCluster }
 
-  /// What an encrypted page or block stands under.
+  /// The key and nonces that a page or block is encrypted with.
   private struct Place: Hashable {
     let keyID: Data
     let startNonce: Data
-    /// From the header: page id and epoch, or sequence.
+    /// From the header: the page ID and epoch, or the block's sequence.
     let nonce: Data
     let isPage: Bool
   }
@@ -335,13 +335,13 @@ import Testing
           let length = bytes[(offset + 12)..<(offset + 16)].reversed().reduce(0) { $0 << 8 | Int($1) }
           count = max(4096, min(length, 256 << 10))
         }
-        let piece = bytes[offset..<min(offset + count, bytes.count)]
-        let keyID = piece.dropFirst(isPage ? 28 : 96).prefix(4)
+        let chunk = bytes[offset..<min(offset + count, bytes.count)]
+        let keyID = chunk.dropFirst(isPage ? 28 : 96).prefix(4)
         if isPage || isBlock, keyID.contains(where: { $0 != 0 }) {
           let place = Place(
-            keyID: Data(keyID), startNonce: Data(piece.suffix(32).prefix(16)),
-            nonce: Data(piece.dropFirst(isPage ? 4 : 48).prefix(12)), isPage: isPage)
-          found[place] = Data(piece.dropFirst(isPage ? 32 : 104).dropLast(32))
+            keyID: Data(keyID), startNonce: Data(chunk.suffix(32).prefix(16)),
+            nonce: Data(chunk.dropFirst(isPage ? 4 : 48).prefix(12)), isPage: isPage)
+          found[place] = Data(chunk.dropFirst(isPage ? 32 : 104).dropLast(32))
         }
         offset += count
       }
@@ -349,8 +349,8 @@ import Testing
     return found
   }
 
-  /// Two that go on from one directory write other streams for the same pages and sequences.
-  @Test func aCloneHasKeyStreamsOfItsOwn() throws {
+  /// Two clones of a directory use different key streams for the same pages and sequences.
+  @Test func aCloneUsesDifferentKeyStreams() throws {
     defer { cluster.destroy() }
     try cluster.start(1, changes: encrypted)
     var client = try ready()
@@ -374,6 +374,6 @@ import Testing
       if let other = two[place] { #expect(other == content && common[place] == content) }
     }
     let nonces = Set(one.keys.map(\.nonce)).intersection(two.keys.map(\.nonce))
-    #expect(nonces.count > 50, "they did write the same places")
+    #expect(nonces.count > 50, "the clones wrote the same pages and sequences")
   }
 }

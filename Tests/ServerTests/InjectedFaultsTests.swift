@@ -5,7 +5,7 @@ import Testing
 
 @testable import Server
 
-/// Which operations each fault of `PUT /v1/faults` meets, and which it leaves alone.
+/// Tests which operations each fault of `PUT /v1/faults` affects.
 @Suite struct InjectedFaultsTests {
   private let faults = InjectedFaults()
 
@@ -18,7 +18,7 @@ import Testing
   }
 
   @Test func aBrokenDiskFailsWritesOnly() {
-    faults.take(FaultOrder(isDiskBroken: true))
+    faults.apply(FaultChange(isDiskBroken: true))
     #expect(failure(.write, .logWrite) == EIO)
     #expect(failure(.synchronize, .pageSync) == EIO)
     #expect(failure(.read, .pageRead) == nil)
@@ -27,18 +27,18 @@ import Testing
   }
 
   @Test func aFullDiskFailsGrowthOnlyUntilItIsHealed() {
-    faults.take(FaultOrder(isDiskFull: true))
-    faults.take(FaultOrder(clockAhead: 1))
+    faults.apply(FaultChange(isDiskFull: true))
+    faults.apply(FaultChange(clockAhead: 1))
     #expect(failure(.allocate, .segment) == ENOSPC)
     #expect(failure(.allocate, .pageGrow) == ENOSPC)
     #expect(failure(.write, .logWrite) == nil)
-    faults.take(FaultOrder(isDiskFull: false))
+    faults.apply(FaultChange(isDiskFull: false))
     #expect(failure(.allocate, .segment) == nil)
   }
 
-  @Test func aSlowNetworkDelaysNodesAndNoClients() {
+  @Test func aSlowNetworkDelaysPeersButNotClients() {
     faults.isPeer = { $0 == 7 }
-    faults.take(FaultOrder(networkDelay: .milliseconds(50)))
+    faults.apply(FaultChange(networkDelay: .milliseconds(50)))
     #expect(delay(.receive, slot: 7) == Nanoseconds.milliseconds(50))
     #expect(delay(.receive, slot: 8) == Nanoseconds.zero)
     #expect(delay(.logWrite, slot: 7) == Nanoseconds.zero)

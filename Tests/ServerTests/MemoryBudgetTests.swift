@@ -4,7 +4,7 @@ import Testing
 
 @testable import Server
 
-/// What a node may use of memory follows from its settings, and every bound that the sum counts is in force.
+/// Tests that the memory budget follows from the settings and that each of its bounds is applied.
 @Suite struct MemoryBudgetTests {
   private func budget(memory: UInt64, connections: Int = 1024, diskLimit: UInt64? = nil) throws -> MemoryBudget {
     var raw = RawSettings()
@@ -22,23 +22,23 @@ import Testing
     budget.parts(pages: pages).first { $0.name == name }?.bytes
   }
 
-  @Test func theSumIsThatOfItsParts() throws {
+  @Test func theTotalIsTheSumOfTheParts() throws {
     let budget = try budget(memory: 64 << 20, connections: 128, diskLimit: 2 << 30)
     let parts = budget.parts(pages: 1)
     #expect(
-      parts.map(\.name) == ["program", "pages", "page-table", "log", "requests", "answers", "connections", "peers"])
+      parts.map(\.name) == ["program", "pages", "page-table", "log", "requests", "responses", "connections", "peers"])
     #expect(budget.bytes(pages: 1) == parts.reduce(0) { $0 + $1.bytes })
     #expect(part("pages", budget) == 64 << 20)
     #expect(part("connections", budget) == 16 << 20)
   }
 
-  @Test func boundsFollowMemoryBetweenTheirEnds() throws {
+  @Test func theShareScalesWithMemoryWithinItsRange() throws {
     for (memory, share) in [(64, 16), (128, 32), (256, 64), (4096, 64)] as [(UInt64, UInt64)] {
       #expect(try budget(memory: memory << 20).share == share << 20, "\(memory)")
     }
   }
 
-  @Test func everyBoundIsInForce() throws {
+  @Test func everyBoundIsApplied() throws {
     let budget = try budget(memory: 64 << 20, connections: 128, diskLimit: 2 << 30)
     var settings = NodeSettings(
       clusterName: "c", clusterID: "00", node: .init(1), addresses: [], version: "0", seed: 1)
@@ -54,12 +54,12 @@ import Testing
     #expect(edge.connectionsMax == 128 && edge.connectionBytesMax == 16 << 20)
     #expect(edge.bodyBytesMax == 16 << 20 && edge.linkBytesMax == 24 << 20)
     #expect(edge.admission.bufferedBytesMax == 16 << 20 && edge.admission.requestBytes.hard == 24 << 20)
-    // The largest request and the largest page that the API has find room in an empty node.
+    // The API's largest request and largest page fit in an idle node.
     #expect(edge.bodyBytesMax >= edge.http.bodyBytesMax && settings.limits.requestBytesMax >= edge.http.bodyBytesMax)
     #expect(edge.linkBytesMax >= LinkFrame.payloadBytesMax)
   }
 
-  @Test func withoutADiskLimitTheTableCountsAsItIs() throws {
+  @Test func withoutADiskLimitThePageTableCountsAtItsCurrentSize() throws {
     let open = try budget(memory: 256 << 20)
     #expect(part("page-table", open, pages: 1 << 20) == 40 << 20)
     let limited = try budget(memory: 256 << 20, diskLimit: 64 << 30)

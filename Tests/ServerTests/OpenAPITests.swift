@@ -5,13 +5,13 @@ import Testing
 @testable import Server
 
 @Suite struct OpenAPITests {
-  @Test func theDescriptionHasItsPath() {
+  @Test func theDescriptionIsRouted() {
     #expect(route(.get, "/v1/openapi.json") == .openAPI)
-    #expect(refusal(.post, "/v1/openapi.json") == .methodNotAllowed)
-    #expect(refusal(.get, "/v1/openapi.json?a=b") == .invalidArgument)
+    #expect(errorCode(.post, "/v1/openapi.json") == .methodNotAllowed)
+    #expect(errorCode(.get, "/v1/openapi.json?a=b") == .invalidArgument)
   }
 
-  @Test func theDescriptionNamesEachCodeOfErrors() {
+  @Test func theDescriptionListsEveryErrorCode() {
     let codes = Array(openAPIDescription.utf8).withUnsafeBytes {
       JSONPart($0)["components"]?["schemas"]?["Problem"]?["properties"]?["code"]?["enum"]?.elements.compactMap(\.string)
     }

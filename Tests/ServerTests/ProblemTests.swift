@@ -5,7 +5,7 @@ import Testing
 @testable import Server
 
 @Suite struct ProblemTests {
-  @Test func aProblemSaysAllThatItKnows() {
+  @Test func aProblemIncludesAllItsFields() {
     var problem = Problem(.conditionFailed, "Read \"it\" again.")
     problem.table = "packages"
     problem.key = "g++,\"x\""
@@ -26,7 +26,7 @@ import Testing
     #expect(text.contains(#""retry":"elsewhere""#))
   }
 
-  @Test func everyCodeHasAStatusOfAnErrorAndATitle() {
+  @Test func everyCodeHasAnErrorStatusAndATitle() {
     for code in ErrorCode.allCases {
       #expect(code.status >= 400 && code.status < 600)
       #expect(!code.title.isEmpty && code.name.utf8.allSatisfy { $0 == 0x2D || (0x61...0x7A).contains($0) })

@@ -19,19 +19,19 @@ import Transport
 
   @Test func aKeyStaysAsItWasSentAndATableIsDecoded() {
     #expect(route(.get, "/v1/tables/%74/rows/g++%2C%2f") == .operation(.get(path("t", "g++%2C%2f"), columns: nil)))
-    #expect(refusal(.get, "/v1/tables/%7/rows/a") == .invalidArgument)
-    #expect(refusal(.get, "/v1/tables/%ff/rows/a") == .invalidArgument)
-    #expect(refusal(.get, "/v1/tables/t/rows/a/b") == .notFound)
+    #expect(errorCode(.get, "/v1/tables/%7/rows/a") == .invalidArgument)
+    #expect(errorCode(.get, "/v1/tables/%ff/rows/a") == .invalidArgument)
+    #expect(errorCode(.get, "/v1/tables/t/rows/a/b") == .notFound)
   }
 
   @Test func keysThatNormalizationRemovesAreRejectedInAPath() {
     for key in ["", ".", "..", "%2E", "%2e%2E", ".%2e"] {
       for method in [HTTPMethod.get, .put, .patch, .delete] {
-        #expect(refusal(method, "/v1/tables/t/rows/" + key) == .invalidKey, "\(key)")
+        #expect(errorCode(method, "/v1/tables/t/rows/" + key) == .invalidKey, "\(key)")
       }
     }
     for key in ["...", ".a", "a.", ".,", "%252E", "%2"] {
-      #expect(refusal(.get, "/v1/tables/t/rows/" + key) == nil, "\(key)")
+      #expect(errorCode(.get, "/v1/tables/t/rows/" + key) == nil, "\(key)")
     }
   }
 
@@ -47,18 +47,18 @@ import Transport
       route(.get, "/v1/tables/t/row?columns=a+b&key=1&columns=c%2Cd")
         == .operation(.get(path("t", "1"), columns: Array("a b,c%2Cd".utf8))))
     for query in ["", "?key=", "?key=bash", "?key=null", "?key=[]", "?key=[[1]]", "?key={}", "?key=%22%ff%22"] {
-      #expect(refusal(.delete, "/v1/tables/t/row" + query) == .invalidKey, "\(query)")
+      #expect(errorCode(.delete, "/v1/tables/t/row" + query) == .invalidKey, "\(query)")
     }
     for query in ["?key=1&key=2", "?key=1&columns=a", "?key=%2"] {
-      #expect(refusal(.delete, "/v1/tables/t/row" + query) == .invalidArgument, "\(query)")
+      #expect(errorCode(.delete, "/v1/tables/t/row" + query) == .invalidArgument, "\(query)")
     }
-    #expect(refusal(.post, "/v1/tables/t/row?key=1") == .methodNotAllowed)
+    #expect(errorCode(.post, "/v1/tables/t/row?key=1") == .methodNotAllowed)
   }
 
   @Test func droppingATableNeedsItsNameAsConfirmation() {
     #expect(route(.delete, "/v1/tables/a+b%20c?confirm=a%2Bb+c") == .operation(.dropTable("a+b c")))
     for target in ["t", "t?confirm", "t?confirm=true", "t?confirm=T", "t?confirm=t&x=1", "%C3%A9?confirm=e%CC%81"] {
-      #expect(refusal(.delete, "/v1/tables/" + target) == .invalidArgument, "\(target)")
+      #expect(errorCode(.delete, "/v1/tables/" + target) == .invalidArgument, "\(target)")
     }
   }
 
@@ -69,7 +69,7 @@ import Transport
     for header in ["*", #""12""#, #"W/"12""#, #""1", W/"12""#, #", "a,b" ,,"12","#] {
       #expect(matches(header) == true, "\(header)")
     }
-    for header in ["", #""1""#, #""012""#, #""1,12""#, #""*""#, #""""#] {
+    for header in ["", #""1""#, #""012""#, #""1,12""#, #""*""#, "\"\""] {
       #expect(matches(header) == false, "\(header)")
     }
     for header in ["12", #""12"#, #"w/"12""#, "W/", #""1" "12""#, #"*, "12""#] {
@@ -88,7 +88,7 @@ import Transport
     #expect(refusal(.get, "/v1/tables/t/rows?first=5") == .invalidArgument)
   }
 
-  @Test func aScanIsStreamedForThoseWhoTakeLines() {
+  @Test func aScanIsStreamedIfTheClientAcceptsNDJSON() {
     var query = ScanQuery(table: "t")
     query.limit = Array("50000".utf8)
     let accept: [KnownHeader: String] = [.accept: "application/json, Application/X-NDJSON;q=0.9"]
@@ -128,7 +128,7 @@ import Transport
     }
   }
 
-  @Test func readsOfRowsCanBeOfASnapshot() {
+  @Test func rowReadsCanUseASnapshot() {
     let past: [KnownHeader: String] = [.fsRead: "snapshot=12"]
     let get = Operation.get(path("t", "a"), columns: nil)
     #expect(route(.get, "/v1/tables/t/rows/a", past) == .operation(.snapshot(Timestamp(12), get)))
@@ -144,7 +144,7 @@ import Transport
     #expect(refusal(.delete, "/v1/tables/t/rows/a", past) == .invalidArgument)
   }
 
-  @Test func readsOfRowsCanBeAnsweredByFollowers() {
+  @Test func rowReadsCanBeServedByFollowers() {
     let here: [KnownHeader: String] = [.fsRead: "follower"]
     let get = Operation.get(path("t", "a"), columns: nil)
     #expect(route(.get, "/v1/tables/t/rows/a", here) == .operation(.follower(get)))
@@ -154,7 +154,7 @@ import Transport
     #expect(refusal(.put, "/v1/tables/t/rows/a", body: "{}", here) == .invalidArgument)
   }
 
-  @Test func faultsAreOrderedInMilliseconds() {
+  @Test func delayAndClockFaultsAreParsed() {
     #expect(
       route(.put, "/v1/faults", body: #"{"disk_delay":"100ms"}"#) == .faults(FaultOrder(diskDelay: .milliseconds(100))))
     #expect(route(.put, "/v1/faults", body: #"{"clock_ahead":"-90s"}"#) == .faults(FaultOrder(clockAhead: -90)))
@@ -166,7 +166,7 @@ import Transport
     #expect(refusal(.get, "/v1/faults") == .methodNotAllowed)
   }
 
-  @Test func disksBreakAndFillAndTheNetworkGetsSlowOnOrder() {
+  @Test func diskAndNetworkFaultsAreParsed() {
     #expect(route(.put, "/v1/faults", body: #"{"disk_error":"on"}"#) == .faults(FaultOrder(isDiskBroken: true)))
     let both = FaultOrder(isDiskFull: false, networkDelay: .milliseconds(50))
     #expect(route(.put, "/v1/faults", body: #"{"disk_full":"off","network_delay":"50ms"}"#) == .faults(both))
@@ -175,14 +175,14 @@ import Transport
     }
   }
 
-  @Test func aNodeIsMadeDeafToNodesByTheirNames() {
+  @Test func dropFromTakesNodeNames() {
     let order = FaultOrder(deafTo: [NodeID(2), NodeID(3)])
-    #expect(route(.put, "/v1/faults", body: #"{"deaf_to":"n2,n3"}"#) == .faults(order))
-    #expect(route(.put, "/v1/faults", body: #"{"deaf_to":""}"#) == .faults(FaultOrder(deafTo: [])))
-    #expect(refusal(.put, "/v1/faults", body: #"{"deaf_to":"n2,all"}"#) == .invalidArgument)
+    #expect(route(.put, "/v1/faults", body: #"{"drop_from":"n2,n3"}"#) == .faults(order))
+    #expect(route(.put, "/v1/faults", body: #"{"drop_from":""}"#) == .faults(FaultOrder(deafTo: [])))
+    #expect(refusal(.put, "/v1/faults", body: #"{"drop_from":"n2,all"}"#) == .invalidArgument)
   }
 
-  @Test func anIdempotencyKeyBelongsToAWriteOfRows() {
+  @Test func anIdempotencyKeyAppliesOnlyToRowWrites() {
     let key = IdempotencyKey(user: "", key: Array("x".utf8), sequence: 7)
     #expect(
       route(.post, "/v1/batch", [.idempotencyKey: "x", .fsSequence: "7"]) == .operation(.once(key, .batch(body: []))))
@@ -195,7 +195,7 @@ import Transport
     #expect(refusal(.post, "/v1/tables", [.idempotencyKey: "x"]) == .invalidArgument)
   }
 
-  @Test func whatIsNotBuiltIsRefusedAsSuchAndWhatIsUnknownAsWrong() {
+  @Test func unimplementedFeaturesAreUnsupportedAndUnknownOnesInvalid() {
     #expect(refusal(.get, "/v1/tables", [.fsRead: "follower"]) == .invalidArgument)
     #expect(refusal(.get, "/v1/tables", [.fsRead: "snapshot=12"]) == .invalidArgument)
     #expect(refusal(.get, "/v1/tables", [.fsRead: "dirty"]) == .invalidArgument)
@@ -212,14 +212,14 @@ import Transport
     }
   }
 
-  @Test func unknownPathsAndMethodsAreTold() {
+  @Test func unknownPathsAndMethodsAreRejected() {
     for path in [
       "/", "/v1", "/v1/", "/v1/nothing", "/v2/tables", "*", "/v1/tables/t/columns", "/v1/tables/t/rows/a/b/c/d",
     ] {
       #expect(refusal(.get, path) == .notFound, "\(path)")
     }
-    guard case .refused(let problem, let allow) = route(.post, "/v1/tables/t/rows/a", body: "{}") else {
-      Issue.record("POST of a row is refused")
+    guard case .rejected(let problem, let allow) = route(.post, "/v1/tables/t/rows/a", body: "{}") else {
+      Issue.record("POST of a row should be rejected")
       return
     }
     #expect(problem.code == .methodNotAllowed)
@@ -230,7 +230,7 @@ import Transport
     #expect(refusal(.options, "/v1/cluster") == .methodNotAllowed)
   }
 
-  @Test func bodiesAreJSONOrUnnamed() {
+  @Test func bodiesMustBeJSONOrHaveNoContentType() {
     #expect(refusal(.put, "/v1/tables/t/rows/a", [.contentType: "application/json; charset=utf-8"]) == nil)
     #expect(refusal(.put, "/v1/tables/t/rows/a", [.contentType: "Application/JSON"]) == nil)
     #expect(refusal(.put, "/v1/tables/t/rows/a", [.contentType: "application/x-www-form-urlencoded"]) == nil)

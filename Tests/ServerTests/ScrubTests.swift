@@ -6,7 +6,7 @@ import Testing
 
 @testable import Server
 
-/// Rot under a running node, in its real files.
+/// Tests bit rot in the real files of a running node.
 @Suite(.serialized) struct ScrubTests {
   private let cluster: TestCluster
   private let settings: [(Setting, String)]
@@ -27,15 +27,15 @@ import Testing
     return client
   }
 
-  /// Large rows until a checkpoint is durable.
+  /// Writes large rows until a checkpoint is durable.
   private func fill(_ client: TestClient) throws {
     let table =
       #"{"name":"t","columns":[{"name":"k","type":"text"},{"name":"v","type":"text"}],"primary_key":["k"]}"#
-    try #require(try client.ask(.post, "/v1/tables", table).status == 201)
+    try #require(try client.send(.post, "/v1/tables", table).status == 201)
     let row = #"{"v":""# + String(repeating: "x", count: 900_000) + #""}"#
     var rows = 0
     while rows < 60, try client.metric("filestore_checkpoint_begun_uptime_seconds") == 0 {
-      try #require(try client.ask(.put, "/v1/tables/t/rows/\(rows)", row).status == 201)
+      try #require(try client.send(.put, "/v1/tables/t/rows/\(rows)", row).status == 201)
       rows += 1
     }
     try #require(waitUntil { try client.metric("filestore_checkpoints_total") == 1 })
@@ -55,8 +55,8 @@ import Testing
     try file.close()
   }
 
-  /// A page of a long value: rows are only added, so a tree leads to it.
-  private func rotValue(_ data: String) throws -> UInt64 {
+  /// Corrupts a page of a long value. Rows are only ever added, so the page is reachable from a tree.
+  private func corruptValuePage(_ data: String) throws -> UInt64 {
     let path = cluster.path(1, data + "/lane-0/pages")
     let file = try FileHandle(forReadingFrom: URL(fileURLWithPath: path))
     defer { try? file.close() }
@@ -71,8 +71,7 @@ import Testing
     return 0
   }
 
-  @Test(arguments: scaled([true], long: [false, true])) func aPageThatRotsIsFoundAndRewritten(isEncrypted: Bool) throws
-  {
+  @Test(arguments: scaled([true], long: [false, true])) func aCorruptPageIsFoundAndRewritten(isEncrypted: Bool) throws {
     defer { cluster.destroy() }
     let keyFile = cluster.path(1, "master.key")
     try Data((String(repeating: "17", count: 32) + "\n").utf8).write(to: URL(fileURLWithPath: keyFile))
@@ -83,51 +82,51 @@ import Testing
     try #require(waitUntil(seconds: 60) { try passes(client) >= before + 2 })
     #expect(try client.metric("filestore_scrub_damage_total") == 0)
     #expect(try client.metric("filestore_encrypted") == (isEncrypted ? 1 : 0))
-    let page = try rotValue("data")
+    let page = try corruptValuePage("data")
     try #require(waitUntil(seconds: 60) { try client.metric("filestore_scrub_rewritten_total") == 1 })
     #expect(try client.metric("filestore_scrub_damage_total") == 1)
     #expect(try client.metric("filestore_failed") == 0)
     let lines = cluster.node(1).lines
     #expect(
-      lines.contains("scrubbing found damage") && lines.contains("page \(page) at offset \(page << 14) is damaged"))
-    let nodes = try client.ask(.get, "/v1/nodes").text
+      lines.contains("scrub found corruption") && lines.contains("page \(page) at offset \(page << 14) is damaged"))
+    let nodes = try client.send(.get, "/v1/nodes").text
     #expect(nodes.contains(#""damage_found":1,"damage_rewritten":1"#), "\(nodes)")
-    // Both superblocks are written anew, and later passes find nothing more.
+    // Both superblocks are rewritten, and later passes find no more corruption.
     try #require(waitUntil(seconds: 60) { try client.metric("filestore_checkpoints_total") ?? 0 >= 3 })
     let (then, pages) = (try passes(client), try client.metric("filestore_scrub_pages_total") ?? 0)
     try #require(waitUntil(seconds: 60) { try passes(client) >= then + 2 })
     #expect(try client.metric("filestore_scrub_damage_total") == 1)
     #expect(try client.metric("filestore_scrub_pages_total") ?? 0 > pages + 1000)
     #expect(try client.metric("filestore_scrub_finished_uptime_seconds") ?? 0 > 0)
-    #expect(try client.ask(.get, "/v1/tables/t/rows/0").status == 200)
+    #expect(try client.send(.get, "/v1/tables/t/rows/0").status == 200)
   }
 
-  @Test func aPageThatRotsAndIsNotInMemoryEndsTheNode() throws {
+  @Test func aCorruptUncachedPageFailsTheNode() throws {
     defer { cluster.destroy() }
     try fill(try started())
     cluster.node(1).stop()
-    let page = try rotValue("data")
-    try cluster.startAgain(1, changes: settings)
+    let page = try corruptValuePage("data")
+    try cluster.restart(1, changes: settings)
     let client = try cluster.client()
     let hasFailed = waitUntil(seconds: 60) { (try? client.metric("filestore_failed")) == 1 }
     try #require(hasFailed, "\(cluster.node(1).lines)")
     #expect(try client.metric("filestore_scrub_damage_total") == 1)
     #expect(try client.metric("filestore_scrub_rewritten_total") == 0)
-    let answer = try client.ask(.get, "/v1/tables/t/rows/0")
-    #expect(answer.status == 503, "\(answer.text.prefix(300))")
+    let response = try client.send(.get, "/v1/tables/t/rows/0")
+    #expect(response.status == 503, "\(response.text.prefix(300))")
     let what = "page \(page) at offset \(page << 14) is damaged: its checksum does not match"
     #expect(cluster.node(1).lines.contains(what))
-    #expect(try client.ask(.get, "/v1/cluster").text.contains(what))
-    #expect(try client.ask(.get, "/readyz").status == 503)
+    #expect(try client.send(.get, "/v1/cluster").text.contains(what))
+    #expect(try client.send(.get, "/readyz").status == 503)
   }
 
-  @Test func aLogThatRotsEndsTheNode() throws {
+  @Test func aCorruptLogFailsTheNode() throws {
     defer { cluster.destroy() }
     let client = try started()
     try fill(client)
     let before = try passes(client)
     try #require(waitUntil(seconds: 60) { try passes(client) >= before + 1 })
-    // The start's first block has a page; behind it is the log's first record.
+    // The start block takes 4096 bytes. The log's first record comes after it.
     let log = cluster.path(1, "data/lane-0/log")
     let file = try #require(try FileManager.default.contentsOfDirectory(atPath: log).sorted().first)
     try flip(log + "/" + file, 4096 + 130)

@@ -10,40 +10,40 @@ import Transport
 private let table =
   #"{"name":"t","columns":[{"name":"k","type":"text"},{"name":"v","type":"int64"}],"primary_key":["k"]}"#
 
-/// One node, asked by a client as any other.
+/// Tests one node through an ordinary client.
 @Suite(.serialized) struct ServingTests {
-  /// A node that serves, with a table, and a client of it.
+  /// Returns a ready node with a table, and a client.
   private func startedNode() throws -> (TestCluster, TestClient) {
     let cluster = try TestCluster(nodes: 1)
     try cluster.start()
     let client = try cluster.client()
     try #require(client.waitUntilReady(1), "\(cluster.node(1).lines)")
-    try #require(try client.ask(.post, "/v1/tables", table).status == 201)
+    try #require(try client.send(.post, "/v1/tables", table).status == 201)
     return (cluster, client)
   }
 
-  @Test func rowsAreServedAndRemembered() throws {
+  @Test func rowsAreServedAndSurviveARestart() throws {
     let (cluster, client) = try startedNode()
     defer { cluster.destroy() }
-    let made = try client.ask(.put, "/v1/tables/t/rows/g++%2C", #"{"v":1}"#)
+    let made = try client.send(.put, "/v1/tables/t/rows/g++%2C", #"{"v":1}"#)
     #expect(made.status == 201 && made.location == "/v1/tables/t/rows/g++%2C")
     let etag = try #require(made.etag)
-    #expect(try client.ask(.put, "/v1/tables/t/rows/g++%2C", #"{"v":2}"#, headers: [.ifMatch(etag)]).status == 200)
-    #expect(try client.ask(.patch, "/v1/tables/t/rows/g++%2C", #"{"v":3}"#).status == 200)
-    let refused = try client.ask(.delete, "/v1/tables/t/rows/g++%2C", headers: [.ifMatch(etag)])
-    #expect(refused.status == 412 && refused.problem?.code == "condition-failed")
+    #expect(try client.send(.put, "/v1/tables/t/rows/g++%2C", #"{"v":2}"#, headers: [.ifMatch(etag)]).status == 200)
+    #expect(try client.send(.patch, "/v1/tables/t/rows/g++%2C", #"{"v":3}"#).status == 200)
+    let rejected = try client.send(.delete, "/v1/tables/t/rows/g++%2C", headers: [.ifMatch(etag)])
+    #expect(rejected.status == 412 && rejected.problem?.code == "condition-failed")
     let operations = #"{"op":"put","table":"t","key":"b","row":{"v":9}},{"op":"delete","table":"t","key":"b"}"#
-    #expect(try client.ask(.post, "/v1/batch", #"{"operations":[\#(operations)]}"#).status == 200)
+    #expect(try client.send(.post, "/v1/batch", #"{"operations":[\#(operations)]}"#).status == 200)
     #expect(cluster.node(1).stop() == .success(0))
-    try cluster.startAgain(1)
+    try cluster.restart(1)
     let again = try cluster.client()
     try #require(again.waitUntilReady(1), "\(cluster.node(1).lines)")
-    #expect(try again.ask(.get, "/v1/tables/t/rows/g++%2C").text == #"{"k":"g++,","v":3}"#)
-    #expect(try again.ask(.post, "/v1/lookup", #"{"table":"t","keys":["b","g++,"]}"#).text.contains(#"[null,{"k""#))
-    #expect(try again.ask(.get, "/v1/tables").text.contains(#""name":"t""#))
+    #expect(try again.send(.get, "/v1/tables/t/rows/g++%2C").text == #"{"k":"g++,","v":3}"#)
+    #expect(try again.send(.post, "/v1/lookup", #"{"table":"t","keys":["b","g++,"]}"#).text.contains(#"[null,{"k""#))
+    #expect(try again.send(.get, "/v1/tables").text.contains(#""name":"t""#))
   }
 
-  @Test func refusalsSayWhatIsWrong() throws {
+  @Test func errorsDescribeTheProblem() throws {
     let (cluster, client) = try startedNode()
     defer { cluster.destroy() }
     let wrong: [(ClientRequest.Method, String, String, Int, String)] = [
@@ -58,19 +58,19 @@ private let table =
     ]
     var ids: Set<String> = []
     for (method, path, body, status, code) in wrong {
-      let problem = try #require(try client.ask(method, path, body).problem)
+      let problem = try #require(try client.send(method, path, body).problem)
       #expect(problem.status == status && problem.code == code, "\(method) \(path.prefix(60))")
       #expect(problem.retry == .never && !problem.detail.isEmpty)
       ids.insert(problem.requestID ?? "")
     }
     #expect(ids.count == wrong.count && ids.allSatisfy { $0.hasPrefix("n1-1-") })
-    let late = try client.ask(.get, "/v1/tables", headers: [Header("fs-read", "dirty")])
+    let late = try client.send(.get, "/v1/tables", headers: [Header("fs-read", "dirty")])
     #expect(late.problem?.code == "invalid-argument")
-    let text = try client.ask(.put, "/v1/tables/t/rows/a", "{}", headers: [Header("content-type", "text/plain")])
+    let text = try client.send(.put, "/v1/tables/t/rows/a", "{}", headers: [Header("content-type", "text/plain")])
     #expect(text.problem?.code == "unsupported-type")
   }
 
-  @Test func nobodyWithoutAValidIdentityIsServed() throws {
+  @Test func unauthenticatedRequestsAreRejected() throws {
     let (cluster, _) = try startedNode()
     defer { cluster.destroy() }
     let stranger = try TestCluster(nodes: 1)
@@ -80,10 +80,10 @@ private let table =
       .token(try cluster.token(cluster: String(repeating: "0", count: 32))), .token(try stranger.token()),
     ]
     for identity in identities {
-      let refused = try cluster.client(identity).ask(.get, "/v1/nothing")
-      #expect(refused.status == 401 && refused.problem?.code == "unauthenticated", "\(identity)")
+      let rejected = try cluster.client(identity).send(.get, "/v1/nothing")
+      #expect(rejected.status == 401 && rejected.problem?.code == "unauthenticated", "\(identity)")
     }
-    #expect(try cluster.client(ClientIdentity.none).ask(.get, "/healthz").text == "ok\n")
+    #expect(try cluster.client(ClientIdentity.none).send(.get, "/healthz").text == "ok\n")
   }
 
   @Test func aClientsCertificateIsAnIdentityUntilItIsRevoked() throws {
@@ -92,14 +92,14 @@ private let table =
     let files = (cluster.directory + "/alice.pem", cluster.directory + "/alice.key")
     try cluster.clientAuthority.issueClient(user: "alice").write(certificateFile: files.0, keyFile: files.1)
     let alice = try cluster.client(.certificate(file: files.0, key: files.1))
-    #expect(try alice.ask(.get, "/v1/tables").status == 200)
+    #expect(try alice.send(.get, "/v1/tables").status == 200)
     let serial = try serial(of: files.0)
     let order = #"{"kind":"certificate","serial":"\#(serial)"}"#
-    #expect(try client.ask(.post, "/v1/revocations", order).status == 204)
-    #expect(try alice.ask(.get, "/v1/tables").status == 401)
-    // A node's certificate is for nodes.
+    #expect(try client.send(.post, "/v1/revocations", order).status == 204)
+    #expect(try alice.send(.get, "/v1/tables").status == 401)
+    // A node certificate cannot be used as a client certificate.
     let node = try cluster.client(.certificate(file: cluster.path(1, "node.pem"), key: cluster.path(1, "node.key")))
-    #expect(throws: ClientError.self) { try node.ask(.get, "/v1/tables") }
+    #expect(throws: ClientError.self) { try node.execute(.get, "/v1/tables") }
     let failures = try client.metric(#"filestore_handshake_failures_total{cause="wrong-kind-of-certificate"}"#)
     #expect((failures ?? 0) > 0)
   }
@@ -109,15 +109,15 @@ private let table =
     return serial.uppercased()
   }
 
-  @Test func aRevokedTokenIsRefusedOnConnectionsThatAreOpen() throws {
+  @Test func aRevokedTokenIsRejectedOnConnectionsThatAreOpen() throws {
     let (cluster, client) = try startedNode()
     defer { cluster.destroy() }
     let token = try cluster.token(user: "mallory")
     let mallory = try cluster.client(.token(token))
-    #expect(try mallory.ask(.get, "/v1/tables").status == 200)
+    #expect(try mallory.send(.get, "/v1/tables").status == 200)
     let serial = try TokenClaims(unverified: token).serial
-    #expect(try client.ask(.post, "/v1/revocations", #"{"kind":"token","serial":"\#(serial)"}"#).status == 204)
-    #expect(try mallory.ask(.get, "/v1/tables").problem?.detail == "The token was revoked.")
+    #expect(try client.send(.post, "/v1/revocations", #"{"kind":"token","serial":"\#(serial)"}"#).status == 204)
+    #expect(try mallory.send(.get, "/v1/tables").problem?.detail == "The token was revoked.")
   }
 
   @Test func scansComeInPagesAndAsAStream() throws {
@@ -126,29 +126,30 @@ private let table =
     for part in 0..<3 {
       let rows = (0..<900).map { #"{"op":"put","table":"t","key":"\#(10_000 + part * 900 + $0)","row":{"v":1}}"# }
       #expect(
-        try client.ask(.post, "/v1/batch", #"{"operations":[\#(rows.joined(separator: ","))]}"#).status == 200)
+        try client.send(.post, "/v1/batch", #"{"operations":[\#(rows.joined(separator: ","))]}"#).status == 200)
     }
     let lines = [Header("accept", "application/x-ndjson")]
-    let all = try client.ask(.get, "/v1/tables/t/rows", headers: lines)
+    let all = try client.send(.get, "/v1/tables/t/rows", headers: lines)
     let keys = all.text.split(separator: "\n").map(String.init)
     #expect(keys.count == 2700 && keys == keys.sorted() && all.cursor == nil && all.isSuccess)
-    let part = try client.ask(.get, "/v1/tables/t/rows?limit=1700&start=10100", headers: lines)
+    let part = try client.send(.get, "/v1/tables/t/rows?limit=1700&start=10100", headers: lines)
     #expect(part.text.split(separator: "\n").count == 1700)
     let cursor = try #require(part.cursor)
-    let rest = try client.ask(.get, "/v1/tables/t/rows?cursor=\(cursor)", headers: lines)
+    let rest = try client.send(.get, "/v1/tables/t/rows?cursor=\(cursor)", headers: lines)
     #expect(rest.text.split(separator: "\n").count == 900 && rest.text.hasPrefix(#"{"k":"11800""#))
-    let page = try client.ask(.get, "/v1/tables/t/rows?limit=2&order=desc").text
+    let page = try client.send(.get, "/v1/tables/t/rows?limit=2&order=desc").text
     #expect(page.hasPrefix(#"{"rows":[{"k":"12699","v":1},{"k":"12698","v":1}],"cursor":""#))
   }
 
-  @Test func manyRequestsOfOneConnectionAreAllAnswered() throws {
+  @Test func allRequestsOfOneConnectionGetAResponse() throws {
     let (cluster, client) = try startedNode()
     defer { cluster.destroy() }
     var statuses: [Int: Int] = [:]
     for number in 0..<3000 {
       let path = "/v1/tables/t/rows/\(number % 1000)"
       let request =
-        number < 1000 ? ClientRequest(.put, path, body: Array("{\"v\":1}".utf8), mayRepeat: true) : .init(.get, path)
+        number < 1000
+        ? ClientRequest(.put, path, body: Array("{\"v\":1}".utf8), isSafeToRetry: true) : .init(.get, path)
       client.client.submit(request) { statuses[(try? $0.get().status) ?? 0, default: 0] += 1 }
       if number == 999 { while client.client.openRequests > 0 { try client.client.turn() } }
     }
@@ -159,20 +160,20 @@ private let table =
     #expect(try client.metric(#"filestore_http_request_seconds_count{kind="write"}"#) ?? 0 >= 1000)
   }
 
-  @Test func statusIsToldByTheNodeItself() throws {
+  @Test func aNodeReportsItsOwnStatus() throws {
     let (cluster, client) = try startedNode()
     defer { cluster.destroy() }
-    let status = try client.ask(.get, "/v1/cluster").text
+    let status = try client.send(.get, "/v1/cluster").text
     #expect(status.contains(#""name":"test""#) && status.contains(#""health":"ok""#) && status.contains(cluster.id))
-    let nodes = try client.ask(.get, "/v1/nodes").text
+    let nodes = try client.send(.get, "/v1/nodes").text
     #expect(nodes.contains(#""address":"https://127.0.0.1:\#(cluster.ports[0])""#))
     #expect(nodes.contains(#""role":"leader""#))
-    let stays = try client.ask(.post, "/v1/shards/1/leader", #"{"to":"n1"}"#)
+    let stays = try client.send(.post, "/v1/shards/1/leader", #"{"to":"n1"}"#)
     #expect(stays.status == 204)
-    #expect(try client.ask(.post, "/v1/shards/1/leader", #"{"to":"n7"}"#).problem?.code == "node-not-found")
+    #expect(try client.send(.post, "/v1/shards/1/leader", #"{"to":"n7"}"#).problem?.code == "node-not-found")
   }
 
-  @Test func aSecondSignalStopsAtOnce() throws {
+  @Test func aSecondSignalStopsImmediately() throws {
     let (cluster, _) = try startedNode()
     defer { cluster.destroy() }
     cluster.node(1).signal()

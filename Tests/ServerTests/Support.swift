@@ -3,7 +3,7 @@ import Transport
 
 @testable import Server
 
-/// A request from literals, alive while `body` runs.
+/// Builds a request from literals. It is valid only during `use`.
 func withRequest<R>(
   _ method: HTTPMethod, _ target: String, body: String = "", _ headers: [KnownHeader: String] = [:],
   unknown: String? = nil,
@@ -48,12 +48,12 @@ func route(
   withRequest(method, target, body: body, headers, unknown: unknown) { Router.route($0) }
 }
 
-/// The code of a refusal; nil when the request was accepted.
-func refusal(
+/// Returns the error code, or nil if the request was accepted.
+func errorCode(
   _ method: HTTPMethod, _ target: String, body: String = "", _ headers: [KnownHeader: String] = [:],
   unknown: String? = nil
 ) -> ErrorCode? {
-  if case .refused(let problem, _) = route(method, target, body: body, headers, unknown: unknown) {
+  if case .rejected(let problem, _) = route(method, target, body: body, headers, unknown: unknown) {
     return problem.code
   }
   return nil

@@ -9,7 +9,7 @@ import Testing
 @testable import Node
 @testable import Server
 
-/// Three nodes that find each other.
+/// Tests a cluster of three nodes.
 @Suite(.serialized) struct ThreeNodesTests {
   private func startedCluster(isInsecure: Bool = false) throws -> (TestCluster, TestClient) {
     let cluster = try TestCluster(nodes: 3, isInsecure: isInsecure)
@@ -18,7 +18,7 @@ import Testing
     try #require(client.waitUntilReady(1, 2, 3), "\(cluster.node(1).lines)")
     let table =
       #"{"name":"t","columns":[{"name":"k","type":"text"},{"name":"v","type":"text"}],"primary_key":["k"]}"#
-    try #require(try client.ask(.post, "/v1/tables", table, node: 2).status == 201)
+    try #require(try client.send(.post, "/v1/tables", table, node: 2).status == 201)
     return (cluster, client)
   }
 
@@ -36,7 +36,7 @@ import Testing
     var nodes: [Node]
 
     var leader: Int? { nodes.first { $0.replicas.first?.role == "leader" }.flatMap { Int($0.id.dropFirst()) } }
-    /// All three are up and have applied the same.
+    /// Whether all nodes are up and have the same applied state.
     var areEqual: Bool {
       let states = Set(nodes.map { $0.replicas.map { "\($0.appliedIndex) \($0.stateHash ?? "?")" } })
       return states.count == 1
@@ -49,10 +49,10 @@ import Testing
   private func nodes(_ client: TestClient, _ node: Int) throws -> Nodes {
     let decoder = JSONDecoder()
     decoder.keyDecodingStrategy = .convertFromSnakeCase
-    return try decoder.decode(Nodes.self, from: Data(client.ask(.get, "/v1/nodes", node: node).body))
+    return try decoder.decode(Nodes.self, from: Data(client.send(.get, "/v1/nodes", node: node).body))
   }
 
-  private func leader(_ client: TestClient, ask node: Int) throws -> Int {
+  private func leader(_ client: TestClient, via node: Int) throws -> Int {
     var found: Int?
     let isFound = try waitUntil {
       found = try nodes(client, node).leader
@@ -63,77 +63,77 @@ import Testing
   }
 
   @Test(arguments: [false, true])
-  func anyNodeAnswersAndAllHaveTheSame(isInsecure: Bool) throws {
+  func anyNodeServesRequestsAndReplicasConverge(isInsecure: Bool) throws {
     let (cluster, client) = try startedCluster(isInsecure: isInsecure)
     defer { cluster.destroy() }
     for node in 1...3 {
-      #expect(try client.ask(.put, "/v1/tables/t/rows/\(node)", #"{"v":"x"}"#, node: node).status == 201)
-      for other in 1...3 { #expect(try client.ask(.get, "/v1/tables/t/rows/\(node)", node: other).status == 200) }
+      #expect(try client.send(.put, "/v1/tables/t/rows/\(node)", #"{"v":"x"}"#, node: node).status == 201)
+      for other in 1...3 { #expect(try client.send(.get, "/v1/tables/t/rows/\(node)", node: other).status == 200) }
     }
-    // More than one frame of a link holds.
+    // The lookup response below is larger than one link frame.
     let large = #"{"v":""# + String(repeating: "y", count: 1_000_000) + #""}"#
     let keys = (0..<12).map { "\"large\($0)\"" }
     for node in 0..<12 {
-      // On a loaded machine the leader may change meanwhile: what was refused is sent again.
+      // The leader may change on a loaded machine, so rejected writes are retried.
       let path = "/v1/tables/t/rows/large\(node)"
-      #expect(try waitUntil { try [200, 201].contains(client.ask(.put, path, large, node: node % 3 + 1).status) })
+      #expect(try waitUntil { try [200, 201].contains(client.send(.put, path, large, node: node % 3 + 1).status) })
     }
     let lookup = #"{"table":"t","keys":[\#(keys.joined(separator: ","))]}"#
     for node in 1...3 {
-      #expect(try client.ask(.post, "/v1/lookup", lookup, node: node, milliseconds: 30_000).body.count > 12_000_000)
+      #expect(try client.send(.post, "/v1/lookup", lookup, node: node, milliseconds: 30_000).body.count > 12_000_000)
     }
     #expect(try waitUntil { try nodes(client, 1).areEqual })
     for node in 1...3 { #expect(try client.metric("filestore_payloads_undecodable_total", node: node) == 0) }
   }
 
-  @Test func aLeaderThatStopsHandsOverAndCatchesUpLater() throws {
+  @Test func aStoppingLeaderTransfersLeadershipAndCatchesUpLater() throws {
     let (cluster, client) = try startedCluster()
     defer { cluster.destroy() }
-    let first = try leader(client, ask: 1)
+    let first = try leader(client, via: 1)
     let other = first % 3 + 1
     #expect(cluster.node(first).stop() == .success(0))
-    #expect(cluster.node(first).lines.contains("drains"))
+    #expect(cluster.node(first).lines.contains("draining: "))
     for number in 0..<20 {
-      #expect(try client.ask(.put, "/v1/tables/t/rows/\(number)", #"{"v":"x"}"#, node: other).status == 201)
+      #expect(try client.send(.put, "/v1/tables/t/rows/\(number)", #"{"v":"x"}"#, node: other).status == 201)
     }
-    let status = try client.ask(.get, "/v1/cluster", node: other).text
+    let status = try client.send(.get, "/v1/cluster", node: other).text
     #expect(status.contains(#""health":"degraded""#) && status.contains(#""failures_tolerated":0"#))
     #expect(status.contains("n\(first) at 127.0.0.1:\(cluster.ports[first - 1]) does not answer"))
-    try cluster.startAgain(first)
+    try cluster.restart(first)
     let again = try cluster.client()
     try #require(again.waitUntilReady(first))
     #expect(try waitUntil { try nodes(again, first).areEqual })
-    #expect(try again.ask(.get, "/v1/tables/t/rows/19", node: first).status == 200)
+    #expect(try again.send(.get, "/v1/tables/t/rows/19", node: first).status == 200)
   }
 
-  @Test func leadershipGoesWhereItIsSent() throws {
+  @Test func leadershipIsTransferredToTheRequestedNode() throws {
     let (cluster, client) = try startedCluster()
     defer { cluster.destroy() }
-    let target = try leader(client, ask: 1) % 3 + 1
-    // On a loaded machine the target may not take over in time: the answer says so, and to repeat.
+    let target = try leader(client, via: 1) % 3 + 1
+    // On a loaded machine the transfer may time out with a retryable error.
     #expect(
       try waitUntil {
-        let answer = try client.ask(.post, "/v1/shards/1/leader", #"{"to":"n\#(target)"}"#)
-        return try answer.status == 204 && nodes(client, 1).leader == target
+        let response = try client.send(.post, "/v1/shards/1/leader", #"{"to":"n\#(target)"}"#)
+        return try response.status == 204 && nodes(client, 1).leader == target
       })
-    #expect(cluster.node(target).lines.contains("leads"))
+    #expect(cluster.node(target).lines.contains("became leader"))
   }
 
-  @Test func withoutAMajorityNothingIsDone() throws {
+  @Test func writesFailWithoutAQuorum() throws {
     let (cluster, client) = try startedCluster()
     defer { cluster.destroy() }
-    let left = try leader(client, ask: 1)
+    let left = try leader(client, via: 1)
     for node in 1...3 where node != left { #expect(cluster.node(node).stop() == .success(0)) }
-    #expect(try waitUntil { try client.ask(.get, "/readyz", node: left).status == 503 })
-    let refused = try client.ask(.put, "/v1/tables/t/rows/a", #"{"v":"x"}"#, node: left, milliseconds: 300)
-    #expect(refused.problem?.code == "no-quorum" && refused.problem?.retry == .later)
-    let status = try client.ask(.get, "/v1/cluster", node: left).text
+    #expect(try waitUntil { try client.send(.get, "/readyz", node: left).status == 503 })
+    let rejected = try client.send(.put, "/v1/tables/t/rows/a", #"{"v":"x"}"#, node: left, milliseconds: 300)
+    #expect(rejected.problem?.code == "no-quorum" && rejected.problem?.retry == .later)
+    let status = try client.send(.get, "/v1/cluster", node: left).text
     #expect(status.contains(#""health":"down""#))
     #expect(cluster.node(left).lines.contains("lost the connection to a peer"))
   }
 
-  /// Their node certificates are of another authority: neither side takes the other for its peer.
-  @Test func nodesOfAnotherClusterAreNoPeers() throws {
+  /// The node certificates come from different CAs, so neither side accepts the other as a peer.
+  @Test func nodesOfAnotherClusterAreRejectedAsPeers() throws {
     let one = try TestCluster(nodes: 3)
     defer { one.destroy() }
     let other = try TestCluster(nodes: 3)
@@ -142,11 +142,11 @@ import Testing
     try one.start(1, changes: [(.peers, mixed)])
     try other.start(2, 3)
     #expect(try other.client().waitUntilReady(2, 3))
-    #expect(waitUntil { one.node(1).lines.contains("a peer cannot be reached") })
-    #expect(try one.client().ask(.get, "/readyz").status == 503)
+    #expect(waitUntil { one.node(1).lines.contains("cannot reach a peer") })
+    #expect(try one.client().send(.get, "/readyz").status == 503)
   }
 
-  /// Puts a row into the state of a node alone, in its own thread: while it answers `/metrics` for the first time.
+  /// Changes a row on this node only. The change runs on the node's thread, during its first `/metrics` request.
   private func changeRow(of server: Server) {
     let metrics = server.clients.metrics
     let isChanged = Locked(false)
@@ -168,7 +168,7 @@ import Testing
     let machine = replica.machine
     var commands = CommandWriter()
     do {
-      try withBytes(Array("a".utf8), Array(#"{"v":"other"}"#.utf8)) { (key, row) throws(Refusal) in
+      try withBytes(Array("a".utf8), Array(#"{"v":"other"}"#.utf8)) { (key, row) throws(Rejection) in
         try commands.put(table, path: key, json: row)
       }
       _ = try commands.bytes.withBytes { (raw) throws(PrepareFailure) in
@@ -177,7 +177,7 @@ import Testing
     } catch { Issue.record("\(error)") }
   }
 
-  @Test func aNodeWhoseRowsAreOthersGetsTheRightOnes() throws {
+  @Test func aDivergedReplicaIsRepaired() throws {
     let cluster = try TestCluster(nodes: 3)
     defer { cluster.destroy() }
     try cluster.start(1, 2, changes: [(.memory, "64MiB")])
@@ -185,16 +185,16 @@ import Testing
     let client = try cluster.client()
     try #require(client.waitUntilReady(1, 2, 3))
     let table = #"{"name":"t","columns":[{"name":"k","type":"text"},{"name":"v","type":"text"}],"primary_key":["k"]}"#
-    #expect(try client.ask(.post, "/v1/tables", table).status == 201)
-    #expect(try client.ask(.put, "/v1/tables/t/rows/a", #"{"v":"one"}"#).status == 201)
+    #expect(try client.send(.post, "/v1/tables", table).status == 201)
+    #expect(try client.send(.put, "/v1/tables/t/rows/a", #"{"v":"one"}"#).status == 201)
     #expect(try waitUntil { try nodes(client, 1).areEqual })
     _ = try client.metric("filestore_replies_total", node: 3)
-    // If n3 leads, somebody else takes over in between.
-    for number in 0..<300 { _ = try client.ask(.put, "/v1/tables/t/rows/\(number)", #"{"v":"x"}"#, node: 1) }
-    #expect(waitUntil { cluster.node(3).lines.contains("the copy of the shard's state is whole again") })
+    // If n3 is the leader, another node takes over during these writes.
+    for number in 0..<300 { _ = try client.send(.put, "/v1/tables/t/rows/\(number)", #"{"v":"x"}"#, node: 1) }
+    #expect(waitUntil { cluster.node(3).lines.contains("replica repaired") })
     #expect(cluster.node(3).lines.contains("are not those of the majority"))
     #expect(try waitUntil { try nodes(client, 1).areEqual })
-    let own = try client.ask(.get, "/v1/tables/t/rows/a", node: 3)
+    let own = try client.send(.get, "/v1/tables/t/rows/a", node: 3)
     #expect(own.status == 200 && own.text.contains("one"))
   }
 }

@@ -4,7 +4,7 @@ import Testing
 
 @Suite struct ShrinkingTests {
   @Test(arguments: [[], [0], [41], [3, 17], [0, 1, 40, 41], Array(0..<42)])
-  func whatIsNeededIsLeft(needed: [Int]) {
+  func onlyTheNeededFaultsRemain(needed: [Int]) {
     var runs = 0
     let found = shrunkFaults(42) { faults in
       runs += 1

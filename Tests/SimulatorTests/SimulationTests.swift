@@ -9,29 +9,29 @@ import Testing
     var options = SimulationOptions(seed: seed)
     options.duration = .seconds(5)
     options.operationsMin = 50
-    options.tellsStory = true
+    options.recordsTrace = true
     return Simulation.run(options)
   }
 
-  @Test func theSameSeedTellsTheSameStory() {
+  @Test func theSameSeedGivesTheSameTrace() {
     let first = short(4)
     let second = short(4)
     #expect(first.violation == nil)
     #expect(first.traceHash == second.traceHash)
-    #expect(first.story == second.story)
-    #expect(!first.story.isEmpty)
+    #expect(first.trace == second.trace)
+    #expect(!first.trace.isEmpty)
   }
 
-  @Test func anotherSeedTellsAnotherStory() {
+  @Test func aDifferentSeedGivesADifferentTrace() {
     #expect(short(5).traceHash != short(6).traceHash)
   }
 
-  @Test func tellingTheStoryChangesNothing() {
+  @Test func recordingTheTraceDoesNotChangeTheRun() {
     var options = SimulationOptions(seed: 7)
     options.duration = .seconds(5)
     options.operationsMin = 50
     let silent = Simulation.run(options)
-    #expect(silent.story.isEmpty)
+    #expect(silent.trace.isEmpty)
     #expect(silent.traceHash == short(7).traceHash)
   }
 
@@ -89,7 +89,7 @@ import Testing
     }
   }
 
-  @Test func everyKindIsDrawnByAndBy() {
+  @Test func everyKindOfFaultIsEventuallyDrawn() {
     var seen: Set<String> = []
     for seed in 0..<50 {
       var random = SeededRandom(seed: UInt64(seed))
@@ -148,7 +148,7 @@ import Testing
     #expect(network.arrivals(from: 0, to: 1, at: .zero, &random).count == 1)
   }
 
-  @Test func aLossyNetworkLosesAndDoubles() {
+  @Test func aLossyNetworkDropsAndDuplicatesMessages() {
     var network = Network(nodes: 2)
     var random = SeededRandom(seed: 1)
     network.lossPerMille = 200

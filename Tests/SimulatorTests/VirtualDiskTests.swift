@@ -14,7 +14,7 @@ import Testing
 
   private func ones(_ sectors: Int) -> [UInt8] { [UInt8](repeating: 1, count: sectors * sector) }
 
-  /// The first byte of each sector; that a sector is whole is checked.
+  /// Returns the first byte of each sector, and checks that no sector is torn.
   private func contents(_ disk: VirtualDisk) -> [UInt8] {
     let bytes = disk.read("f", offset: 0, count: .max >> 1)
     return stride(from: 0, to: bytes.count, by: sector).map { start in
@@ -23,7 +23,7 @@ import Testing
     }
   }
 
-  @Test func whatIsDurableStays() {
+  @Test func durableWritesSurviveACrash() {
     var random = SeededRandom(seed: 1)
     for _ in 0..<50 {
       var disk = disk(sectors: 4)
@@ -36,7 +36,7 @@ import Testing
     }
   }
 
-  @Test func whatIsNotSyncedMayBeLostKeptOrTorn() {
+  @Test func unsyncedWritesMayBeLostPersistedOrTorn() {
     var random = SeededRandom(seed: 2)
     var seen: Set<[UInt8]> = []
     for _ in 0..<200 {
@@ -96,7 +96,7 @@ import Testing
     #expect(Workload.value(in: [][...]) == nil)
   }
 
-  @Test func aMarkIsFoundWhereItFirstStands() {
+  @Test func theFirstOccurrenceOfAMarkIsFound() {
     let body = Array("xxabab".utf8)
     #expect(Workload.firstRange(of: Array("ab".utf8), in: body[...]) == 2)
     #expect(Workload.firstRange(of: Array("ab".utf8), in: body[3...]) == 4)

@@ -4,7 +4,7 @@ import Testing
 
 @testable import Store
 
-/// Rows that are loaded in rising order of their keys.
+/// Bulk loading of rows in ascending key order.
 @Suite struct AppendTests {
   private func rows(_ numbers: Range<Int>, valueCount: Int = 100) -> [Row] {
     numbers.map { Row(key: numbered($0), value: filled(valueCount, $0)) }
@@ -16,7 +16,7 @@ import Testing
     return harness
   }
 
-  /// Checks all that can be, in memory and on the disk.
+  /// Checks the rows and all invariants, in memory and on disk.
   private func check(_ harness: Harness, _ rows: [Row]) throws {
     #expect(try harness.holds(Model(sorted: rows)))
     harness.store.checkInvariants()
@@ -25,7 +25,7 @@ import Testing
     #expect(harness.verify().shards.first?.rows == UInt64(rows.count))
   }
 
-  @Test func rowsOfAllLengthsComeBack() throws {
+  @Test func rowsOfAllLengthsRoundTrip() throws {
     let harness = try empty()
     var all = [Row(key: [], value: bytes("the empty key")), Row(key: [0], value: [])]
     for (index, count) in [0, 1, 4_096, 4_097, 16_289, 100_000, 1_200_000, 3, 8_000].enumerated() {
@@ -40,20 +40,20 @@ import Testing
     try check(harness, all)
   }
 
-  /// One batch, many, and one row each give the same rows in as many pages.
+  /// The batch size affects neither the rows nor the number of pages.
   @Test(arguments: [1, 7, 64, 1_000, 5_000])
-  func pagesAreFullToTheirShare(rowsOfABatch: Int) throws {
+  func pagesAreFilledToTheFillFactor(rowsPerBatch: Int) throws {
     let harness = try empty()
     let all = rows(0..<5_000)
-    for start in stride(from: 0, to: all.count, by: rowsOfABatch) {
-      try harness.append(Array(all[start..<min(start + rowsOfABatch, all.count)]))
+    for start in stride(from: 0, to: all.count, by: rowsPerBatch) {
+      try harness.append(Array(all[start..<min(start + rowsPerBatch, all.count)]))
     }
-    // 131 bytes an entry: 118 to 95 % of a page. The root, the directory and the two superblocks.
+    // At 131 bytes per entry, 118 entries fill 95 % of a page. Add the root, the directory and two superblocks.
     #expect(harness.store.statistics.livePages == (5_000 + 117) / 118 + 4)
     try check(harness, all)
   }
 
-  @Test func aRowThatComesLaterSplitsAPageOnlyIfItWasLoadedFull() throws {
+  @Test func aLaterInsertSplitsOnlyCompletelyFullPages() throws {
     for (percent, isSplit) in [(95, false), (100, true)] {
       var limits = defaultLimits()
       limits.appendFillPercent = percent
@@ -66,7 +66,7 @@ import Testing
     }
   }
 
-  @Test func rowsAreAppendedBehindThoseThatWerePut() throws {
+  @Test func rowsAreAppendedAfterExistingRows() throws {
     let harness = try empty()
     for number in [3, 1, 2, 0] { try harness.put(numbered(number), filled(3_000, number)) }
     try harness.delete(numbered(1))
@@ -80,8 +80,8 @@ import Testing
     #expect(harness.store.statistics.livePages == 4)
   }
 
-  /// A frame held other rows before.
-  @Test func whatAFrameHeldBeforeIsNotWrittenToTheDisk() throws {
+  /// The new leaves reuse frames that held other rows.
+  @Test func staleFrameContentsAreNotWrittenToDisk() throws {
     let harness = try empty()
     for number in 0..<2_000 { try harness.put(numbered(number), filled(300, number)) }
     for number in 0..<2_000 { try harness.delete(numbered(number)) }
@@ -93,33 +93,33 @@ import Testing
     }
   }
 
-  /// Whatever is wrong is found before anything is changed.
-  @Test func wrongRowsAreRefused() throws {
+  /// Invalid rows are detected before anything is changed.
+  @Test func invalidRowsAreRejected() throws {
     let harness = try empty()
     let good = rows(10..<20)
     let longest = bytes("u") + filled(StoreLimits.keyCountMax, 1)
-    let wrong: [([Row], AppendRefusal)] = [
-      ([good[1], good[0]], .notRising(row: 1)),
-      ([good[1], good[2], good[2]], .notRising(row: 2)),
-      ([good[0], Row(key: Array(good[0].key.dropLast()), value: [])], .notRising(row: 1)),
+    let wrong: [([Row], AppendError)] = [
+      ([good[1], good[0]], .notAscending(row: 1)),
+      ([good[1], good[2], good[2]], .notAscending(row: 2)),
+      ([good[0], Row(key: Array(good[0].key.dropLast()), value: [])], .notAscending(row: 1)),
       ([good[0], Row(key: longest, value: [])], .keyTooLong(row: 1)),
       ([Row(key: numbered(30), value: filled(StoreLimits.valueCountMax + 1, 1))], .valueTooLong(row: 0)),
     ]
-    for (rows, refusal) in wrong {
-      #expect(throws: AppendFailure.refused(refusal)) { try harness.append(rows) }
+    for (rows, rejection) in wrong {
+      #expect(throws: AppendFailure.rejected(rejection)) { try harness.append(rows) }
     }
     #expect(try harness.rows() == [])
     try harness.append(good)
     for row in [good[9], good[4], Row(key: [], value: [])] {
-      #expect(throws: AppendFailure.refused(.notRising(row: 0))) { try harness.append([row]) }
+      #expect(throws: AppendFailure.rejected(.notAscending(row: 0))) { try harness.append([row]) }
     }
-    #expect(throws: AppendFailure.refused(.notRising(row: 1))) { try harness.append([rows(20..<21)[0], good[0]]) }
+    #expect(throws: AppendFailure.rejected(.notAscending(row: 1))) { try harness.append([rows(20..<21)[0], good[0]]) }
     try harness.append([])
     try check(harness, good)
   }
 
-  /// The edge is frozen while a load goes on, is evicted, and the store is opened again.
-  @Test func aLoadGoesOnOverCheckpointsEvictionsAndRestarts() throws {
+  /// During a load, the right edge is frozen and evicted, and the store is reopened.
+  @Test func aLoadContinuesAcrossCheckpointsEvictionsAndRestarts() throws {
     let harness = try empty()
     let all = rows(0..<scaled(4_000, long: 12_000), valueCount: 300)
     var end = 0
@@ -151,7 +151,7 @@ import Testing
     try check(harness, all)
   }
 
-  @Test func aLoadGoesOnAfterACrashAtAnyOrder() throws {
+  @Test func aLoadResumesAfterACrashAtAnyStep() throws {
     var random = SeededRandom(seed: 11)
     let all = rows(0..<3_000, valueCount: 700)
     for stopAt in stride(from: 1, to: 80, by: scaled(20, long: 1)) {
@@ -173,7 +173,7 @@ import Testing
     }
   }
 
-  /// In one batch with deletes: the last leaf is left empty, and rows go there.
+  /// Deletes in the same batch empty the last leaf, which then receives the appended rows.
   @Test func rowsAreAppendedWhereTheBatchHasDeletedTheLastOnes() throws {
     let harness = try empty()
     try harness.append(rows(0..<1_000))
@@ -206,7 +206,7 @@ import Testing
     try check(harness, all)
   }
 
-  @Test func aFullFileRefusesRows() throws {
+  @Test func aFullFileRejectsRows() throws {
     var limits = defaultLimits()
     limits.pagesMax = 400
     let harness = try empty(limits)
@@ -221,10 +221,9 @@ import Testing
     try check(harness, rows(0..<end, valueCount: 1_000))
   }
 
-  /// Pass two takes no more pages than pass one has promised: with the longest keys, of which few fit into a page, in trees
-  /// of all heights.
+  /// Pass two allocates no more pages than pass one reserved, even with the longest keys and in trees of any height.
   @Test(arguments: [75, 95, 100])
-  func noMorePagesAreTakenThanWerePromised(percent: Int) throws {
+  func noMorePagesAreAllocatedThanWereReserved(percent: Int) throws {
     var random = SeededRandom(seed: UInt64(percent))
     for round in 0..<scaled(2, long: 300) {
       var limits = defaultLimits()

@@ -5,7 +5,7 @@ import Testing
 @testable import Store
 
 @Suite struct CheckpointTests {
-  @Test func ordersComeInSequence() throws {
+  @Test func effectsAreEmittedInSequence() throws {
     let harness = try Harness()
     try harness.create()
     for i in 0..<1_000 { try harness.put(numbered(i), filled(100, i)) }
@@ -20,13 +20,13 @@ import Testing
     #expect(try harness.checkpoint() == [.finished(Epoch(2))])
     try harness.put(numbered(1), filled(100, 0))
     let next = try harness.checkpoint()
-    // The path to one leaf, the directory, the bitmap; the file is long enough.
+    // Writes the path to one leaf, the directory and the bitmap. The file need not grow.
     #expect(
       next.suffix(4) == [.sync, .awaitLog, .writeSuperblock(PageID(1), fileOffset: 16_384), .finished(Epoch(3))])
     #expect(next.count == 8)
   }
 
-  @Test func atMostSoManyWritesAreInFlight() throws {
+  @Test func writesInFlightAreLimited() throws {
     let harness = try Harness()
     try harness.create()
     for i in 0..<5_000 { try harness.put(numbered(i), filled(1_000, i)) }
@@ -42,7 +42,7 @@ import Testing
     #expect(effects.count == 1)
   }
 
-  @Test func noMorePagesAreWrittenThanMayBe() throws {
+  @Test func onlyTheAllowedNumberOfPagesIsWritten() throws {
     let harness = try Harness()
     try harness.create()
     for i in 0..<1_000 { try harness.put(numbered(i), filled(1_000, i)) }
@@ -65,7 +65,7 @@ import Testing
     #expect(harness.verify().findings == [])
   }
 
-  @Test func frozenPagesStayAsTheyWereWhileWritersGoOn() throws {
+  @Test func frozenPagesAreUnaffectedByConcurrentWrites() throws {
     let harness = try Harness()
     try harness.create()
     for i in 0..<2_000 { try harness.put(numbered(i), filled(100, i)) }
@@ -114,30 +114,30 @@ import Testing
   }
 
   @Test(arguments: [Int32(28), 122])
-  func aFileThatCannotGrowForWantOfRoomIsToldToGrowAgain(errno: Int32) throws {
+  func growingIsRetriedWhenTheDiskIsFull(errno: Int32) throws {
     let harness = try Harness()
     try harness.create()
     for i in 0..<1_000 { try harness.put(numbered(i), filled(100, i)) }
-    var refusals = 0
+    var rejections = 0
     try harness.checkpoint { effect in
       guard case .grow = effect else { return true }
       for round in 0..<3 {
-        #expect(harness.step(.failed(.grow, errno: errno)) == [.awaitRoom])
+        #expect(harness.step(.failed(.grow, errno: errno)) == [.awaitDiskSpace])
         #expect(harness.store.isCheckpointing && harness.store.checkpointFault == nil)
         try harness.put(numbered(5_000 + round), filled(100, round))
-        #expect(harness.step(.growAgain) == [effect])
-        refusals += 1
+        #expect(harness.step(.retryGrow) == [effect])
+        rejections += 1
       }
       return true
     }
-    #expect(refusals == 3)
+    #expect(rejections == 3)
     #expect(try harness.rows().count == 1_003)
     #expect(harness.verify().findings == [])
     try harness.reopen()
     #expect(try harness.rows().count == 1_000)
   }
 
-  @Test func freedPagesAreReusedAfterTheNextButOneCheckpoint() throws {
+  @Test func freedPagesAreReusedAfterTwoCheckpoints() throws {
     let harness = try Harness()
     try harness.create()
     for i in 0..<2_000 { try harness.put(numbered(i), filled(100, i)) }
@@ -148,7 +148,7 @@ import Testing
       let free = harness.store.statistics.freePages
       let garbage = harness.store.statistics.garbagePages
       try harness.checkpoint()
-      // Owed to the older superblock before, free now; what this epoch freed is still owed.
+      // The older superblock's pages are free now. The pages freed in this epoch are still pending.
       #expect(round == 0 || harness.store.statistics.freePages > free)
       #expect(garbage > 0 && harness.store.statistics.garbagePages > 0)
       pages.append(harness.store.statistics.pages)
@@ -157,7 +157,7 @@ import Testing
     #expect(harness.verify().findings == [])
   }
 
-  @Test func pagesOwedToTheOlderSuperblockStaySoAfterARestart() throws {
+  @Test func pagesOfTheOlderSuperblockAreNotReusedAfterARestart() throws {
     let harness = try Harness()
     try harness.create()
     for i in 0..<1_000 { try harness.put(numbered(i), filled(100, i)) }
@@ -166,7 +166,7 @@ import Testing
     try harness.checkpoint()
     try harness.reopen()
     try harness.put(numbered(900), filled(100, 78))
-    // Whatever is written now, the older superblock must still lead to its rows.
+    // The new writes must not overwrite any page of the older superblock.
     var effects: [CheckpointEffect] = []
     try harness.checkpoint { effect in
       effects.append(effect)
@@ -179,7 +179,7 @@ import Testing
     #expect(verifyStore(&harness.disk, older).findings == [])
   }
 
-  @Test func aCrashAtAnyOrderLeavesTheOldOrTheNewCheckpoint() throws {
+  @Test func aCrashAtAnyStepLeavesTheOldOrTheNewCheckpoint() throws {
     let harness = try Harness()
     try harness.create()
     for i in 0..<1_500 { try harness.put(numbered(i), filled(100, i)) }
@@ -204,7 +204,7 @@ import Testing
     #expect(outcomes.old > 0 && outcomes.new > 0)
   }
 
-  /// Repeats the same changes from `start`, crashes before order number `stop`, and opens what is left.
+  /// Replays the same changes from `start`, crashes before effect number `stop` and reopens the store.
   private func rowsAfterCrash(
     _ start: VirtualDisk, _ done: Harness, stop: Int, seed: UInt64
   ) throws -> [Row] {
@@ -244,7 +244,7 @@ import Testing
         #expect(other.store.damagedSuperblock != nil)
         let isNewest = other.store.durableEpoch == harness.store.durableEpoch
         #expect(try other.rows() == states[isNewest ? round : round - 1])
-        // And it goes on from there.
+        // The recovered store accepts further writes.
         try other.put(numbered(1), bytes("on"))
         try other.checkpoint()
         #expect(other.verify().findings == [])
@@ -263,8 +263,8 @@ import Testing
     #expect(effects.filter { if case .writePage = $0 { true } else { false } }.count == 3)
   }
 
-  /// Page id and birth epoch are the nonce of an encrypted page (Sealing): one start gives no pair twice. And the tail, where
-  /// encryption puts its own, is zero in every page that is written, whatever stood in its frame before.
+  /// The page id and birth epoch form the encryption nonce (see Sealing), so one start must never write a pair twice.
+  /// The tail is reserved for encryption and must be zero in every written page, whatever its frame held before.
   @Test func aPageOfAnEpochIsWrittenOnceAndItsTailIsZero() throws {
     let harness = try Harness()
     try harness.create()
@@ -304,36 +304,36 @@ extension CheckpointEffect {
     case .sync: .sync
     case .awaitLog: .log
     case .writeSuperblock: .superblock
-    case .shrink, .awaitRoom, .finished, .failed: nil
+    case .shrink, .awaitDiskSpace, .finished, .failed: nil
     }
   }
 }
 
-/// Orders to read that are answered late.
+/// Page reads that complete late.
 @Suite struct LateReadTests {
-  /// The page of an order is freed, given out again and written anew before the order's bytes are read.
-  @Test func bytesOfAPageIDThatWasGivenOutAgainAreNoDamage() throws {
+  /// The requested page is freed, reallocated and overwritten before the read happens.
+  @Test func aLateReadOfAReallocatedPageIsNotDamage() throws {
     let filling = try Harness()
     try filling.create()
     try filling.put(bytes("key"), filled(1_000, 1))
     try filling.checkpoint()
     let harness = try Harness(filling.disk)
     let missing = try #require(try firstMiss(harness))
-    let order = harness.store.loadOrder(for: missing)
+    let request = harness.store.pageRead(for: missing)
     var value = 2
-    while harness.store.entry(order.page).pointee.birth <= missing.pointer.birth {
+    while harness.store.entry(request.page).pointee.birth <= missing.pointer.birth {
       try harness.put(bytes("key"), filled(1_000, value))
       try harness.checkpoint()
       value += 1
-      try #require(value < 10, "the page id comes back")
+      try #require(value < 10, "the page id is reused")
     }
     harness.store.evictAll()
-    try harness.disk.page(order.page).withUnsafeBytes { try harness.store.pageLoaded(order, $0) }
+    try harness.disk.page(request.page).withUnsafeBytes { try harness.store.pageLoaded(request, $0) }
     harness.store.checkInvariants()
     #expect(try harness.get(bytes("key")) == filled(1_000, value - 1))
   }
 
-  @Test func theMissingPagesOfALongValueAreNamedTogether() throws {
+  @Test func missingOverflowPagesAreReportedTogether() throws {
     let harness = try Harness()
     try harness.create()
     let value = filled(100_000, 7)
@@ -347,17 +347,17 @@ extension CheckpointEffect {
         #expect(count == value.count)
         break
       } catch {
-        let ahead = harness.store.takeMissesAhead()
+        let ahead = harness.store.takeReadAhead()
         #expect(ahead.isEmpty == (error.kind == .tree || loaded > 0))
         for missing in [error] + ahead { try harness.load(missing) }
         if error.kind == .overflow { loaded += 1 + ahead.count }
       }
     }
     #expect(loaded == 7)
-    #expect(harness.store.takeMissesAhead().isEmpty)
+    #expect(harness.store.takeReadAhead().isEmpty)
   }
 
-  /// Of the row's leaf: all above it has been loaded.
+  /// Returns the miss for the row's leaf, after loading all pages above it.
   private func firstMiss(_ harness: Harness) throws -> PageMissing? {
     while true {
       do throws(PageMissing) {

@@ -4,7 +4,7 @@ import Testing
 @testable import Store
 
 @Suite struct DamageTests {
-  /// Two checkpoints of a small tree with two levels and a long value.
+  /// Builds a file with two checkpoints of a small two-level tree that has an overflow value.
   private func smallFile() throws -> (harness: Harness, old: [Row], new: [Row]) {
     let harness = try Harness()
     try harness.create()
@@ -18,7 +18,7 @@ import Testing
     return (harness, old, try harness.rows())
   }
 
-  /// Every page that the store loads to read all rows and to write.
+  /// Returns every page that the store loads to read all rows and to prepare a write.
   private func allReads(_ harness: Harness) throws -> [PageRead] {
     try harness.reopen()
     var reads: [PageRead] = []
@@ -108,7 +108,7 @@ import Testing
     }
   }
 
-  @Test func aMisdirectedWriteIsNamed() throws {
+  @Test func aMisdirectedWriteIsIdentified() throws {
     let harness = try smallFile().harness
     let reads = try allReads(harness).filter { $0.missing.kind == .tree }
     harness.disk.write(harness.disk.page(reads[0].page), at: Int(reads[1].fileOffset))
@@ -117,9 +117,9 @@ import Testing
     }
   }
 
-  @Test func aLostWriteIsNamed() throws {
+  @Test func aLostWriteIsIdentified() throws {
     let harness = try smallFile().harness
-    // Run until some page id is used for the second time, and lose that write.
+    // Run until a page id is reused, then lose that write.
     for round in 0..<6 {
       try harness.put(numbered(3), filled(50, round))
       try harness.checkpoint()
@@ -139,12 +139,12 @@ import Testing
     }
   }
 
-  @Test func someoneElsesFileIsRefusedByName() throws {
+  @Test func aForeignFileIsRejectedWithTheReason() throws {
     let disk = try smallFile().harness.disk
-    func refusal(_ identity: StoreIdentity, _ disk: VirtualDisk, bytes: Int? = nil) -> StoreRefusal? {
+    func rejection(_ identity: StoreIdentity, _ disk: VirtualDisk, bytes: Int? = nil) -> StoreError? {
       disk.page(PageID(0)).withUnsafeBytes { first in
         disk.page(PageID(1)).withUnsafeBytes { second in
-          do throws(StoreRefusal) {
+          do throws(StoreError) {
             _ = try Store(
               superblocks: first, second, fileBytes: UInt64(bytes ?? disk.current.count), identity: identity,
               limits: defaultLimits())
@@ -153,28 +153,28 @@ import Testing
         }
       }
     }
-    #expect(refusal(testIdentity, disk) == nil)
+    #expect(rejection(testIdentity, disk) == nil)
     var other = testIdentity
     other.cluster[0] = 99
-    guard case .identity("cluster", _, _) = refusal(other, disk) else { throw TestFailure() }
+    guard case .identity("cluster", _, _) = rejection(other, disk) else { throw TestFailure() }
     other = testIdentity
     other.node = NodeID(9)
-    #expect(refusal(other, disk) == .identity(field: "node", found: "n2", expected: "n9"))
+    #expect(rejection(other, disk) == .identity(field: "node", found: "n2", expected: "n9"))
     other = testIdentity
     other.lane = LaneID(0)
-    #expect(refusal(other, disk) == .identity(field: "lane", found: "3", expected: "0"))
+    #expect(rejection(other, disk) == .identity(field: "lane", found: "3", expected: "0"))
     other = testIdentity
     other.incarnation = Incarnation(1)
-    #expect(refusal(other, disk) == .identity(field: "incarnation", found: "1111", expected: "1"))
+    #expect(rejection(other, disk) == .identity(field: "incarnation", found: "1111", expected: "1"))
     other = testIdentity
     other.directory = 1
-    #expect(refusal(other, disk) == .identity(field: "data directory", found: "2222", expected: "1"))
-    #expect(refusal(testIdentity, VirtualDisk([UInt8](repeating: 0, count: 40_000))) == .foreign)
-    guard case .truncated = refusal(testIdentity, disk, bytes: 3 * pageBytes) else { throw TestFailure() }
-    #expect(refusal(testIdentity, try newerVersion(disk)) == .version(found: 3, supported: 2))
+    #expect(rejection(other, disk) == .identity(field: "data directory", found: "2222", expected: "1"))
+    #expect(rejection(testIdentity, VirtualDisk([UInt8](repeating: 0, count: 40_000))) == .foreign)
+    guard case .truncated = rejection(testIdentity, disk, bytes: 3 * pageBytes) else { throw TestFailure() }
+    #expect(rejection(testIdentity, try newerVersion(disk)) == .version(found: 3, supported: 2))
   }
 
-  /// The bitmaps in memory are as long as the file at most.
+  /// The in-memory bitmaps must never be sized beyond the file.
   @Test func anOlderSuperblockWithMorePagesThanTheFileIsDamaged() throws {
     var disk = try smallFile().harness.disk
     let newest = try #require(disk.newestSuperblock())
@@ -183,22 +183,22 @@ import Testing
     older.pageCount = 100_000
     disk.write(older.encoded(), at: Int(slot.fileOffset))
     let harness = try Harness(disk)
-    #expect(harness.store.damagedSuperblock == .field("more pages than the file has"))
+    #expect(harness.store.damagedSuperblock == .field("page count exceeds the file size"))
     #expect(harness.store.durableEpoch == newest.epoch)
     for i in 0..<500 { try harness.put(numbered(i), filled(100, i)) }
     try harness.checkpoint()
     #expect(harness.verify().isSound)
   }
 
-  @Test func anEpochBeyondEveryCheckpointIsRefused() throws {
+  @Test func anOutOfRangeEpochIsRejected() throws {
     var superblock = try #require(try smallFile().harness.disk.newestSuperblock())
     superblock.epoch = Epoch(.max)
-    #expect(throws: SuperblockProblem.field("an epoch beyond every checkpoint")) {
+    #expect(throws: SuperblockProblem.field("epoch is out of range")) {
       try superblock.encoded().withUnsafeBytes { raw in try Superblock.decode(raw) }
     }
   }
 
-  /// The same file with its second superblock in a version to come.
+  /// Returns the same file with a future format version in its second superblock.
   private func newerVersion(_ disk: VirtualDisk) throws -> VirtualDisk {
     var bytes = disk.page(PageID(1))
     bytes[8] = 3
@@ -210,12 +210,12 @@ import Testing
     return disk
   }
 
-  /// Pages with right checksums but any bytes inside are refused or harmless.
-  @Test func madeUpPagesNeverTrap() throws {
+  /// Pages with correct checksums but arbitrary contents are either rejected or harmless.
+  @Test func craftedPagesNeverTrap() throws {
     let harness = try smallFile().harness
     let reads = try allReads(harness).filter { $0.missing.kind == .tree }
     var random = SeededRandom(seed: 11)
-    var refused = 0
+    var rejected = 0
     for read in reads {
       let good = harness.disk.page(read.page)
       for _ in 0..<1_500 {
@@ -224,10 +224,10 @@ import Testing
           let area = random.chance(1, outOf: 2) ? 16..<32 : random.chance(1, outOf: 2) ? 32..<300 : 12_000..<pageBytes
           bytes[area.lowerBound + Int(random.below(UInt64(area.count)))] = UInt8(random.below(256))
         }
-        if !accepts(bytes, read.missing) { refused += 1 }
+        if !accepts(bytes, read.missing) { rejected += 1 }
       }
     }
-    #expect(refused > 1_000)
+    #expect(rejected > 1_000)
   }
 
   private func accepts(_ bytes: [UInt8], _ missing: PageMissing) -> Bool {
@@ -244,8 +244,8 @@ import Testing
     }
   }
 
-  /// Where the heads of keys say which comes first, and where all heads are the same.
-  @Test(arguments: [[], ["a"]]) func keysInAWrongOrderAreDamage(others: [String]) throws {
+  /// Covers both keys that are ordered by their heads and keys whose heads are all equal.
+  @Test(arguments: [[], ["a"]]) func keysOutOfOrderAreDamage(others: [String]) throws {
     let harness = try Harness()
     try harness.create()
     for other in others { try harness.put(bytes(other), filled(10, 0)) }
@@ -264,8 +264,8 @@ import Testing
     }
   }
 
-  /// An encrypted page that nobody decrypted is not taken, also if its checksum were right.
-  @Test func aPageWithATailIsRefused() throws {
+  /// An encrypted page that was not decrypted is rejected even if its checksum matches.
+  @Test func aPageWithANonzeroTailIsRejected() throws {
     let harness = try smallFile().harness
     for read in try allReads(harness) {
       for offset in pageBytes - 32..<pageBytes {
@@ -276,12 +276,12 @@ import Testing
     }
   }
 
-  @Test func aPageThatComesTooLateIsIgnored() throws {
+  @Test func aStaleReadIsIgnored() throws {
     let harness = try smallFile().harness
     let read = try #require(try allReads(harness).last { $0.missing.kind == .tree && $0.missing.level == 0 })
     harness.store.evictAll()
     let bytes = harness.disk.page(read.page)
-    // The page is changed, written and its place used again before the old read comes back.
+    // The page is changed and written, and its id is reused, before the old read completes.
     var round = 0
     while round < 4 || !harness.store.space.pointee.isLive(read.page.rawValue) {
       for i in 0..<150 { try harness.put(numbered(i), filled(40, i + round)) }

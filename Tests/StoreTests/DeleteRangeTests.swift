@@ -3,16 +3,16 @@ import Testing
 
 @testable import Store
 
-/// Ranges that go at once, and the pages that come back afterwards.
+/// Range deletes and moves, and the reclamation of their pages.
 @Suite struct DeleteRangeTests {
-  /// Rows of 1 000 bytes that a leaf takes when they come in rising order.
-  private let rowsOfALeaf = 15
+  /// The number of 1 000-byte rows per leaf when they are inserted in ascending order.
+  private let rowsPerLeaf = 15
 
   private func filledStore(leaves: Int) throws -> (Harness, Model) {
     let harness = try Harness()
     var model = Model()
     try harness.create()
-    for i in 0..<leaves * rowsOfALeaf {
+    for i in 0..<leaves * rowsPerLeaf {
       try harness.put(numbered(i), filled(1_000, i))
       model.put(numbered(i), filled(1_000, i))
     }
@@ -20,22 +20,22 @@ import Testing
     return (try Harness(harness.disk), model)
   }
 
-  @Test func itsCostDoesNotFollowFromTheRowsThatGo() throws {
+  @Test func theCostIsIndependentOfTheNumberOfDeletedRows() throws {
     var (harness, model) = try filledStore(leaves: 900)
     #expect(try harness.retry { () throws(PageMissing) in try harness.store.statistics(of: shard)?.height } == 3)
     let loads = harness.loads
-    try harness.deleteRange(numbered(100), numbered(850 * rowsOfALeaf), &model)
-    #expect(harness.loads - loads < 12, "two ways down, and the directory")
+    try harness.deleteRange(numbered(100), numbered(850 * rowsPerLeaf), &model)
+    #expect(harness.loads - loads < 12, "only two paths and the directory are loaded")
     #expect(harness.store.statistics.dirtyPages < 20)
     #expect(try harness.rows() == model.rows)
     try harness.checkpoint()
     #expect(harness.verify().findings == [])
   }
 
-  @Test func aTreeDoesNotGrowByRangesThatGo() throws {
+  @Test func deletingRangesDoesNotGrowTheTree() throws {
     var (harness, model) = try filledStore(leaves: 60)
     for i in 0..<50 {
-      let start = (i * 37) % (58 * rowsOfALeaf)
+      let start = (i * 37) % (58 * rowsPerLeaf)
       try harness.deleteRange(numbered(start), numbered(start + 17), &model)
       #expect(try harness.rows() == model.rows)
     }
@@ -50,7 +50,7 @@ import Testing
     leaves: Int, held: Int
   ) throws {
     let (harness, whole) = try filledStore(leaves: leaves)
-    let (other, count) = (ShardID(77), leaves * rowsOfALeaf)
+    let (other, count) = (ShardID(77), leaves * rowsPerLeaf)
     let ranges =
       leaves > 4 ? [(15, count - 15), (20, 21)] : [(0, 60), (0, 15), (15, 30), (14, 16), (20, 21), (59, 61), (30, 61)]
     for (start, end) in ranges {
@@ -80,8 +80,8 @@ import Testing
     }
   }
 
-  /// Every pair of edges of a small tree: before, at and behind each row.
-  @Test func everyRangeOfASmallTreeGoes() throws {
+  /// Tries ranges with many pairs of bounds in a small tree.
+  @Test func everyRangeOfASmallTreeCanBeDeleted() throws {
     let (harness, whole) = try filledStore(leaves: 4)
     for from in stride(from: 0, through: 60, by: 3) {
       for to in stride(from: from + 1, through: 61, by: 3) {
@@ -96,15 +96,15 @@ import Testing
     }
   }
 
-  @Test func whatIsDiscardedComesBackPageByPageOverRestarts() throws {
+  @Test func discardedPagesAreReclaimedIncrementallyAcrossRestarts() throws {
     var (harness, model) = try filledStore(leaves: 900)
     for i in 0..<20 {
-      let key = numbered(200 * rowsOfALeaf + i) + bytes("long")
+      let key = numbered(200 * rowsPerLeaf + i) + bytes("long")
       try harness.put(key, filled(50_000, i))
       model.put(key, filled(50_000, i))
     }
     let before = harness.store.statistics.livePages
-    try harness.deleteRange(numbered(10), numbered(890 * rowsOfALeaf), &model)
+    try harness.deleteRange(numbered(10), numbered(890 * rowsPerLeaf), &model)
     var steps = 0
     while harness.store.discardedCount != 0 {
       steps += 1
@@ -125,11 +125,11 @@ import Testing
       try harness.checkpoint()
     }
     #expect(harness.verify().findings == [])
-    #expect(harness.store.statistics.garbagePages < 20, "nobody needs the freed pages any more")
+    #expect(harness.store.statistics.garbagePages < 20, "the freed pages are no longer referenced")
   }
 
-  /// Long after it was cut off the top of the stack may lie in another leaf of the directory than the shards.
-  @Test func manyDiscardedTreesWaitTogether() throws {
+  /// With many discarded trees, the top of the stack may be in a different directory leaf than the shards.
+  @Test func manyDiscardedTreesCanBeQueued() throws {
     let harness = try Harness()
     var models: [ShardID: Model] = [:]
     for id in (1...400).map({ ShardID($0) }) + [ShardID(UInt64.max)] {
@@ -159,12 +159,12 @@ import Testing
     #expect(harness.verify().findings == [])
   }
 
-  /// A row is put where a range has gone, in one batch: all is prepared before anything is changed.
-  @Test func aBatchGoesOnWhereARangeHasGone() throws {
+  /// One batch deletes a range and puts rows into it. Everything is prepared before anything is changed.
+  @Test func aBatchCanWriteIntoARangeItDeleted() throws {
     var (harness, model) = try filledStore(leaves: 40)
-    let (from, to) = (numbered(5 * rowsOfALeaf), numbered(35 * rowsOfALeaf))
+    let (from, to) = (numbered(5 * rowsPerLeaf), numbered(35 * rowsPerLeaf))
     let removed = model.deleteRange(from, to)
-    let keys = [5, 20, 34].map { numbered($0 * rowsOfALeaf + 2) }
+    let keys = [5, 20, 34].map { numbered($0 * rowsPerLeaf + 2) }
     for key in keys {
       try key.withUnsafeBytes { key in
         try harness.prepare { () throws(PrepareFailure) in try harness.store.prepareWrite(shard, key, valueCount: 1) }
@@ -187,21 +187,21 @@ import Testing
     #expect(harness.verify().findings == [])
   }
 
-  /// A page of a discarded tree names children that are freed already, some of them once the last pages of the file: the file
-  /// keeps its end for them, or the page would be taken for damaged when it is loaded again.
-  @Test func theEndOfTheFileStaysWhileADiscardedTreeNamesIt() throws {
+  /// A page of a discarded tree points to children that are already freed, some of them at the end of the file. The
+  /// file must not be trimmed, or the page would look damaged when it is reloaded.
+  @Test func theFileIsNotTrimmedWhileADiscardedTreePointsToItsEnd() throws {
     let (harness, other) = (try Harness(), ShardID(8))
     try harness.create()
     try harness.create(other)
     var model = Model()
     for i in 0..<20 { try harness.put(numbered(i), filled(15_000, i)) }
-    // In falling order of their keys the leaves on the left are the last ones of the file.
-    for i in (0..<30 * rowsOfALeaf).reversed() {
+    // With descending inserts, the leftmost leaves are the last pages of the file.
+    for i in (0..<30 * rowsPerLeaf).reversed() {
       try harness.put(numbered(i), filled(1_000, i), in: other)
       model.put(numbered(i), filled(1_000, i))
     }
     try harness.checkpoint()
-    // Low pages become free, for all that changes from here on.
+    // Free some low pages, so that all later changes use those.
     for i in 0..<20 { try harness.delete(numbered(i)) }
     func settle() throws {
       for i in 0..<3 {

@@ -3,21 +3,21 @@ import Testing
 
 @testable import Store
 
-/// A batch that empties leaves and goes on where they were.
+/// Batches that empty leaves and then write to their key ranges.
 @Suite struct EmptiedLeafTests {
-  /// Rows of 1 000 bytes that a leaf takes when they come in rising order.
-  private let rowsOfALeaf = 15
+  /// The number of 1 000-byte rows per leaf when they are inserted in ascending order.
+  private let rowsPerLeaf = 15
 
-  /// Just opened, with nothing in memory.
+  /// Returns a freshly opened store with no pages in memory.
   private func storeOfLeaves(_ leaves: Int) throws -> Harness {
     let filling = try Harness()
     try filling.create()
-    for i in 0..<leaves * rowsOfALeaf { try filling.put(numbered(i), filled(1_000, i)) }
+    for i in 0..<leaves * rowsPerLeaf { try filling.put(numbered(i), filled(1_000, i)) }
     try filling.checkpoint()
     return try Harness(filling.disk)
   }
 
-  /// Deletes `rows` and puts `key` in one batch: all is prepared before anything is changed.
+  /// Deletes `rows` and puts `key` in one batch. Everything is prepared before anything is changed.
   private func replace(_ rows: Range<Int>, by key: [UInt8], _ harness: Harness) throws {
     for row in rows {
       try numbered(row).withUnsafeBytes { key in
@@ -36,29 +36,29 @@ import Testing
   @Test(arguments: [0, 1, 5, 9])
   func aRowIsPutWhereTheBatchHasEmptiedTheLeaf(leaf: Int) throws {
     let harness = try storeOfLeaves(10)
-    let rows = leaf * rowsOfALeaf..<(leaf + 1) * rowsOfALeaf
+    let rows = leaf * rowsPerLeaf..<(leaf + 1) * rowsPerLeaf
     try replace(rows, by: numbered(rows.lowerBound + 3), harness)
-    #expect(try harness.rows().count == 9 * rowsOfALeaf + 1)
+    #expect(try harness.rows().count == 9 * rowsPerLeaf + 1)
     #expect(try harness.get(numbered(rows.lowerBound + 3)) == bytes("new"))
     try harness.checkpoint()
     #expect(harness.verify().findings == [])
   }
 
-  /// The parents of all leaves go as well: more leaves than one inner page leads to.
+  /// The batch empties more leaves than one inner page holds, so inner pages are removed too.
   @Test func aRowIsPutWhereTheBatchHasEmptiedAWholeSubtree() throws {
     let harness = try storeOfLeaves(900)
     #expect(try harness.retry { () throws(PageMissing) in try harness.store.statistics(of: shard)?.height } == 3)
-    let rows = 100 * rowsOfALeaf..<850 * rowsOfALeaf
-    try replace(rows, by: numbered(700 * rowsOfALeaf), harness)
-    #expect(try harness.rows().count == 150 * rowsOfALeaf + 1)
+    let rows = 100 * rowsPerLeaf..<850 * rowsPerLeaf
+    try replace(rows, by: numbered(700 * rowsPerLeaf), harness)
+    #expect(try harness.rows().count == 150 * rowsPerLeaf + 1)
     #expect(harness.store.statistics.livePages < 160)
     try harness.checkpoint()
     #expect(harness.verify().findings == [])
   }
 
-  @Test func leavesThatStayEmptyAreGoneWhenTheBatchIsOver() throws {
+  @Test func emptyLeavesAreRemovedWhenTheBatchEnds() throws {
     let harness = try storeOfLeaves(10)
-    try replace(0..<10 * rowsOfALeaf, by: numbered(3), harness)
+    try replace(0..<10 * rowsPerLeaf, by: numbered(3), harness)
     #expect(try harness.delete(numbered(3)))
     #expect(try harness.retry { () throws(PageMissing) in try harness.store.statistics(of: shard)?.height } == 0)
     try harness.prepare { () throws(PrepareFailure) in try harness.store.prepareShard(shard) }
@@ -68,7 +68,7 @@ import Testing
     #expect(harness.verify().findings == [])
   }
 
-  @Test func aShardIsDroppedByTheBatchThatTookItsLastRow() throws {
+  @Test func aBatchCanDeleteTheLastRowAndDropTheShard() throws {
     let harness = try Harness()
     try harness.create()
     try harness.put(bytes("k"), bytes("v"))

@@ -3,7 +3,7 @@ import Testing
 
 @testable import Store
 
-/// The bytes on disk. When one of these tests fails, a file written yesterday is no longer read.
+/// The on-disk format. A failure here means that existing files can no longer be read.
 @Suite struct FormatTests {
   private func hex(_ bytes: some Sequence<UInt8>) -> String {
     bytes.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
@@ -113,7 +113,7 @@ import Testing
     #expect(DiscardedPage(discarded.record) == discarded)
   }
 
-  /// The pages of one kind in a file with one long row.
+  /// Returns the pages of one kind in a file with one overflow value.
   private func pages(_ kind: UInt8) throws -> [[UInt8]] {
     let harness = try Harness()
     try harness.create()
@@ -146,7 +146,7 @@ import Testing
   @Test func aBitmapPageHasItsGoldenBytes() throws {
     let found = try pages(3)
     try #require(found.count == 1)
-    // The superblocks and the five pages that are reached from them, this one included.
+    // The bits are the superblocks and the five pages reachable from them, including this one.
     #expect(
       hex(found[0][0..<72]) == """
         465003000600000002000000000000000000e03f000000000000000000000000\
@@ -164,9 +164,9 @@ import Testing
   }
 }
 
-/// A page's search against a plain one, over keys made to tie.
+/// Compares a page's search with a linear search, using keys designed to tie.
 @Suite struct PageTests {
-  @Test func searchFindsWhatALinearSearchFinds() {
+  @Test func searchMatchesALinearSearch() {
     var random = SeededRandom(seed: 3)
     let memory = UnsafeMutableRawPointer.allocate(byteCount: 2 * pageBytes, alignment: 4096)
     defer { memory.deallocate() }
@@ -185,8 +185,8 @@ import Testing
     }
   }
 
-  /// Eight at a time or one by one, behind whatever is known to be the same.
-  @Test func bytesAreOrderedAsByAPlainComparison() {
+  /// Covers the word-wise and byte-wise paths, with every length of known common prefix.
+  @Test func compareBytesMatchesLexicographicOrder() {
     var random = SeededRandom(seed: 4)
     for _ in 0..<3000 {
       let same = (0..<random.below(20)).map { _ in UInt8(random.below(256)) }
@@ -203,7 +203,7 @@ import Testing
     (0..<random.below(12)).map { _ in random.chance(1, outOf: 6) ? UInt8(random.below(256)) : 0 }
   }
 
-  /// Few different bytes, zeros among them, so that heads tie and keys are prefixes of each other.
+  /// Returns a key of zeros and ones, so that heads tie and keys are prefixes of each other.
   private func key(_ random: inout SeededRandom, _ round: Int) -> [UInt8] {
     let shared = [0, 3, 8, 22, 33][round % 5]
     let prefix = random.chance(1, outOf: 50) ? [] : [UInt8](repeating: 7, count: shared)

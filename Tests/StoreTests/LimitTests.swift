@@ -21,8 +21,8 @@ import Testing
     harness.store.checkInvariants()
   }
 
-  /// Of the 125 frames that are not headroom a put of a flat tree takes 3, and the first change of a shard in an epoch as
-  /// many for its record.
+  /// 125 frames are not headroom. A put into a one-level tree reserves 3, and a shard's first change in an epoch
+  /// reserves 3 more for its record.
   @Test func aBatchPreparesItsShardsRecordOnce() throws {
     var limits = defaultLimits()
     limits.framesMax = 256
@@ -50,8 +50,8 @@ import Testing
     #expect(harness.verify().findings == [])
   }
 
-  /// Writers go on while a checkpoint is written, with memory for a fifth of the rows: whoever gets no frame is told so,
-  /// and gets one when more is written.
+  /// Writes continue during a checkpoint, with memory for a fifth of the rows. A write that gets no frame fails, and
+  /// succeeds once more pages are written.
   @Test func dirtyAndFrozenPagesNeverTakeAllFrames() throws {
     var limits = defaultLimits()
     limits.framesMax = 256
@@ -59,10 +59,10 @@ import Testing
     try harness.create()
     var random = SeededRandom(seed: 5)
     var model: [Int: Int] = [:]
-    var (refusals, mostPages) = (0, 0)
+    var (rejections, mostPages) = (0, 0)
     func write(_ version: Int) throws {
       let key = Int(random.below(8_000))
-      if try tryPut(harness, numbered(key), filled(1_000, version)) { model[key] = version } else { refusals += 1 }
+      if try tryPut(harness, numbered(key), filled(1_000, version)) { model[key] = version } else { rejections += 1 }
       let now = harness.store.statistics
       mostPages = max(mostPages, now.dirtyPages + now.frozenPages)
     }
@@ -74,7 +74,7 @@ import Testing
       }
       harness.store.checkInvariants()
     }
-    #expect(refusals > 100)
+    #expect(rejections > 100)
     #expect(mostPages > 256 - harness.store.headroomFrames - 20 && mostPages <= 256 - harness.store.headroomFrames)
     for (key, version) in model.sorted(by: { $0.key < $1.key }) {
       #expect(try harness.get(numbered(key)) == filled(1_000, version))
@@ -82,7 +82,7 @@ import Testing
     #expect(harness.verify().findings == [])
   }
 
-  @Test func treesOfFewPagesNeverHaveTooManyDirtyOnes() throws {
+  @Test func smallTreesNeverExceedTheDirtyPageLimit() throws {
     var limits = defaultLimits()
     limits.framesMax = 1_024
     let harness = try Harness(limits: limits)
@@ -99,7 +99,7 @@ import Testing
     for round in 0..<3 {
       for _ in 0..<4 * rows { try harness.put(numbered(Int(random.below(UInt64(rows)))), filled(1_000, round)) }
       #expect(harness.store.statistics.dirtyPages > most * 9 / 10 && harness.store.statistics.dirtyPages <= most)
-      // And as many again while those are written: nobody waits.
+      // The same number can become dirty while those are written, without any write failing.
       try harness.checkpoint { effect in
         if case .writePage = effect {
           for _ in 0..<40 { try harness.put(numbered(Int(random.below(UInt64(rows)))), filled(1_000, round)) }
@@ -109,7 +109,7 @@ import Testing
     }
   }
 
-  @Test func framesAreTakenAtTheStartAndNeverMoreThanThereMayBe() throws {
+  @Test func framesArePreallocatedWithinTheLimit() throws {
     var limits = defaultLimits()
     (limits.framesMax, limits.framesAtStart) = (512, 300)
     #expect(try Harness(limits: limits).store.statistics.frameBytes == 384 * pageBytes)
@@ -119,7 +119,7 @@ import Testing
     #expect(try Harness(limits: limits).store.statistics.frameBytes < 256 * pageBytes)
   }
 
-  /// False when memory is full.
+  /// Returns false if the store is out of frames.
   private func tryPut(_ harness: Harness, _ key: [UInt8], _ value: [UInt8]) throws -> Bool {
     do {
       try harness.put(key, value)
@@ -130,7 +130,7 @@ import Testing
     }
   }
 
-  /// Each delete in a leaf that nobody has changed yet takes a frame, down to the last that a batch may have.
+  /// Each delete in a clean leaf takes a frame, until the batch limit is reached.
   @Test func aCheckpointBeginsThoughDeletesHaveFilledMemory() throws {
     var limits = defaultLimits()
     limits.framesMax = 320
@@ -153,7 +153,7 @@ import Testing
     #expect(harness.verify().findings == [])
   }
 
-  /// As after an election: every shard has another record, and more of them than there are frames.
+  /// Simulates an election: every shard's record changes, and there are more shards than frames.
   @Test func aCheckpointBeginsThoughAllOfManyShardsChanged() throws {
     var limits = defaultLimits()
     limits.framesMax = 320
@@ -188,7 +188,7 @@ import Testing
     for i in [3, 0, 5, 1] { #expect(try harness.get(numbered(i)) == filled(1_200_000, i)) }
   }
 
-  @Test func aFullFileRefusesWritesBeforeDeletesAndRecovers() throws {
+  @Test func aFullFileRejectsWritesBeforeDeletesAndRecovers() throws {
     var limits = defaultLimits()
     limits.pagesMax = 400
     let harness = try Harness(limits: limits)
@@ -243,7 +243,7 @@ import Testing
     #expect(try harness.rows().count == 500)
   }
 
-  @Test func pinsAreKeptOverMissesSoThatABatchGetsAhead() throws {
+  @Test func pinsSurviveMissesSoThatABatchMakesProgress() throws {
     var limits = defaultLimits()
     limits.missChance = 500
     let harness = try Harness(limits: limits)

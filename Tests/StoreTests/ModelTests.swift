@@ -4,10 +4,11 @@ import Testing
 
 @testable import Store
 
-/// Random operations against a sorted array, with checkpoints, evictions, misses on purpose, restarts and crashes between.
+/// Compares random operations with a sorted array, interleaved with checkpoints, evictions, injected misses, restarts
+/// and crashes.
 @Suite struct ModelTests {
   @Test(arguments: [UInt64(1), 2, 3, 4])
-  func randomOperationsGiveWhatTheModelGives(seed: UInt64) throws {
+  func randomOperationsMatchTheModel(seed: UInt64) throws {
     var world = try World(seed: seed)
     for _ in 0..<scaled(12_000, long: 250_000) { try world.step() }
     try world.compareAll()
@@ -16,28 +17,28 @@ import Testing
   }
 }
 
-/// The shard of the rows behind `World.boundary`.
+/// The shard for the rows at or after `World.boundary`.
 private let upper = ShardID(8)
 
 private struct World {
   var random: SeededRandom
   let harness: Harness
   var now = Model()
-  /// What the newest durable checkpoint holds.
+  /// The contents of the newest durable checkpoint.
   var durable = Model()
-  /// Keys are drawn from so many.
+  /// The number of distinct keys to draw from.
   var spread: UInt64 = 3_000
   var happened = [
-    "checkpoint": 0, "crash": 0, "reopen": 0, "miss": 0, "long value": 0, "scan": 0, "merge": 0, "keep": 0,
-    "between": 0, "range": 0, "all reclaimed": 0, "at once": 0, "seen ahead": 0, "split": 0, "join": 0, "load": 0,
-    "refused load": 0, "load beside a checkpoint": 0, "load over": 0,
+    "checkpoint": 0, "crash": 0, "reopen": 0, "miss": 0, "long value": 0, "scan": 0, "merge": 0, "retain": 0,
+    "between": 0, "range": 0, "all reclaimed": 0, "fast path": 0, "prefetched": 0, "split": 0, "join": 0, "load": 0,
+    "rejected load": 0, "load during a checkpoint": 0, "load finished": 0,
   ]
-  /// While it is set, the rows from here on are in a shard of their own.
+  /// While set, the rows at or after this key are in the shard `upper`.
   var boundary: [UInt8]?
-  /// Of those what is still to be loaded, in order.
+  /// The rows still to be loaded into `upper`, in order.
   var toLoad: [Row] = []
-  /// Rises with each row that is kept, as versions do.
-  var keptCount: UInt64 = 0
+  /// Incremented for each retained value, like a version number.
+  var retainedCount: UInt64 = 0
 
   init(seed: UInt64) throws {
     random = SeededRandom(seed: seed)
@@ -53,8 +54,8 @@ private struct World {
   mutating func step() throws {
     switch random.below(10_000) {
     case 0..<3_900: try put()
-    case 3_900..<4_000: try putAhead()
-    case 4_000..<4_500: try keep()
+    case 3_900..<4_000: try putPrefetched()
+    case 4_000..<4_500: try retainOld()
     case 4_500..<7_500: try delete()
     case 7_500..<9_870: try get()
     case 9_870..<9_880: try splitAndJoin()
@@ -79,8 +80,8 @@ private struct World {
     }
   }
 
-  /// The shard of a key.
-  private func home(_ key: [UInt8]) -> ShardID {
+  /// Returns the shard that holds a key.
+  private func owner(_ key: [UInt8]) -> ShardID {
     guard let boundary, !key.precedes(boundary) else { return shard }
     return upper
   }
@@ -96,32 +97,33 @@ private struct World {
 
   private mutating func put() throws {
     let (key, value) = (key(), value())
-    try look(key)
-    try harness.put(key, value, in: home(key))
+    try readBeforeWrite(key)
+    try harness.put(key, value, in: owner(key))
     now.put(key, value)
   }
 
-  /// Leaves are looked for together, as for the commands of an entry; then come the puts, and now and then something else between.
-  private mutating func putAhead() throws {
+  /// Prefetches several leaves together, as for the commands of a log entry, then puts the rows, sometimes with other
+  /// operations in between.
+  private mutating func putPrefetched() throws {
     let keys = (0..<8).map { _ in key() }
     let bytes = UnsafeMutableRawBufferPointer.allocate(byteCount: keys.reduce(0) { $0 + $1.count }, alignment: 8)
     defer { bytes.deallocate() }
     bytes.copyBytes(from: keys.joined())
-    var ahead: [KeyAhead] = []
+    var ahead: [PrefetchKey] = []
     var start = 0
     for key in keys {
       let part = UnsafeRawBufferPointer(rebasing: bytes[start..<start + key.count])
-      ahead.append(KeyAhead(key: part, recordCount: 100))
+      ahead.append(PrefetchKey(key: part, recordCount: 100))
       start += key.count
     }
     ahead.withUnsafeMutableBufferPointer { harness.store.prefetchLeaves(shard, $0) }
     for (key, ahead) in zip(keys, ahead) {
       let value = value()
       if random.chance(1, outOf: 2) { try disturb() }
-      if let before = try harness.putAtOnce(key, value, ahead: ahead.leaf) {
+      if let before = try harness.putFast(key, value, ahead: ahead.leaf) {
         #expect(before == now.get(key))
-        happened["at once", default: 0] += 1
-        if ahead.leaf.frame != nil { happened["seen ahead", default: 0] += 1 }
+        happened["fast path", default: 0] += 1
+        if ahead.leaf.frame != nil { happened["prefetched", default: 0] += 1 }
       } else {
         try harness.put(key, value)
       }
@@ -136,51 +138,52 @@ private struct World {
     case 2: try deleteRange()
     case 3: try reclaim()
     case 4..<12: try delete()
-    case 12..<16: try keep()
+    case 12..<16: try retainOld()
     case 16..<24: try put()
     default: try get()
     }
   }
 
-  /// What was there moves behind all other keys, long values too, while the row is replaced or deleted.
-  private mutating func keep() throws {
+  /// Replaces or deletes a row and retains its old value under a key that sorts after all others.
+  private mutating func retainOld() throws {
     let place = now.place(key()).index
     guard place < now.rows.count, now.rows[place].key[0] != 0xF0 else { return }
-    happened["keep", default: 0] += 1
+    happened["retain", default: 0] += 1
     let old = now.rows[place]
-    keptCount += 1
-    let kept = [0xF0] + withUnsafeBytes(of: keptCount.bigEndian) { Array($0) }
+    retainedCount += 1
+    let retainedKey = [0xF0] + withUnsafeBytes(of: retainedCount.bigEndian) { Array($0) }
     let value = random.chance(1, outOf: 3) ? nil : value()
-    try look(old.key)
+    try readBeforeWrite(old.key)
     guard now.get(old.key) == old.value else { return }
-    try harness.replace(old.key, by: value, keepingOldAs: kept)
+    try harness.replace(old.key, by: value, retainingOldAs: retainedKey)
     if let value { now.put(old.key, value) } else { _ = now.delete(old.key) }
-    now.put(kept, old.value)
-    // They grow for ever otherwise.
-    while now.rows.last?.key[0] == 0xF0, keptCount > 200, random.chance(4, outOf: 5) {
+    now.put(retainedKey, old.value)
+    // Delete old retained values so that they do not accumulate.
+    while now.rows.last?.key[0] == 0xF0, retainedCount > 200, random.chance(4, outOf: 5) {
       let oldest = now.rows[now.place([0xF0]).index].key
       #expect(try harness.delete(oldest) == now.delete(oldest))
     }
   }
 
   private mutating func delete() throws {
-    // Half of the deletes take a run of neighbours, so that pages empty.
+    // Some deletes remove a run of adjacent keys, so that pages become empty.
     let key = key()
     let first = now.place(key).index
     let run = random.chance(1, outOf: 200) ? Int(random.below(300)) : 0
     let keys = now.rows[first..<min(first + run, now.rows.count)].map(\.key)
     let before = harness.store.statistics.livePages
     for key in keys + [key] {
-      try look(key)
-      #expect(try harness.delete(key, in: home(key)) == now.delete(key))
+      try readBeforeWrite(key)
+      #expect(try harness.delete(key, in: owner(key)) == now.delete(key))
     }
     if harness.store.statistics.livePages < before { happened["merge", default: 0] += 1 }
   }
 
-  /// Most who write to a key have looked at it before. Now and then something comes between that makes the way to it another.
-  private mutating func look(_ key: [UInt8]) throws {
+  /// Usually reads a key before it is written, as commands do. Sometimes another operation intervenes and invalidates
+  /// the cached walk.
+  private mutating func readBeforeWrite(_ key: [UInt8]) throws {
     guard random.chance(3, outOf: 4) else { return }
-    #expect(try harness.getToWrite(key, in: home(key)) == now.get(key))
+    #expect(try harness.getToWrite(key, in: owner(key)) == now.get(key))
     guard random.chance(1, outOf: 8) else { return }
     happened["between", default: 0] += 1
     switch random.below(5) {
@@ -188,23 +191,23 @@ private struct World {
     case 1: try harness.setMetadata([UInt8(random.below(256))])
     case 2:
       let (other, value) = (self.key(), value())
-      try harness.put(other, value, in: home(other))
+      try harness.put(other, value, in: owner(other))
       now.put(other, value)
     case 3:
       let other = self.key()
-      #expect(try harness.delete(other, in: home(other)) == now.delete(other))
+      #expect(try harness.delete(other, in: owner(other)) == now.delete(other))
     default: #expect(try harness.getToWrite(self.key() + [0]) == nil)
     }
   }
 
-  /// From some row to some other, a few rows or nearly all.
+  /// Deletes a random range, from a few rows to nearly all.
   private mutating func deleteRange() throws {
     happened["range", default: 0] += 1
     let from = key()
     let start = now.place(from).index
     let count = Int(random.below(random.chance(1, outOf: 3) ? 10 : UInt64(now.rows.count + 2)))
     let to = start + count < now.rows.count ? now.rows[start + count].key : [0xF8]
-    guard from.lexicographicallyPrecedes(to) else { return }  // no rows, and the key is one of them
+    guard from.lexicographicallyPrecedes(to) else { return }  // the range is empty
     try harness.deleteRange(from, to, &now)
     harness.store.checkInvariants()
   }
@@ -217,7 +220,7 @@ private struct World {
 
   private mutating func get() throws {
     let key = key()
-    #expect(try harness.get(key, in: home(key)) == now.get(key))
+    #expect(try harness.get(key, in: owner(key)) == now.get(key))
   }
 
   private mutating func scan() throws {
@@ -248,16 +251,16 @@ private struct World {
     }
   }
 
-  /// What happens beside a checkpoint.
+  /// Performs a write that is concurrent with a checkpoint.
   private mutating func write() throws {
     guard toLoad.isEmpty else {
-      happened["load beside a checkpoint", default: 0] += 1
+      happened["load during a checkpoint", default: 0] += 1
       return try load()
     }
     try random.chance(1, outOf: 2) ? put() : delete()
   }
 
-  /// A checkpoint during which writers go on.
+  /// Runs a checkpoint with concurrent writes.
   private mutating func checkpoint() throws {
     happened["checkpoint", default: 0] += 1
     let frozen = now
@@ -285,7 +288,7 @@ private struct World {
     try joinAgain()
   }
 
-  /// The power fails somewhere in a checkpoint: either the old one or the new one is there.
+  /// Cuts the power during a checkpoint. Either the old or the new checkpoint must survive.
   private mutating func crash() throws {
     happened["crash", default: 0] += 1
     let frozen = now
@@ -305,7 +308,7 @@ private struct World {
     try joinAgain()
   }
 
-  /// Nothing stays behind when the last row has gone.
+  /// Deletes all rows and checks that no page is leaked.
   mutating func emptyAndReclaim() throws {
     try harness.deleteRange([], [0xFF], &now)
     #expect(try harness.reclaim())
@@ -327,34 +330,36 @@ private struct World {
   }
 }
 
-// MARK: Two shards for a while
+// MARK: Moving ranges between two shards
 
 extension World {
-  /// The rows behind some key go to another shard, are perhaps loaded anew there, and come back.
+  /// Moves the rows at or after a random key to another shard, sometimes reloads them there, and moves them back.
   fileprivate mutating func splitAndJoin() throws {
     happened["split", default: 0] += 1
     let key = key()
-    var lower = now
-    _ = try harness.split(shard, at: key, into: upper, &lower)
+    try harness.moveRange(key, [0xF8], of: shard, into: upper)
     boundary = key
     harness.store.checkInvariants()
-    try goOn()
-    if random.chance(2, outOf: 3) { try loadAnew() }
-    try goOn()
+    try runRandomOperations()
+    if random.chance(2, outOf: 3) { try reload() }
+    try runRandomOperations()
     try compareAll()
     try joinAgain()
     try compareAll()
   }
 
-  /// A restart may come back to a time when all rows were in one shard.
+  /// Gathers all rows in one shard. A restart may have restored any earlier division of the rows, or none.
   private mutating func joinAgain() throws {
     if boundary != nil { happened["join", default: 0] += 1 }
-    #expect(try harness.join(shard, upper))
+    if let first = try harness.rows(in: upper).first {
+      try harness.moveRange([], first.key, of: shard, into: upper)
+      try harness.moveRange([], [0xF8], of: upper, into: shard)
+    }
     (boundary, toLoad) = (nil, [])
     harness.store.checkInvariants()
   }
 
-  private mutating func goOn() throws {
+  private mutating func runRandomOperations() throws {
     for _ in 0..<random.below(6) where boundary != nil {
       switch random.below(16) {
       case 0: harness.store.evictAll()
@@ -366,25 +371,25 @@ extension World {
     }
   }
 
-  /// As from a peer: what there was goes, and comes again in order.
-  private mutating func loadAnew() throws {
+  /// Deletes the rows of `upper` and bulk loads them again, as when installing a snapshot.
+  private mutating func reload() throws {
     guard let boundary else { return }
     let rows = Array(now.rows[now.place(boundary).index...])
     try harness.deleteRange(boundary, [0xF8], &now, in: upper)
     toLoad = rows
     while !toLoad.isEmpty {
       try load()
-      try goOn()
+      try runRandomOperations()
     }
-    if self.boundary != nil { happened["load over", default: 0] += 1 }
+    if self.boundary != nil { happened["load finished", default: 0] += 1 }
   }
 
   private mutating func load() throws {
     happened["load", default: 0] += 1
     let rows = Array(toLoad.prefix(1 + Int(random.below(300))))
     if rows.count > 1, random.chance(1, outOf: 4) {
-      happened["refused load", default: 0] += 1
-      #expect(throws: AppendFailure.refused(.notRising(row: 1))) {
+      happened["rejected load", default: 0] += 1
+      #expect(throws: AppendFailure.rejected(.notAscending(row: 1))) {
         try harness.append(rows.reversed(), in: upper)
       }
     }

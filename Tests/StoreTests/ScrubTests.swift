@@ -4,19 +4,19 @@ import Testing
 @testable import Store
 
 @Suite struct ScrubTests {
-  /// What a pass came to.
+  /// The results of one scrub pass.
   private struct Pass {
     var reads: [PageScrubRead] = []
     var skipped = 0
     var damages: [PageScrubDamage] = []
-    /// Found by loading a page that pointers stand in.
+    /// Damage found while loading a page that holds pointers.
     var loadDamages: [PageDamage] = []
 
     var pages: [PageID] { reads.map(\.page) }
     var isSound: Bool { damages.isEmpty && loadDamages.isEmpty }
   }
 
-  /// One pass from its beginning to its end; ends where a load finds damage.
+  /// Runs one complete pass, or stops when a load finds damage.
   private func pass(_ harness: Harness, each: (PageScrubRead) throws -> Void = { _ in }) throws -> Pass {
     var scrub = PageScrub()
     var pass = Pass()
@@ -38,7 +38,7 @@ import Testing
     }
   }
 
-  /// Two shards, long values, levels of which the highest has several children.
+  /// Builds a file with two shards, overflow values and a root with several children.
   private func file(rows: Int = 3000, limits: StoreLimits = defaultLimits()) throws -> Harness {
     let harness = try Harness(limits: limits)
     try harness.create()
@@ -78,7 +78,7 @@ import Testing
     #expect(harness.verify().pages == live.count)
   }
 
-  @Test func onlyPagesWithPointersAreTakenIntoMemory() throws {
+  @Test func onlyPagesWithPointersAreCached() throws {
     let harness = try file()
     let inMemory = harness.store.statistics.residentPages
     _ = try pass(harness)
@@ -86,12 +86,12 @@ import Testing
     try harness.reopen()
     harness.loads = 0
     let read = try pass(harness)
-    // The directory's page, and the two inner pages of a tree of some sixty leaves, or one.
+    // Only the directory page and one or two inner pages are loaded for a tree of about sixty leaves.
     #expect(harness.loads <= 3 && read.reads.count > 60)
     #expect(harness.store.statistics.residentPages == harness.loads)
   }
 
-  @Test func rotOfAnyPageIsFoundAndNamed() throws {
+  @Test func bitRotInAnyPageIsFoundAndReported() throws {
     let harness = try file(rows: 300)
     let (clean, live) = (harness.disk, livePages(harness))
     for isInMemory in [true, false] {
@@ -101,11 +101,11 @@ import Testing
         if !isInMemory { try harness.reopen() }
         let found = try pass(harness)
         if !isInMemory, page.rawValue < 2 {
-          // It was seen when the file was opened.
+          // The damage was already detected when the file was opened.
           #expect(found.damages.isEmpty && harness.store.damagedSuperblock != nil)
           continue
         }
-        // A page with pointers is read, and then loaded.
+        // A page that holds pointers is both scrubbed and loaded.
         #expect(found.damages.map(\.page) == [page], "in memory: \(isInMemory)")
         #expect(found.loadDamages.allSatisfy { $0.page == page } && (found.loadDamages.isEmpty || !isInMemory))
         let what = page.rawValue < 2 ? "superblock" : "page"
@@ -122,7 +122,7 @@ import Testing
         $0.expected.kind == .tree && $0.expected.level == 0 && $0.expected.page.rawValue > 1
       }
     }
-    // Until some place is used for the second time.
+    // Run until a page id is reused.
     let before = harness.disk
     var lost: PageScrubRead?
     for round in 0..<12 where lost == nil {
@@ -136,7 +136,7 @@ import Testing
     let leaf = try #require(lost)
     harness.disk.write(before.page(leaf.page), at: Int(leaf.fileOffset))
     guard case .page(let damage)? = try pass(harness).damages.first?.found, case .otherEpoch = damage.reason else {
-      Issue.record("the page as it was before is told from damage of other kinds")
+      Issue.record("a lost write is distinguished from other damage")
       return
     }
     let other = try #require(try leaves().first { $0.page != leaf.page }).page
@@ -145,10 +145,10 @@ import Testing
     #expect(try pass(harness).damages.map(\.found) == [.page(expected)])
   }
 
-  @Test func dirtyPagesArePassedOverAndWhatTheirLeavesPointToIsNot() throws {
+  @Test func dirtyPagesAreSkippedButTheirOverflowPagesAreRead() throws {
     let harness = try file(rows: 300)
     let clean = try pass(harness)
-    // The leaf of a long value changes, the pages of the value do not.
+    // Change the leaf of an overflow value but not the value's own pages.
     try harness.put(numbered(1), filled(50, 2))
     let found = try pass(harness)
     #expect(found.skipped >= 3 && found.damages.isEmpty)
@@ -157,16 +157,16 @@ import Testing
     #expect(values(found).count > 3 && values(found) == values(clean))
   }
 
-  /// While a page was read it was freed, its place was taken, and written.
-  @Test func aPageThatGotANewLifeIsNoDamage() throws {
+  /// A page is freed, reallocated and overwritten while it is being read.
+  @Test func aReallocatedPageIsNotDamage() throws {
     let harness = try file(rows: 300)
     var scrub = PageScrub()
-    var order: PageScrubRead?
-    while order == nil {
+    var pending: PageScrubRead?
+    while pending == nil {
       guard case .next(let read?, _) = try scrub.next(harness.store) else { break }
-      if read.expected.kind == .tree, read.expected.level == 0, case .tree(shard, _) = read.target { order = read }
+      if read.expected.kind == .tree, read.expected.level == 0, case .tree(shard, _) = read.target { pending = read }
     }
-    let read = try #require(order)
+    let read = try #require(pending)
     let old = harness.disk.page(read.page)
     for round in 0..<12 where harness.disk.page(read.page) == old {
       try harness.put(numbered(1), filled(50, round))
@@ -179,7 +179,7 @@ import Testing
     #expect(scrub.failed(read, errno: 5, harness.store) == .outdated)
   }
 
-  @Test func behindADamagedLeafItsLongValuesAreRead() throws {
+  @Test func overflowPagesOfADamagedLeafAreStillRead() throws {
     let harness = try Harness()
     try harness.create()
     try harness.put(bytes("a"), filled(40_000, 1))
@@ -191,8 +191,8 @@ import Testing
     #expect(try pass(harness).damages.map(\.page) == [leaf.page, value.page])
   }
 
-  /// A page that is freed in the epoch of its birth may be given out again under the same birth.
-  @Test func aLongValueThatIsReplacedBeforeItWasEverWrittenIsNoDamage() throws {
+  /// A page that is freed in its birth epoch may be reallocated with the same birth epoch.
+  @Test func anOverflowValueReplacedBeforeItsFirstWriteIsNotDamage() throws {
     let harness = try Harness()
     try harness.create()
     try harness.put(bytes("a"), filled(40_000, 1))
@@ -210,8 +210,8 @@ import Testing
     #expect(isReplaced && found.isSound)
   }
 
-  /// The shard where damage was found is joined to another and dropped, before the damage is mended.
-  @Test func damageThatHasMovedToAnotherShardIsMendedThere() throws {
+  /// The damaged tree moves to another shard, and its own shard is removed, before the repair.
+  @Test func damageThatMovedToAnotherShardIsRepairedThere() throws {
     let harness = try file()
     let damaged = try pass(harness).reads.filter { read in
       guard case .tree(shard, _) = read.target else { return false }
@@ -220,12 +220,8 @@ import Testing
     for read in damaged { harness.disk.flip(Int(read.fileOffset) + 9_000, mask: 4) }
     let found = try pass(harness).damages
     #expect(found.count == damaged.count && found.count > 20)
-    try harness.prepare { () throws(PrepareFailure) in
-      #expect(try harness.store.prepareJoin(ShardID(8), shard))
-      try harness.store.prepareShard(shard)
-    }
-    harness.store.join(ShardID(8), shard)
-    harness.store.dropShard(shard)
+    try harness.prepare { () throws(PrepareFailure) in try harness.store.prepareReplace(ShardID(8), by: shard) }
+    harness.store.replace(ShardID(8), by: shard, metadata: [])
     harness.store.endWrite()
     let fates = try found.map { try rewrite(harness, $0) }
     #expect(fates.filter { $0 == .elsewhere }.count > 20 && !fates.contains(.impossible))
@@ -235,26 +231,26 @@ import Testing
       try harness.checkpoint()
     }
     #expect(try pass(harness).isSound && harness.verify().findings == [])
-    #expect(try harness.rows(in: ShardID(8)).count == 3_001)
+    #expect(try harness.rows(in: ShardID(8)).count == 3_000)
   }
 
-  @Test func aSuperblockThatIsWrittenMeanwhileIsNoDamage() throws {
+  @Test func aConcurrentlyWrittenSuperblockIsNotDamage() throws {
     let harness = try file(rows: 300)
     var scrub = PageScrub()
-    var orders: [PageScrubRead] = []
+    var requests: [PageScrubRead] = []
     for _ in 0..<2 {
       guard case .next(let read?, _) = try scrub.next(harness.store) else { break }
-      orders.append(read)
+      requests.append(read)
     }
-    #expect(orders.map(\.page) == [PageID(0), PageID(1)])
+    #expect(requests.map(\.page) == [PageID(0), PageID(1)])
     let torn = [UInt8](repeating: 7, count: pageBytes)
     func verdicts() -> [PageScrubVerdict] {
-      orders.map { order in torn.withUnsafeBytes { scrub.completed(order, $0, harness.store) } }
+      requests.map { pending in torn.withUnsafeBytes { scrub.completed(pending, $0, harness.store) } }
     }
     try harness.put(numbered(1), filled(50, 3))
     var underWay: [PageScrubVerdict] = []
-    try harness.checkpoint { order in
-      if case .writeSuperblock(let page, _) = order {
+    try harness.checkpoint { pending in
+      if case .writeSuperblock(let page, _) = pending {
         underWay = verdicts()
         #expect(underWay[Int(page.rawValue)] == .outdated)
         guard case .damaged = underWay[1 - Int(page.rawValue)] else {
@@ -267,8 +263,8 @@ import Testing
     #expect(underWay.count == 2 && verdicts() == [.outdated, .outdated])
   }
 
-  /// Writers, checkpoints and slow reads in any order: nothing sound is taken for damage.
-  @Test(arguments: 1...6) func writersAreNoDamage(seed: UInt64) throws {
+  /// Interleaves writes, checkpoints and slow reads. No intact page may be reported as damaged.
+  @Test(arguments: 1...6) func concurrentWritesAreNotReportedAsDamage(seed: UInt64) throws {
     var random = SeededRandom(seed: seed)
     var limits = defaultLimits()
     limits.missChance = seed % 2 == 0 ? 50 : 0
@@ -337,7 +333,7 @@ import Testing
       #expect(damage.page == page)
       #expect(try rewrite(harness, damage) == .rewritten, "\(damage.read)")
       harness.store.checkInvariants()
-      // Of a superblock the node sees to it that there is something to write.
+      // To repair a superblock, the node makes sure that the checkpoint has something to write.
       try harness.setMetadata([UInt8(number % 256)])
       try harness.checkpoint()
       try harness.setMetadata([UInt8(number % 256), 1])
@@ -351,7 +347,7 @@ import Testing
     #expect(try harness.rows() == rows)
   }
 
-  @Test func whatIsNotInMemoryOrDamagedThereIsNotRewritten() throws {
+  @Test func aPageWithoutAnIntactCopyInMemoryIsNotRewritten() throws {
     let harness = try file(rows: 300)
     let leaf = try #require(
       try pass(harness).reads.first {
@@ -367,7 +363,7 @@ import Testing
     #expect(!harness.store.isBatchOpen)
   }
 
-  /// The row is overwritten, and what it was is kept under another key, after its damage was found and before it is mended.
+  /// Between detection and repair, the row is overwritten and its old value is retained under another key.
   @Test func aLongValueThatHasMovedIsRewrittenByTheNextPass() throws {
     let harness = try file(rows: 300)
     let value = try #require(
@@ -375,7 +371,7 @@ import Testing
     harness.disk.flip(Int(value.fileOffset) + 500, mask: 1)
     let damage = try #require(try pass(harness).damages.first)
     let old = try #require(try harness.get(numbered(0)))
-    try harness.replace(numbered(0), by: bytes("new"), keepingOldAs: bytes("kept"))
+    try harness.replace(numbered(0), by: bytes("new"), retainingOldAs: bytes("kept"))
     #expect(try rewrite(harness, damage) == .elsewhere)
     let again = try #require(try pass(harness).damages.first)
     #expect(again.page == value.page)
@@ -385,7 +381,7 @@ import Testing
     #expect(try harness.get(bytes("kept")) == old)
   }
 
-  @Test func withoutRoomNothingIsRewrittenYet() throws {
+  @Test func rewritingFailsWhileNoFrameIsFree() throws {
     var limits = defaultLimits()
     limits.framesMax = 256
     let harness = try file(rows: 300, limits: limits)

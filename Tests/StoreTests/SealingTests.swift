@@ -3,9 +3,9 @@ import Testing
 
 @testable import Store
 
-/// Pages are sealed when they are written: what happens in between.
+/// Pages are sealed only when they are written. These tests cover the time between the freeze and the write.
 @Suite struct SealingTests {
-  /// Rows of 100 bytes in some shards.
+  /// Returns a store with 100-byte rows in the given shards.
   private func filledStore(_ rows: Int, in shards: [ShardID] = [shard]) throws -> Harness {
     let harness = try Harness()
     for shard in shards {
@@ -44,7 +44,7 @@ import Testing
     #expect(written.last == harness.disk.newestSuperblock()?.directoryRoot.page)
   }
 
-  /// Writes one row when the first page is about to be written: parents are copied before their children are sealed.
+  /// Puts one row just before the first page is written, so that parents are copied before their children are sealed.
   private func checkpointWithAnEarlyWriter(_ harness: Harness, in shard: ShardID = shard) throws {
     var isFirst = true
     try harness.checkpoint { effect in
@@ -62,7 +62,7 @@ import Testing
     let rows = try harness.rows()
     let loads = harness.loads
     harness.store.evictAll()
-    #expect(try harness.rows() == rows, "each page is what its pointer promises, though that has no checksum")
+    #expect(try harness.rows() == rows, "pages verify even through pointers without a checksum")
     #expect(harness.loads > loads + 70)
     try harness.checkpoint()
     #expect(harness.verify().findings == [])
@@ -99,8 +99,8 @@ import Testing
     #expect(try harness.rows() == Array(before[..<2_000] + before[9_000...]))
   }
 
-  /// The directory's leaf is copied while it holds the root of a shard that nobody changes for some time.
-  @Test func aShardThatRestsKeepsItsRoot() throws {
+  /// The directory leaf is copied while it holds the root of a shard that then stays idle.
+  @Test func anIdleShardKeepsItsRoot() throws {
     let (busy, resting) = (ShardID(7), ShardID(8))
     let harness = try filledStore(2_000, in: [busy, resting])
     try checkpointWithAnEarlyWriter(harness, in: busy)

@@ -1,4 +1,4 @@
-// What the tests share: a disk that can lose and tear unsynced writes, a driver, and a plain model of a shard.
+// Shared test support: a disk that can lose and tear unsynced writes, a driver, and a reference model of a shard.
 
 import Glibc
 import Primitives
@@ -11,7 +11,7 @@ let pageBytes = 16_384
 let testIdentity = StoreIdentity(
   cluster: Array(1...16), node: NodeID(2), lane: LaneID(3), incarnation: Incarnation(0x1111), directory: 0x2222)
 
-/// A file in memory. What is written is read back at once, but survives a crash only after `sync`.
+/// An in-memory file. Writes are visible immediately but survive a crash only after `sync`.
 struct VirtualDisk {
   private(set) var current: [UInt8]
   private var durable: [UInt8]
@@ -46,7 +46,7 @@ struct VirtualDisk {
     current.append(contentsOf: [UInt8](repeating: 0, count: count - current.count))
   }
 
-  /// Nothing that is not durable stands behind the new end.
+  /// Truncates the file and drops unsynced writes beyond the new end.
   mutating func shrink(to count: Int) {
     guard count < current.count else { return }
     current.removeLast(current.count - count)
@@ -62,13 +62,13 @@ struct VirtualDisk {
     unsynced = []
   }
 
-  /// Rot: of what is durable.
+  /// Simulates bit rot in durable data.
   mutating func flip(_ offset: Int, mask: UInt8) {
     current[offset] ^= mask
     durable[offset] ^= mask
   }
 
-  /// The power fails: of each unsynced write nothing, all, or only some of its 512-byte sectors reach the disk.
+  /// Simulates a power failure. Each unsynced write is lost, complete, or torn at 512-byte sector boundaries.
   mutating func crash(_ random: inout SeededRandom) {
     let size = random.chance(1, outOf: 2) ? current.count : durable.count
     current = durable + [UInt8](repeating: 0, count: size - durable.count)
@@ -93,7 +93,7 @@ extension VirtualDisk: PageSource {
     return true
   }
 
-  /// The newer good superblock.
+  /// Returns the newest valid superblock.
   func newestSuperblock() -> Superblock? {
     let found = (0..<2).compactMap { slot in
       page(PageID(UInt32(slot))).withUnsafeBytes { try? Superblock.decode($0) }
@@ -108,25 +108,25 @@ func defaultLimits() -> StoreLimits {
   return limits
 }
 
-/// A store on a virtual disk: performs loads and checkpoints.
+/// Drives a store on a virtual disk by performing its loads and checkpoints.
 final class Harness {
   var disk: VirtualDisk
   var store: Store
   var loads = 0
-  /// The file cannot grow.
+  /// If set, attempts to grow the file fail.
   var isDiskFull = false
   let limits: StoreLimits
 
-  init(_ disk: VirtualDisk = .formatted(), limits: StoreLimits = defaultLimits()) throws(StoreRefusal) {
+  init(_ disk: VirtualDisk = .formatted(), limits: StoreLimits = defaultLimits()) throws(StoreError) {
     self.disk = disk
     self.limits = limits
     store = try Harness.open(disk, limits: limits)
   }
 
-  static func open(_ disk: VirtualDisk, limits: StoreLimits) throws(StoreRefusal) -> Store {
+  static func open(_ disk: VirtualDisk, limits: StoreLimits) throws(StoreError) -> Store {
     let result = disk.page(PageID(0)).withUnsafeBytes { first in
-      disk.page(PageID(1)).withUnsafeBytes { second -> Result<Store, StoreRefusal> in
-        do throws(StoreRefusal) {
+      disk.page(PageID(1)).withUnsafeBytes { second -> Result<Store, StoreError> in
+        do throws(StoreError) {
           return .success(
             try Store(
               superblocks: first, second, fileBytes: UInt64(disk.current.count), identity: testIdentity,
@@ -137,15 +137,15 @@ final class Harness {
     return try result.get()
   }
 
-  func reopen() throws(StoreRefusal) { store = try Harness.open(disk, limits: limits) }
+  func reopen() throws(StoreError) { store = try Harness.open(disk, limits: limits) }
 
   func load(_ missing: PageMissing) throws(PageDamage) {
     loads += 1
-    let order = store.loadOrder(for: missing)
-    let bytes = disk.page(order.page)
+    let request = store.pageRead(for: missing)
+    let bytes = disk.page(request.page)
     let damage = bytes.withUnsafeBytes { bytes -> PageDamage? in
       do throws(PageDamage) {
-        try store.pageLoaded(order, bytes)
+        try store.pageLoaded(request, bytes)
         return nil
       } catch { return error }
     }
@@ -212,22 +212,24 @@ extension Harness {
     return removed
   }
 
-  /// Replaces or deletes (nil) a key that exists, and keeps what it was.
-  func replace(_ key: [UInt8], by value: [UInt8]?, keepingOldAs kept: [UInt8], in shard: ShardID = shard) throws {
+  /// Replaces an existing key, or deletes it if `value` is nil, and retains the old value.
+  func replace(_ key: [UInt8], by value: [UInt8]?, retainingOldAs retainedKey: [UInt8], in shard: ShardID = shard)
+    throws
+  {
     try key.withUnsafeBytes { key in
-      try kept.withUnsafeBytes { kept in
+      try retainedKey.withUnsafeBytes { retainedKey in
         try prepare { () throws(PrepareFailure) in
           if let value {
             try store.prepareWrite(shard, key, valueCount: value.count)
           } else {
             try store.prepareDelete(shard, key)
           }
-          try store.prepareKeep(shard, as: kept, forDelete: value == nil)
+          try store.prepareRetain(shard, as: retainedKey, forDelete: value == nil)
         }
         if let value {
-          value.withUnsafeBytes { store.put(shard, key, $0, keepingOldAs: kept) }
+          value.withUnsafeBytes { store.put(shard, key, $0, retainingOldAs: retainedKey) }
         } else {
-          store.delete(shard, key, keepingOldAs: kept)
+          store.delete(shard, key, retainingOldAs: retainedKey)
         }
       }
     }
@@ -243,7 +245,7 @@ extension Harness {
     }
   }
 
-  /// What a command does before it writes to a key.
+  /// Reads a key as a command does before writing to it.
   func getToWrite(_ key: [UInt8], in shard: ShardID = shard) throws(PageDamage) -> [UInt8]? {
     try retry { () throws(PageMissing) -> [UInt8]? in
       try withBytes(key) { key throws(PageMissing) -> [UInt8]? in
@@ -253,12 +255,13 @@ extension Harness {
     }
   }
 
-  /// The put without a batch. Nil, and nothing has changed, when it takes one; else what was there before.
-  func putAtOnce(
-    _ key: [UInt8], _ value: [UInt8], ahead: LeafAhead = .none, in shard: ShardID = shard
+  /// Tries a fast-path put and returns the previous value. Returns nil, without changing anything, if the put needs a
+  /// batch.
+  func putFast(
+    _ key: [UInt8], _ value: [UInt8], ahead: LeafHint = .none, in shard: ShardID = shard
   ) throws(PageDamage) -> [UInt8]?? {
-    let place = try retry { () throws(PageMissing) -> LeafPlace? in
-      try withBytes(key) { key throws(PageMissing) in try store.placeAtOnce(shard, key, ahead: ahead) }
+    let place = try retry { () throws(PageMissing) -> LeafPosition? in
+      try withBytes(key) { key throws(PageMissing) in try store.fastPathPosition(shard, key, ahead: ahead) }
     }
     guard let place else { return nil }
     let before = place.value.map { Array($0) }
@@ -275,7 +278,7 @@ extension Harness {
     store.endWrite()
   }
 
-  /// All rows, forwards; a miss goes on behind the last row that was seen.
+  /// Returns all rows in ascending order, resuming after each miss.
   func rows(in shard: ShardID = shard) throws(PageDamage) -> [Row] {
     let cursor = try retry { () throws(PageMissing) in try store.cursor(shard) }
     var rows: [Row] = []
@@ -314,20 +317,20 @@ struct Row: Equatable {
 // MARK: Checkpoints
 
 extension Harness {
-  /// Runs a checkpoint to its end. `before` is asked before each order is performed; false stops there, as a crash would.
+  /// Runs a checkpoint to completion. `before` is called before each effect; returning false stops there, like a crash.
   @discardableResult
   func checkpoint(before: (CheckpointEffect) throws -> Bool = { _ in true }) throws -> [CheckpointEffect] {
-    var orders: [CheckpointEffect] = []
-    store.beginCheckpoint(into: &orders)
-    return try run(orders, before: before)
+    var effects: [CheckpointEffect] = []
+    store.beginCheckpoint(into: &effects)
+    return try run(effects, before: before)
   }
 
-  /// Performs orders and those that follow.
+  /// Performs the effects and all that follow from them.
   func run(
-    _ orders: [CheckpointEffect], before: (CheckpointEffect) throws -> Bool = { _ in true }
+    _ effects: [CheckpointEffect], before: (CheckpointEffect) throws -> Bool = { _ in true }
   ) throws -> [CheckpointEffect] {
     var all: [CheckpointEffect] = []
-    var waiting = orders
+    var waiting = effects
     while !waiting.isEmpty {
       let effect = waiting.removeFirst()
       all.append(effect)
@@ -357,18 +360,18 @@ extension Harness {
       disk.write(Array(store.bytes(of: page)), at: Int(offset))
       disk.sync()
       return .superblockWritten
-    case .awaitRoom, .finished, .failed: return nil
+    case .awaitDiskSpace, .finished, .failed: return nil
     }
   }
 
-  /// Tells the store one thing about its checkpoint; what it orders then.
+  /// Passes one event to the checkpoint and returns the resulting effects.
   func step(_ event: CheckpointEvent) -> [CheckpointEffect] {
     var effects: [CheckpointEffect] = []
     store.step(event, into: &effects)
     return effects
   }
 
-  /// Checks the newest checkpoint on the disk from end to end.
+  /// Verifies the newest checkpoint on the disk.
   func verify() -> VerifyReport {
     guard let superblock = disk.newestSuperblock() else { preconditionFailure("a superblock is good") }
     return verifyStore(&disk, superblock)
@@ -377,7 +380,7 @@ extension Harness {
 
 // MARK: The model
 
-/// Rows in a sorted array: plain, slow, right.
+/// The reference model: rows in a sorted array.
 struct Model: Equatable {
   private(set) var rows: [Row] = []
 
@@ -411,12 +414,12 @@ struct Model: Equatable {
 
 func bytes(_ text: String) -> [UInt8] { Array(text.utf8) }
 
-/// A key like those of tables: the same first bytes, then a number.
+/// Returns a key shaped like a table's keys: a common prefix, then a number.
 func numbered(_ n: Int) -> [UInt8] {
   bytes("table/0001/") + withUnsafeBytes(of: UInt64(n).bigEndian) { Array($0) }
 }
 
-/// Bytes that differ by seed and place: 8 bytes of a counter at a time.
+/// Returns pseudorandom bytes that depend on the seed and the position.
 func filled(_ count: Int, _ seed: Int) -> [UInt8] {
   [UInt8](unsafeUninitializedCapacity: count + 8) { buffer, used in
     var value = UInt64(truncatingIfNeeded: seed) &* 0x9e37_79b9_7f4a_7c15 &+ 1
@@ -433,7 +436,7 @@ func filled(_ count: Int, _ seed: Int) -> [UInt8] {
 // MARK: Ranges
 
 extension Harness {
-  /// Deletes a range of which the model knows what is in it.
+  /// Deletes a range from the store and the model, taking its counts from the model.
   func deleteRange(_ from: [UInt8], _ to: [UInt8], _ model: inout Model, in shard: ShardID = shard) throws {
     let removed = model.deleteRange(from, to)
     try from.withUnsafeBytes { from in
@@ -445,7 +448,7 @@ extension Harness {
     store.endWrite()
   }
 
-  /// Frees what was discarded. Returns whether nothing is left.
+  /// Frees discarded trees and returns true if none remain.
   @discardableResult
   func reclaim(pagesMax: Int = .max) throws -> Bool {
     var isDone = false
@@ -465,7 +468,7 @@ extension Model {
 
 // MARK: Whole trees
 
-/// Rows as `append` takes them.
+/// Calls `body` with the rows in the form that `append` takes.
 func withAppendRows<T>(_ rows: [Row], _ body: (UnsafeBufferPointer<AppendRow>) throws -> T) rethrows -> T {
   let count = rows.reduce(0) { $0 + $1.key.count + $1.value.count }
   let bytes = UnsafeMutableRawBufferPointer.allocate(byteCount: count, alignment: 8)
@@ -482,12 +485,12 @@ func withAppendRows<T>(_ rows: [Row], _ body: (UnsafeBufferPointer<AppendRow>) t
 }
 
 extension Harness {
-  /// Pass two of a batch: all has gone from memory that was not promised to stay, and no more pages are taken than were promised.
+  /// Runs pass two after evicting all unpinned pages, and checks that it allocates no more pages than were reserved.
   private func passTwo(_ body: () -> Void) {
     store.evictAll()
     let (before, promised) = (store.statistics.livePages, store.reservedCount)
     body()
-    precondition(store.statistics.livePages - before <= promised, "pages are promised before they are taken")
+    precondition(store.statistics.livePages - before <= promised, "pages are reserved before they are allocated")
   }
 
   func prepareAppend(_ rows: UnsafeBufferPointer<AppendRow>, in shard: ShardID = shard) throws {
@@ -499,7 +502,7 @@ extension Harness {
     }
   }
 
-  /// One batch.
+  /// Appends the rows in one batch.
   func append(_ rows: [Row], in shard: ShardID = shard) throws {
     defer { store.endWrite() }
     try withAppendRows(rows) { rows in
@@ -508,30 +511,21 @@ extension Harness {
     }
   }
 
-  /// False, and nothing has changed, when the shards overlap.
-  @discardableResult
-  func join(_ left: ShardID, _ right: ShardID) throws -> Bool {
-    var isPossible = false
-    try prepare { () throws(PrepareFailure) in isPossible = try store.prepareJoin(left, right) }
-    if isPossible { passTwo { store.join(left, right) } }
-    store.endWrite()
-    return isPossible
-  }
-
-  /// The model of the shard is divided likewise; returns that of the other one.
-  func split(_ shard: ShardID, at key: [UInt8], into other: ShardID, _ model: inout Model) throws -> Model {
-    let moved = model.split(at: key)
-    try key.withUnsafeBytes { key in
-      try prepare { () throws(PrepareFailure) in try store.prepareSplit(shard, at: key, into: other) }
-      passTwo {
-        store.split(shard, at: key, into: other, rows: UInt64(moved.rows.count), bytes: UInt64(moved.bytes))
+  /// Moves the rows in `from..<to` to `other`, which must have no key before `to`. Does nothing if there are none.
+  func moveRange(_ from: [UInt8], _ to: [UInt8], of shard: ShardID, into other: ShardID) throws {
+    var model = Model(sorted: try rows(in: shard))
+    let moved = model.deleteRange(from, to)
+    guard moved.rows > 0 else { return }
+    try from.withUnsafeBytes { from in
+      try to.withUnsafeBytes { to in
+        try prepare { () throws(PrepareFailure) in try store.prepareMoveRange(shard, from: from, to: to, into: other) }
+        store.moveRange(shard, from: from, to: to, into: other, rows: moved.rows, bytes: moved.bytes)
       }
     }
     store.endWrite()
-    return moved
   }
 
-  /// Leaves that were changed since the last freeze.
+  /// The leaves changed since the last freeze.
   var dirtyLeaves: [Page] {
     (0..<store.tableCount).compactMap { index in
       guard store.table[index].state == .dirty, let frame = store.table[index].frame else { return nil }
@@ -540,7 +534,7 @@ extension Harness {
     }
   }
 
-  /// Is the shard what the model is, read both ways, with its counts?
+  /// Returns whether the shard's rows, read in both directions, and its counts match the model.
   func holds(_ model: Model, in shard: ShardID = shard) throws -> Bool {
     let statistics = try retry { () throws(PageMissing) in try store.statistics(of: shard) }
     return try rows(in: shard) == model.rows && rowsBackwards(in: shard) == model.rows.reversed()
@@ -551,7 +545,7 @@ extension Harness {
 extension Model {
   init(sorted rows: [Row]) { self.rows = rows }
 
-  /// Takes off what is at or behind `key`.
+  /// Removes and returns the rows at or after `key`.
   mutating func split(at key: [UInt8]) -> Model {
     let start = place(key).index
     defer { rows.removeSubrange(start...) }

@@ -4,7 +4,7 @@ import Testing
 @testable import Store
 
 @Suite struct TreeTests {
-  @Test func whatIsPutIsRead() throws {
+  @Test func putValuesCanBeReadAndDeleted() throws {
     let harness = try Harness()
     try harness.create()
     try harness.put(bytes("a"), bytes("1"))
@@ -23,7 +23,7 @@ import Testing
   }
 
   @Test(arguments: [0, 1, 4_095, 4_096, 4_097, 16_288, 16_289, 100_000, 1_153_434, 1_200_000])
-  func valuesOfAllLengthsComeBack(count: Int) throws {
+  func valuesOfAllLengthsRoundTrip(count: Int) throws {
     let harness = try Harness()
     try harness.create()
     for keyCount in [1, 3_000, 5_000] {
@@ -73,17 +73,17 @@ import Testing
     #expect(harness.verify().findings == [])
   }
 
-  @Test func risingAndFallingKeysFillTheirPages() throws {
+  @Test func ascendingAndDescendingKeysFillTheirPages() throws {
     for rising in [true, false] {
       let harness = try Harness()
       try harness.create()
       for i in 0..<5_000 { try harness.put(numbered(rising ? i : 5_000 - i), filled(100, i)) }
-      // 131 bytes an entry: 124 to a page.
+      // At 131 bytes per entry, a page holds 124 entries.
       #expect(harness.store.statistics.livePages <= 5_000 / 124 + 8)
     }
   }
 
-  @Test func cursorsGoBothWaysFromAnyPlace() throws {
+  @Test func cursorsMoveInBothDirectionsFromAnyKey() throws {
     let harness = try Harness()
     try harness.create()
     for i in 0..<2_000 { try harness.put(numbered(i * 2), filled(i % 200, i)) }
@@ -135,7 +135,7 @@ import Testing
     }
   }
 
-  /// A thousand puts (a value) and deletes (nil), crowded so that they split and merge under each other.
+  /// Returns a thousand puts (a value) and deletes (nil), clustered so that they split and merge each other's pages.
   private func randomBatch(seed: UInt64) -> [([UInt8], [UInt8]?)] {
     var random = SeededRandom(seed: seed)
     return (0..<1_000).map { _ in
@@ -239,7 +239,7 @@ import Testing
       left -= keys.count
     }
     #expect(try harness.rows() == [])
-    // The directory's leaf and the two superblocks; the bitmap page is placed at the next freeze.
+    // The directory leaf and the two superblocks remain. The bitmap page is allocated at the next freeze.
     #expect(harness.store.statistics.livePages <= 4)
   }
 }

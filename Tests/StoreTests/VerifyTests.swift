@@ -3,9 +3,9 @@ import Testing
 
 @testable import Store
 
-/// `verifyStore` must be able to fail: each test breaks one thing behind right checksums.
+/// Checks that `verifyStore` detects defects, including those hidden by correct checksums.
 @Suite struct VerifyTests {
-  @Test func aSoundStoreHasNoFindingsAndAllRows() throws {
+  @Test func anIntactStoreReportsAllRowsAndNoFindings() throws {
     let harness = try Harness()
     try harness.create()
     for i in 0..<3_000 { try harness.put(numbered(i), filled(100, i)) }
@@ -21,7 +21,7 @@ import Testing
   }
 
   @Test func aWrongBitIsFound() throws {
-    #expect(try findings { $0[64] |= 0x80 } == ["in the bitmap, but nothing leads to it"])
+    #expect(try findings { $0[64] |= 0x80 } == ["allocated in the bitmap, but unreachable"])
     #expect(try findings { $0[64] &= 0xFB } == ["in use, but free in the bitmap"])
   }
 
@@ -37,7 +37,7 @@ import Testing
     superblock.bitmaps[0].checksum = crc32c(page)
     harness.disk.write(page, at: Int(superblock.bitmaps[0].page.fileOffset))
     return verifyStore(&harness.disk, superblock).findings.map {
-      if case .wrong(_, let fact) = $0 { fact } else { $0.description }
+      if case .wrong(_, let problem) = $0 { problem } else { $0.description }
     }
   }
 
@@ -54,8 +54,8 @@ import Testing
     #expect(!verifyStore(&harness.disk, superblock).isSound)
   }
 
-  /// Not with what is left of its value.
-  @Test func aRowWhoseOverflowPageIsDamagedIsNotHandedOut() throws {
+  /// The row must not be reported with a partial value.
+  @Test func aRowWithADamagedOverflowPageIsSkipped() throws {
     let harness = try Harness()
     try harness.create()
     try harness.put(bytes("a"), filled(40_000, 1))
@@ -77,7 +77,7 @@ import Testing
     #expect(keysByPage.filter { $0 == ["a"] }.count == 3 && keysByPage.filter { $0 == ["b"] }.count == 3)
   }
 
-  @Test func damageIsFoundWithItsPlace() throws {
+  @Test func damageIsReportedWithItsOffset() throws {
     let harness = try Harness()
     try harness.create()
     for i in 0..<500 { try harness.put(numbered(i), filled(100, i)) }

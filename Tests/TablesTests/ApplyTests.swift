@@ -27,7 +27,7 @@ import Testing
     shard.checkInvariants()
   }
 
-  @Test func conditionsAreDecidedByTheRowAsItIs() throws {
+  @Test func conditionsAreEvaluatedAgainstTheCurrentRow() throws {
     var shard = Shard()
     let table = try shard.create(simple)
     let body = "{\"v\":\"1\"}"
@@ -57,13 +57,13 @@ import Testing
     let reply = try shard.patch(table, "a", "{\"b\":\"\(half)\"}")
     #expect(reply == .row(.rowTooLarge(1_200_010)))
     guard case .row(let outcome) = reply else { return }
-    #expect(outcome.refusal(table: "t")?.code == .tooLarge)
-    #expect(outcome.refusal(table: "t")?.limit == TableLimits.rowBytesMax)
+    #expect(outcome.rejection(table: "t")?.code == .tooLarge)
+    #expect(outcome.rejection(table: "t")?.limit == TableLimits.rowBytesMax)
     shard.checkInvariants()
   }
 
-  /// All of them are in memory at a time, on the smallest node too.
-  @Test func aBatchMayNotChangeMoreThanItsLimitOfRows() throws {
+  /// All of a batch's rows are in memory at once, even on the smallest node.
+  @Test func aBatchMayNotExceedTheRowBytesLimit() throws {
     var shard = Shard()
     let table = try shard.create(
       #"{"name":"t","columns":[{"name":"k","type":"text"},{"name":"v","type":"text"},"#
@@ -76,25 +76,25 @@ import Testing
     }
     let reply = try deletes(9)
     #expect(reply == .batchFailed(operation: 8, .batchTooLarge))
-    #expect(reply.refusal(table: "t")?.limit == 8 << 20)
+    #expect(reply.rejection(table: "t")?.limit == 8 << 20)
     let patch = #"{"op":"patch","table":"t","key":"8","row":{"n":1}}"#
     let patches = (0..<20).map { _ in patch }.joined(separator: ",")
     #expect(try shard.batch("{\"operations\":[\(patches)]}") == .batchFailed(operation: 8, .batchTooLarge))
     let rows = shard.machine.totals.rows
-    guard case .batch = try deletes(8) else { throw Refusal(.internal, "8 MB are within the limit") }
+    guard case .batch = try deletes(8) else { throw Rejection(.internal, "8 MB are within the limit") }
     #expect(shard.machine.totals.rows == rows - 8)
     shard.checkInvariants()
   }
 
-  @Test func aPatchMayNotSetAColumnToNullThatIsNotNullable() throws {
+  @Test func aPatchMayNotSetARequiredColumnToNull() throws {
     var shard = Shard()
     let table = try shard.create(simple)
-    #expect(throws: Refusal.self) { try shard.patch(table, "a", "{\"v\":null}") }
-    let error = refusal { () throws(Refusal) in
+    #expect(throws: Rejection.self) { try shard.patch(table, "a", "{\"v\":null}") }
+    let error = rejection { () throws(Rejection) in
       var encoder = RowEncoder()
       var out = try pathKey(table, "a")
       let json = bytes("{\"v\":null}")
-      try json.withBytes { (raw) throws(Refusal) in
+      try json.withBytes { (raw) throws(Rejection) in
         try encoder.appendPatch(table, json: raw, part: 0..<raw.count, key: 0..<3, to: &out)
       }
     }
@@ -104,7 +104,7 @@ import Testing
 
   // MARK: Batches
 
-  @Test func operationsOfABatchSeeThoseBefore() throws {
+  @Test func batchOperationsSeeEarlierOperations() throws {
     var shard = Shard()
     _ = try shard.create(simple)
     let reply = try shard.batch(
@@ -165,20 +165,20 @@ import Testing
         \(failing),{"op":"put","table":"simple","key":"q","row":{"v":"1"}}]}
       """)
     #expect(reply == .batchFailed(operation: 3, outcome))
-    #expect(outcome.refusal(table: "simple", operation: 3)?.operation == 3)
+    #expect(outcome.rejection(table: "simple", operation: 3)?.operation == 3)
     #expect(shard.entries().map { $0.key + $0.value } == before)
     shard.checkInvariants()
     #expect(try shard.put(table, "a", "{\"v\":\"1\"}") == .row(.created(version(4))))
   }
 
-  @Test func wrongBatchesAreRefused() throws {
+  @Test func invalidBatchesAreRejected() throws {
     var shard = Shard()
     _ = try shard.create(simple)
     let catalog = shard.machine.catalog
-    func check(_ json: String, _ code: Refusal.Code, operation: Int? = nil, limit: Int? = nil) {
-      let error = refusal { () throws(Refusal) in
+    func check(_ json: String, _ code: Rejection.Code, operation: Int? = nil, limit: Int? = nil) {
+      let error = rejection { () throws(Rejection) in
         var writer = CommandWriter()
-        try bytes(json).withBytes { (raw) throws(Refusal) in try writer.batch(json: raw, catalog: catalog) }
+        try bytes(json).withBytes { (raw) throws(Rejection) in try writer.batch(json: raw, catalog: catalog) }
       }
       #expect(error?.code == code, "\(json.prefix(200))")
       #expect(error?.operation == operation, "\(json.prefix(200))")
@@ -230,64 +230,67 @@ import Testing
 
   // MARK: The catalog
 
-  @Test func tablesComeAndGo() throws {
+  @Test func tablesAreCreatedAndDropped() throws {
     var shard = Shard(coolPercent: 5)
     let first = try shard.create(simple)
     #expect(first.id == TableID(100))
     let again = try TableDescription.parse(bytes(simple))
-    #expect(try shard.apply { (writer) throws(Refusal) in writer.createTable(again) } == .tableExists)
-    #expect(try shard.apply { (writer) throws(Refusal) in writer.removeTable(first.id) } == .tableNotFound)
-    #expect(try shard.apply { (writer) throws(Refusal) in writer.dropTable(first.id) } == .tableDropped(first.id))
-    #expect(try shard.apply { (writer) throws(Refusal) in writer.dropTable(first.id) } == .tableNotFound)
+    #expect(try shard.apply { (writer) throws(Rejection) in writer.createTable(again) } == .tableExists)
+    #expect(try shard.apply { (writer) throws(Rejection) in writer.removeTable(first.id) } == .tableNotFound)
+    #expect(try shard.apply { (writer) throws(Rejection) in writer.dropTable(first.id) } == .tableDropped(first.id))
+    #expect(try shard.apply { (writer) throws(Rejection) in writer.dropTable(first.id) } == .tableNotFound)
     #expect(shard.machine.catalog.table(named: "simple") == nil)
-    #expect(shard.machine.catalog.leaving == [first.id])
-    #expect(try shard.apply { (writer) throws(Refusal) in writer.createTable(again) } == .tableLeaving)
+    #expect(shard.machine.catalog.dropping == [first.id])
+    #expect(try shard.apply { (writer) throws(Rejection) in writer.createTable(again) } == .tableDropping)
     shard.checkInvariants()
 
-    #expect(try shard.apply { (writer) throws(Refusal) in writer.removeTable(first.id) } == .tableRemoved(first.id))
-    #expect(shard.machine.catalog.homes.isEmpty && shard.machine.catalog.leaving.isEmpty)
+    #expect(try shard.apply { (writer) throws(Rejection) in writer.removeTable(first.id) } == .tableRemoved(first.id))
+    #expect(shard.machine.catalog.placements.isEmpty && shard.machine.catalog.dropping.isEmpty)
     shard.checkInvariants()
     #expect(try shard.create(simple).id == TableID(101))
     shard.checkInvariants()
   }
 
-  @Test func aTableHasItsFounders() throws {
+  @Test func aTableRecordsItsInitialVoters() throws {
     var shard = Shard()
-    let founders = [
-      TableHome.Founder(node: NodeID(1), incarnation: Incarnation(7)),
-      TableHome.Founder(node: NodeID(12), incarnation: Incarnation(.max)),
+    let initialVoters = [
+      InitialPlacement.InitialVoter(node: NodeID(1), incarnation: Incarnation(7)),
+      InitialPlacement.InitialVoter(node: NodeID(12), incarnation: Incarnation(.max)),
     ]
     let description = try TableDescription.parse(bytes(simple))
-    _ = try shard.apply { (writer) throws(Refusal) in writer.createTable(description, founders: founders) }
-    #expect(shard.machine.catalog.home(TableID(100)) == TableHome(table: TableID(100), founders: founders))
+    _ = try shard.apply { (writer) throws(Rejection) in writer.createTable(description, initialVoters: initialVoters) }
+    #expect(
+      shard.machine.catalog.placement(TableID(100))
+        == InitialPlacement(table: TableID(100), initialVoters: initialVoters))
     #expect(TableID(100).shard == ShardID(100) && SystemTables.tables.id.shard == ShardID(1))
     shard.checkInvariants()
   }
 
-  /// A table's own shard.
-  @Test func aShardThatIsClosedTakesNothingAnyMore() throws {
+  /// Uses a user shard.
+  @Test func aClosedShardRejectsCommands() throws {
     var shard = Shard(of: try makeTable(simple))
     let table = try #require(shard.machine.catalog.table(named: "simple"))
     #expect(try shard.put(table, "1", "{\"v\":\"x\"}") == .row(.created(Timestamp(1))))
     #expect(!shard.machine.isClosed)
-    #expect(try shard.apply { (writer) throws(Refusal) in writer.close() } == .closed)
+    #expect(try shard.apply { (writer) throws(Rejection) in writer.close() } == .closed)
     #expect(shard.machine.isClosed)
     #expect(try shard.put(table, "1", "{\"v\":\"x\"}") == .row(.tableNotFound))
     #expect(try shard.get(table, "1").outcome == .tableNotFound)
-    #expect(try shard.apply { (writer) throws(Refusal) in writer.close() } == .closed)
+    #expect(try shard.apply { (writer) throws(Rejection) in writer.close() } == .closed)
   }
 
-  @Test func aTablesShardHasNoCatalog() throws {
+  @Test func aUserShardHasNoSystemTables() throws {
     var shard = Shard(of: try makeTable(simple))
     let other = try TableDescription.parse(bytes(simple.replacing("simple", with: "other")))
-    #expect(try shard.apply { (writer) throws(Refusal) in writer.createTable(other) } == .malformed)
-    #expect(try shard.apply { (writer) throws(Refusal) in try writer.pin(owner: "ada", milliseconds: 1) } == .malformed)
+    #expect(try shard.apply { (writer) throws(Rejection) in writer.createTable(other) } == .malformed)
+    #expect(
+      try shard.apply { (writer) throws(Rejection) in try writer.pin(owner: "ada", milliseconds: 1) } == .malformed)
     var system = Shard()
-    #expect(try system.apply { (writer) throws(Refusal) in writer.close() } == .malformed)
+    #expect(try system.apply { (writer) throws(Rejection) in writer.close() } == .malformed)
   }
 
-  /// Whoever appended it: a command in the log must not stop the replicas.
-  @Test func aDescriptionThatDoesNotFitIntoTheCatalogIsRefused() throws {
+  /// No command in the log may crash the replicas, regardless of its origin.
+  @Test func anOversizedDescriptionIsRejected() throws {
     for count in [200_000, TableLimits.descriptionBytesMax + 1] {
       var shard = Shard()
       let columns = [
@@ -295,13 +298,13 @@ import Testing
         Column(id: 2, name: "v", type: .text, nullable: true, defaultValue: .text([UInt8](repeating: 1, count: count))),
       ]
       let description = TableDescription(id: TableID(0), name: "t", columns: columns, primaryKey: [1])
-      #expect(try shard.apply { (writer) throws(Refusal) in writer.createTable(description) } == .malformed)
+      #expect(try shard.apply { (writer) throws(Rejection) in writer.createTable(description) } == .malformed)
       #expect(shard.machine.totals == ShardTotals())
       shard.checkInvariants()
     }
   }
 
-  @Test func aCommandForAnotherSchemaIsRefused() throws {
+  @Test func aCommandForAnotherSchemaIsRejected() throws {
     var shard = Shard()
     let table = try shard.create(simple)
     var description = table.description
@@ -311,18 +314,18 @@ import Testing
     #expect(try shard.put(other, "a", "{\"v\":\"\"}") == .row(.schemaChanged))
     #expect(try shard.get(other, "a").outcome == .schemaChanged)
     #expect(shard.machine.totals == before)
-    #expect(RowOutcome.schemaChanged.refusal(table: "simple")?.code == .conflict)
+    #expect(RowOutcome.schemaChanged.rejection(table: "simple")?.code == .conflict)
   }
 
   @Test func systemTablesAreReadButNotWritten() throws {
     var shard = Shard()
     let table = try shard.create(simple)
-    let error = refusal { () throws(Refusal) in
+    let error = rejection { () throws(Rejection) in
       var writer = CommandWriter()
-      try bytes("x").withBytes { (path) throws(Refusal) in try writer.delete(SystemTables.tables, path: path) }
+      try bytes("x").withBytes { (path) throws(Rejection) in try writer.delete(SystemTables.tables, path: path) }
     }
     #expect(error?.code == .forbidden)
-    // A command that was made by hand.
+    // A hand-built command.
     var command: [UInt8] = [1, 1]
     appendOperation(.delete, .none, schema: 1, to: &command)
     let key = StateKey.rowPrefix(SystemTables.tables.id) + SystemTables.tables.key([.string("simple")])
@@ -340,13 +343,13 @@ import Testing
     #expect(text(list) == "{\"tables\":[\(text(description))]}")
   }
 
-  @Test func revocationsAreKept() throws {
+  @Test func revocationsAreStored() throws {
     var shard = Shard()
     let token = Revocation(.token, "abc")
     #expect(!shard.machine.catalog.isRevoked(token))
     for revocation in [token, Revocation(.certificate, "0F"), Revocation(.token, "aa"), token] {
-      let reply = try shard.apply { (writer) throws(Refusal) in
-        try writer.revoke(revocation, expires: Moment(microseconds: 1_000_000))
+      let reply = try shard.apply { (writer) throws(Rejection) in
+        try writer.revoke(revocation, expires: DateTime(microseconds: 1_000_000))
       }
       #expect(reply == .revoked)
       #expect(shard.machine.catalog.isRevoked(revocation))
@@ -357,7 +360,7 @@ import Testing
         == "{\"kind\":\"token\",\"serial\":\"abc\",\"expires\":\"1970-01-01T00:00:01.000000Z\"}")
     shard.checkInvariants()
     #expect(
-      refusal { () throws(Refusal) in
+      rejection { () throws(Rejection) in
         var writer = CommandWriter()
         try writer.revoke(Revocation(.token, ""))
       }?.code == .invalidArgument)
@@ -371,7 +374,7 @@ import Testing
     for i in 0..<20 {
       var description = plain
       description.name = "t\(19 - i)"
-      let reply = try shard.apply { (writer) throws(Refusal) in writer.createTable(description) }
+      let reply = try shard.apply { (writer) throws(Rejection) in writer.createTable(description) }
       description.id = TableID(UInt32(100 + i))
       #expect(reply == .tableCreated(description))
     }
@@ -393,7 +396,7 @@ import Testing
     }
     var writer = CommandWriter()
     let catalog = shard.machine.catalog
-    try bytes("{\"operations\":[\(operations.joined(separator: ","))]}").withBytes { (json) throws(Refusal) in
+    try bytes("{\"operations\":[\(operations.joined(separator: ","))]}").withBytes { (json) throws(Rejection) in
       try writer.batch(json: json, catalog: catalog)
     }
     var rounds = 0
@@ -406,10 +409,10 @@ import Testing
     #expect(rounds >= 2 && rounds <= 6)
     let before = shard.disk.loads
     guard case .batch = shard.apply(writer.bytes) else {
-      Issue.record("the batch took place")
+      Issue.record("expected the batch to succeed")
       return
     }
-    // One more: the store's map of its free pages, which only a change needs.
+    // One extra miss is for the store's free-page bitmap, which only writes need.
     #expect(shard.disk.loads <= before + 1)
   }
 }

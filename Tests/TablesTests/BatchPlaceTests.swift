@@ -13,8 +13,8 @@ import Testing
   private func catalog() throws -> Catalog {
     var catalog = Catalog()
     for table in [try makeTable(simple, id: 100), try makeTable(everything, id: 101)] {
-      let founder = TableHome.Founder(node: NodeID(1), incarnation: Incarnation(1))
-      catalog.add(table, TableHome(table: table.id, founders: [founder]))
+      let voter = InitialPlacement.InitialVoter(node: NodeID(1), incarnation: Incarnation(1))
+      catalog.add(table, InitialPlacement(table: table.id, initialVoters: [voter]))
     }
     return catalog
   }
@@ -29,12 +29,12 @@ import Testing
     #expect(try place(1) == BatchPlace(kind: .delete, table: "everything", key: bytes("g++,-5")))
   }
 
-  @Test func aKeyThatIsNoneOfItsTableIsLeftOut() throws {
+  @Test func anInvalidKeyIsOmitted() throws {
     #expect(try place(2) == BatchPlace(kind: .check, table: "gone", key: nil))
     #expect(try place(3) == BatchPlace(kind: .patch, table: "simple", key: nil))
   }
 
-  @Test func whatCannotBeReadHasNoPlace() throws {
+  @Test func anUnparsableOperationIsNotFound() throws {
     #expect(try place(4) == nil)
     #expect(try place(5) == nil)
     #expect(try place(0, "{\"operations\":[]}") == nil)

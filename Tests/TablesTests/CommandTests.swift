@@ -4,7 +4,7 @@ import Testing
 @testable import Tables
 
 @Suite struct CommandTests {
-  private func command(_ body: (inout CommandWriter) throws(Refusal) -> Void) throws -> [UInt8] {
+  private func command(_ body: (inout CommandWriter) throws(Rejection) -> Void) throws -> [UInt8] {
     var writer = CommandWriter()
     try body(&writer)
     return writer.bytes
@@ -12,16 +12,16 @@ import Testing
 
   @Test func aJoinHasItsGoldenBytes() throws {
     let join = JoinRecord(token: "t", node: NodeID(4), incarnation: Incarnation(5), publicKey: "k")
-    let bytes = try command { (writer) throws(Refusal) in try writer.join(join, at: "a") }
+    let bytes = try command { (writer) throws(Rejection) in try writer.join(join, at: "a") }
     #expect(hex(bytes) == "0111" + "04000000" + "0500000000000000" + "01" + "0161" + "0174" + "016b")
   }
 
   @Test func commandsHaveTheirGoldenBytes() throws {
     let table = try makeTable(simple)
     let key = "0800" + "20" + "00000064" + "610001"
-    let put = try command { (writer) throws(Refusal) in
-      try bytes("a").withBytes { (path) throws(Refusal) in
-        try bytes("{\"v\":\"x\",\"n\":1}").withBytes { (json) throws(Refusal) in
+    let put = try command { (writer) throws(Rejection) in
+      try bytes("a").withBytes { (path) throws(Rejection) in
+        try bytes("{\"v\":\"x\",\"n\":1}").withBytes { (json) throws(Rejection) in
           try writer.put(table, path: path, json: json, condition: .ifMatch(Timestamp(0x1234)))
         }
       }
@@ -29,9 +29,9 @@ import Testing
     #expect(
       hex(put) == "0101" + "01" + "01" + "01000000" + "3412000000000000" + key + "0e000000" + "000100"
         + "0100000000000000" + "0100" + "78")
-    let patch = try command { (writer) throws(Refusal) in
-      try bytes("a").withBytes { (path) throws(Refusal) in
-        try bytes("{\"n\":null,\"v\":\"x\"}").withBytes { (json) throws(Refusal) in
+    let patch = try command { (writer) throws(Rejection) in
+      try bytes("a").withBytes { (path) throws(Rejection) in
+        try bytes("{\"n\":null,\"v\":\"x\"}").withBytes { (json) throws(Rejection) in
           try writer.patch(table, path: path, json: json, condition: .ifNoneMatch)
         }
       }
@@ -39,37 +39,38 @@ import Testing
     #expect(
       hex(patch) == "0101" + "02" + "02" + "01000000" + key + "0d000000" + "0200" + "030000" + "020001" + "01000000"
         + "78")
-    let delete = try command { (writer) throws(Refusal) in
-      try bytes("a").withBytes { (path) throws(Refusal) in try writer.delete(table, path: path) }
+    let delete = try command { (writer) throws(Rejection) in
+      try bytes("a").withBytes { (path) throws(Rejection) in try writer.delete(table, path: path) }
     }
     #expect(hex(delete) == "0101" + "03" + "00" + "01000000" + key + "00000000")
-    #expect(hex(try command { (writer) throws(Refusal) in writer.dropTable(TableID(100)) }) == "0104" + "64000000")
-    #expect(hex(try command { (writer) throws(Refusal) in writer.removeTable(TableID(100)) }) == "0105" + "64000000")
-    #expect(hex(try command { (writer) throws(Refusal) in writer.close() }) == "010b")
-    #expect(hex(try command { (writer) throws(Refusal) in writer.hold(milliseconds: 256) }) == "010c" + "00010000")
+    #expect(hex(try command { (writer) throws(Rejection) in writer.dropTable(TableID(100)) }) == "0104" + "64000000")
+    #expect(hex(try command { (writer) throws(Rejection) in writer.removeTable(TableID(100)) }) == "0105" + "64000000")
+    #expect(hex(try command { (writer) throws(Rejection) in writer.close() }) == "010b")
+    #expect(hex(try command { (writer) throws(Rejection) in writer.hold(milliseconds: 256) }) == "010c" + "00010000")
     #expect(
-      hex(try command { (writer) throws(Refusal) in try writer.revoke(Revocation(.token, "ab")) })
+      hex(try command { (writer) throws(Rejection) in try writer.revoke(Revocation(.token, "ab")) })
         == "0106" + "01" + "0000000000000080" + "026162")
     #expect(
-      hex(try command { (writer) throws(Refusal) in writer.advance(elapsed: 7, retention: 256) })
+      hex(try command { (writer) throws(Rejection) in writer.advance(elapsed: 7, retention: 256) })
         == "0107" + "07000000" + "00010000" + "0000000000000000")
     #expect(
       hex(
-        try command { (writer) throws(Refusal) in writer.advance(elapsed: 7, retention: 256, pinned: Timestamp(258)) })
+        try command { (writer) throws(Rejection) in writer.advance(elapsed: 7, retention: 256, pinned: Timestamp(258)) }
+      )
         == "0107" + "07000000" + "00010000" + "0201000000000000")
     #expect(
-      hex(try command { (writer) throws(Refusal) in try writer.pin(owner: "ab", milliseconds: 256) })
+      hex(try command { (writer) throws(Rejection) in try writer.pin(owner: "ab", milliseconds: 256) })
         == "0109" + "00010000" + "026162")
     #expect(
-      hex(try command { (writer) throws(Refusal) in writer.release(Timestamp(258)) }) == "010a" + "0201000000000000")
+      hex(try command { (writer) throws(Rejection) in writer.release(Timestamp(258)) }) == "010a" + "0201000000000000")
     for (isRemoved, state) in [(false, "01"), (true, "02")] {
       let record = NodeRecord(node: NodeID(4), incarnation: Incarnation(258), address: "a:1", isRemoved: isRemoved)
       #expect(
-        hex(try command { (writer) throws(Refusal) in try writer.setNode(record) })
+        hex(try command { (writer) throws(Rejection) in try writer.setNode(record) })
           == "0108" + "04000000" + "0201000000000000" + state + "03613a31")
     }
     #expect(
-      try command { (writer) throws(Refusal) in writer.createTable(table.description) }
+      try command { (writer) throws(Rejection) in writer.createTable(table.description) }
         == [1, 3, 1, 1, 0, 0, 0, 2, 1, 0, 0, 0, 0, 0, 0] + table.description.encoded())
   }
 
@@ -77,13 +78,13 @@ import Testing
     var shard = Shard()
     _ = try shard.create(simple)
     let catalog = shard.machine.catalog
-    let batch = try command { (writer) throws(Refusal) in
+    let batch = try command { (writer) throws(Rejection) in
       try bytes(
         """
         {"operations":[{"op":"check","table":"simple","key":"a","if_none_match":true},
           {"row":{"v":""},"key":"a","table":"simple","op":"put"}]}
         """
-      ).withBytes { (json) throws(Refusal) in try writer.batch(json: json, catalog: catalog) }
+      ).withBytes { (json) throws(Rejection) in try writer.batch(json: json, catalog: catalog) }
     }
     let key = "0800" + "20" + "00000064" + "610001"
     #expect(
@@ -91,13 +92,13 @@ import Testing
         + "000101" + "0000000000000000" + "0000")
   }
 
-  @Test func aBatchWithEscapesSaysTheSame() throws {
+  @Test func escapesDoNotChangeABatch() throws {
     var shard = Shard()
     _ = try shard.create(simple)
     let catalog = shard.machine.catalog
     func batch(_ json: String) throws -> [UInt8] {
-      try command { (writer) throws(Refusal) in
-        try bytes(json).withBytes { (raw) throws(Refusal) in try writer.batch(json: raw, catalog: catalog) }
+      try command { (writer) throws(Rejection) in
+        try bytes(json).withBytes { (raw) throws(Rejection) in try writer.batch(json: raw, catalog: catalog) }
       }
     }
     let plain = try batch(#"{"operations":[{"op":"put","table":"simple","key":"a","row":{"v":"x"}}]}"#)
@@ -110,15 +111,15 @@ import Testing
     }
   }
 
-  @Test func operationsOfABatchBelongEachToTheirOwnTable() throws {
+  @Test func eachBatchOperationUsesItsOwnTable() throws {
     var shard = Shard()
     _ = try shard.create(simple)
     _ = try shard.create(#"{"name":"other","columns":[{"name":"k","type":"text"}],"primary_key":["k"]}"#)
     let catalog = shard.machine.catalog
     let names = ["simple", "other", "other", "simple"]
     let operations = names.map { #"{"op":"delete","table":"\#($0)","key":"a"}"# }.joined(separator: ",")
-    let batch = try command { (writer) throws(Refusal) in
-      try bytes("{\"operations\":[\(operations)]}").withBytes { (raw) throws(Refusal) in
+    let batch = try command { (writer) throws(Rejection) in
+      try bytes("{\"operations\":[\(operations)]}").withBytes { (raw) throws(Rejection) in
         try writer.batch(json: raw, catalog: catalog)
       }
     }
@@ -151,7 +152,7 @@ import Testing
     #expect(hex(Reply.tableNotFound.encoded()) == "0107")
     #expect(hex(Reply.tooManyTables.encoded()) == "0108")
     #expect(hex(Reply.tableRemoved(TableID(100)).encoded()) == "0109" + "64000000")
-    #expect(hex(Reply.tableLeaving.encoded()) == "0113")
+    #expect(hex(Reply.tableDropping.encoded()) == "0113")
     #expect(hex(Reply.closed.encoded()) == "0114")
     #expect(hex(Reply.held.encoded()) == "0115")
     #expect(hex(Reply.revoked.encoded()) == "010a")
@@ -169,7 +170,7 @@ import Testing
     #expect(created.encoded() == [1, 4] + (try makeTable(simple)).description.encoded())
   }
 
-  @Test func repliesAreReadAsTheyWereWritten() throws {
+  @Test func repliesRoundTrip() throws {
     let v = Timestamp(7)
     let replies: [Reply] = [
       .row(.created(v)), .row(.checked(v)), .row(.checked(nil)), .row(.conditionFailed(current: nil)),
@@ -177,7 +178,7 @@ import Testing
       .batch([.deleted(v), .patched(v), .replaced(v)]),
       .batchFailed(operation: 9, .schemaChanged), .tableCreated(try makeTable(everything).description), .tableExists,
       .tableDropped(TableID(5)), .tableNotFound, .tooManyTables, .tableRemoved(TableID(5)), .revoked,
-      .tableLeaving, .closed, .held, .replayed(.row(.created(v))), .keyMismatch, .superseded, .tooManyKeys,
+      .tableDropping, .closed, .held, .replayed(.row(.created(v))), .keyMismatch, .superseded, .tooManyKeys,
       .expired(isFinished: true), .expired(isFinished: false),
       .advanced(isFinished: false), .advanced(isFinished: true),
       .malformed, .nodeSet, .tooManyNodes, .renewed, .released, .pinNotFound, .tooManyPins,
@@ -195,13 +196,13 @@ import Testing
     }
   }
 
-  @Test func everyReplyThatRefusesSaysWhatToDo() throws {
+  @Test func everyRejectionHasAHint() throws {
     let v = Timestamp(7)
-    let codes: [(Reply, Refusal.Code?)] = [
+    let codes: [(Reply, Rejection.Code?)] = [
       (.row(.created(v)), nil), (.row(.replaced(v)), nil), (.row(.patched(v)), nil), (.row(.deleted(v)), nil),
       (.row(.checked(nil)), nil), (.batch([.created(v)]), nil), (.tableDropped(TableID(100)), nil), (.revoked, nil),
       (.tableCreated(try makeTable(simple).description), nil), (.tableRemoved(TableID(100)), nil),
-      (.tableLeaving, .conflict), (.closed, nil), (.held, nil),
+      (.tableDropping, .conflict), (.closed, nil), (.held, nil),
       (.row(.rowNotFound), .rowNotFound), (.row(.conditionFailed(current: v)), .conditionFailed),
       (.row(.conditionFailed(current: nil)), .conditionFailed), (.row(.tableNotFound), .tableNotFound),
       (.row(.schemaChanged), .conflict), (.row(.reserved), .forbidden), (.row(.rowTooLarge(1)), .tooLarge),
@@ -213,23 +214,23 @@ import Testing
       (.tooManyPins, .tooLarge),
     ]
     for (reply, code) in codes {
-      let refusal = reply.refusal(table: "t")
-      #expect(refusal?.code == code)
-      #expect(refusal == nil || (refusal?.detail.count ?? 0) > 20)
-      #expect(refusal == nil || refusal?.table == "t")
-      #expect((refusal?.code == .tooLarge) == (refusal?.limit != nil))
+      let rejection = reply.rejection(table: "t")
+      #expect(rejection?.code == code)
+      #expect(rejection == nil || (rejection?.detail.count ?? 0) > 20)
+      #expect(rejection == nil || rejection?.table == "t")
+      #expect((rejection?.code == .tooLarge) == (rejection?.limit != nil))
     }
-    #expect(Reply.batchFailed(operation: 3, .rowNotFound).refusal(table: nil)?.operation == 3)
+    #expect(Reply.batchFailed(operation: 3, .rowNotFound).rejection(table: nil)?.operation == 3)
     for kind in OperationKind.allCases {
-      let advice = RowOutcome.rowNotFound.refusal(table: "t", kind: kind)?.detail.contains("create it")
-      #expect(advice == (kind == .patch), "only who changes a row has use for it")
+      let advice = RowOutcome.rowNotFound.rejection(table: "t", kind: kind)?.detail.contains("create it")
+      #expect(advice == (kind == .patch), "only a patch should suggest creating the row")
     }
     #expect(RowOutcome.conditionFailed(current: v).currentVersion == v)
     #expect(RowOutcome.conditionFailed(current: nil).currentVersion == nil)
     #expect(RowOutcome.created(v).currentVersion == nil)
   }
 
-  @Test func mutatedCommandsAreRefusedAlikeAndNeverTrap() throws {
+  @Test func mutatedCommandsAreRejectedDeterministicallyAndNeverTrap() throws {
     var shard = Shard()
     let table = try shard.create(everything)
     var commands: [[UInt8]] = []
@@ -237,28 +238,28 @@ import Testing
       ("k,1", "{\"b\":true,\"must\":\"x\",\"d\":\"1.25\",\"j\":[1]}"), ("k,1", "{\"b\":true,\"must\":\"\"}"),
     ] {
       commands.append(
-        try command { (writer) throws(Refusal) in
-          try bytes(path).withBytes { (path) throws(Refusal) in
-            try bytes(json).withBytes { (json) throws(Refusal) in try writer.put(table, path: path, json: json) }
+        try command { (writer) throws(Rejection) in
+          try bytes(path).withBytes { (path) throws(Rejection) in
+            try bytes(json).withBytes { (json) throws(Rejection) in try writer.put(table, path: path, json: json) }
           }
         })
       commands.append(
-        try command { (writer) throws(Refusal) in
-          try bytes(path).withBytes { (path) throws(Refusal) in
-            try bytes(json).withBytes { (json) throws(Refusal) in try writer.patch(table, path: path, json: json) }
+        try command { (writer) throws(Rejection) in
+          try bytes(path).withBytes { (path) throws(Rejection) in
+            try bytes(json).withBytes { (json) throws(Rejection) in try writer.patch(table, path: path, json: json) }
           }
         })
     }
     let description = table.description
-    commands.append(try command { (writer) throws(Refusal) in writer.createTable(description) })
-    commands.append(try command { (writer) throws(Refusal) in try writer.revoke(Revocation(.token, "s")) })
+    commands.append(try command { (writer) throws(Rejection) in writer.createTable(description) })
+    commands.append(try command { (writer) throws(Rejection) in try writer.revoke(Revocation(.token, "s")) })
     commands.append(
-      try command { (writer) throws(Refusal) in
+      try command { (writer) throws(Rejection) in
         try writer.setNode(NodeRecord(node: NodeID(4), incarnation: Incarnation(68), address: "a:1"))
       })
-    commands.append(try command { (writer) throws(Refusal) in writer.removeTable(TableID(100)) })
-    commands.append(try command { (writer) throws(Refusal) in writer.hold(milliseconds: 7) })
-    commands.append(try command { (writer) throws(Refusal) in writer.advance(elapsed: 7, retention: 9) })
+    commands.append(try command { (writer) throws(Rejection) in writer.removeTable(TableID(100)) })
+    commands.append(try command { (writer) throws(Rejection) in writer.hold(milliseconds: 7) })
+    commands.append(try command { (writer) throws(Rejection) in writer.advance(elapsed: 7, retention: 9) })
     var random = SeededRandom(seed: 17)
     for round in 0..<1500 {
       var mutated = commands[round % commands.count]

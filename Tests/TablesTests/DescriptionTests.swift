@@ -4,7 +4,7 @@ import Testing
 @testable import Tables
 
 @Suite struct DescriptionTests {
-  @Test func descriptionsArePrintedAsTheyAreRead() throws {
+  @Test func descriptionsRoundTripThroughJSON() throws {
     let json = """
       {"name":"packages","columns":[{"name":"name","type":"text"},{"name":"size","type":"int64","nullable":true,\
       "default":0},{"name":"extra","type":"json","nullable":true,"default":{"a":[1]}}],"primary_key":["name"],\
@@ -28,7 +28,7 @@ import Testing
         + "0100" + "016b" + "05" + "00" + "0200" + "0176" + "05" + "00" + "0300" + "016e" + "02" + "01" + "01" + "0100")
   }
 
-  @Test func everyTruncationOfADescriptionIsRefused() throws {
+  @Test func everyTruncationOfADescriptionIsRejected() throws {
     let description = try makeTable(everything).description
     let encoded = description.encoded()
     func read(_ bytes: [UInt8]) throws(DecodeError) -> TableDescription {
@@ -44,9 +44,9 @@ import Testing
     }
   }
 
-  @Test func wrongDescriptionsAreRefused() {
-    func check(_ json: String, _ code: Refusal.Code, column: String? = nil, limit: Int? = nil) {
-      let error = refusal { () throws(Refusal) in _ = try TableDescription.parse(bytes(json)) }
+  @Test func invalidDescriptionsAreRejected() {
+    func check(_ json: String, _ code: Rejection.Code, column: String? = nil, limit: Int? = nil) {
+      let error = rejection { () throws(Rejection) in _ = try TableDescription.parse(bytes(json)) }
       #expect(error?.code == code, "\(json)")
       #expect(error?.column == column, "\(json)")
       #expect(error?.limit == limit, "\(json)")
@@ -107,8 +107,8 @@ import Testing
       limit: TableLimits.descriptionJSONBytesMax)
   }
 
-  /// Whichever table another one shares its layout with, its rows are what they would be alone.
-  @Test func tablesShareOnlyWhatIsTheSame() throws {
+  /// Sharing a layout with another table must not change how rows are encoded.
+  @Test func tablesShareOnlyIdenticalLayouts() throws {
     func description(_ name: String, _ zero: String) throws -> TableDescription {
       try TableDescription.parse(
         bytes(
@@ -135,4 +135,4 @@ import Testing
   }
 }
 
-private let systemTablesHash: UInt64 = 7_474_095_163_650_536_752
+private let systemTablesHash: UInt64 = 14_059_895_446_313_693_296

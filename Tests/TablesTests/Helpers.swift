@@ -31,33 +31,33 @@ let simple = """
   {"name":"n","type":"int64","nullable":true}],"primary_key":["k"]}
   """
 
-func pathKey(_ table: Table, _ path: String) throws(Refusal) -> [UInt8] {
+func pathKey(_ table: Table, _ path: String) throws(Rejection) -> [UInt8] {
   var out: [UInt8] = []
-  try bytes(path).withBytes { (raw) throws(Refusal) in try table.appendKey(path: raw, to: &out) }
+  try bytes(path).withBytes { (raw) throws(Rejection) in try table.appendKey(path: raw, to: &out) }
   return out
 }
 
-func jsonKey(_ table: Table, _ json: String) throws(Refusal) -> [UInt8] {
+func jsonKey(_ table: Table, _ json: String) throws(Rejection) -> [UInt8] {
   var out: [UInt8] = []
-  try bytes(json).withBytes { (raw) throws(Refusal) in try table.appendKey(json: raw, to: &out) }
+  try bytes(json).withBytes { (raw) throws(Rejection) in try table.appendKey(json: raw, to: &out) }
   return out
 }
 
-/// The refusal that `body` throws; records an issue when it throws none.
-func refusal(_ body: () throws(Refusal) -> Void) -> Refusal? {
-  do throws(Refusal) {
+/// Returns the rejection that `body` throws.
+func rejection(_ body: () throws(Rejection) -> Void) -> Rejection? {
+  do throws(Rejection) {
     try body()
     return nil
   } catch { return error }
 }
 
-/// The row that JSON gives for the key of a path.
-func encodeRow(_ table: Table, _ path: String, _ json: String) throws(Refusal) -> [UInt8] {
+/// Encodes a JSON row for the key in `path`.
+func encodeRow(_ table: Table, _ path: String, _ json: String) throws(Rejection) -> [UInt8] {
   var encoder = RowEncoder()
   var out = try pathKey(table, path)
   let key = 0..<out.count
   let source = bytes(json)
-  try source.withBytes { (raw) throws(Refusal) in
+  try source.withBytes { (raw) throws(Rejection) in
     try encoder.appendRow(table, json: raw, part: 0..<raw.count, key: key, to: &out)
   }
   return Array(out[key.count...])

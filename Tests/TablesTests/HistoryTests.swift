@@ -5,9 +5,9 @@ import Testing
 
 @testable import Tables
 
-/// Older versions: what was can be read as long as it is kept, and goes when it is old.
+/// MVCC: old versions are readable while they are retained, and are garbage-collected afterwards.
 @Suite struct HistoryTests {
-  private func kept(_ coolPercent: UInt64 = 0, seed: UInt64 = 1) throws -> (shard: Shard, table: Table) {
+  private func retainingShard(_ coolPercent: UInt64 = 0, seed: UInt64 = 1) throws -> (shard: Shard, table: Table) {
     var shard = Shard(coolPercent: coolPercent, seed: seed)
     expect(&shard, 0, 1000, isFinished: true)
     let table = try shard.create(simple)
@@ -19,14 +19,14 @@ import Testing
     #expect(found == isFinished)
   }
 
-  /// The first command closes the chunk, the others find that it is old.
+  /// Collects all history. The first command closes the chunk, and the following ones drop it.
   private func dropAll(_ shard: inout Shard) {
     _ = shard.advance(0, retention: 1000)
     while !shard.advance(2000, retention: 1000) {}
   }
 
-  @Test func aRowIsReadAsItWas() throws {
-    var (shard, table) = try kept()
+  @Test func aSnapshotReadReturnsTheOldRow() throws {
+    var (shard, table) = try retainingShard()
     let before = shard.version
     _ = try shard.put(table, "a", "{\"v\":\"1\"}")
     let first = shard.version
@@ -42,17 +42,17 @@ import Testing
     #expect(try shard.get(table, "a", at: gone).outcome == .rowNotFound)
     #expect(try shard.get(table, "a", at: last).outcome == .row(Timestamp(last)))
     #expect(
-      try shard.get(table, "a", at: last + 1).outcome == .snapshotInFuture(present: Timestamp(last)))
+      try shard.get(table, "a", at: last + 1).outcome == .snapshotInFuture(latestVersion: Timestamp(last)))
     #expect(try shard.lookup("{\"table\":\"simple\",\"keys\":[\"a\"]}", at: gone).json == "{\"rows\":[null]}")
     shard.checkInvariants()
   }
 
-  /// Rows that came later take time to pass over, and nobody else is served meanwhile.
-  @Test(arguments: ["asc", "desc"]) func aScanEndsItsPageBehindManyRowsThatCameLater(order: String) throws {
-    var (shard, table) = try kept()
+  /// Skipping rows that are newer than the snapshot takes time, during which no other request is served.
+  @Test(arguments: ["asc", "desc"]) func aScanEndsItsPageAfterSkippingManyNewerRows(order: String) throws {
+    var (shard, table) = try retainingShard()
     for key in ["a", "z"] { _ = try shard.put(table, key, "{\"v\":\"1\"}") }
     let before = shard.version
-    for first in stride(from: 0, to: TableLimits.passedKeysMax + 1000, by: 1000) {
+    for first in stride(from: 0, to: TableLimits.skippedKeysMax + 1000, by: 1000) {
       let operations = (first..<first + 1000).map {
         "{\"op\":\"put\",\"table\":\"simple\",\"key\":\"m\(1_000_000 + $0)\",\"row\":{\"v\":\"\"}}"
       }
@@ -69,12 +69,12 @@ import Testing
     #expect(pages == [1, 1])
     query = ["end": "b"]
     #expect(
-      try shard.scan(table, query, at: before).outcome == .rows(cursor: nil), "what is behind the end is not looked at")
+      try shard.scan(table, query, at: before).outcome == .rows(cursor: nil), "keys past the end are skipped")
   }
 
-  /// A read that waits for a page finds another table of the same name.
-  @Test func aReadBeginsAnewForAnotherTable() throws {
-    var (shard, table) = try kept()
+  /// The table is replaced by another of the same name while the read waits for a page.
+  @Test func aReadRestartsIfItsTableIsReplaced() throws {
+    var (shard, table) = try retainingShard()
     for key in ["a", "b"] { _ = try shard.put(table, key, "{\"v\":\"1\"}") }
     var progress = ReadProgress()
     var out: [UInt8] = []
@@ -82,23 +82,24 @@ import Testing
       let request = try scanRequest(table, [:], at: shard.version)
       _ = request.withBytes { raw in
         shard.disk.read { (store) throws(PageMissing) in
-          try shard.machine.read(raw, present: Timestamp(shard.version), store: store, progress: &progress, into: &out)
+          try shard.machine.read(
+            raw, latestVersion: Timestamp(shard.version), store: store, progress: &progress, into: &out)
         }
       }
       return text(out)
     }
     #expect(try read(table).contains("\"k\":\"b\""))
-    _ = try shard.apply { (writer) throws(Refusal) in writer.dropTable(table.id) }
-    _ = try shard.apply { (writer) throws(Refusal) in writer.removeTable(table.id) }
+    _ = try shard.apply { (writer) throws(Rejection) in writer.dropTable(table.id) }
+    _ = try shard.apply { (writer) throws(Rejection) in writer.removeTable(table.id) }
     let other = try shard.create(
       #"{"name":"simple","columns":[{"name":"id","type":"int64"}],"primary_key":["id"]}"#)
     _ = try shard.put(other, "7", "{}")
     #expect(try read(other) == #"{"rows":[{"id":7}]}"#)
   }
 
-  /// All operations of a batch are one moment, whatever it does to one row.
-  @Test func aBatchIsOneMoment() throws {
-    var (shard, table) = try kept()
+  /// All operations of a batch share one timestamp, even several on the same row.
+  @Test func aBatchHasOneTimestamp() throws {
+    var (shard, table) = try retainingShard()
     for key in ["a", "b", "c"] { _ = try shard.put(table, key, "{\"v\":\"old \(key)\"}") }
     let before = shard.version
     let put = { (key: String, v: String) in
@@ -128,7 +129,7 @@ import Testing
   private struct Unexpected: Error { var text: String }
 
   @Test func longValuesMoveWithoutTheirPages() throws {
-    var (shard, table) = try kept()
+    var (shard, table) = try retainingShard()
     let long = { (byte: String) in String(repeating: byte, count: 300_000) }
     _ = try shard.put(table, "a", "{\"v\":\"\(long("x"))\"}")
     let first = shard.version
@@ -143,8 +144,8 @@ import Testing
     shard.checkInvariants()
   }
 
-  @Test func whatIsOldGoesAndWhatIsNotStays() throws {
-    var (shard, table) = try kept()
+  @Test func onlyExpiredVersionsAreCollected() throws {
+    var (shard, table) = try retainingShard()
     _ = try shard.put(table, "a", "{\"v\":\"1\"}")
     _ = try shard.put(table, "a", "{\"v\":\"2\"}")
     let early = shard.version
@@ -164,7 +165,7 @@ import Testing
     shard.checkInvariants()
   }
 
-  @Test func nothingIsKeptUnlessItIsAskedFor() throws {
+  @Test func noVersionsAreRetainedByDefault() throws {
     var shard = Shard()
     let table = try shard.create(simple)
     _ = try shard.put(table, "a", "{\"v\":\"1\"}")
@@ -176,7 +177,7 @@ import Testing
     #expect(shard.machine.totals.history.records == 0)
     expect(&shard, 0, 500, isFinished: true)
     _ = try shard.put(table, "a", "{\"v\":\"3\"}")
-    // What was before versions were kept is not known.
+    // State from before retention was enabled cannot be read.
     #expect(try shard.get(table, "a", at: version - 1).outcome == .snapshotTooOld(horizon: Timestamp(version + 1)))
     #expect(try shard.get(table, "a", at: version + 1).outcome == .row(Timestamp(version)))
     while !shard.advance(0, retention: 0) {}
@@ -186,7 +187,7 @@ import Testing
   }
 
   @Test func anAdvanceIsBounded() throws {
-    var (shard, table) = try kept()
+    var (shard, table) = try retainingShard()
     let keys = (0..<600).map { "{\"op\":\"put\",\"table\":\"simple\",\"key\":\"k\($0)\",\"row\":{\"v\":\"1\"}}" }
     let puts = "{\"operations\":[\(keys.joined(separator: ","))]}"
     let deletes = puts.replacing("\"put\"", with: "\"delete\"").replacing(",\"row\":{\"v\":\"1\"}", with: "")
@@ -200,14 +201,14 @@ import Testing
       steps += 1
       shard.checkInvariants()
     }
-    #expect(steps >= 600 / TableLimits.advanceStepsMax && steps < 6, "notes of deletions go some at a time")
+    #expect(steps >= 600 / TableLimits.advanceStepsMax && steps < 6, "tombstones are removed in bounded steps")
     #expect(shard.entries().allSatisfy { $0.key[0] == StateKey.rowKind })
     _ = table
   }
 
-  /// Versions that no deletion has left stand side by side, and their number does not count.
-  @Test func theVersionsOfAChunkGoAtOnce() throws {
-    var (shard, table) = try kept()
+  /// Without deletions, a chunk's versions are contiguous, so their number does not affect the work.
+  @Test func aChunkIsCollectedInOneStep() throws {
+    var (shard, table) = try retainingShard()
     let keys = (0..<600).map { "{\"op\":\"put\",\"table\":\"simple\",\"key\":\"k\($0)\",\"row\":{\"v\":\"1\"}}" }
     for _ in 0..<5 { _ = try shard.batch("{\"operations\":[\(keys.joined(separator: ","))]}") }
     #expect(shard.machine.totals.history.records == 2400)
@@ -222,7 +223,7 @@ import Testing
   // MARK: Formats
 
   @Test func theHistoryHasItsGoldenBytes() throws {
-    var (shard, table) = try kept()
+    var (shard, table) = try retainingShard()
     _ = try shard.put(table, "a", "{\"v\":\"1\"}")
     _ = try shard.put(table, "a", "{\"v\":\"2\"}")
     _ = try shard.delete(table, "a")
@@ -244,17 +245,17 @@ import Testing
     #expect(try #require(chunk.value.withBytes { HistoryChunk($0) }).records == 2)
   }
 
-  // MARK: Against a plain model
+  // MARK: Against a reference model
 
-  /// Every state that ever was, by version.
+  /// Every past state, by version.
   private struct Past {
     var states: [(version: UInt64, rows: [String: String])] = [(0, [:])]
     func rows(at version: UInt64) -> [String: String] { states.last { $0.version <= version }?.rows ?? [:] }
   }
 
   @Test(arguments: scaled([1], long: [1, 2, 3] as [UInt64]))
-  func everySnapshotIsWhatWas(_ seed: UInt64) throws {
-    var (shard, table) = try kept(4, seed: seed)
+  func everySnapshotMatchesTheModel(_ seed: UInt64) throws {
+    var (shard, table) = try retainingShard(4, seed: seed)
     var random = SeededRandom(seed: seed)
     var past = Past()
     var rows: [String: String] = [:]
@@ -288,7 +289,7 @@ import Testing
     return "{\"op\":\"put\",\"table\":\"simple\",\"key\":\"\(key)\",\"row\":{\"v\":\"\(text)\"}}"
   }
 
-  /// False when the snapshot is too old.
+  /// Returns false if the snapshot is too old.
   private func compare(
     _ shard: inout Shard, _ table: Table, _ past: Past, _ version: UInt64, _ random: inout SeededRandom
   ) throws -> Bool {

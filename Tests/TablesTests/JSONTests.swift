@@ -5,7 +5,7 @@ import Testing
 
 @Suite struct JSONTests {
   private func parse(_ text: String) -> JSONValue? {
-    do throws(Refusal) { return try JSONValue.parse(bytes(text)) } catch { return nil }
+    do throws(Rejection) { return try JSONValue.parse(bytes(text)) } catch { return nil }
   }
 
   private func minify(_ text: [UInt8]) -> [UInt8]? {
@@ -13,7 +13,7 @@ import Testing
       var scanner = JSONScanner(raw)
       var names = NameSet()
       var out: [UInt8] = []
-      do throws(JSONFault) {
+      do throws(JSONError) {
         try scanner.minify(to: &out, names: &names)
         try scanner.expectEnd()
         return out
@@ -21,7 +21,7 @@ import Testing
     }
   }
 
-  @Test func validTextsAreRead() {
+  @Test func validJSONIsParsed() {
     #expect(
       parse(" {\"a\" : [1, -0.5e+3, true, null, \"x\"]}\n ")?.bytes == bytes("{\"a\":[1,-0.5e+3,true,null,\"x\"]}"))
     #expect(parse("\"\\u00e9\\ud83d\\ude00\\n\\/\\\"\"") == .string("é😀\n/\""))
@@ -29,7 +29,7 @@ import Testing
     #expect(parse("{}")?.bytes == bytes("{}"))
   }
 
-  @Test func invalidTextsAreRefused() {
+  @Test func invalidJSONIsRejected() {
     let texts = [
       "", " ", "{", "[1,]", "[,1]", "[1 2]", "{\"a\"}", "{\"a\":1,}", "{a:1}", "01", "1.", ".5", "+1", "-", "1e", "0x1",
       "tru", "nul", "True", "NaN", "Infinity", "'a'", "\"a", "\"\\x\"", "\"\\u12\"", "\"\\ud800\"", "\"\\ud800x\"",
@@ -42,7 +42,7 @@ import Testing
     }
   }
 
-  @Test func invalidUTF8IsRefused() {
+  @Test func invalidUTF8IsRejected() {
     let wrong: [[UInt8]] = [
       [0x80], [0xC0, 0x80], [0xC1, 0xBF], [0xC3], [0xE0, 0x80, 0x80], [0xE2, 0x82], [0xED, 0xA0, 0x80],
       [0xF0, 0x80, 0x80, 0x80], [0xF4, 0x90, 0x80, 0x80], [0xF5, 0x80, 0x80, 0x80], [0xFF],
@@ -104,7 +104,7 @@ import Testing
     }
   }
 
-  @Test func printingAndReadingIsIdentity() throws {
+  @Test func printingAndParsingRoundTrip() throws {
     var random = SeededRandom(seed: 4)
     for _ in 0..<400 {
       let value = randomJSON(&random, depth: 0)
@@ -130,7 +130,7 @@ import Testing
       }
       let minified = minify(text)
       let value: JSONValue?
-      do throws(Refusal) { value = try JSONValue.parse(text) } catch { value = nil }
+      do throws(Rejection) { value = try JSONValue.parse(text) } catch { value = nil }
       #expect((minified == nil) == (value == nil))
       guard let minified, let value else { continue }
       accepted += 1
@@ -139,15 +139,15 @@ import Testing
     #expect(accepted > 100)
   }
 
-  @Test func lightSkippingPassesWhatFullScanningPasses() {
+  @Test func skipValueAcceptsAllValidJSON() {
     var random = SeededRandom(seed: 6)
     for _ in 0..<400 {
       let value = spaced(randomJSON(&random, depth: 0).bytes, &random)
       let text = value + bytes(" ,1")
       text.withBytes { raw in
         var scanner = JSONScanner(raw)
-        do throws(JSONFault) {
-          let part = try scanner.skipLightly()
+        do throws(JSONError) {
+          let part = try scanner.skipValue()
           #expect(minify(Array(raw[part])) == minify(value))
           let isThere = scanner.take(UInt8(ascii: ","))
           #expect(isThere)

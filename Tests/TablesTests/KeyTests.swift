@@ -26,17 +26,17 @@ import Testing
     #expect(hex(try pathKey(table(["text", "int64"]), "a,1")) == "610001" + "8000000000000001")
   }
 
-  @Test func aPlusStandsForItself() throws {
+  @Test func aPlusSignIsLiteral() throws {
     let table = try table(["text"])
     #expect(try pathKey(table, "g++") == pathKey(table, "g%2B%2B"))
     #expect(try pathKey(table, "g++") == jsonKey(table, "\"g++\""))
   }
 
-  @Test func pathsAreWrittenAsTheyAreRead() throws {
+  @Test func pathKeysRoundTrip() throws {
     let table = try table(["text", "bytes", "decimal", "timestamp"])
     let key = table.key([
       .string("a,b/ü+%"), .bytes([0xFB, 0xFF, 0]), try .decimal(#require(Decimal("-0.5"))),
-      .timestamp(Moment(microseconds: 1)),
+      .timestamp(DateTime(microseconds: 1)),
     ])
     var path: [UInt8] = []
     key.withBytes { table.appendPath(key: $0, to: &path) }
@@ -85,7 +85,7 @@ import Testing
     }
   }
 
-  @Test func everyTruncationAndMutationOfAKeyIsFoundOrIsAnotherKey() throws {
+  @Test func aCorruptKeyIsRejectedOrIsAnotherValidKey() throws {
     let table = try table(["text", "decimal", "int64", "bool"])
     var random = SeededRandom(seed: 9)
     for _ in 0..<500 {
@@ -100,28 +100,28 @@ import Testing
     }
   }
 
-  @Test func wrongKeysAreRefused() throws {
+  @Test func invalidKeysAreRejected() throws {
     let pair = try table(["text", "int64"])
     for path in ["a", "a,1,2", "a,x", "a,1.0", "%zz,1", "%f,1", "%ff,1", "a,9223372036854775808"] {
-      #expect(refusal { () throws(Refusal) in _ = try pathKey(pair, path) }?.code == .invalidKey, "\(path)")
+      #expect(rejection { () throws(Rejection) in _ = try pathKey(pair, path) }?.code == .invalidKey, "\(path)")
     }
     for json in ["[\"a\"]", "[\"a\",1,2]", "\"a\"", "[\"a\",\"1\"]", "[null,1]", "{}"] {
-      #expect(refusal { () throws(Refusal) in _ = try jsonKey(pair, json) }?.code == .invalidKey, "\(json)")
+      #expect(rejection { () throws(Rejection) in _ = try jsonKey(pair, json) }?.code == .invalidKey, "\(json)")
     }
-    #expect(refusal { () throws(Refusal) in _ = try jsonKey(pair, "[\"a\",1") }?.code == .invalidKey)
-    #expect(refusal { () throws(Refusal) in _ = try jsonKey(pair, "[\"a") }?.code == .invalidJSON)
+    #expect(rejection { () throws(Rejection) in _ = try jsonKey(pair, "[\"a\",1") }?.code == .invalidKey)
+    #expect(rejection { () throws(Rejection) in _ = try jsonKey(pair, "[\"a") }?.code == .invalidJSON)
     let uuid = try table(["uuid"])
-    #expect(refusal { () throws(Refusal) in _ = try pathKey(uuid, "123e4567") }?.code == .invalidKey)
+    #expect(rejection { () throws(Rejection) in _ = try pathKey(uuid, "123e4567") }?.code == .invalidKey)
     let blob = try table(["bytes"])
-    #expect(refusal { () throws(Refusal) in _ = try pathKey(blob, "a") }?.code == .invalidKey)
+    #expect(rejection { () throws(Rejection) in _ = try pathKey(blob, "a") }?.code == .invalidKey)
     let flag = try table(["bool"])
-    #expect(refusal { () throws(Refusal) in _ = try pathKey(flag, "1") }?.code == .invalidKey)
+    #expect(rejection { () throws(Rejection) in _ = try pathKey(flag, "1") }?.code == .invalidKey)
   }
 
   @Test func aKeyOverItsLimitIsTooLarge() throws {
     let table = try table(["text"])
     #expect(try pathKey(table, String(repeating: "a", count: 4094)).count == 4096)
-    let error = refusal { () throws(Refusal) in _ = try pathKey(table, String(repeating: "a", count: 4095)) }
+    let error = rejection { () throws(Rejection) in _ = try pathKey(table, String(repeating: "a", count: 4095)) }
     #expect(error?.code == .tooLarge)
     #expect(error?.limit == 4096)
   }
@@ -142,8 +142,8 @@ func randomValue(_ type: ColumnType, _ random: inout SeededRandom) -> Value {
     return .string((0..<random.below(4)).map { _ in letters[Int(random.below(8))] }.joined())
   case .bytes: return .bytes((0..<random.below(4)).map { _ in [0, 1, 2, 254, 255][Int(random.below(5))] })
   case .timestamp:
-    let span = UInt64(Moment.latest.microseconds - Moment.earliest.microseconds)
-    return .timestamp(Moment(microseconds: Moment.earliest.microseconds + Int64(random.below(span))))
+    let span = UInt64(DateTime.latest.microseconds - DateTime.earliest.microseconds)
+    return .timestamp(DateTime(microseconds: DateTime.earliest.microseconds + Int64(random.below(span))))
   case .uuid: return .uuid((0..<16).map { _ in UInt8(random.below(256)) })
   case .json: return .json(randomJSON(&random, depth: 0).bytes)
   }
@@ -160,7 +160,7 @@ func randomDecimal(_ random: inout SeededRandom) -> Decimal {
   }
 }
 
-/// -1, 0, 1: the plain order of values.
+/// The reference order of values, as -1, 0 or 1.
 func order(_ a: Value, _ b: Value) -> Int {
   func compare<T: Comparable>(_ a: T, _ b: T) -> Int { a < b ? -1 : a == b ? 0 : 1 }
   func compare(_ a: [UInt8], _ b: [UInt8]) -> Int {
@@ -173,11 +173,11 @@ func order(_ a: Value, _ b: Value) -> Int {
     return compare(x, y)
   case (.timestamp(let x), .timestamp(let y)): return compare(x, y)
   case (.decimal(let x), .decimal(let y)): return compareDecimals(x, y)
-  default: preconditionFailure("two values of one key type")
+  default: preconditionFailure("both values must have the same key type")
   }
 }
 
-/// By digits: aligned at the point, sign first. Slow and plain.
+/// A simple reference comparison: by sign, then by digits aligned at the decimal point.
 func compareDecimals(_ x: Decimal, _ y: Decimal) -> Int {
   func wide(_ value: Decimal) -> [Int8] {
     var digits = Array(String(value.coefficient.magnitude).utf8).map { Int8($0 - 48) }

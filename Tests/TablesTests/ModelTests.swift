@@ -3,7 +3,7 @@ import Testing
 
 @testable import Tables
 
-/// A table as a plain dictionary, and what each operation means in a few lines.
+/// A reference model that implements a table as a dictionary.
 private struct Model {
   struct Row: Equatable {
     var version: UInt64

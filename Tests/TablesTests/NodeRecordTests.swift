@@ -13,10 +13,10 @@ import Testing
   }
 
   private func set(_ record: NodeRecord, in shard: inout Shard) throws -> Reply {
-    try shard.apply { (writer) throws(Refusal) in try writer.setNode(record) }
+    try shard.apply { (writer) throws(Rejection) in try writer.setNode(record) }
   }
 
-  @Test func theLastThatWasSetOfANodeCounts() throws {
+  @Test func theLatestNodeRecordWins() throws {
     var shard = Shard()
     let records = [
       record(7, "h7:1"), record(2, "h2:1"), record(300, "h300:1"), record(7, "h7:2"),
@@ -41,8 +41,8 @@ import Testing
         == #"{"node":2,"incarnation":"cd","address":"h2:1","state":"member"}"#)
   }
 
-  /// What was derived from the catalog stays good.
-  @Test func settingTheSameAgainIsNoChangeOfTheCatalog() throws {
+  /// Data derived from the catalog stays valid.
+  @Test func settingAnIdenticalRecordDoesNotChangeTheCatalog() throws {
     var shard = Shard()
     _ = try set(record(1, "a:1"), in: &shard)
     let generation = shard.machine.catalog.generation
@@ -53,7 +53,7 @@ import Testing
     shard.checkInvariants()
   }
 
-  @Test func thereIsALimitOnNodesAndThoseThatAreThereCanChange() throws {
+  @Test func theNodeLimitStillAllowsUpdates() throws {
     var shard = Shard()
     for node in 1...UInt32(TableLimits.nodesMax) {
       #expect(try set(record(node, "h:\(node)", isRemoved: node % 2 == 0), in: &shard) == .nodeSet)
@@ -68,25 +68,25 @@ import Testing
 
   @Test(arguments: ["", " ", "a b:1", "a\n:1", "hé:1", "a\u{7f}:1", String(repeating: "a", count: 262)])
   func anAddressIsPrintableAndBounded(address: String) {
-    let refused = refusal { () throws(Refusal) in
+    let rejected = rejection { () throws(Rejection) in
       var writer = CommandWriter()
       try writer.setNode(NodeRecord(node: NodeID(1), incarnation: Incarnation(1), address: address))
     }
-    #expect(refused?.code == .invalidArgument && refused?.limit == TableLimits.addressBytesMax)
+    #expect(rejected?.code == .invalidArgument && rejected?.limit == TableLimits.addressBytesMax)
   }
 
-  @Test func theLongestAddressIsTakenAndNodeZeroIsNot() throws {
+  @Test func theLongestAddressIsAcceptedAndNodeZeroIsRejected() throws {
     var shard = Shard()
     #expect(try set(record(.max, String(repeating: "a", count: 261), incarnation: .max), in: &shard) == .nodeSet)
     #expect(
-      refusal { () throws(Refusal) in
+      rejection { () throws(Rejection) in
         var writer = CommandWriter()
         try writer.setNode(NodeRecord(node: NodeID(0), incarnation: Incarnation(1), address: "a:1"))
       }?.code == .invalidArgument)
     shard.checkInvariants()
   }
 
-  /// Each of them what no writer makes: followers apply it unseen.
+  /// `CommandWriter` never produces these commands, but followers apply the log without checking it first.
   @Test func aMalformedRecordChangesNothing() throws {
     var shard = Shard()
     let good = [1, 8] + [4, 0, 0, 0] + [UInt8](repeating: 1, count: 8) + [1] + [3] + bytes("a:1")
@@ -101,7 +101,7 @@ import Testing
     #expect(shard.machine.catalog.nodes == [record(4, "a:1", incarnation: 0x0101_0101_0101_0101)])
   }
 
-  @Test func anAuditKnowsWhatCannotBeRecorded() throws {
+  @Test func theAuditDetectsInvalidNodeRecords() throws {
     let good = record(4, "a:1")
     let table = SystemTables.nodes
     func audit(_ row: [Value]) -> StateAudit.Entry {
@@ -115,7 +115,7 @@ import Testing
       [.string("xyz"), .string("a:1"), .string("member")], [.string("0ab"), .string("a:1"), .string("member")],
       [.string("ab"), .string(""), .string("member")], [.string("ab"), .string("a:1"), .string("gone")],
     ] {
-      #expect(audit(row) == .wrong("a node that cannot be recorded"))
+      #expect(audit(row) == .wrong("an invalid node record"))
     }
   }
 }

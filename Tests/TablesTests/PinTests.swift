@@ -4,10 +4,10 @@ import Testing
 
 @testable import Tables
 
-/// Moments that are kept on request, beside and without `history-retention`.
+/// Pinned snapshots, with and without `history-retention`.
 @Suite struct PinTests {
   private func pin(_ shard: inout Shard, _ milliseconds: UInt32 = 1000, owner: String = "ada") throws -> SnapshotPin {
-    let reply = try shard.apply { (writer) throws(Refusal) in
+    let reply = try shard.apply { (writer) throws(Rejection) in
       try writer.pin(owner: owner, milliseconds: milliseconds)
     }
     guard case .pinned(let pin) = reply else { throw NotPinned(reply: reply) }
@@ -17,7 +17,7 @@ import Testing
   private struct NotPinned: Error { var reply: Reply }
 
   private func release(_ shard: inout Shard, _ pin: SnapshotPin) throws -> Reply {
-    try shard.apply { (writer) throws(Refusal) in writer.release(pin.version) }
+    try shard.apply { (writer) throws(Rejection) in writer.release(pin.version) }
   }
 
   private func settle(_ shard: inout Shard, _ elapsed: UInt32 = 0, retention: UInt32 = 0) {
@@ -25,7 +25,7 @@ import Testing
     while !shard.advance(0, retention: retention) {}
   }
 
-  @Test func whatIsPinnedStaysAndGoesWhenItIsReleased() throws {
+  @Test func pinnedVersionsAreRetainedUntilReleased() throws {
     var shard = Shard()
     let table = try shard.create(simple)
     for key in ["a", "b"] { _ = try shard.put(table, key, "{\"v\":\"1\"}") }
@@ -44,12 +44,12 @@ import Testing
     #expect(try release(&shard, pin) == .released)
     #expect(try release(&shard, pin) == .pinNotFound)
     settle(&shard)
-    #expect(!shard.machine.totals.history.isKept && shard.machine.catalog.pins.isEmpty)
-    #expect(shard.entries().allSatisfy { $0.key[0] == StateKey.rowKind }, "nothing old is left")
+    #expect(!shard.machine.totals.history.isRetained && shard.machine.catalog.pins.isEmpty)
+    #expect(shard.entries().allSatisfy { $0.key[0] == StateKey.rowKind }, "no history remains")
     shard.checkInvariants()
   }
 
-  @Test func aPinEndsByTheShardsClock() throws {
+  @Test func aPinExpiresOnTheShardClock() throws {
     var shard = Shard()
     let table = try shard.create(simple)
     _ = try shard.put(table, "a", "{\"v\":\"1\"}")
@@ -72,7 +72,7 @@ import Testing
     _ = try shard.put(table, "a", "{\"v\":\"2\"}")
     let version = renewed.version
     func renew() throws -> Reply {
-      try shard.apply { (writer) throws(Refusal) in try writer.renew(version, milliseconds: 500) }
+      try shard.apply { (writer) throws(Rejection) in try writer.renew(version, milliseconds: 500) }
     }
     settle(&shard, 900)
     #expect(try renew() == .renewed)
@@ -94,15 +94,15 @@ import Testing
     #expect(try release(&shard, pins[7]) == .released)
     _ = try pin(&shard)
     for bad in ["", String(repeating: "a", count: TableLimits.pinOwnerBytesMax + 1)] {
-      #expect(throws: Refusal.self) { try pin(&shard, owner: bad) }
+      #expect(throws: Rejection.self) { try pin(&shard, owner: bad) }
     }
-    for bad in [0, TableLimits.pinMillisecondsMax + 1] { #expect(throws: Refusal.self) { try pin(&shard, bad) } }
+    for bad in [0, TableLimits.pinMillisecondsMax + 1] { #expect(throws: Rejection.self) { try pin(&shard, bad) } }
     shard.checkInvariants()
   }
 
-  /// Pins come and go beside a retention that does too: what is pinned can always be read, and is what was.
+  /// While pins and the retention setting change at random, every pinned snapshot stays readable and unchanged.
   @Test(arguments: scaled([1], long: Array(1...10) as [UInt64]))
-  func whatIsPinnedIsNeverTooOld(seed: UInt64) throws {
+  func aPinnedSnapshotIsNeverTooOld(seed: UInt64) throws {
     var shard = Shard(coolPercent: 4, seed: seed)
     let table = try shard.create(simple)
     var random = SeededRandom(seed: seed)

@@ -33,8 +33,8 @@ import Testing
     }
   }
 
-  /// One page at a time, a lookup of many rows that are not in memory would begin anew for each.
-  @Test func aLookupAsksForThePagesOfManyKeysTogether() throws {
+  /// If pages were loaded one at a time, a lookup of many uncached rows would run again for each page.
+  @Test func aLookupRequestsThePagesOfManyKeysTogether() throws {
     var shard = Shard()
     let table = try shard.create(simple)
     let text = String(repeating: "x", count: 2_000)
@@ -43,7 +43,7 @@ import Testing
     let keys = (1000..<2000).map { "\"\($0)\"" }.joined(separator: ",")
     var writer = ReadWriter()
     let catalog = shard.machine.catalog
-    try bytes("{\"table\":\"simple\",\"keys\":[\(keys)]}").withBytes { (json) throws(Refusal) in
+    try bytes("{\"table\":\"simple\",\"keys\":[\(keys)]}").withBytes { (json) throws(Rejection) in
       try writer.lookup(json: json, catalog: catalog)
     }
     var (progress, out, rounds) = (ReadProgress(), [UInt8](), 0)
@@ -52,12 +52,12 @@ import Testing
       do throws(PageMissing) {
         _ = try writer.bytes.withBytes { raw throws(PageMissing) in
           try shard.machine.read(
-            raw, present: Timestamp(shard.version), store: shard.disk.store, progress: &progress, into: &out)
+            raw, latestVersion: Timestamp(shard.version), store: shard.disk.store, progress: &progress, into: &out)
         }
         break
       } catch {
         shard.disk.load(error)
-        for ahead in shard.disk.store.takeMissesAhead() { shard.disk.load(ahead) }
+        for ahead in shard.disk.store.takeReadAhead() { shard.disk.load(ahead) }
       }
     }
     #expect(shard.disk.loads > 120 && rounds < 12, "\(shard.disk.loads) pages in \(rounds) rounds")
@@ -84,12 +84,12 @@ import Testing
     #expect(try shard.scan(table, ["prefix": "b,1", "columns": "v,a"]).json == "{\"rows\":[{\"v\":31,\"a\":\"b\"}]}")
   }
 
-  @Test func linesAreRowsWithoutAFrame() throws {
+  @Test func ndjsonScansPrintOneRowPerLine() throws {
     var (shard, table) = try filled()
     let page = try shard.scan(table, ["prefix": "b", "limit": "2", "columns": "v"], asLines: true)
     #expect(page.json == "{\"v\":29}\n{\"v\":30}\n")
     guard case .rows(let cursor?) = page.outcome else {
-      Issue.record("a cursor is there")
+      Issue.record("expected a cursor")
       return
     }
     let rest = try shard.scan(table, ["cursor": text(cursor), "columns": "v"], asLines: true)
@@ -126,17 +126,17 @@ import Testing
     let page = try shard.scan(table, [:])
     #expect(page.json.utf8.count <= TableLimits.pageBytesMax + 1000)
     guard case .rows(let cursor?) = page.outcome else {
-      Issue.record("a cursor is there")
+      Issue.record("expected a cursor")
       return
     }
     let rest = try shard.scan(table, ["cursor": text(cursor), "columns": "k"])
     #expect(rest.json == "{\"rows\":[{\"k\":\"26\"},{\"k\":\"27\"},{\"k\":\"28\"},{\"k\":\"29\"}]}")
     let keys = (10..<30).map { "\"\($0)\"" }.joined(separator: ",")
     #expect(try shard.lookup("{\"table\":\"simple\",\"keys\":[\(keys)]}").outcome == .tooLarge)
-    #expect(ReadOutcome.tooLarge.refusal(table: "simple")?.limit == TableLimits.pageBytesMax)
+    #expect(ReadOutcome.tooLarge.rejection(table: "simple")?.limit == TableLimits.pageBytesMax)
   }
 
-  @Test func aPageEndsWhereItsRoomDoesAndALookupSaysSo() throws {
+  @Test func theByteBudgetEndsAScanPageAndFailsALookup() throws {
     var shard = Shard()
     let table = try shard.create(simple)
     let value = String(repeating: "x", count: 1000)
@@ -146,14 +146,15 @@ import Testing
       var out: [UInt8] = []
       let outcome = try request.withBytes { (raw) throws(PageMissing) in
         try shard.machine.read(
-          raw, present: Timestamp(shard.version), store: shard.disk.store, progress: &progress, bytesMax: bytesMax,
+          raw, latestVersion: Timestamp(shard.version), store: shard.disk.store, progress: &progress,
+          bytesMax: bytesMax,
           into: &out)
       }
       return (outcome, text(out))
     }
-    for (room, rows) in [(1, 1), (3300, 3), (1 << 20, 20)] {
-      let page = try read(try scanRequest(table, [:]), room)
-      #expect(page.json.components(separatedBy: "\"k\"").count - 1 == rows, "\(room)")
+    for (budget, rows) in [(1, 1), (3300, 3), (1 << 20, 20)] {
+      let page = try read(try scanRequest(table, [:]), budget)
+      #expect(page.json.components(separatedBy: "\"k\"").count - 1 == rows, "\(budget)")
       guard case .rows(let cursor) = page.outcome else {
         Issue.record("\(page.outcome)")
         continue
@@ -161,14 +162,14 @@ import Testing
       #expect((cursor == nil) == (rows == 20))
     }
     var writer = ReadWriter()
-    try bytes("{\"table\":\"simple\",\"keys\":[\"10\",\"11\",\"12\"]}").withBytes { (raw) throws(Refusal) in
+    try bytes("{\"table\":\"simple\",\"keys\":[\"10\",\"11\",\"12\"]}").withBytes { (raw) throws(Rejection) in
       try writer.lookup(json: raw, catalog: shard.machine.catalog)
     }
-    #expect(try read(writer.bytes, 3000) == (.noRoom, ""))
+    #expect(try read(writer.bytes, 3000) == (.overBudget, ""))
     #expect(try read(writer.bytes, 4000).outcome == .rows(cursor: nil))
   }
 
-  /// Runs a read to its end; `change` is made after so many misses.
+  /// Runs a read to completion, calling `change` after the given number of page misses.
   private func run(
     _ request: [UInt8], _ shard: inout Shard, _ out: inout [UInt8], changingAfter misses: Int?,
     _ change: (inout Shard) throws -> Void
@@ -179,7 +180,7 @@ import Testing
       do throws(PageMissing) {
         let outcome = try request.withBytes { (raw) throws(PageMissing) in
           try shard.machine.read(
-            raw, present: Timestamp(shard.version), store: shard.disk.store, progress: &progress, into: &out)
+            raw, latestVersion: Timestamp(shard.version), store: shard.disk.store, progress: &progress, into: &out)
         }
         return (outcome, progress, count)
       } catch {
@@ -199,7 +200,7 @@ import Testing
     return (shard, table)
   }
 
-  @Test func aScanThatMissesEndsAtAChangeAndShowsTheMomentBefore() throws {
+  @Test func aChangeDuringAPageMissEndsTheScanPageAtItsOriginalTimestamp() throws {
     var (shard, table) = try cooled(100..<160)
     let begun = Timestamp(shard.version)
     var out = bytes("before")
@@ -207,9 +208,9 @@ import Testing
       for key in ["100", "159"] { _ = try shard.patch(table, key, "{\"n\":7}") }
     }
     #expect(first.misses == 7)
-    #expect(first.progress.moment == begun)
+    #expect(first.progress.timestamp == begun)
     guard case .rows(let cursor?) = first.outcome else {
-      Issue.record("there is more")
+      Issue.record("expected more rows")
       return
     }
     var rest: [UInt8] = []
@@ -217,8 +218,8 @@ import Testing
       try scanRequest(table, ["columns": "k,n", "cursor": text(cursor)]), &shard, &rest, changingAfter: nil
     ) { _ in }
     #expect(second.outcome == .rows(cursor: nil))
-    #expect(second.progress.moment == Timestamp(shard.version))
-    // Each row once; the first page as it was before the change, the second one as it is after it.
+    #expect(second.progress.timestamp == Timestamp(shard.version))
+    // Each row appears once. The first page predates the change, and the second page reflects it.
     #expect(text(out).hasPrefix("before{\"rows\":[{\"k\":\"100\",\"n\":1},"))
     let page = text(out).dropFirst("before{\"rows\":[".count).prefix { $0 != "]" }
     let all = (101..<159).map { "{\"k\":\"\($0)\",\"n\":1}" }.joined(separator: ",")
@@ -227,22 +228,22 @@ import Testing
         == "{\"k\":\"100\",\"n\":1},\(all),{\"k\":\"159\",\"n\":7}]}")
   }
 
-  @Test func aScanThatHasNoRowYetBeginsAgainAfterAChange() throws {
+  @Test func aScanWithoutRowsRestartsAfterAChange() throws {
     var (shard, table) = try cooled(100..<160)
     var out: [UInt8] = []
     let page = try run(try scanRequest(table, ["columns": "k,n"]), &shard, &out, changingAfter: 1) { shard in
       _ = try shard.patch(table, "159", "{\"n\":7}")
     }
     #expect(page.outcome == .rows(cursor: nil))
-    #expect(page.progress.moment == Timestamp(shard.version))
+    #expect(page.progress.timestamp == Timestamp(shard.version))
     #expect(text(out).hasSuffix("{\"k\":\"159\",\"n\":7}]}"))
   }
 
-  @Test func aLookupThatMissesBeginsAgainAfterAChange() throws {
+  @Test func aLookupThatMissesRestartsAfterAChange() throws {
     var (shard, table) = try cooled(100..<160)
     let keys = (100..<160).map { "\"\($0)\"" }.joined(separator: ",")
     var writer = ReadWriter()
-    try bytes("{\"table\":\"simple\",\"keys\":[\(keys)],\"columns\":[\"n\"]}").withBytes { (raw) throws(Refusal) in
+    try bytes("{\"table\":\"simple\",\"keys\":[\(keys)],\"columns\":[\"n\"]}").withBytes { (raw) throws(Rejection) in
       try writer.lookup(json: raw, catalog: shard.machine.catalog)
     }
     var out: [UInt8] = []
@@ -254,7 +255,7 @@ import Testing
     #expect(text(out) == "{\"rows\":[{\"n\":7},\(ones),{\"n\":7}]}")
   }
 
-  @Test func lookupsAnswerInTheOrderAsked() throws {
+  @Test func lookupsReturnRowsInRequestOrder() throws {
     var (shard, _) = try filled()
     let all = try shard.lookup(
       "{\"table\":\"pairs\",\"keys\":[[\"b\",1],[\"x\",1],[\"a\",0],[\"b\",1]],\"columns\":[\"v\"]}")
@@ -265,13 +266,13 @@ import Testing
         == "{\"rows\":[{\"a\":\"a\",\"b\":0,\"v\":0}]}")
   }
 
-  @Test func wrongReadsAreRefused() throws {
+  @Test func invalidReadsAreRejected() throws {
     let (shard, table) = try filled()
     let catalog = shard.machine.catalog
-    func lookup(_ json: String, _ code: Refusal.Code, operation: Int? = nil) {
-      let error = refusal { () throws(Refusal) in
+    func lookup(_ json: String, _ code: Rejection.Code, operation: Int? = nil) {
+      let error = rejection { () throws(Rejection) in
         var writer = ReadWriter()
-        try bytes(json).withBytes { (raw) throws(Refusal) in try writer.lookup(json: raw, catalog: catalog) }
+        try bytes(json).withBytes { (raw) throws(Rejection) in try writer.lookup(json: raw, catalog: catalog) }
       }
       #expect(error?.code == code, "\(json.prefix(100))")
       #expect(error?.operation == operation, "\(json.prefix(100))")
@@ -294,8 +295,8 @@ import Testing
     let many = Array(repeating: "[\"a\",1]", count: 10_001).joined(separator: ",")
     lookup("{\"table\":\"pairs\",\"keys\":[\(many)]}", .tooLarge)
 
-    func scan(_ query: [String: String], _ code: Refusal.Code) {
-      #expect(refusal { () throws(Refusal) in _ = try scanRequest(table, query) }?.code == code, "\(query)")
+    func scan(_ query: [String: String], _ code: Rejection.Code) {
+      #expect(rejection { () throws(Rejection) in _ = try scanRequest(table, query) }?.code == code, "\(query)")
     }
     for limit in ["0", "-1", "10001", "x", "", "1.5"] { scan(["limit": limit], .invalidArgument) }
     scan(["order": "up"], .invalidArgument)
@@ -309,56 +310,58 @@ import Testing
     for cursor in ["", "AAAA", "!", "AQ"] { scan(["cursor": cursor], .invalidArgument) }
   }
 
-  @Test func aCursorOfAnotherTableOrDamagedIsRefused() throws {
+  @Test func foreignAndCorruptCursorsAreRejected() throws {
     var (shard, table) = try filled()
     guard case .rows(let cursor?) = try shard.scan(table, ["limit": "1"]).outcome else {
-      Issue.record("a cursor is there")
+      Issue.record("expected a cursor")
       return
     }
     let other = try #require(shard.machine.catalog.table(named: "simple"))
     #expect(
-      refusal { () throws(Refusal) in _ = try scanRequest(other, ["cursor": text(cursor)]) }?.code == .invalidArgument)
+      rejection { () throws(Rejection) in _ = try scanRequest(other, ["cursor": text(cursor)]) }?.code
+        == .invalidArgument)
     #expect(
-      refusal { () throws(Refusal) in _ = try scanRequest(table, ["cursor": text(cursor), "order": "desc"]) }?.code
+      rejection { () throws(Rejection) in _ = try scanRequest(table, ["cursor": text(cursor), "order": "desc"]) }?.code
         == .invalidArgument)
     for bound in [[StateKey.rowKind, 0], StateKey.rowPrefix(other.id), [0xFF]] {
-      // Of a right checksum, but of keys that are not the table's.
+      // The checksum is valid, but the keys belong to another table.
       var range = KeyRange(table, isDescending: false)
       range.lower = bound
       let below = text(ScanCursor(range).encoded(table))
       (range.lower, range.upper) = (StateKey.rowPrefix(table.id), bound)
       for foreign in [below, text(ScanCursor(range).encoded(table))] {
         #expect(
-          refusal { () throws(Refusal) in _ = try scanRequest(table, ["cursor": foreign]) }?.code == .invalidArgument)
+          rejection { () throws(Rejection) in _ = try scanRequest(table, ["cursor": foreign]) }?.code
+            == .invalidArgument)
       }
     }
     for i in cursor.indices {
       var damaged = cursor
       damaged[i] = damaged[i] == UInt8(ascii: "A") ? UInt8(ascii: "B") : UInt8(ascii: "A")
-      #expect(refusal { () throws(Refusal) in _ = try scanRequest(table, ["cursor": text(damaged)]) } != nil)
+      #expect(rejection { () throws(Rejection) in _ = try scanRequest(table, ["cursor": text(damaged)]) } != nil)
     }
   }
 
   @Test func readsHaveTheirGoldenBytes() throws {
-    let present = "ffffffffffffffff"
+    let latest = "ffffffffffffffff"
     let table = try makeTable(simple)
     var writer = ReadWriter()
-    try bytes("a").withBytes { (path) throws(Refusal) in try writer.get(table, path: path) }
-    #expect(hex(writer.bytes) == "0201" + "64000000" + "01000000" + "ffff" + present + "0800" + "2000000064" + "610001")
-    try bytes("a").withBytes { (path) throws(Refusal) in
-      try bytes("v,k").withBytes { (columns) throws(Refusal) in try writer.get(table, path: path, columns: columns) }
+    try bytes("a").withBytes { (path) throws(Rejection) in try writer.get(table, path: path) }
+    #expect(hex(writer.bytes) == "0201" + "64000000" + "01000000" + "ffff" + latest + "0800" + "2000000064" + "610001")
+    try bytes("a").withBytes { (path) throws(Rejection) in
+      try bytes("v,k").withBytes { (columns) throws(Rejection) in try writer.get(table, path: path, columns: columns) }
     }
     #expect(
-      hex(writer.bytes) == "0201" + "64000000" + "01000000" + "0200" + "0200" + "0100" + present + "0800"
+      hex(writer.bytes) == "0201" + "64000000" + "01000000" + "0200" + "0200" + "0100" + latest + "0800"
         + "2000000064" + "610001")
     writer.snapshot = Timestamp(0x0102)
-    try bytes("a").withBytes { (path) throws(Refusal) in try writer.get(table, path: path) }
+    try bytes("a").withBytes { (path) throws(Rejection) in try writer.get(table, path: path) }
     #expect(
       hex(writer.bytes) == "0201" + "64000000" + "01000000" + "ffff" + "0201000000000000" + "0800" + "2000000064"
         + "610001")
     #expect(
       hex(try scanRequest(table, ["order": "desc", "limit": "7"], asLines: true)) == "0203" + "64000000" + "01000000"
-        + "ffff" + present + "03" + "07000000" + "0500" + "2000000064" + "0500" + "2000000065")
+        + "ffff" + latest + "03" + "07000000" + "0500" + "2000000064" + "0500" + "2000000065")
     let range = KeyRange(table, isDescending: true)
     #expect(
       text(ScanCursor(range).encoded(table)) == goldenCursor)
@@ -367,10 +370,10 @@ import Testing
   @Test func mutatedReadsNeverTrap() throws {
     var (shard, table) = try filled()
     var writer = ReadWriter()
-    try bytes("a,1").withBytes { (path) throws(Refusal) in try writer.get(table, path: path) }
+    try bytes("a,1").withBytes { (path) throws(Rejection) in try writer.get(table, path: path) }
     var requests = [writer.bytes, try scanRequest(table, ["columns": "v", "start": "a", "end": "b"])]
     let catalog = shard.machine.catalog
-    try bytes("{\"table\":\"pairs\",\"keys\":[[\"a\",1],[\"b\",0]]}").withBytes { (json) throws(Refusal) in
+    try bytes("{\"table\":\"pairs\",\"keys\":[[\"a\",1],[\"b\",0]]}").withBytes { (json) throws(Rejection) in
       try writer.lookup(json: json, catalog: catalog)
     }
     requests.append(writer.bytes)
@@ -380,8 +383,8 @@ import Testing
       var mutated = requests[round % requests.count]
       mutated[Int(random.below(UInt64(mutated.count)))] = UInt8(random.below(256))
       if random.chance(1, outOf: 4) { mutated.removeLast(Int(random.below(UInt64(mutated.count)))) }
-      let answer = shard.read(mutated)
-      #expect(answer.outcome.isSuccess || answer.json.isEmpty)
+      let result = shard.read(mutated)
+      #expect(result.outcome.isSuccess || result.json.isEmpty)
     }
   }
 }

@@ -43,7 +43,7 @@ import Testing
     #expect(table.values(row: row) == [.string("x"), .int64(1)])
   }
 
-  @Test func nullBitsOfNoColumnAreRefused() throws {
+  @Test func unusedNullBitsAreRejected() throws {
     let table = try makeTable(simple)
     var row = try encodeRow(table, "a", "{\"v\":\"x\",\"n\":1}")
     row[2] |= 2
@@ -61,7 +61,7 @@ import Testing
     }
   }
 
-  @Test func whatIsPrintedIsWhatWasRead() throws {
+  @Test func rowsRoundTripThroughJSON() throws {
     let table = try makeTable(everything)
     let json = """
       {"k1":"k","k2":1,"b":true,"i":1,"f":0.5,"d":"-1.5","t":"T\\n\\u0001\\"","y":"AP8=","m":"1970-01-01T00:00:00.000002Z",\
@@ -84,10 +84,10 @@ import Testing
       table.values(row: cleared) == [.bool(false), .null, .null, .null, .null, .null, .null, .null, .null, .string("")])
   }
 
-  @Test func wrongRowsAreRefusedByName() throws {
+  @Test func invalidRowsAreRejectedWithTheColumnName() throws {
     let table = try makeTable(everything)
-    func check(_ json: String, _ code: Refusal.Code, _ column: String? = nil) {
-      let error = refusal { () throws(Refusal) in _ = try encodeRow(table, "k,1", json) }
+    func check(_ json: String, _ code: Rejection.Code, _ column: String? = nil) {
+      let error = rejection { () throws(Rejection) in _ = try encodeRow(table, "k,1", json) }
       #expect(error?.code == code, "\(json)")
       #expect(error?.column == column, "\(json)")
       #expect(error?.table == "everything")
@@ -135,14 +135,14 @@ import Testing
     let most = TableLimits.rowBytesMax - 15
     #expect(
       try encodeRow(table, "a", "{\"v\":\"\(String(repeating: "a", count: most))\"}").count == TableLimits.rowBytesMax)
-    let error = refusal { () throws(Refusal) in
+    let error = rejection { () throws(Rejection) in
       _ = try encodeRow(table, "a", "{\"v\":\"\(String(repeating: "a", count: most + 1))\"}")
     }
     #expect(error?.code == .tooLarge)
     #expect(error?.limit == TableLimits.rowBytesMax)
   }
 
-  @Test func randomRowsSurvive() throws {
+  @Test func randomRowsRoundTrip() throws {
     let table = try makeTable(everything)
     var random = SeededRandom(seed: 11)
     for _ in 0..<100 {
@@ -162,7 +162,7 @@ import Testing
     }
   }
 
-  @Test func damagedRowsAreFoundOrAreOtherRows() throws {
+  @Test func aCorruptRowIsRejectedOrIsAnotherValidRow() throws {
     let table = try makeTable(everything)
     var random = SeededRandom(seed: 12)
     let good = try encodeRow(table, "k,1", "{\"b\":false,\"must\":\"abc\",\"j\":[1],\"d\":\"1.5\",\"y\":\"AAAA\"}")
@@ -198,7 +198,7 @@ import Testing
       }
       if random.chance(1, outOf: 4) { json.removeLast(Int(random.below(UInt64(json.count)))) }
       if random.chance(1, outOf: 8) { json[Int(random.below(UInt64(json.count)))] = UInt8(random.below(256)) }
-      do throws(Refusal) {
+      do throws(Rejection) {
         let row = try encodeRow(table, "k,1", String(decoding: json, as: UTF8.self))
         #expect(row.withBytes { RowView($0, table).isValid() })
       } catch { #expect(!error.detail.isEmpty) }

@@ -5,22 +5,23 @@ import Testing
 @testable import Tables
 
 extension CommandWriter {
-  /// Of a table whose shard begins on one node.
+  /// Creates a table whose shard starts on one node.
   mutating func createTable(_ description: TableDescription) {
-    createTable(description, founders: [TableHome.Founder(node: NodeID(1), incarnation: Incarnation(258))])
+    createTable(
+      description, initialVoters: [InitialPlacement.InitialVoter(node: NodeID(1), incarnation: Incarnation(258))])
   }
 }
 
-/// A shard over a store, with what a node does around both: loads missing pages and runs again, numbers the versions.
+/// A shard and its store, driven as a node would drive them: it assigns versions, loads missing pages and retries.
 struct Shard {
   let machine: ShardMachine
   let disk = TestStore()
   var version: UInt64 = 0
-  /// So many of a hundred commands find no page in memory.
+  /// The percentage of commands that start with an empty page cache.
   var coolPercent: UInt64
   var random: SeededRandom
 
-  /// The system's, or that of a table.
+  /// Creates the system shard, or a user shard for a table.
   init(of table: Table? = nil, coolPercent: UInt64 = 0, seed: UInt64 = 1) {
     machine = table.map { ShardMachine($0, shard: shardID) } ?? ShardMachine(shard: shardID)
     self.coolPercent = coolPercent
@@ -37,7 +38,7 @@ struct Shard {
     }
   }
 
-  mutating func apply(_ body: (inout CommandWriter) throws(Refusal) -> Void) throws -> Reply {
+  mutating func apply(_ body: (inout CommandWriter) throws(Rejection) -> Void) throws -> Reply {
     var writer = CommandWriter()
     try body(&writer)
     return apply(writer.bytes)
@@ -45,14 +46,14 @@ struct Shard {
 
   mutating func create(_ json: String) throws -> Table {
     let description = try TableDescription.parse(bytes(json))
-    _ = try apply { (writer) throws(Refusal) in writer.createTable(description) }
+    _ = try apply { (writer) throws(Rejection) in writer.createTable(description) }
     return try #require(machine.catalog.table(named: description.name))
   }
 
   mutating func put(_ table: Table, _ path: String, _ json: String, _ condition: Condition = .none) throws -> Reply {
-    try apply { (writer) throws(Refusal) in
-      try bytes(path).withBytes { (path) throws(Refusal) in
-        try bytes(json).withBytes { (json) throws(Refusal) in
+    try apply { (writer) throws(Rejection) in
+      try bytes(path).withBytes { (path) throws(Rejection) in
+        try bytes(json).withBytes { (json) throws(Rejection) in
           try writer.put(table, path: path, json: json, condition: condition)
         }
       }
@@ -60,9 +61,9 @@ struct Shard {
   }
 
   mutating func patch(_ table: Table, _ path: String, _ json: String, _ condition: Condition = .none) throws -> Reply {
-    try apply { (writer) throws(Refusal) in
-      try bytes(path).withBytes { (path) throws(Refusal) in
-        try bytes(json).withBytes { (json) throws(Refusal) in
+    try apply { (writer) throws(Rejection) in
+      try bytes(path).withBytes { (path) throws(Rejection) in
+        try bytes(json).withBytes { (json) throws(Rejection) in
           try writer.patch(table, path: path, json: json, condition: condition)
         }
       }
@@ -70,8 +71,8 @@ struct Shard {
   }
 
   mutating func delete(_ table: Table, _ path: String, _ condition: Condition = .none) throws -> Reply {
-    try apply { (writer) throws(Refusal) in
-      try bytes(path).withBytes { (path) throws(Refusal) in
+    try apply { (writer) throws(Rejection) in
+      try bytes(path).withBytes { (path) throws(Rejection) in
         try writer.delete(table, path: path, condition: condition)
       }
     }
@@ -79,18 +80,18 @@ struct Shard {
 
   mutating func batch(_ json: String) throws -> Reply {
     let catalog = machine.catalog
-    return try apply { (writer) throws(Refusal) in
-      try bytes(json).withBytes { (json) throws(Refusal) in try writer.batch(json: json, catalog: catalog) }
+    return try apply { (writer) throws(Rejection) in
+      try bytes(json).withBytes { (json) throws(Rejection) in try writer.batch(json: json, catalog: catalog) }
     }
   }
 
-  /// Lets time pass. False: more is due to be dropped.
+  /// Advances the shard's clock. Returns false if more garbage collection is due.
   mutating func advance(_ elapsed: UInt32, retention: UInt32) -> Bool {
     var writer = CommandWriter()
     writer.advance(elapsed: elapsed, retention: retention)
     let reply = apply(writer.bytes)
     guard case .advanced(let isFinished) = reply else {
-      Issue.record("an advance is answered as one: \(reply)")
+      Issue.record("unexpected reply to an advance: \(reply)")
       return true
     }
     return isFinished
@@ -102,7 +103,7 @@ struct Shard {
     if random.chance(coolPercent, outOf: 100) { disk.cool() }
     let outcome = request.withBytes { raw in
       disk.read { (store) throws(PageMissing) in
-        try machine.read(raw, present: Timestamp(version), store: store, progress: &progress, into: &out)
+        try machine.read(raw, latestVersion: Timestamp(version), store: store, progress: &progress, into: &out)
       }
     }
     #expect(out.starts(with: bytes("before")))
@@ -114,9 +115,9 @@ struct Shard {
   ) throws -> (outcome: ReadOutcome, json: String) {
     var writer = ReadWriter()
     writer.snapshot = snapshot.map { Timestamp($0) }
-    try bytes(path).withBytes { (path) throws(Refusal) in
+    try bytes(path).withBytes { (path) throws(Rejection) in
       if let columns {
-        try bytes(columns).withBytes { (columns) throws(Refusal) in
+        try bytes(columns).withBytes { (columns) throws(Rejection) in
           try writer.get(table, path: path, columns: columns)
         }
       } else {
@@ -136,7 +137,7 @@ struct Shard {
     var writer = ReadWriter()
     writer.snapshot = snapshot.map { Timestamp($0) }
     let catalog = machine.catalog
-    try bytes(json).withBytes { (json) throws(Refusal) in try writer.lookup(json: json, catalog: catalog) }
+    try bytes(json).withBytes { (json) throws(Rejection) in try writer.lookup(json: json, catalog: catalog) }
     return read(writer.bytes)
   }
 
@@ -160,23 +161,23 @@ struct Shard {
     (totals.history.records, totals.history.bytes) = (0, 0)
     for (key, value) in entries() {
       if key[0] == StateKey.rowKind { totals.rows += 1 }
-      if key[0] == HistoryKey.keptKind {
+      if key[0] == HistoryKey.retainedKind {
         totals.history.records += 1
         totals.history.bytes += UInt64(key.count + value.count)
       }
-      if key[0] >= IdempotencyRecord.ofRowKind { totals.idempotency.bytes += UInt64(key.count + value.count) }
+      if key[0] >= IdempotencyRecord.rowRecordKind { totals.idempotency.bytes += UInt64(key.count + value.count) }
       totals.stateHash &+= key.withBytes { key in value.withBytes { entryHash(key: key, value: $0) } }
     }
     #expect(totals == machine.totals)
   }
 
-  /// The invariants of `ShardMachine`: totals and catalog are what the tree says.
+  /// Checks the invariants of `ShardMachine`: the totals and the catalog match the tree.
   func checkInvariants() {
     checkTotals()
     let restored = restoredCatalog()
     #expect(restored.allTables.map(\.description) == machine.catalog.allTables.map(\.description))
-    #expect(restored.homes == machine.catalog.homes)
-    #expect(restored.leaving == machine.catalog.leaving)
+    #expect(restored.placements == machine.catalog.placements)
+    #expect(restored.dropping == machine.catalog.dropping)
     #expect(restored.revoked == machine.catalog.revoked)
     #expect(restored.nodes == machine.catalog.nodes)
     #expect(restored.nextTable == machine.catalog.nextTable)
@@ -191,18 +192,18 @@ struct Shard {
 
 func scanRequest(
   _ table: Table, _ query: [String: String], asLines: Bool = false, at snapshot: UInt64? = nil
-) throws(Refusal) -> [UInt8] {
+) throws(Rejection) -> [UInt8] {
   var writer = ReadWriter()
   writer.snapshot = snapshot.map { Timestamp($0) }
   var parameters = ScanParameters()
   parameters.asLines = asLines
-  var kept: [UnsafeMutableRawBufferPointer] = []
-  defer { for buffer in kept { buffer.deallocate() } }
+  var buffers: [UnsafeMutableRawBufferPointer] = []
+  defer { for buffer in buffers { buffer.deallocate() } }
   func raw(_ name: String) -> UnsafeRawBufferPointer? {
     guard let value = query[name] else { return nil }
     let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: value.utf8.count, alignment: 1)
     buffer.copyBytes(from: value.utf8)
-    kept.append(buffer)
+    buffers.append(buffer)
     return UnsafeRawBufferPointer(buffer)
   }
   parameters.start = raw("start")

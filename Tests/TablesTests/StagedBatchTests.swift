@@ -19,11 +19,11 @@ import Testing
 
   private func writer(_ operations: [String], key: String? = nil) throws -> CommandWriter {
     var writer = CommandWriter()
-    try bytes(#"{"operations":[\#(operations.joined(separator: ","))]}"#).withBytes { (json) throws(Refusal) in
+    try bytes(#"{"operations":[\#(operations.joined(separator: ","))]}"#).withBytes { (json) throws(Rejection) in
       try writer.batch(json: json, catalog: Catalog(only: table))
     }
     if let key {
-      writer.makeOnce(IdempotencyKey(user: "ada", key: bytes(key)), keepMilliseconds: 5000, bytesMax: 1 << 20)
+      writer.makeIdempotent(IdempotencyKey(user: "ada", key: bytes(key)), ttlMilliseconds: 5000, bytesMax: 1 << 20)
     }
     return writer
   }
@@ -35,11 +35,11 @@ import Testing
 
   private func stage(_ batch: StagedBatch, parts: Range<Int>? = nil, on shard: inout Shard) throws {
     for part in parts ?? 0..<batch.partCount {
-      #expect(try shard.apply { $0.stage(part: part, of: batch, keepMilliseconds: 1000) } == .partStaged)
+      #expect(try shard.apply { $0.stage(part: part, of: batch, ttlMilliseconds: 1000) } == .partStaged)
     }
   }
 
-  /// The commands of its last entry.
+  /// Applies the commands of the batch's final entry.
   private func conclude(_ batch: StagedBatch, on shard: inout Shard) throws -> Reply {
     let rows = try shard.scan(table, [:]).json
     for part in 0..<batch.partCount { #expect(try shard.apply { $0.check(part: part, of: batch) } == .partApplied) }
@@ -69,11 +69,11 @@ import Testing
     }
   }
 
-  @Test(arguments: [1, 2, 3] as [UInt64]) func partsDoWhatOneCommandDoes(seed: UInt64) throws {
+  @Test(arguments: [1, 2, 3] as [UInt64]) func aStagedBatchMatchesASingleCommand(seed: UInt64) throws {
     var (whole, parted) = (Shard(of: table), Shard(of: table, coolPercent: 2, seed: seed))
     var random = SeededRandom(seed: seed)
     _ = (whole.advance(0, retention: 1000), parted.advance(0, retention: 1000))
-    var (moments, failures) = ([UInt64](), 0)
+    var (timestamps, failures) = ([UInt64](), 0)
     for _ in 0..<20 {
       let operations = (0...random.below(10)).map { _ in drawOperation(&random) }
       let batch = try staged(operations, partOperations: Int(seed))
@@ -82,15 +82,17 @@ import Testing
       let reply = whole.apply(try writer(operations).bytes)
       #expect(try conclude(batch, on: &parted) == reply)
       if case .batchFailed = reply { failures += 1 }
-      moments += [whole.version - 1, whole.version]
+      timestamps += [whole.version - 1, whole.version]
     }
     #expect((3...17).contains(failures) && parted.machine.totals.idempotency.bytes == 0)
-    for moment in moments { #expect(try parted.scan(table, [:], at: moment) == whole.scan(table, [:], at: moment)) }
+    for timestamp in timestamps {
+      #expect(try parted.scan(table, [:], at: timestamp) == whole.scan(table, [:], at: timestamp))
+    }
     while !parted.advance(2000, retention: 1000) {}
     audit(parted)
   }
 
-  @Test func theFirstFailureIsNamedThoughAnotherPartIsCheckedBefore() throws {
+  @Test func theFirstFailureIsReportedRegardlessOfPartOrder() throws {
     var shard = Shard(of: table)
     let batch = try staged([put("a"), operation("delete", "b"), operation("check", "a", #","if_none_match":true"#)])
     try stage(batch, on: &shard)
@@ -98,7 +100,7 @@ import Testing
     #expect(shard.entries().isEmpty)
   }
 
-  @Test func withoutAllOfItsOwnPartsNothingIsDone() throws {
+  @Test func aBatchWithMissingPartsChangesNothing() throws {
     var shard = Shard(of: table)
     let (batch, other) = (try staged([put("a"), put("b")], key: "k"), try staged([put("c"), put("d")]))
     try stage(batch, parts: 0..<1, on: &shard)
@@ -106,12 +108,12 @@ import Testing
     try stage(batch, on: &shard)
     try stage(other, parts: 1..<2, on: &shard)
     #expect(try conclude(batch, on: &shard) == .notStaged && shard.machine.totals.rows == 0)
-    // Nor was that an outcome to remember.
+    // That outcome was not recorded under the idempotency key either.
     try stage(batch, on: &shard)
-    #expect(try conclude(batch, on: &shard).refusal(table: nil) == nil && shard.machine.totals.rows == 2)
+    #expect(try conclude(batch, on: &shard).rejection(table: nil) == nil && shard.machine.totals.rows == 2)
   }
 
-  @Test func nothingMayComeBetweenTheCommandsOfItsLastEntry() throws {
+  @Test func theCommandsOfTheFinalEntryMustBeConsecutive() throws {
     var shard = Shard(of: table)
     let batch = try staged([put("a"), put("b")])
     try stage(batch, on: &shard)
@@ -122,7 +124,7 @@ import Testing
     #expect(shard.entries().count == 1)
   }
 
-  @Test func partsThatAreLeftExpire() throws {
+  @Test func abandonedPartsExpire() throws {
     var shard = Shard(of: table)
     try stage(try staged([put("a"), put("b")]), on: &shard)
     _ = try shard.apply { $0.expire(elapsed: 999) }
@@ -134,7 +136,7 @@ import Testing
     #expect(shard.entries().isEmpty && shard.machine.totals.idempotency.bytes == 0)
   }
 
-  @Test func withAKeyItTakesEffectOnce() throws {
+  @Test func aStagedBatchWithAnIdempotencyKeyTakesEffectOnce() throws {
     var shard = Shard(of: table)
     func run(_ operations: [String], partOperations: Int) throws -> Reply {
       let batch = try staged(operations, partOperations: partOperations, key: "k")
@@ -152,9 +154,9 @@ import Testing
     let value = String(repeating: "x", count: 400_000)
     let batch = try staged(["a", "b", "c", "a"].map { put($0, value) }, partOperations: 1000)
     #expect(batch.parts.map(\.count) == [2, 2])
-    let tooLong = #expect(throws: Refusal.self) { try staged(["a", "b", "a", "a"].map { put($0, value) }) }
+    let tooLong = #expect(throws: Rejection.self) { try staged(["a", "b", "a", "a"].map { put($0, value) }) }
     #expect(tooLong?.code == .tooLarge && tooLong?.operation == 3 && tooLong?.limit == 1 << 20)
-    let tooMany = #expect(throws: Refusal.self) { try staged(Array(repeating: put("a"), count: 1001)) }
+    let tooMany = #expect(throws: Rejection.self) { try staged(Array(repeating: put("a"), count: 1001)) }
     #expect(tooMany?.operation == 1000 && tooMany?.limit == 1000)
   }
 
@@ -164,7 +166,7 @@ import Testing
     fingerprint.appendLittleEndian(batch.fingerprint)
     let key = "0800" + "20" + "00000064" + "610001" + "00000000"
     let part = hex(fingerprint) + "0100" + "0000" + "04" + "02" + "01000000" + key
-    writer.stage(part: 0, of: batch, keepMilliseconds: 256)
+    writer.stage(part: 0, of: batch, ttlMilliseconds: 256)
     #expect(hex(writer.bytes) == "0112" + "00" + "00010000" + part)
     _ = shard.apply(writer.bytes)
     writer.check(part: 0, of: batch)

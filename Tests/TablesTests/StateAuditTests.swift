@@ -4,7 +4,7 @@ import Testing
 
 @testable import Tables
 
-/// What `verify` and `dump` see: each entry is told for what it is, and what cannot be is told too.
+/// The audit used by `verify` and `dump` classifies every entry and reports invalid ones.
 @Suite struct StateAuditTests {
   private struct Entry {
     var key: [UInt8]
@@ -33,9 +33,9 @@ import Testing
   }
 
   /// Two tables, overwritten and deleted rows.
-  private func filled(keeping: Bool) throws -> Shard {
+  private func filled(retaining: Bool) throws -> Shard {
     var shard = Shard()
-    if keeping { _ = shard.advance(0, retention: 100_000) }
+    if retaining { _ = shard.advance(0, retention: 100_000) }
     let table = try shard.create(simple)
     let other = try shard.create(simple.replacing("\"simple\"", with: "\"other\""))
     for key in ["a", "b", "c"] {
@@ -48,15 +48,15 @@ import Testing
   }
 
   @Test(arguments: [false, true])
-  func everyEntryIsTold(keeping: Bool) throws {
-    let shard = try filled(keeping: keeping)
+  func everyEntryIsClassified(retaining: Bool) throws {
+    let shard = try filled(retaining: retaining)
     let (audit, found) = take(entries(shard))
     #expect(audit.differences(from: shard.machine.totals) == [])
     let table = try #require(audit.catalog.table(named: "simple"))
-    #expect(found.filter { $0 == .row(table.id) }.count == 2, "newest versions of rows that are there")
-    #expect(found.contains(.history) == keeping)
+    #expect(found.filter { $0 == .row(table.id) }.count == 2, "the latest versions of live rows")
+    #expect(found.contains(.history) == retaining)
     #expect(!found.contains { if case .wrong = $0 { true } else { false } })
-    #expect(audit.catalog.home(table.id) == shard.machine.catalog.home(table.id))
+    #expect(audit.catalog.placement(table.id) == shard.machine.catalog.placement(table.id))
     var lines: [UInt8] = []
     for (entry, kind) in zip(entries(shard), found) where kind == .row(table.id) {
       entry.key.withBytes { key in
@@ -66,9 +66,9 @@ import Testing
     #expect(text(lines) == #"{"k":"a","v":"new","n":null}{"k":"c","v":"old c","n":null}"#)
   }
 
-  /// Nothing traps, and no change is missed: what it makes cannot be, or the sum differs.
-  @Test func everyChangedByteIsSeen() throws {
-    let shard = try filled(keeping: true)
+  /// No corruption traps or goes unnoticed: either the entry is invalid or the totals differ.
+  @Test func everyChangedByteIsDetected() throws {
+    let shard = try filled(retaining: true)
     let all = entries(shard)
     for (position, entry) in all.enumerated() {
       for offset in 0..<entry.key.count + entry.value.count {
@@ -90,19 +90,19 @@ import Testing
     }
   }
 
-  @Test func whatNoWriterWritesIsNamed() throws {
-    let shard = try filled(keeping: false)
+  @Test func invalidEntriesAreDescribed() throws {
+    let shard = try filled(retaining: false)
     let all = entries(shard)
     func wrong(_ key: [UInt8], _ value: [UInt8]) -> String? {
       guard case .wrong(let text)? = take(all + [Entry(key: key, value: value)]).found.last else { return nil }
       return text
     }
     #expect(wrong([], []) == "an entry without a key")
-    #expect(wrong([0x20, 0, 0], []) == "a row that is cut off")
-    #expect(wrong([0x30], []) == "an entry of an unknown kind, or no writer's")
-    #expect(wrong([0x28, 1], []) == "an entry of an unknown kind, or no writer's")
+    #expect(wrong([0x20, 0, 0], []) == "a truncated row")
+    #expect(wrong([0x30], []) == "a malformed entry or an unknown entry kind")
+    #expect(wrong([0x28, 1], []) == "a malformed entry or an unknown entry kind")
     let header = [UInt8](repeating: 0, count: StoredValue.headerBytes)
     #expect(wrong(StateKey.rowPrefix(TableID(777)), header) == "a row of a table that does not exist (777)")
-    #expect(wrong(StateKey.rowPrefix(TableID(100)) + [9], header) == "a row that table simple cannot have")
+    #expect(wrong(StateKey.rowPrefix(TableID(100)) + [9], header) == "an invalid row in table simple")
   }
 }

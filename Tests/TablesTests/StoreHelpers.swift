@@ -3,12 +3,12 @@ import Store
 import TestScale
 import Testing
 
-// A store over a file in memory, and what a node does for it: loads pages, performs checkpoints.
+// A store backed by an in-memory file, with the page loading and checkpointing that a node would perform.
 
-/// The one shard of the tests.
+/// The shard id that all tests use.
 let shardID = ShardID(1)
 
-/// A store whose pages can be made to miss: `cool` writes them out and opens the store anew, with nothing in memory.
+/// A store that can force page misses. `cool` writes all pages and reopens the store with an empty cache.
 final class TestStore {
   private(set) var store: Store
   private var file: [UInt8]
@@ -32,21 +32,21 @@ final class TestStore {
     return file.withUnsafeBytes { file in
       let first = UnsafeRawBufferPointer(rebasing: file[0..<16_384])
       let second = UnsafeRawBufferPointer(rebasing: file[16_384..<32_768])
-      do throws(StoreRefusal) {
+      do throws(StoreError) {
         return try Store(
           superblocks: first, second, fileBytes: UInt64(file.count), identity: identity, limits: limits)
-      } catch { preconditionFailure("the store opens: \(error)") }
+      } catch { preconditionFailure("the store failed to open: \(error)") }
     }
   }
 
   func load(_ missing: PageMissing) {
     loads += 1
-    let order = store.loadOrder(for: missing)
+    let order = store.pageRead(for: missing)
     file.withUnsafeBytes { file in
       let start = Int(order.fileOffset)
       do throws(PageDamage) {
         try store.pageLoaded(order, UnsafeRawBufferPointer(rebasing: file[start..<start + order.count]))
-      } catch { preconditionFailure("a page is good: \(error)") }
+      } catch { preconditionFailure("a page failed to load: \(error)") }
     }
   }
 
@@ -54,7 +54,7 @@ final class TestStore {
   func run<T>(_ body: (Store) throws(PrepareFailure) -> T) -> T {
     while true {
       do throws(PrepareFailure) { return try body(store) } catch {
-        guard case .missing(let page) = error else { preconditionFailure("the store has room") }
+        guard case .missing(let page) = error else { preconditionFailure("the store must have free space") }
         load(page)
       }
     }
@@ -67,7 +67,7 @@ final class TestStore {
     }
   }
 
-  /// Makes everything durable and forgets every page.
+  /// Makes everything durable and empties the page cache.
   func cool() {
     var waiting: [CheckpointEffect] = []
     store.beginCheckpoint(into: &waiting)
@@ -91,7 +91,7 @@ final class TestStore {
       write(page, offset)
       return .superblockWritten
     case .finished: return nil
-    case .shrink, .awaitRoom, .failed: preconditionFailure("a checkpoint in memory does not fail")
+    case .shrink, .awaitDiskSpace, .failed: preconditionFailure("a checkpoint in memory does not fail")
     }
   }
 

@@ -26,7 +26,7 @@ import Testing
     for (text, expected) in forms { #expect(written(.decimal, text) == expected, "\(text)") }
   }
 
-  @Test func decimalsOverTheirLimitsAreRefused() {
+  @Test func decimalsOverTheirLimitsAreRejected() {
     for text in [
       "", "-", ".", "e5", "1e", "1e+", "1x", " 1", "1 ", "0x1", "NaN", "1e38", nines(39), "1e-39", "1e999999999999",
       "0." + zeros(38) + "1", "1." + nines(38), "--1",
@@ -49,7 +49,7 @@ import Testing
     for (text, expected) in forms { #expect(written(.timestamp, text) == expected, "\(text)") }
   }
 
-  @Test func impossibleTimestampsAreRefused() {
+  @Test func invalidTimestampsAreRejected() {
     for text in [
       "", "2025-01-01", "2025-01-01T00:00:00", "2025-01-01 00:00:00Z", "2025-13-01T00:00:00Z", "2025-02-29T00:00:00Z",
       "1900-02-29T00:00:00Z", "2025-01-01T24:00:00Z", "2025-01-01T00:60:00Z", "2025-01-01T00:00:60Z",
@@ -63,12 +63,12 @@ import Testing
 
   @Test func datesAndDaysAreInverse() {
     for days in stride(from: Int64(-719_528), through: 2_932_896, by: 97) {
-      let date = Moment.date(days: days)
-      #expect(Moment.days(year: date.year, month: date.month, day: date.day) == days)
+      let date = DateTime.date(days: days)
+      #expect(DateTime.days(year: date.year, month: date.month, day: date.day) == days)
     }
   }
 
-  @Test func uuidsAreReadInAnyCaseAndWrittenInLower() {
+  @Test func uuidsAreReadInAnyCaseAndWrittenInLowerCase() {
     #expect(
       written(.uuid, "123E4567-E89B-12d3-A456-426614174000") == "123e4567-e89b-12d3-a456-426614174000")
     for text in [
@@ -79,7 +79,7 @@ import Testing
     }
   }
 
-  @Test func base64IsReadAsItIsWritten() {
+  @Test func base64RoundTrips() {
     for text in ["", "AA==", "AAA=", "AAAA", "+/8=", "Zm9vYmFy"] { #expect(written(.bytes, text) == text) }
     for text in ["A", "AA", "AB==", "AA=", "AA===", "====", "AAB=", "-_8=", "AA==AA==", "A A=", "=AAA"] {
       #expect(written(.bytes, text) == nil, "\(text)")
@@ -97,7 +97,7 @@ import Testing
     }
   }
 
-  @Test func everyValueSurvivesJSONAndItsCell() throws {
+  @Test func everyValueRoundTripsThroughJSONAndCells() throws {
     var random = SeededRandom(seed: 2)
     for type in ColumnType.allCases {
       for _ in 0..<300 {
@@ -105,7 +105,7 @@ import Testing
         if value == .json(bytes("null")) { continue }
         var json: [UInt8] = []
         value.appendJSON(to: &json)
-        #expect(try json.withBytes { (raw) throws(CellFault) in try Value(type, json: raw) } == value)
+        #expect(try json.withBytes { (raw) throws(CellError) in try Value(type, json: raw) } == value)
         var cell: [UInt8] = []
         value.appendCell(to: &cell)
         #expect(cell.withBytes { isValidCell(type, $0) })

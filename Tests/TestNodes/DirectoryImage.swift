@@ -5,7 +5,7 @@ import Ring
 import Server
 import Store
 
-/// What a disk holds of a data directory: its files, whole.
+/// An in-memory copy of all files in a data directory.
 package struct DirectoryImage {
   package var pages: [UInt8]
   package var segments: [UInt32: [UInt8]] = [:]
@@ -23,22 +23,22 @@ package struct DirectoryImage {
   }
 }
 
-/// One thing that a node did to its disk, in the order in which it completed.
+/// One disk operation of a node. Operations are recorded in completion order.
 package enum DiskOperation {
-  /// Durable when it is completed.
+  /// Durable on completion.
   case log(file: UInt32, offset: Int, [UInt8])
   case segment(file: UInt32, count: Int)
   case removed(file: UInt32)
   case grown(Int)
-  /// May be lost, by sectors, until the next `synced`.
+  /// Any of its sectors may be lost until the next `synced`.
   case page(offset: Int, [UInt8])
   case synced
-  /// Durable when it is completed.
+  /// Durable on completion.
   case superblock(offset: Int, [UInt8])
   case boots([UInt8])
 }
 
-/// How a crash leaves what was not durable: of each sector of 512 bytes, whether it arrived.
+/// Decides which 512-byte sectors of a non-durable write survive a crash.
 package enum Tearing: Sendable {
   case nothing, everything, firstHalf, lastHalf
   case random(UInt64)
@@ -55,11 +55,11 @@ package enum Tearing: Sendable {
     }
   }
 
-  /// What is no write arrives whole or not at all.
-  package var keepsWhole: Bool { keeps(0, of: 2) }
+  /// Whether an atomic operation, meaning anything other than a write, survives.
+  package var keepsAtomicOperation: Bool { keeps(0, of: 2) }
 
-  /// The sectors of `bytes` that arrived.
-  package func pieces(_ bytes: [UInt8]) -> [(offset: Int, bytes: ArraySlice<UInt8>)] {
+  /// Returns the sectors of `bytes` that survive.
+  package func survivingSectors(_ bytes: [UInt8]) -> [(offset: Int, bytes: ArraySlice<UInt8>)] {
     let count = bytes.count / 512
     return (0..<count).filter { keeps($0, of: count) }.map {
       ($0 * 512, bytes[$0 * 512..<($0 + 1) * 512])
@@ -68,16 +68,16 @@ package enum Tearing: Sendable {
 }
 
 extension DirectoryImage {
-  /// Performs `operation` as far as `tearing` lets it come.
+  /// Applies the parts of `operation` that survive `tearing`.
   package mutating func apply(_ operation: DiskOperation, _ tearing: Tearing = .everything) {
     switch operation {
     case .log(let file, let offset, let bytes):
-      for piece in tearing.pieces(bytes) { write(piece.bytes, to: file, at: offset + piece.offset) }
+      for chunk in tearing.survivingSectors(bytes) { write(chunk.bytes, to: file, at: offset + chunk.offset) }
     case .page(let offset, let bytes), .superblock(let offset, let bytes):
-      for piece in tearing.pieces(bytes) { writePages(piece.bytes, at: offset + piece.offset) }
+      for chunk in tearing.survivingSectors(bytes) { writePages(chunk.bytes, at: offset + chunk.offset) }
     case .segment, .removed, .grown, .boots:
-      // Whole or not at all: the file system's own.
-      if tearing.keepsWhole { applyWhole(operation) }
+      // The file system performs these atomically.
+      if tearing.keepsAtomicOperation { applyWhole(operation) }
     case .synced: break
     }
   }
@@ -93,8 +93,8 @@ extension DirectoryImage {
     }
   }
 
-  /// What is there when the power fails while operation number `count` is under way: what was durable; of the page writes since
-  /// the last sync what `unsynced` leaves; of the one under way what `last` leaves.
+  /// Returns the image after a power failure during operation number `count`. Durable operations survive. `unsynced`
+  /// tears the page writes since the last sync, and `last` tears the operation in progress.
   package static func afterCrash(
     from start: DirectoryImage, _ operations: [DiskOperation], at count: Int, unsynced: Tearing,
     last: Tearing
@@ -114,7 +114,7 @@ extension DirectoryImage {
   }
 }
 
-/// A directory image as a node reads it, and writes it while it runs.
+/// A disk backed by a directory image, which a running node reads and writes.
 package final class ImageDisk: LaneFiles {
   package var image: DirectoryImage
   package private(set) var operations: [DiskOperation] = []
@@ -156,7 +156,7 @@ package final class ImageDisk: LaneFiles {
 }
 
 extension DirectoryImage {
-  /// Makes a data directory of it.
+  /// Writes the image as a real data directory.
   package func write(to path: String) throws(SystemError) {
     for part in ["", "/lane-0", "/lane-0/log"] { try FileSystem.makeDirectory(path + part) }
     try FileSystem.replace(path + "/LOCK", with: [])

@@ -1,7 +1,7 @@
 import Foundation
 
-/// A value behind a lock of the system. When threads wait for Swift's `Mutex`, the thread sanitizer does not see how it orders
-/// them, and reports races that are none.
+/// A value protected by a system lock. The thread sanitizer does not see how Swift's `Mutex` orders waiting threads and
+/// reports false races.
 package final class Locked<Value>: @unchecked Sendable {
   private let lock = NSLock()
   private var value: Value

@@ -1,13 +1,13 @@
 import Node
 import Primitives
 
-/// What a node did from its first start on, write by write, with all that it acknowledged.
+/// A recording of every disk operation and every acknowledged write of a node, from its first boot.
 package struct RecordedRun {
   package struct Put {
     package let key: Int
     package let value: String
-    /// Operations that were completed when it was asked for, and when it was acknowledged.
-    package let asked: Int
+    /// The number of completed operations when the put was requested and when it was acknowledged.
+    package let requestedAt: Int
     package let acknowledged: Int
   }
 
@@ -16,18 +16,18 @@ package struct RecordedRun {
   package private(set) var puts: [Put] = []
   package private(set) var end = SoloNode.fresh
   package private(set) var checkpoints: UInt64 = 0
-  /// The table is there when so many operations are completed.
+  /// The number of completed operations after which the table exists.
   package private(set) var tableAt = 0
 
-  /// Three starts: the first ends well, the second without a word, the third as `isClosed` says. A checkpoint begins with the
-  /// log's 18th block or so: with few puts the last start leaves all of them to the log.
+  /// Records three boots. The first ends cleanly, the second crashes, and the third ends cleanly if `isClosed` is true.
+  /// A checkpoint starts at about the 18th log block, so with few puts the last boot leaves all of them in the log.
   package init(putsPerStart: Int, last: Int? = nil, isClosed: Bool = true) throws {
     let disk = ImageDisk(end)
     for start in 0..<3 {
       let node = try SoloNode(disk, boots: disk.image.boots, disk: disk)
       try require(node.lead())
       if start == 0 {
-        try require(node.ask(.createTable(body: Array(RecordedRun.table.utf8)))?.status == 201)
+        try require(node.execute(.createTable(body: Array(RecordedRun.table.utf8)))?.status == 201)
         tableAt = disk.operations.count
       }
       for _ in 0..<(start == 2 ? last ?? putsPerStart : putsPerStart) { try put(node, disk) }
@@ -44,21 +44,21 @@ package struct RecordedRun {
   private mutating func put(_ node: SoloNode, _ disk: ImageDisk) throws {
     let number = puts.count
     let key = number * 7 % RecordedRun.keys
-    // One of some is so long that it stands in pages of its own.
+    // Every tenth value is long enough to need its own pages.
     let value =
       "\(number)-" + String(repeating: "v", count: number % 10 == 3 ? 5_000 : 40 + number % 50)
-    let asked = disk.operations.count
-    let status = node.ask(
+    let requestedAt = disk.operations.count
+    let status = node.execute(
       .put(RecordedRun.path(key), body: Array("{\"v\":\"\(value)\"}".utf8), .none))?.status
     try require(status == 200 || status == 201)
-    puts.append(Put(key: key, value: value, asked: asked, acknowledged: disk.operations.count))
-    // Now and then it is idle: the log is sealed, and a checkpoint gets on.
+    puts.append(Put(key: key, value: value, requestedAt: requestedAt, acknowledged: disk.operations.count))
+    // Occasional idle time lets the node seal the log and advance a checkpoint.
     node.pass(.milliseconds(number % 4 == 0 ? 120 : 3))
   }
 
   package static func path(_ key: Int) -> RowPath { RowPath(table: "t", key: Array("k\(key)".utf8)) }
 
-  /// The values by key when the first `count` puts are done.
+  /// Returns the value of each key after the first `count` puts.
   package func state(after count: Int) -> [String?] {
     var state = [String?](repeating: nil, count: RecordedRun.keys)
     for put in puts[..<count] { state[put.key] = put.value }
@@ -66,19 +66,19 @@ package struct RecordedRun {
   }
 }
 
-/// A run that should have gone well did not.
+/// Thrown when a run that should succeed fails.
 package struct RunFailed: Error {}
 
 private func require(_ condition: Bool) throws(RunFailed) {
   guard condition else { throw RunFailed() }
 }
 
-/// How a start on files went.
+/// The result of starting a node on a set of files.
 package enum Outcome: Equatable {
-  /// It was refused, or the node stopped before it answered all; why.
-  case refused(String)
+  /// The start failed, or the node stopped before all reads finished, for the given reason.
+  case failed(String)
   case rows([String?])
-  /// Neither an answer nor a reason.
+  /// The node neither replied nor reported a failure.
   case silent
 
   /// Starts a node and reads all rows.
@@ -87,19 +87,19 @@ package enum Outcome: Equatable {
     then: (SoloNode) -> Void = { _ in }
   ) {
     let node: SoloNode
-    do throws(SoloRefusal) { node = try SoloNode(files, boots: boots, disk: disk) } catch {
-      self = .refused(error.description)
+    do throws(SoloStartError) { node = try SoloNode(files, boots: boots, disk: disk) } catch {
+      self = .failed(error.description)
       return
     }
     guard node.lead() else {
-      self = node.failure.map { .refused($0) } ?? .silent
+      self = node.failure.map { .failed($0) } ?? .silent
       return
     }
     var rows: [String?] = []
     for key in 0..<RecordedRun.keys {
-      guard let reply = node.ask(.get(RecordedRun.path(key), columns: nil)), node.failure == nil
+      guard let reply = node.execute(.get(RecordedRun.path(key), columns: nil)), node.failure == nil
       else {
-        self = node.failure.map { .refused($0) } ?? .silent
+        self = node.failure.map { .failed($0) } ?? .silent
         return
       }
       let text = String(decoding: reply.body, as: UTF8.self)
@@ -113,7 +113,7 @@ package enum Outcome: Equatable {
 }
 
 extension String {
-  /// What stands between two others.
+  /// Returns the text between `before` and `after`.
   fileprivate func range(_ before: String, _ after: String) -> String? {
     guard let start = firstRange(of: before) else { return nil }
     guard let end = self[start.upperBound...].firstRange(of: after) else { return nil }

@@ -1,31 +1,31 @@
-// Nodes for tests, inside the process of the test: what `filestored` runs, with its real sockets, TLS, io_uring and files,
-// and a thread for each node.
+// In-process nodes for tests. They run the same code as `filestored`, with real sockets, TLS, io_uring and files, and
+// one thread per node.
 
 import Foundation
 import Logging
 import Ring
 import Server
 
-/// Raft has another one.
+/// Avoids the name clash with `Raft.Configuration`.
 package typealias EffectiveSettings = Configuration
 
-/// One node that runs. It ends by `stop`, as `filestored` does by SIGTERM.
+/// A running node. `stop` shuts it down as SIGTERM does for `filestored`.
 package final class RunningNode: Sendable {
   private struct State {
     var thread: pthread_t?
     var isStarted = false
-    var end: Result<Int32, StartRefusal>?
+    var end: Result<Int32, StartupError>?
   }
 
   private let state = Locked(State())
-  /// Like `filestored`, which takes nothing down before its process ends: the kernel may still use buffers of a server that
-  /// has stopped, so none is ever freed.
+  /// Keeps stopped servers alive forever, as `filestored` does until it exits, because the kernel may still use their
+  /// buffers.
   private static let stopped = Locked<[ServerKeeper]>([])
 
-  /// Where its lines go.
+  /// The path of the node's log file.
   package let log: String
 
-  /// Begins to start. `prepare` is called in the node's thread, before the node does anything.
+  /// Starts the node asynchronously. `prepare` is called on the node's thread before the event loop runs.
   package init(
     _ configuration: Configuration, log: String, limits: EdgeLimits = EdgeLimits(),
     prepare: @escaping @Sendable (Server) -> Void = { _ in }
@@ -46,9 +46,9 @@ package final class RunningNode: Sendable {
 
   private func run(
     _ configuration: Configuration, _ descriptor: Int32, _ limits: EdgeLimits, _ prepare: (Server) -> Void
-  ) -> Result<Int32, StartRefusal> {
+  ) -> Result<Int32, StartupError> {
     let logger = Logger(label: "node") { _ in LineLog(descriptor: descriptor, level: .info) }
-    do throws(StartRefusal) {
+    do throws(StartupError) {
       let server = try Boot.start(configuration, log: logger, limits: limits)
       let keeper = ServerKeeper(server: server)
       RunningNode.stopped.withLock { $0.append(keeper) }
@@ -58,10 +58,11 @@ package final class RunningNode: Sendable {
     } catch { return .failure(error) }
   }
 
-  /// The exit code, or why it did not start; nil while it runs.
-  package var end: Result<Int32, StartRefusal>? { state.withLock { $0.end } }
+  /// The exit code or the startup error, or nil while the node is running.
+  package var end: Result<Int32, StartupError>? { state.withLock { $0.end } }
 
-  /// As the process gets it: the first one drains, a second one stops at once. Nothing when the node has ended.
+  /// Sends a signal to the node. The first one drains it, and a second one stops it immediately. Does nothing if the
+  /// node has exited.
   package func signal(_ number: Int32 = SIGTERM) {
     waitUntil { state.withLock { $0.isStarted || $0.end != nil } }
     state.withLock { state in
@@ -70,14 +71,14 @@ package final class RunningNode: Sendable {
     }
   }
 
-  /// Stops it and waits until it has ended.
+  /// Stops the node and waits for it to exit.
   @discardableResult
-  package func stop(seconds: Double = 40) -> Result<Int32, StartRefusal>? {
+  package func stop(seconds: Double = 40) -> Result<Int32, StartupError>? {
     signal()
     return waitForEnd(seconds: seconds)
   }
 
-  package func waitForEnd(seconds: Double = 40) -> Result<Int32, StartRefusal>? {
+  package func waitForEnd(seconds: Double = 40) -> Result<Int32, StartupError>? {
     waitUntil(seconds: seconds) { end != nil }
     return end
   }
@@ -86,17 +87,17 @@ package final class RunningNode: Sendable {
   package var lines: String { (try? String(contentsOfFile: log, encoding: .utf8)) ?? "" }
 }
 
-/// Of this thread, under the leak sanitizer. What a stopped server still holds, it holds for ever; and pointers that Swift
-/// marks by bits in cases of an enum, such as a link's connection, are none to the sanitizer, so that it would find leaks.
+/// Disables the leak sanitizer for this thread. A stopped server is never freed, and the sanitizer does not recognize
+/// the tagged pointers in enum payloads, such as a link's connection, so it would report false leaks.
 private func ignoreLeaks() {
   guard let disable = dlsym(nil, "__lsan_disable") else { return }
   unsafeBitCast(disable, to: (@convention(c) () -> Void).self)()
 }
 
-/// Only holds it: a server is used by its own thread.
+/// Only keeps a server alive. A server is used by its own thread only.
 private struct ServerKeeper: @unchecked Sendable { let server: Server }
 
-/// Waits until `condition` holds, looking every 5 ms. False: it did not within the time.
+/// Polls `condition` every 5 ms until it holds. Returns false on timeout.
 @discardableResult
 package func waitUntil(seconds: Double = 60, _ condition: () throws -> Bool) rethrows -> Bool {
   let end = Date().addingTimeInterval(seconds)

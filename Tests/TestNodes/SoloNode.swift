@@ -4,25 +4,25 @@ import Primitives
 import Raft
 import Store
 
-/// A node that is a cluster by itself, driven without a loop: what its files hold is all that it knows. Disks complete at once,
-/// and time goes to where something is due.
+/// A single-node cluster that is driven synchronously and knows only what its files contain. Disk operations complete
+/// immediately, and time jumps to the next deadline.
 package final class SoloNode {
   package static let identity = StoreIdentity(
     cluster: Array(1...16), node: NodeID(1), lane: LaneID(0), incarnation: Incarnation(0x1234),
     directory: 0xD1)
-  package static let founders = Raft.Configuration(voters: [
+  package static let initialVoters = Raft.Configuration(voters: [
     Member(node: NodeID(1), incarnation: identity.incarnation)
   ])
   package static let segmentBytes = 64 << 10
 
-  /// A directory as `fscluster init` makes it.
+  /// A directory as `fscluster init` creates it.
   package static var fresh: DirectoryImage {
-    DirectoryImage(pages: formatLane(identity: identity, founders: founders))
+    DirectoryImage(pages: formatLane(identity: identity, initialVoters: initialVoters))
   }
 
   private let node: Node
   private let files: any LaneFiles
-  /// Nil: what is written is lost, so that the files stay as they are.
+  /// If nil, writes are discarded and the files stay unchanged.
   private let disk: ImageDisk?
   private var boots: Boots
   private var now = Instant(nanoseconds: 1_000_000_000)
@@ -31,8 +31,8 @@ package final class SoloNode {
   private var requests: UInt64 = 0
   package private(set) var isClosed = false
 
-  /// Starts on what the files hold, as `Boot` does.
-  package init(_ files: any LaneFiles, boots bytes: [UInt8]?, disk: ImageDisk? = nil) throws(SoloRefusal) {
+  /// Starts the node from the given files, as `Boot` does.
+  package init(_ files: any LaneFiles, boots bytes: [UInt8]?, disk: ImageDisk? = nil) throws(SoloStartError) {
     self.files = files
     self.disk = disk
     do throws(DecodeError) {
@@ -41,10 +41,10 @@ package final class SoloNode {
         ?? Boots(directory: SoloNode.identity.directory)
     } catch { throw .boots(error.message) }
     guard boots.directory == SoloNode.identity.directory else {
-      throw .boots("of another directory")
+      throw .boots("it belongs to another directory")
     }
     let start = boots.begin(nonce: 7, peers: PeerMemory())
-    do throws(OpenRefusal) {
+    do throws(OpenError) {
       let found = try readIdentity(files)
       guard found.node == SoloNode.identity.node, found.cluster == SoloNode.identity.cluster else {
         throw .anotherNode(found: found.node, expected: SoloNode.identity.node)
@@ -89,13 +89,13 @@ package final class SoloNode {
     return settings
   }
 
-  // MARK: What tests ask
+  // MARK: Test interface
 
-  /// Why it acknowledges nothing more.
+  /// The reason why the node has failed, if it has.
   package var failure: String? { node.failure?.text }
   package var checkpoints: UInt64 { node.statistics.checkpoints }
 
-  /// True when it leads and has applied all that its log holds.
+  /// Runs until the node is leader and has applied its whole log. Returns false if that does not happen.
   package func lead() -> Bool {
     for _ in 0..<300 where failure == nil {
       if node.isLeader, node.raft.canServeRead(at: now), node.appliedIndex == node.raft.commitIndex {
@@ -106,11 +106,11 @@ package final class SoloNode {
     return false
   }
 
-  /// The answer; nil when none comes in a minute.
-  package func ask(_ operation: Operation) -> Reply? {
+  /// Executes an operation and returns the reply, or nil if none arrives within a minute.
+  package func execute(_ operation: Operation) -> Reply? {
     requests += 1
     let id = requests
-    tell(.requested(Request(id: RequestID(id), deadline: now + .seconds(60), operation: operation)))
+    deliver(.requested(Request(id: RequestID(id), deadline: now + .seconds(60), operation: operation)))
     turn()
     for _ in 0..<300 where failure == nil {
       if let position = replies.firstIndex(where: { $0.id == id }) {
@@ -121,15 +121,15 @@ package final class SoloNode {
     return replies.first { $0.id == id }?.reply
   }
 
-  /// Lets so much time go by.
+  /// Advances time by `length`.
   package func pass(_ length: Nanoseconds) {
     let end = now + length
     while now < end { pass(until: end) }
   }
 
-  /// Writes what waits and seals the log.
+  /// Writes pending entries and seals the log.
   package func close() -> Bool {
-    tell(.closeRequested)
+    deliver(.closeRequested)
     turn()
     for _ in 0..<300 where !node.isClosed { pass() }
     return node.isClosed
@@ -139,44 +139,44 @@ package final class SoloNode {
 
   private func pass(until end: Instant = .never) {
     now = max(now + .milliseconds(1), min(node.nextDeadline, min(end, now + .seconds(1))))
-    tell(.tick)
+    deliver(.tick)
     turn()
   }
 
-  private func tell(_ event: NodeEvent) { node.step(event, at: now, into: &effects) }
+  private func deliver(_ event: NodeEvent) { node.step(event, at: now, into: &effects) }
 
   private func turn() {
     var rounds = 0
     repeat {
       rounds += 1
       precondition(rounds < 10_000, "a turn ends: \(node.storeStatistics) \(node.journalStatistics)")
-      tell(.turnEnded)
-      var orders = NodeEffects()
-      swap(&orders, &effects)
-      for order in orders.journal { perform(order) }
-      for order in orders.checkpoint { perform(order) }
-      for read in orders.pageReads { perform(read) }
-      replies += orders.replies.map { ($0.id.rawValue, $0.reply) }
-      guard !orders.journal.isEmpty || !orders.checkpoint.isEmpty || !orders.pageReads.isEmpty
+      deliver(.turnEnded)
+      var batch = NodeEffects()
+      swap(&batch, &effects)
+      for effect in batch.journal { perform(effect) }
+      for effect in batch.checkpoint { perform(effect) }
+      for read in batch.pageReads { perform(read) }
+      replies += batch.replies.map { ($0.id.rawValue, $0.reply) }
+      guard !batch.journal.isEmpty || !batch.checkpoint.isEmpty || !batch.pageReads.isEmpty
       else { return }
     } while true
   }
 
-  private func perform(_ order: JournalEffect) {
-    switch order {
+  private func perform(_ effect: JournalEffect) {
+    switch effect {
     case .write(let write):
       disk?.perform(.log(file: write.file, offset: Int(write.offset), Array(node.bytes(of: write))))
-      tell(.journal(.written(write.id)))
-    case .prepare(let order):
-      if order.isFresh { disk?.perform(.segment(file: order.file, count: Int(order.bytes))) }
-      tell(.journal(.segmentReady(file: order.file)))
+      deliver(.journal(.written(write.id)))
+    case .prepare(let effect):
+      if effect.isFresh { disk?.perform(.segment(file: effect.file, count: Int(effect.bytes))) }
+      deliver(.journal(.segmentReady(file: effect.file)))
     case .remove(let file): disk?.perform(.removed(file: file))
     case .read(let read):
       withBuffer(read.count) { buffer in
         do throws(JournalReadError) {
           try files.read(file: read.file, offset: read.offset, into: buffer)
           node.logRead(read.id, bytes: UnsafeRawBufferPointer(buffer), at: now, into: &effects)
-        } catch { tell(.journal(.readFailed(read.id, errno: error.errno))) }
+        } catch { deliver(.journal(.readFailed(read.id, errno: error.errno))) }
       }
     default: break
     }
@@ -187,7 +187,7 @@ package final class SoloNode {
       do throws(JournalReadError) {
         try files.readPages(offset: read.fileOffset, into: buffer)
         node.pageLoaded(read, bytes: UnsafeRawBufferPointer(buffer), at: now, into: &effects)
-      } catch { tell(.pageReadFailed(read, errno: error.errno)) }
+      } catch { deliver(.pageReadFailed(read, errno: error.errno)) }
     }
   }
 
@@ -197,35 +197,35 @@ package final class SoloNode {
     body(buffer)
   }
 
-  private func perform(_ order: CheckpointEffect) {
-    switch order {
+  private func perform(_ effect: CheckpointEffect) {
+    switch effect {
     case .grow(let bytes):
       disk?.perform(.grown(Int(bytes)))
-      tell(.checkpoint(.grown))
+      deliver(.checkpoint(.grown))
     case .writePage(let page, let offset):
       disk?.perform(.page(offset: Int(offset), Array(node.bytes(of: page))))
-      tell(.checkpoint(.written(page)))
+      deliver(.checkpoint(.written(page)))
     case .sync:
       disk?.perform(.synced)
-      tell(.checkpoint(.synced))
+      deliver(.checkpoint(.synced))
     case .writeSuperblock(let page, let offset):
       disk?.perform(.superblock(offset: Int(offset), Array(node.bytes(of: page))))
-      tell(.checkpoint(.superblockWritten))
-    case .shrink: tell(.checkpoint(.shrunk))  // it need not get shorter
-    case .awaitRoom, .awaitLog, .finished, .failed: break
+      deliver(.checkpoint(.superblockWritten))
+    case .shrink: deliver(.checkpoint(.shrunk))  // no need to truncate the image
+    case .awaitDiskSpace, .awaitLog, .finished, .failed: break
     }
   }
 }
 
-/// Why a start was refused: a value of a closed type, with words for people.
-package enum SoloRefusal: Error, CustomStringConvertible {
+/// The reason why a `SoloNode` failed to start.
+package enum SoloStartError: Error, CustomStringConvertible {
   case boots(String)
-  case open(OpenRefusal)
+  case open(OpenError)
 
   package var description: String {
     switch self {
-    case .boots(let text): "the list of starts is damaged: \(text)"
-    case .open(let refusal): refusal.description
+    case .boots(let text): "the boot history is corrupt: \(text)"
+    case .open(let error): error.description
     }
   }
 }

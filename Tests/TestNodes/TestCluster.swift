@@ -8,7 +8,7 @@ import Server
 import Store
 import Transport
 
-/// A cluster of one node or three on free ports of 127.0.0.1, in a directory of its own that goes with it.
+/// A cluster of one or three nodes on free ports of 127.0.0.1, in a temporary directory that `destroy` removes.
 package final class TestCluster {
   package let directory: String
   package let name: String
@@ -19,7 +19,7 @@ package final class TestCluster {
   package let clientAuthority: CertificateAuthority
   package private(set) var nodes: [RunningNode?]
   private let members: [Member]
-  /// The data directory of each node now.
+  /// The current data directory of each node.
   private var data: [String]
 
   package init(nodes count: Int, name: String = "test", isInsecure: Bool = false) throws {
@@ -39,25 +39,25 @@ package final class TestCluster {
     try clientAuthority.credentials.write(
       certificateFile: directory + "/ca/clients.pem", keyFile: directory + "/ca/clients.key")
     members = (1...UInt32(count)).map { Member(node: NodeID($0), incarnation: Incarnation(Entropy.number() | 1)) }
-    for member in members { try format(member, cluster: bytes, founders: members) }
+    for member in members { try format(member, cluster: bytes, initialVoters: members) }
   }
 
-  /// Of the node's data directory.
+  /// Returns the incarnation of a node's data directory.
   package func incarnation(_ node: Int) -> Incarnation { members[node - 1].incarnation }
 
-  private func format(_ member: Member, cluster: [UInt8], founders: [Member]) throws {
+  private func format(_ member: Member, cluster: [UInt8], initialVoters: [Member]) throws {
     let path = directory + "/\(member.node)"
     for part in ["", "/data", "/data/lane-0", "/data/lane-0/log"] { try FileSystem.makeDirectory(path + part) }
     let identity = StoreIdentity(
       cluster: cluster, node: member.node, lane: LaneID(0), incarnation: member.incarnation, directory: Entropy.number()
     )
-    let pages = formatLane(identity: identity, founders: Raft.Configuration(voters: founders))
+    let pages = formatLane(identity: identity, initialVoters: Raft.Configuration(voters: initialVoters))
     try FileSystem.replace(path + "/data/lane-0/pages", with: pages)
     try nodeAuthority.issueNode(cluster: id, id: member.node).write(
       certificateFile: path + "/node.pem", keyFile: path + "/node.key")
   }
 
-  /// Ends all nodes and removes the directory.
+  /// Stops all nodes and removes the directory.
   package func destroy() {
     for node in nodes { node?.signal() }
     for node in nodes where node?.end == nil { node?.stop() }
@@ -68,10 +68,10 @@ package final class TestCluster {
 
   package func path(_ node: Int, _ file: String = "") -> String { directory + "/n\(node)/" + file }
 
-  /// The settings of a node, as its configuration file would say them. `changes` come last, as flags do.
+  /// Returns a node's settings. `changes` take precedence, as flags do.
   package func configuration(
     _ node: Int, _ changes: [(Setting, String)] = []
-  ) throws(ConfigurationRefusal) -> EffectiveSettings {
+  ) throws(ConfigurationError) -> EffectiveSettings {
     let peers = ports.enumerated().map { "n\($0 + 1)=127.0.0.1:\($1)" }.joined(separator: ",")
     var raw = RawSettings()
     let values: [(Setting, String)] = [
@@ -84,7 +84,7 @@ package final class TestCluster {
     return try EffectiveSettings(raw)
   }
 
-  /// Begins to start nodes (all of them, if none is named).
+  /// Starts the named nodes asynchronously, or all nodes if none is named.
   package func start(
     _ named: Int..., changes: [(Setting, String)] = [], limits: EdgeLimits = EdgeLimits(),
     prepare: @escaping @Sendable (Server) -> Void = { _ in }
@@ -95,8 +95,8 @@ package final class TestCluster {
     }
   }
 
-  /// Starts a node that has stopped, on a copy of its data: the old server, which is never freed, holds the lock.
-  package func startAgain(_ node: Int, changes: [(Setting, String)] = []) throws {
+  /// Restarts a stopped node on a copy of its data, because the old server is never freed and still holds the lock.
+  package func restart(_ node: Int, changes: [(Setting, String)] = []) throws {
     let copy = data[node - 1] + "+"
     try FileManager.default.copyItem(atPath: path(node, data[node - 1]), toPath: path(node, copy))
     data[node - 1] = copy
@@ -128,17 +128,17 @@ package final class TestCluster {
   }
 }
 
-/// Asks one node at a time and takes the first answer.
+/// A client that sends each request to one node and never retries.
 package final class TestClient {
   package let client: Client
 
   init(_ client: Client) { self.client = client }
 
-  package func ask(
+  package func send(
     _ method: ClientRequest.Method, _ path: String, _ body: String = "", headers: [Header] = [], node: Int = 1,
     milliseconds: UInt32 = 30_000
   ) throws(ClientError) -> ClientResponse {
-    var request = ClientRequest(method, path, body: Array(body.utf8), mayRepeat: false)
+    var request = ClientRequest(method, path, body: Array(body.utf8), isSafeToRetry: false)
     request.headers = headers
     request.endpoint = node - 1
     request.retries = false
@@ -147,20 +147,21 @@ package final class TestClient {
     return try client.send(request)
   }
 
-  /// Until the node says that it serves.
+  /// Waits until the nodes report that they are ready.
   package func waitUntilReady(_ nodes: Int..., seconds: Double = 60) -> Bool {
     nodes.allSatisfy { node in
       waitUntil(seconds: seconds) {
-        do throws(ClientError) { return try ask(.get, "/readyz", node: node, milliseconds: 1000).status == 200 } catch {
+        do throws(ClientError) { return try send(.get, "/readyz", node: node, milliseconds: 1000).status == 200 } catch
+        {
           return false
         }
       }
     }
   }
 
-  /// The number of one metric without labels, or with those that `name` holds.
+  /// Returns the value of a metric. `name` includes the labels, if there are any.
   package func metric(_ name: String, node: Int = 1) throws(ClientError) -> Double? {
-    let lines = try ask(.get, "/metrics", node: node).text.split(separator: "\n")
+    let lines = try send(.get, "/metrics", node: node).text.split(separator: "\n")
     return lines.first { $0.hasPrefix(name + " ") }.flatMap { Double($0.dropFirst(name.count + 1)) }
   }
 }
@@ -175,8 +176,8 @@ package func temporaryDirectory() throws -> String {
   return path
 }
 
-/// Ports of 127.0.0.1 that nobody listens on. They lie below those that the kernel gives to outgoing connections and to
-/// listeners without a port of their own, and in this process each is handed out once: nobody takes one before its node does.
+/// Returns unused ports on 127.0.0.1. They are below the kernel's ephemeral range, and this process returns each port
+/// only once, so nothing takes a port before its node binds it.
 package func freePorts(_ count: Int) throws -> [UInt16] { try (0..<count).map { _ in try FreePorts.next() } }
 
 private enum FreePorts {

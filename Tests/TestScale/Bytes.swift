@@ -1,6 +1,7 @@
 import Glibc
 
-/// Tests are not optimized: there the standard library's generic algorithms go byte by byte, and some allocate for each.
+/// Fast byte operations for unoptimized test builds, where the standard library's generic algorithms work byte by byte
+/// and some allocate for each byte.
 extension [UInt8] {
   package mutating func overwrite(at offset: Int, with source: UnsafeRawBufferPointer) {
     withUnsafeMutableBytes {
@@ -13,7 +14,7 @@ extension [UInt8] {
     withUnsafeBytes { target.copyMemory(from: UnsafeRawBufferPointer(rebasing: $0[offset..<offset + target.count])) }
   }
 
-  /// In lexicographical order.
+  /// Returns whether this array lexicographically precedes `other`.
   package func precedes(_ other: [UInt8]) -> Bool {
     let order = memcmp(self, other, Swift.min(count, other.count))
     return order == 0 ? count < other.count : order < 0
@@ -23,7 +24,7 @@ extension [UInt8] {
 }
 
 extension UnsafeRawBufferPointer {
-  /// Whether the UTF-8 of `text`, which is not empty, stands anywhere in it.
+  /// Returns whether the buffer contains the UTF-8 of `text`, which must not be empty.
   package func contains(text: String) -> Bool {
     let wanted = Array(text.utf8)
     guard var place = baseAddress, count >= wanted.count else { return false }

@@ -1,8 +1,8 @@
 import Glibc
 
-/// Tests that repeat something many times take a share of it where every change passes, and all of it in the long stages,
-/// which have FILESTORE_LONG_TESTS in their environment.
+/// Whether this is a long test stage, which sets FILESTORE_LONG_TESTS. Repetitive tests run all iterations in long
+/// stages and a subset in the stages that run on every change.
 package let isLongRun = getenv("FILESTORE_LONG_TESTS") != nil
 
-/// `all` in the long stages, else `share`.
+/// Returns `all` in long stages and `share` otherwise.
 package func scaled<Value>(_ share: Value, long all: Value) -> Value { isLongRun ? all : share }

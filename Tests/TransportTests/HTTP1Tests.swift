@@ -51,7 +51,7 @@ private final class Server {
       let view = session.request(stream)!
       log.append("\(view.method.name) \(text(view.path)!) \(text(view.header(.ifMatch)) ?? "-") \(text(view.body)!)")
       if respondsAutomatically { session.respond(stream, "ok", head) }
-    case .refused(let stream, let reason):
+    case .rejected(let stream, let reason):
       log.append(describe(reason))
       session.respond(stream, "no", head, status: 400)
     case .expectsContinue(let stream):
@@ -64,15 +64,15 @@ private final class Server {
   }
 
   func beginStream(_ data: String) {
-    head.answer(200)
+    head.beginResponse(200)
     session.respondStreaming(handle, head)
     _ = Array(data.utf8).withUnsafeBytes { session.write(handle, $0) }
     run()
   }
 }
 
-private func describe(_ refusal: ServerSession.Refusal) -> String {
-  if case .malformed(let error) = refusal { error.description } else { "\(refusal)" }
+private func describe(_ rejection: ServerSession.RejectionReason) -> String {
+  if case .malformed(let error) = rejection { error.description } else { "\(rejection)" }
 }
 
 /// Feeds `input` whole, byte by byte, and split in two at every position. Expects the same result each time and returns it.
@@ -81,10 +81,10 @@ private func serveSplit(_ input: String) -> Server {
   let whole = Server()
   whole.feed(bytes)
   let splits = [bytes.map { [$0] }] + (1..<bytes.count).map { [Array(bytes[..<$0]), Array(bytes[$0...])] }
-  for pieces in splits {
+  for chunks in splits {
     let server = Server()
-    for piece in pieces { server.feed(piece) }
-    #expect(server.log == whole.log && server.output == whole.output, "first piece of \(pieces[0].count) bytes")
+    for bytes in chunks { server.feed(bytes) }
+    #expect(server.log == whole.log && server.output == whole.output, "first chunk of \(chunks[0].count) bytes")
     #expect(server.connection.isFinished == whole.connection.isFinished && server.budget.usedBytes == 0)
   }
   return whole
@@ -169,7 +169,7 @@ private let malformed: [(String, HTTP1SyntaxError)] = [
         == ok + "connection: keep-alive\r\n\r\nok" + ok + "\r\nok")
   }
 
-  @Test func requestsOverALimitAreRefused() {
+  @Test func requestsOverALimitAreRejected() {
     let filler = String(repeating: "a", count: 1600)
     let cases = [
       ("GET /" + filler, "headersTooLarge"),
@@ -180,10 +180,10 @@ private let malformed: [(String, HTTP1SyntaxError)] = [
       (put + "content-length: 1600\r\n\r\n" + filler, "overBudget"),
       (put + "content-length: 1600\r\nexpect: 100-continue\r\n\r\n", "overBudget"),
     ]
-    for (input, refusal) in cases {
+    for (input, rejection) in cases {
       let server = Server()
       server.feed(input.utf8)
-      #expect(server.log == [refusal] && server.connection.isFinished && server.budget.usedBytes == 0)
+      #expect(server.log == [rejection] && server.connection.isFinished && server.budget.usedBytes == 0)
     }
   }
 

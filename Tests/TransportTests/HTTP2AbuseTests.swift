@@ -3,7 +3,7 @@ import Testing
 
 @testable import Transport
 
-/// Clients that do what they should not.
+/// Misbehaving and malicious HTTP/2 clients.
 @Suite struct HTTP2AbuseTests {
   /// A server in plain text that is fed bytes by hand.
   final class Victim {
@@ -32,7 +32,7 @@ import Testing
       return nil
     }
 
-    /// The kinds of the frames that were sent, and where each begins in the output.
+    /// The type and output offset of each frame that was sent.
     var frames: [(kind: UInt8, at: Int)] {
       var found: [(kind: UInt8, at: Int)] = []
       var at = 0
@@ -58,7 +58,7 @@ import Testing
     let victim = Victim()
     for i in 0..<4000 { victim.feed(request(UInt32(i) * 2 + 1, ends: true) + reset(UInt32(i) * 2 + 1)) }
     #expect(victim.failure == nil && victim.goAway == nil && victim.events == [.opened(.http2)])
-    // Half of the resets were the burst. The other half, and the initial SETTINGS, take their time.
+    // The burst allowance covers half of the resets. The other half and the initial SETTINGS determine the pause.
     let until = victim.now + .microseconds(1_000_500)
     #expect(victim.pausedUntil == until)
     victim.now = until
@@ -95,17 +95,17 @@ import Testing
     }
   }
 
-  /// Before it has said that it knows how many there may be, a client's further requests are refused one by one.
-  @Test func refusalsThatNobodyReadsEndTheConnection() {
+  /// Until a client acknowledges the stream limit, each of its excess requests is rejected individually.
+  @Test func unreadRejectionsEndTheConnection() {
     let victim = Victim()
     for i in 0..<20_000 where victim.failure == nil {
       request(UInt32(i) * 2 + 1, ends: false).withUnsafeBytes { victim.server.receive($0, at: victim.now) }
       while let event = victim.server.nextEvent() { victim.events.append(event) }
     }
-    #expect(victim.failure?.contains("more frames") == true, "\(victim.failure ?? "it goes on")")
+    #expect(victim.failure?.contains("too many frames") == true, "\(victim.failure ?? "no failure")")
   }
 
-  @Test func whatAClosedWindowHoldsUpIsCounted() {
+  @Test func bytesBlockedByFlowControlAreCounted() {
     let victim = Victim()
     victim.feed(frame(4, 0, 0, [0, 4, 0, 0, 0, 0]) + request(1, ends: true) + request(3, ends: true))
     let handles = victim.events.compactMap { if case .http(.request(let handle)) = $0 { handle } else { nil } }
@@ -121,12 +121,12 @@ import Testing
     #expect(session.waitingBytes == 0 && session.bodyBytesSent == 1256 && session.openStreams == 0)
   }
 
-  @Test func headersOverTheLimitAreRefusedWithoutEndTheyEndTheConnection() {
+  @Test func oversizedHeadersAreRejectedAndEndlessOnesEndTheConnection() {
     var limits = HTTPLimits()
     limits.headerBytesMax = 4096
     let victim = Victim(limits)
     victim.feed(request(1, ends: true, extra: literal("x-large", String(repeating: "a", count: 5000))))
-    guard case .http(.refused(let handle, .headersTooLarge))? = victim.events.last else {
+    guard case .http(.rejected(let handle, .headersTooLarge))? = victim.events.last else {
       Issue.record("\(victim.events)")
       return
     }
@@ -134,7 +134,7 @@ import Testing
     victim.server.http2?.respond(handle, "too large", head, status: 431)
     victim.feed(request(3, ends: true))
     #expect(victim.failure == nil)
-    #expect(victim.server.http2?.counters == .init(requests: 1, resetsReceived: 0, refused: 1))
+    #expect(victim.server.http2?.counters == .init(requests: 1, resetsReceived: 0, rejected: 1))
 
     let other = Victim(limits)
     var fields: [UInt8] = []
@@ -147,13 +147,13 @@ import Testing
     #expect(other.server.isFinished)
   }
 
-  @Test func aBodyOverTheLimitIsRefusedAtOnceWhenItIsAnnouncedElseWhenItComes() {
+  @Test func anOversizedBodyIsRejectedWhenDeclaredOrReceived() {
     var limits = HTTPLimits()
     limits.bodyBytesMax = 100_000
     limits.discardBytesMax = 200_000
     let victim = Victim(limits)
     victim.feed(request(1, ends: false, extra: literal("content-length", "100001")))
-    guard case .http(.refused(let announced, .bodyTooLarge))? = victim.events.last else {
+    guard case .http(.rejected(let announced, .bodyTooLarge))? = victim.events.last else {
       Issue.record("\(victim.events)")
       return
     }
@@ -161,17 +161,17 @@ import Testing
     victim.server.http2?.respond(announced, "too large", head, status: 413)
     victim.feed(request(3, ends: false))
     for _ in 0..<7 { victim.feed(frame(0, 0, 3, [UInt8](repeating: 1, count: 16000))) }
-    guard case .http(.refused(let arrived, .bodyTooLarge))? = victim.events.last else {
+    guard case .http(.rejected(let arrived, .bodyTooLarge))? = victim.events.last else {
       Issue.record("\(victim.events)")
       return
     }
     #expect(victim.failure == nil)
     victim.server.http2?.respond(arrived, "too large", head, status: 413)
     victim.feed([])
-    #expect(!victim.sent.contains(3), "an early reset would make curl lose the answer")
+    #expect(!victim.sent.contains(3), "an early reset would make curl lose the response")
     victim.output = []
     for _ in 0..<20 { victim.feed(frame(0, 0, 3, [UInt8](repeating: 1, count: 16000))) }
-    #expect(victim.sent.contains(3), "no client uploads for ever")
+    #expect(victim.sent.contains(3), "an endless upload is reset")
     #expect(victim.server.http2?.openStreams == 1)
     #expect(victim.budget.usedBytes == 0)
   }
@@ -180,7 +180,7 @@ import Testing
     let victim = Victim()
     var id: UInt32 = 1
     var fed = 0
-    while fed < 9 << 20, victim.events.last.map({ if case .http(.refused) = $0 { false } else { true } }) ?? true {
+    while fed < 9 << 20, victim.events.last.map({ if case .http(.rejected) = $0 { false } else { true } }) ?? true {
       if fed % 160_000 == 0 {
         victim.feed(request(id, ends: false))
         id += 2
@@ -188,7 +188,7 @@ import Testing
       victim.feed(frame(0, 0, id - 2, [UInt8](repeating: 1, count: 16000)))
       fed += 16000
     }
-    guard case .http(.refused(_, .overBudget))? = victim.events.last else {
+    guard case .http(.rejected(_, .overBudget))? = victim.events.last else {
       Issue.record("\(String(describing: victim.events.last)) after \(fed)")
       return
     }
@@ -217,7 +217,7 @@ import Testing
     #expect(victim.server.http2?.openStreams == 1)
   }
 
-  @Test func rubbishAndBrokenFramesEndTheConnectionNeverTheProcess() {
+  @Test func garbageFramesNeverCrashTheProcess() {
     var random = SeededRandom(seed: 7)
     for _ in 0..<300 {
       let victim = Victim()
@@ -237,7 +237,7 @@ import Testing
   }
 }
 
-// MARK: frames by hand
+// MARK: Handcrafted frames
 
 func frame(_ type: UInt8, _ flags: UInt8, _ stream: UInt32, _ payload: [UInt8] = []) -> [UInt8] {
   let size = payload.count

@@ -6,10 +6,10 @@ import Testing
 @Suite struct HTTP2Tests {
   let cluster = TestCluster.shared
 
-  @Test func aRequestArrivesWholeAndIsAnswered() throws {
+  @Test func aRequestArrivesIntactAndGetsAResponse() throws {
     for secure in [false, true] {
       let pair = Pair(server: secure ? try cluster.server() : nil, client: secure ? try cluster.client() : nil)
-      pair.answer = { session, handle, head in
+      pair.handler = { session, handle, head in
         guard let request = session.request(handle) else {
           Issue.record("a request event names an open stream")
           return
@@ -24,7 +24,7 @@ import Testing
         #expect(text(request.unknownFSHeader) == "fs-strange")
         #expect(request.repeatedHeader == .contentType)
         #expect(text(request.body) == "{\"a\":\"b\"}")
-        head.answer(201)
+        head.beginResponse(201)
         head.add("etag", "\"8\"")
         head.add("location", "/v1/x")
         head.add("fs-staleness-ms", 12)
@@ -50,7 +50,7 @@ import Testing
     }
   }
 
-  @Test func everyKnownHeaderIsToldApartAndNothingElseIs() {
+  @Test func exactlyTheKnownHeadersAreRecognized() {
     for known in KnownHeader.allCases {
       let count = known.name.utf8CodeUnitCount
       #expect(KnownHeader(known.name.utf8Start, count) == known)
@@ -60,12 +60,12 @@ import Testing
     }
   }
 
-  @Test func largeBodiesGoBothWaysCutAnywhere() throws {
+  @Test func largeBodiesRoundTripInArbitraryChunks() throws {
     let pair = Pair(server: try cluster.server(), client: try cluster.client())
-    pair.pieceBytes = 7777
-    pair.answer = { session, handle, head in
+    pair.chunkBytes = 7777
+    pair.handler = { session, handle, head in
       guard let request = session.request(handle) else { return }
-      head.answer(200)
+      head.beginResponse(200)
       session.respond(handle, head, body: request.body)
     }
     let body = (0..<5_000_000).map { UInt8(truncatingIfNeeded: $0 &* 31 &>> 3) }
@@ -82,7 +82,7 @@ import Testing
     pair.run()  // The client learns the limit.
     var open: [StreamHandle] = []
     var most = 0
-    pair.answer = { session, handle, head in
+    pair.handler = { session, handle, head in
       open.append(handle)
       most = max(most, session.openStreams)
       if open.count == 10 {
@@ -99,7 +99,7 @@ import Testing
 
   @Test func headAnd204HaveNoBody() throws {
     let pair = Pair()
-    pair.answer = { session, handle, head in
+    pair.handler = { session, handle, head in
       session.respond(handle, "0123456789", head, status: session.request(handle)?.method == .head ? 200 : 204)
     }
     let head = try pair.submit(.head, "/a")
@@ -111,7 +111,7 @@ import Testing
     #expect(pair.client.http2.response(deleted)?.header("content-length") == nil)
   }
 
-  @Test func aStreamedAnswerWaitsForTheReaderAndEndsWithTrailers() throws {
+  @Test func aStreamedResponseWaitsForTheReaderAndEndsWithTrailers() throws {
     var limits = HTTPLimits()
     limits.streamLowBytes = 1000
     let pair = Pair(limits: limits)
@@ -130,9 +130,9 @@ import Testing
       block.add("fs-cursor", "abc")
       #expect(session.finish(handle, trailers: block))
     }
-    pair.answer = { session, stream, head in
+    pair.handler = { session, stream, head in
       handle = stream
-      head.answer(200)
+      head.beginResponse(200)
       head.add("content-type", "application/x-ndjson")
       session.respondStreaming(stream, head)
       fill(session)
@@ -164,11 +164,11 @@ import Testing
     #expect(pair.server.http2?.openStreams == 0)
   }
 
-  @Test func aUnaryAnswerMayHaveTrailers() throws {
+  @Test func aUnaryResponseMayHaveTrailers() throws {
     let pair = Pair()
     let trailers = HeaderBlock()
-    pair.answer = { session, handle, head in
-      head.answer(200)
+    pair.handler = { session, handle, head in
+      head.beginResponse(200)
       head.add("content-type", "application/grpc")
       trailers.clear()
       trailers.add("grpc-status", 0)
@@ -180,10 +180,10 @@ import Testing
     #expect(text(pair.client.http2.response(handle)?.body) == "12345")
   }
 
-  @Test func aStreamThatTheClientGivesUpIsReportedOnceAndItsHandleIsStale() throws {
+  @Test func aCancelledStreamIsReportedOnceAndItsHandleIsStale() throws {
     let pair = Pair()
     var open: StreamHandle?
-    pair.answer = { _, handle, _ in open = handle }
+    pair.handler = { _, handle, _ in open = handle }
     let handle = try pair.submit(.get, "/slow")
     pair.run()
     let stream = try #require(open)
@@ -193,7 +193,7 @@ import Testing
     pair.run()
     #expect(pair.serverEvents.last == .http(.closed(stream, error: 8)))
     #expect(!session.isOpen(stream) && session.request(stream) == nil)
-    pair.head.answer(200)
+    pair.head.beginResponse(200)
     #expect(!session.respond(stream, pair.head))
     #expect(session.write(stream, UnsafeRawBufferPointer(start: nil, count: 0)) == nil)
     #expect(pair.client.http2.openRequests == 0)
@@ -201,14 +201,14 @@ import Testing
 
   @Test func aStreamResetByTheServerFailsForTheClient() throws {
     let pair = Pair()
-    pair.answer = { session, handle, _ in session.reset(handle) }
+    pair.handler = { session, handle, _ in session.reset(handle) }
     try pair.submit(.get, "/x")
     pair.run()
     #expect(pair.failures == [.init(code: 2, isUnprocessed: false)])
     #expect(!pair.serverEvents.contains { if case .http(.closed) = $0 { true } else { false } })
   }
 
-  @Test func theEndOfAConnectionClosesWhatWasAnnouncedAndFailsWhatWasAsked() throws {
+  @Test func aLostConnectionClosesServerStreamsAndFailsClientRequests() throws {
     let pair = Pair()
     try pair.submit(.get, "/x")
     pair.run()
@@ -223,16 +223,16 @@ import Testing
     #expect(pair.clientEvents.last == .ended)
   }
 
-  @Test func aDrainingServerFinishesWhatItHasAndRefusesTheRestAsUnprocessed() throws {
+  @Test func aDrainingServerFinishesOpenRequestsAndRejectsNewOnes() throws {
     let pair = Pair()
     var open: StreamHandle?
-    pair.answer = { _, handle, _ in open = handle }
+    pair.handler = { _, handle, _ in open = handle }
     let first = try pair.submit(.get, "/1")
     pair.run()
     let session = try #require(pair.server.http2)
     session.drain()
     let goAway = Array(try #require(pair.server.takeOutput()))
-    // The request is on its way when the GOAWAY comes.
+    // The request is in flight when the GOAWAY arrives.
     let late = try pair.submit(.get, "/2")
     let bytes = try #require(pair.client.takeOutput())
     pair.server.receive(bytes, at: pair.now)
@@ -252,21 +252,21 @@ import Testing
     #expect(pair.client.http2.submit(pair.head) == nil)
   }
 
-  @Test func memoryForBodiesIsGivenBack() throws {
+  @Test func bodyMemoryIsReturnedToTheBudget() throws {
     let budget = BodyBudget(limitBytes: 1 << 20)
     let pair = Pair(budget: budget)
-    pair.answer = { session, handle, head in session.respond(handle, "ok", head) }
+    pair.handler = { session, handle, head in session.respond(handle, "ok", head) }
     for _ in 0..<20 { try pair.submit(.post, "/x", body: [UInt8](repeating: 1, count: 50_000)) }
     pair.run()
     #expect(pair.responses.count == 20)
     #expect(budget.usedBytes == 0)
   }
 
-  @Test func aBodyThatWasReadIsGivenBackBeforeItsAnswer() throws {
+  @Test func aBodyCanBeReleasedBeforeTheResponse() throws {
     let budget = BodyBudget(limitBytes: 1 << 20)
     let pair = Pair(budget: budget)
     var open: [StreamHandle] = []
-    pair.answer = { session, handle, _ in
+    pair.handler = { session, handle, _ in
       #expect(session.request(handle)?.body.count == 50_000)
       session.dropBody(handle)
       open.append(handle)
@@ -281,10 +281,10 @@ import Testing
     #expect(budget.usedBytes == 0)
   }
 
-  @Test func aConnectionAtRestGivesItsBuffersBackAndGoesOn() throws {
+  @Test func anIdleConnectionReleasesItsBuffersAndStaysUsable() throws {
     let pair = Pair()
     let large = String(repeating: "x", count: 60_000)
-    pair.answer = { session, handle, head in session.respond(handle, large, head) }
+    pair.handler = { session, handle, head in session.respond(handle, large, head) }
     try pair.submit(.get, "/1")
     pair.run()
     #expect(pair.server.heldBytes > 60_000)

@@ -3,7 +3,7 @@ import Testing
 
 @testable import Transport
 
-/// The certificates of one cluster, and of strangers. Made once: keys take time.
+/// Certificates of one cluster and of an unrelated CA. They are created once, because generating keys is slow.
 struct TestCluster: Sendable {
   let nodeCA: PEMSource
   let clientCA: PEMSource
@@ -58,20 +58,20 @@ struct TestCluster: Sendable {
   }
 }
 
-/// Two connections back to back; every byte sent is received at once.
+/// A client and a server connected in memory. Every byte sent is received immediately.
 final class Pair {
   let client: ClientConnection
   let server: ServerConnection
   let clientScratch = TransportScratch()
   let serverScratch = TransportScratch()
   var now = Instant(nanoseconds: 1)
-  /// Bytes are passed on in pieces of this size.
-  var pieceBytes = 1 << 20
+  /// The size of the chunks in which bytes are delivered.
+  var chunkBytes = 1 << 20
   var serverEvents: [ServerConnection.Event] = []
   var clientEvents: [ClientConnection.Event] = []
   let head = HeaderBlock()
-  /// Called for each request event, with a block for the answer's head.
-  var answer: ((ServerSession, StreamHandle, HeaderBlock) -> Void)?
+  /// Called for each request, with a block for the response headers.
+  var handler: ((ServerSession, StreamHandle, HeaderBlock) -> Void)?
 
   init(
     server context: TLSContext? = nil, client clientContext: TLSContext? = nil,
@@ -83,14 +83,14 @@ final class Pair {
     client.start()
   }
 
-  /// Lets bytes flow until nothing moves.
+  /// Exchanges bytes until neither side has output.
   func run() {
     for _ in 0..<100_000 {
       var moved = false
       if let bytes = client.takeOutput() {
         moved = true
-        for piece in pieces(bytes) {
-          server.receive(piece, at: now)
+        for chunk in chunks(bytes) {
+          server.receive(chunk, at: now)
           takeServerEvents()
         }
         #expect(client.didSend(bytes.count) == nil)
@@ -98,8 +98,8 @@ final class Pair {
       takeServerEvents()
       if let bytes = server.takeOutput() {
         moved = true
-        for piece in pieces(bytes) {
-          client.receive(piece)
+        for chunk in chunks(bytes) {
+          client.receive(chunk)
           takeClientEvents()
         }
         #expect(server.didSend(bytes.count) == nil)
@@ -108,19 +108,19 @@ final class Pair {
       takeClientEvents()
       if !moved { return }
     }
-    Issue.record("the bytes never come to rest")
+    Issue.record("the exchange never became idle")
   }
 
-  func pieces(_ bytes: UnsafeRawBufferPointer) -> [UnsafeRawBufferPointer] {
-    stride(from: 0, to: bytes.count, by: pieceBytes).map {
-      UnsafeRawBufferPointer(rebasing: bytes[$0..<min($0 + pieceBytes, bytes.count)])
+  func chunks(_ bytes: UnsafeRawBufferPointer) -> [UnsafeRawBufferPointer] {
+    stride(from: 0, to: bytes.count, by: chunkBytes).map {
+      UnsafeRawBufferPointer(rebasing: bytes[$0..<min($0 + chunkBytes, bytes.count)])
     }
   }
 
   func takeServerEvents() {
     while let event = server.nextEvent() {
       serverEvents.append(event)
-      if case .http(.request(let handle)) = event, let session = server.http2 { answer?(session, handle, head) }
+      if case .http(.request(let handle)) = event, let session = server.http2 { handler?(session, handle, head) }
     }
   }
 
@@ -167,9 +167,9 @@ final class Pair {
 func text(_ bytes: UnsafeRawBufferPointer?) -> String? { bytes.map { String(decoding: $0, as: UTF8.self) } }
 
 extension ServerSession {
-  /// Answers 200 with a text.
+  /// Responds with a text body.
   func respond(_ handle: StreamHandle, _ body: String, _ head: HeaderBlock, status: Int = 200) {
-    head.answer(status)
+    head.beginResponse(status)
     head.add("content-type", "text/plain")
     let bytes = Array(body.utf8)
     bytes.withUnsafeBytes { _ = respond(handle, head, body: $0) }

@@ -3,7 +3,7 @@ import Primitives
 
 @testable import Transport
 
-// What our own code never does with OpenSSL, so that a test can play a strange client.
+// OpenSSL settings that FileStore never uses, so that tests can imitate unusual clients.
 
 func setProtocols(_ channel: Channel, _ list: [UInt8]) {
   SSL_set_alpn_protos(channel.session, list, UInt32(list.count))
@@ -14,7 +14,7 @@ func allowOnlyTLS12(_ channel: Channel) {
   SSL_ctrl(channel.session, SSL_CTRL_SET_MAX_PROTO_VERSION, Int(TLS1_2_VERSION), nil)
 }
 
-/// Passes bytes between two channels until they are silent.
+/// Exchanges bytes between two channels until neither has output.
 func exchange(_ client: Channel, _ server: Channel) {
   let fromClient = OutputBuffer()
   let fromServer = OutputBuffer()
@@ -24,9 +24,9 @@ func exchange(_ client: Channel, _ server: Channel) {
     let bytes = Array(fromClient.bytes)
     fromClient.removeAll()
     bytes.withUnsafeBytes { _ = server.receive($0, scratch: scratch, output: fromServer) }
-    let answer = Array(fromServer.bytes)
+    let response = Array(fromServer.bytes)
     fromServer.removeAll()
-    answer.withUnsafeBytes { _ = client.receive($0, scratch: scratch, output: fromClient) }
-    if bytes.isEmpty, answer.isEmpty { return }
+    response.withUnsafeBytes { _ = client.receive($0, scratch: scratch, output: fromClient) }
+    if bytes.isEmpty, response.isEmpty { return }
   }
 }

@@ -6,7 +6,7 @@ import Testing
 @Suite struct TLSTests {
   let cluster = TestCluster.shared
 
-  /// A handshake, and what both sides say of it.
+  /// Performs a handshake and returns both sides.
   func handshake(
     _ credentials: Credentials?, server: Credentials? = nil, expecting: Channel.Expectation = .anyNode
   ) throws -> Pair {
@@ -40,40 +40,40 @@ import Testing
     }
   }
 
-  @Test func aNodeCertificateIsRefusedOnAClientConnection() throws {
+  @Test func aNodeCertificateIsRejectedOnAClientConnection() throws {
     let pair = try handshake(cluster.node2)
     #expect(pair.serverTLSFailure?.cause == .wrongKind)
     #expect(pair.clientTLSFailure?.text.contains("unsupported certificate") == true)
   }
 
-  @Test func anExpiredClientCertificateEndsTheHandshakeWithTheAlertThatSaysSo() throws {
+  @Test func anExpiredClientCertificateGetsTheMatchingAlert() throws {
     let pair = try handshake(cluster.expiredClient)
     #expect(pair.serverTLSFailure?.cause == .certificateExpired)
-    #expect(pair.clientTLSFailure?.cause == .refusedByPeer)
+    #expect(pair.clientTLSFailure?.cause == .rejectedByPeer)
     #expect(pair.clientTLSFailure?.text.contains("certificate expired") == true)
   }
 
-  @Test func aCertificateThatIsNotValidYetIsRefused() throws {
+  @Test func aCertificateThatIsNotValidYetIsRejected() throws {
     #expect(try handshake(cluster.futureClient).serverTLSFailure?.cause == .certificateNotYetValid)
   }
 
-  @Test func aCertificateOfAForeignAuthorityIsRefusedAsUnknown() throws {
+  @Test func aCertificateFromAnUnknownCAIsRejected() throws {
     let pair = try handshake(cluster.strangerClient)
     #expect(pair.serverTLSFailure?.cause == .unknownAuthority)
     #expect(pair.clientTLSFailure?.text.contains("unknown CA") == true)
   }
 
-  @Test func aClientRefusesAServerOfAForeignAuthority() throws {
+  @Test func aClientRejectsAServerFromAnUnknownCA() throws {
     let pair = try handshake(nil, server: cluster.strangerNode)
     #expect(pair.clientTLSFailure?.cause == .unknownAuthority)
-    #expect(pair.serverTLSFailure?.cause == .refusedByPeer)
+    #expect(pair.serverTLSFailure?.cause == .rejectedByPeer)
   }
 
-  @Test func aClientRefusesAServerWhoseCertificateHasExpired() throws {
+  @Test func aClientRejectsAServerWhoseCertificateHasExpired() throws {
     #expect(try handshake(nil, server: cluster.expiredNode).clientTLSFailure?.cause == .certificateExpired)
   }
 
-  @Test func aClientRefusesAServerWithAClientCertificate() throws {
+  @Test func aClientRejectsAServerWithAClientCertificate() throws {
     #expect(try handshake(nil, server: cluster.alice).clientTLSFailure != nil)
   }
 
@@ -91,8 +91,8 @@ import Testing
 
   @Test func theHandshakeSurvivesBeingCutIntoSingleBytes() throws {
     let pair = Pair(server: try cluster.server(), client: try cluster.client(cluster.alice))
-    pair.pieceBytes = 1
-    pair.answer = { $0.respond($1, "hello", $2) }
+    pair.chunkBytes = 1
+    pair.handler = { $0.respond($1, "hello", $2) }
     let handle = try pair.submit(.get, "/x")
     pair.run()
     #expect(text(pair.client.http2.response(handle)?.body) == "hello")
@@ -108,14 +108,14 @@ import Testing
       return
     }
     #expect(failure.cause == .noCommonProtocol)
-    guard case .failed(let told) = client.state else {
+    guard case .failed(let clientFailure) = client.state else {
       Issue.record("\(client.state)")
       return
     }
-    #expect(told.text.contains("no application protocol"))
+    #expect(clientFailure.text.contains("no application protocol"))
   }
 
-  @Test func olderVersionsOfTLSAreRefused() throws {
+  @Test func olderVersionsOfTLSAreRejected() throws {
     let server = Channel(try cluster.server())
     let client = Channel(try cluster.client())
     allowOnlyTLS12(client)
@@ -128,7 +128,7 @@ import Testing
     #expect(client.state != .open)
   }
 
-  @Test func aCleanEndIsToldFromACut() throws {
+  @Test func aCleanCloseIsDistinguishedFromTruncation() throws {
     let pair = try handshake(nil)
     pair.server.finish()
     pair.run()
@@ -151,18 +151,18 @@ import Testing
         && answer.hasSuffix("\r\n\r\nThis port speaks TLS: use https://\n"))
   }
 
-  @Test func wrongFilesAreRefusedByName() throws {
-    #expect(throws: TLSRefusal("/nowhere.pem", "No such file or directory")) {
+  @Test func invalidFilesAreRejectedWithTheirName() throws {
+    #expect(throws: TLSError("/nowhere.pem", "No such file or directory")) {
       try TLSContext(client: .init(nodeAuthority: .file("/nowhere.pem")))
     }
-    #expect(throws: TLSRefusal("PEM", "it holds no certificate in PEM")) {
+    #expect(throws: TLSError("PEM", "no PEM certificate found")) {
       try TLSContext(client: .init(nodeAuthority: .text(Array("x".utf8))))
     }
     let mixed = Credentials(certificate: cluster.node1.certificate, key: cluster.node2.key)
-    #expect(throws: TLSRefusal("PEM", "the key does not belong to the certificate PEM")) { try cluster.server(mixed) }
+    #expect(throws: TLSError("PEM", "the key does not belong to the certificate PEM")) { try cluster.server(mixed) }
   }
 
-  // MARK: nodes among themselves
+  // MARK: Peer connections
 
   final class Peers {
     let client: PeerConnection
@@ -233,7 +233,7 @@ import Testing
     }
   }
 
-  @Test func aClientCertificateNoneAndAnExpiredOneAreRefusedAmongNodes() throws {
+  @Test func peerConnectionsRequireAValidNodeCertificate() throws {
     let cases: [(Credentials?, TLSFailure.Cause)] = [
       (cluster.alice, .wrongKind), (nil, .missingCertificate), (cluster.expiredNode, .certificateExpired),
       (cluster.strangerNode, .unknownAuthority),

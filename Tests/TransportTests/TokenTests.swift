@@ -12,13 +12,13 @@ import Testing
     try TokenVerifier(authority: cluster.clientCA, cluster: name)
   }
 
-  @Test func aTokenSaysWhatWasPutIntoIt() throws {
+  @Test func aTokenRoundTripsItsClaims() throws {
     let token = try TokenAuthority(key: cluster.clientCAKey).issue(claims)
     #expect(token.hasPrefix("fst1.") && token.split(separator: ".").count == 3)
     #expect(try verifier().verify(token, now: 1_999_999_999) == claims)
   }
 
-  /// Made by another implementation, whose key is gone.
+  /// The token was made by another implementation, and its private key no longer exists.
   @Test func aTokenHasItsGoldenBytes() throws {
     let authority = """
       -----BEGIN CERTIFICATE-----
@@ -43,7 +43,7 @@ import Testing
     #expect(try TokenAuthority(key: cluster.clientCAKey).issue(golden).hasPrefix(signed))
   }
 
-  @Test func whatATokenSaysOfItselfIsReadWithoutItsAuthority() throws {
+  @Test func claimsCanBeReadWithoutVerification() throws {
     let token = try TokenAuthority(key: cluster.clientCAKey).issue(claims)
     #expect(try TokenClaims(unverified: token) == claims)
     for wrong in ["", "fst1.x", "fst2" + token.dropFirst(4), token + ".x", token + "=", "fst1.e30.e30"] {
@@ -56,7 +56,7 @@ import Testing
     #expect(one.serial.count == 16 && one.serial != TokenClaims(user: "a", cluster: "c", expires: 1).serial)
   }
 
-  @Test func expiredForeignAndForgedTokensAreToldApart() throws {
+  @Test func expiredForeignAndForgedTokensAreDistinguished() throws {
     let token = try TokenAuthority(key: cluster.clientCAKey).issue(claims)
     #expect(throws: TokenFailure.expired) { try verifier().verify(token, now: 2_000_000_000) }
     #expect(throws: TokenFailure.otherCluster("c1")) { try verifier("c2").verify(token, now: 1) }
@@ -67,7 +67,7 @@ import Testing
     #expect(try both.verify(forged, now: 1) == claims)
   }
 
-  @Test func noChangedByteAndNoShorteningIsAccepted() throws {
+  @Test func changedOrTruncatedTokensAreRejected() throws {
     let token = Array(try TokenAuthority(key: cluster.clientCAKey).issue(claims).utf8)
     let verifier = try verifier()
     for i in stride(from: 0, to: token.count, by: 3) {
@@ -78,7 +78,7 @@ import Testing
     }
   }
 
-  @Test func malformedTokensAreNamedSo() throws {
+  @Test func malformedTokensAreReportedAsMalformed() throws {
     let verifier = try verifier()
     for bad in [
       "", "x", "fst1", "fst1.", "fst1..", "fst2.YQ.YQ", "fst1.Y.YQ", "fst1.!!.YQ", String(repeating: "a", count: 3000),
@@ -95,7 +95,7 @@ import Testing
     }
   }
 
-  @Test func base64urlReadsOnlyWhatItWrites() {
+  @Test func base64urlAcceptsOnlyCanonicalInput() {
     for count in 0..<20 {
       let bytes = (0..<count).map { UInt8(truncatingIfNeeded: $0 &* 77 &+ 200) }
       #expect(Base64URL.encode(bytes).withUnsafeBytes { Base64URL.decode($0) } == bytes)
@@ -116,7 +116,7 @@ import Testing
     var status = stat()
     stat(base + ".key", &status)
     #expect(status.st_mode & 0o777 == 0o600)
-    #expect(throws: TLSRefusal.self) {
+    #expect(throws: TLSError.self) {
       try cluster.node1.write(certificateFile: base + ".pem", keyFile: base + ".key")
     }
     let context = TLSContext.ServerSettings(
@@ -125,7 +125,7 @@ import Testing
     _ = try TLSContext(server: context)
   }
 
-  @Test func anAuthorityReadBackSignsLikeTheFirst() throws {
+  @Test func aReloadedCASignsLikeTheOriginal() throws {
     let first = try CertificateAuthority(name: "again")
     let again = try CertificateAuthority(
       certificate: .text(first.credentials.certificate), key: .text(first.credentials.key))
@@ -135,7 +135,7 @@ import Testing
       server: .init(
         certificate: .text(node.certificate), key: .text(node.key), nodeAuthority: .text(first.credentials.certificate),
         clientAuthority: cluster.clientCA))
-    #expect(throws: TLSRefusal.self) { try again.issueNode(cluster: "c1,DNS:evil", id: NodeID(1)) }
-    #expect(throws: TLSRefusal.self) { try again.issueNode(cluster: "c1", id: NodeID(1), hosts: ["a,DNS:evil"]) }
+    #expect(throws: TLSError.self) { try again.issueNode(cluster: "c1,DNS:evil", id: NodeID(1)) }
+    #expect(throws: TLSError.self) { try again.issueNode(cluster: "c1", id: NodeID(1), hosts: ["a,DNS:evil"]) }
   }
 }

@@ -1,4 +1,4 @@
-"""HTTP/1.1 on loopback to a node's HTTP/2, for tools that speak only the former."""
+"""Proxies HTTP/1.1 on loopback to a node's HTTP/2, for tools that support only HTTP/1.1."""
 
 import http.server
 import socket
@@ -39,15 +39,15 @@ class Handler(http.server.BaseHTTPRequestHandler):
     def __getattr__(self, name):
         if not name.startswith("do_"):
             raise AttributeError(name)
-        return self.pass_on
+        return self.forward
 
-    def pass_on(self):
+    def forward(self):
         stream = self.session.get_next_available_stream_id()
         fields = [(":method", self.command), (":scheme", "https"), (":authority", "localhost"), (":path", self.path)]
         fields += [(name, value.encode("latin-1")) for name, value in self.headers.items() if name.lower() not in OF_THE_CONNECTION]
         self.session.send_headers(stream, fields)
         self.send_body(stream, self.rfile.read(int(self.headers.get("content-length", 0))))
-        head, body = self.answer(stream)
+        head, body = self.response(stream)
         if not head:
             self.close_connection = True
             return
@@ -67,8 +67,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
                 self.exchange()
         self.session.end_stream(stream)
 
-    def answer(self, stream):
-        """Head and body; none where the stream is reset, as for a header that HTTP/2 forbids."""
+    def response(self, stream):
+        """Returns the response headers and body, or none if the stream is reset (for example by an illegal header)."""
         head, body = {}, b""
         while True:
             for event in self.exchange():
@@ -81,7 +81,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
                     return head, body
                 elif isinstance(event, h2.events.StreamReset):
                     return {}, b""
-            # A watch has no end: its first line stands for it.
+            # A watch never ends, so return only its first line.
             if self.path.startswith("/v1/shards?") and body.endswith(b"\n"):
                 self.session.reset_stream(stream)
                 return head, body

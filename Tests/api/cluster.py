@@ -1,4 +1,4 @@
-"""A cluster of three real nodes for one test run, and a client for it that notes every error code it meets."""
+"""A cluster of three real nodes for one test run, with a client that records every error code it sees."""
 
 import base64
 import json
@@ -15,7 +15,7 @@ FSCLUSTER = os.environ["FSCLUSTER"]
 
 
 def free_ports(count):
-    """Consecutive ports that nobody uses now."""
+    """Returns consecutive ports that are currently unused."""
     for first in range(21100, 32000, 10):
         sockets = []
         try:
@@ -37,7 +37,7 @@ def encode(data):
     return base64.urlsafe_b64encode(data).rstrip(b"=").decode()
 
 
-class Answer:
+class Response:
     def __init__(self, status, headers, body, trailers):
         self.status, self.headers, self.body, self.trailers = status, headers, body, trailers
 
@@ -51,7 +51,7 @@ class Answer:
 
 
 class Cluster:
-    """Three nodes on 127.0.0.1, made by `fscluster init`, run by `filestored`."""
+    """Three nodes on 127.0.0.1, created by `fscluster init` and run by `filestored`."""
 
     seen_codes = {}
 
@@ -64,7 +64,7 @@ class Cluster:
             arguments += ["--node", f"127.0.0.1:{port}"]
         subprocess.run(arguments + [self.path], check=True, stdout=subprocess.DEVNULL)
         self.processes = {}
-        # Settings of single nodes, as variables of the environment.
+        # Per-node settings, as environment variables.
         self.settings = {}
         self.id = self._cluster_id()
         self.token = self.make_token("tester")
@@ -85,7 +85,7 @@ class Cluster:
             log.close()
 
     def prepare(self):
-        """Makes one node more and tells the others of it; it is neither started nor a member. Its number."""
+        """Creates and registers another node without starting it or making it a member. Returns its number."""
         self.ports.append(free_ports(1)[0])
         subprocess.run(
             [FSCLUSTER, "join", "--prepare", "--name", f"n{len(self.ports)}", "--directory", self.path, "--address",
@@ -98,7 +98,7 @@ class Cluster:
         if wait:
             code = process.wait(timeout=40)
             del self.processes[node]
-            assert number != signal.SIGTERM or code == 0, f"n{node} ended with {code}"
+            assert number != signal.SIGTERM or code == 0, f"n{node} exited with {code}"
 
     def kill(self, *nodes):
         for node in nodes:
@@ -128,7 +128,7 @@ class Cluster:
             try:
                 self.wait(lambda: self.http1(node, "/readyz")[0] == 200, f"n{node} is ready", seconds)
             except AssertionError as error:
-                raise AssertionError(f"{error}; it says {self.http1(node, '/readyz')}; its log:\n{self.log_end(node)}") from None
+                raise AssertionError(f"{error}; /readyz returns {self.http1(node, '/readyz')}; its log:\n{self.log_end(node)}") from None
 
     def log_end(self, node, lines=20):
         with open(f"{self.path}/n{node}/out") as log:
@@ -143,17 +143,17 @@ class Cluster:
             except (OSError, ValueError, AssertionError):
                 pass
             time.sleep(0.05)
-        raise AssertionError(f"not within {seconds} s: {what}")
+        raise AssertionError(f"timed out after {seconds} s waiting until: {what}")
 
-    def leader(self, ask=None):
-        """The number of the leading node, once a majority says so."""
+    def leader(self, via=None):
+        """Waits for a leader and returns its node number."""
         found = []
 
         def known():
-            for node in [ask] if ask else list(self.processes):
-                answer = self.ask("GET", "/v1/cluster", node=node, note=False)
-                if answer.status == 200 and "leader" in answer.json:
-                    found[:] = [int(answer.json["leader"][1:])]
+            for node in [via] if via else list(self.processes):
+                response = self.call("GET", "/v1/cluster", node=node, note=False)
+                if response.status == 200 and "leader" in response.json:
+                    found[:] = [int(response.json["leader"][1:])]
                     return found[0] in self.processes
             return False
 
@@ -161,16 +161,16 @@ class Cluster:
         return found[0]
 
     def leader_of(self, table):
-        """The number of the node that leads the rows of a table."""
+        """Returns the number of the node that leads a table's shard."""
         found = []
 
         def known():
-            answer = self.ask("GET", f"/v1/shards?table={table}", node=self.leader(), note=False)
-            name = answer.json["shards"][0]["leader"] if answer.status == 200 else None
+            response = self.call("GET", f"/v1/shards?table={table}", node=self.leader(), note=False)
+            name = response.json["shards"][0]["leader"] if response.status == 200 else None
             found[:] = [int(name[1:])] if name else []
             return found and found[0] in self.processes
 
-        self.wait(known, f"somebody leads {table}")
+        self.wait(known, f"{table} has a leader")
         return found[0]
 
     def follower(self, table=None):
@@ -198,7 +198,7 @@ class Cluster:
         return path
 
     def make_authority(self, name):
-        """A CA that nobody here knows."""
+        """Creates a CA that the cluster does not trust."""
         key = self.make_key(f"{name}.key")
         certificate = os.path.join(self.directory, f"{name}.pem")
         subprocess.run(
@@ -207,13 +207,15 @@ class Cluster:
         return certificate, key
 
     def make_certificate(self, name, authority=None, expired=False, extensions="extendedKeyUsage=clientAuth"):
-        """A leaf signed by an authority (certificate, key), by default that of clients. Returns both files and the serial."""
+        """Creates a certificate signed by `authority` (certificate, key), by default the client CA. Returns the
+        certificate file, the key file and the serial.
+        """
         authority = authority or (f"{self.path}/ca/clients.pem", f"{self.path}/ca/clients.key")
         key = self.make_key(f"{name}.key")
         certificate = os.path.join(self.directory, f"{name}.pem")
         request = subprocess.run(
             ["openssl", "req", "-new", "-key", key, "-subj", f"/CN={name}"], check=True, capture_output=True).stdout
-        # Of an odd number of digits, so that tools print a zero in front, and with letters.
+        # The serial contains letters and has an odd number of digits, so that tools print a leading zero.
         serial = "a" + os.urandom(7).hex()
         folder = os.path.join(self.directory, f"ca-{name}")
         os.makedirs(folder)
@@ -240,8 +242,8 @@ class Cluster:
     def curl(self, *arguments, data=None):
         return subprocess.run(["curl", "-sS", "-g", "--path-as-is", *arguments], input=data, capture_output=True, timeout=60)
 
-    def ask(self, method, path, body=None, headers=None, node=1, token="", certificate=None, note=True):
-        """One request over HTTP/2. `token` None: without identity."""
+    def call(self, method, path, body=None, headers=None, node=1, token="", certificate=None, note=True):
+        """Sends one request over HTTP/2. With `token=None` it is unauthenticated."""
         head = os.path.join(self.directory, f"head-{os.getpid()}-{time.monotonic_ns()}")
         arguments = ["--http2", "--cacert", f"{self.path}/ca/nodes.pem", "-D", head, "-X", method]
         if method == "HEAD":
@@ -264,11 +266,11 @@ class Cluster:
             arguments += ["-H", f"{name}: {value}" if value is not None else f"{name}:"]
         done = self.curl(*arguments, self.url(node, path), data=data)
         if done.returncode != 0:
-            raise ConnectionError(f"curl ended with {done.returncode}: {method} {path}")
-        answer = self._read(head, b"" if method == "HEAD" else done.stdout)
-        if note and answer.status >= 400:
-            self.check_problem(answer)
-        return answer
+            raise ConnectionError(f"curl exited with {done.returncode}: {method} {path}")
+        response = self._read(head, b"" if method == "HEAD" else done.stdout)
+        if note and response.status >= 400:
+            self.check_problem(response)
+        return response
 
     def _read(self, head, body):
         with open(head, encoding="latin-1") as file:
@@ -279,28 +281,28 @@ class Cluster:
         trailers = {}
         for block in blocks[1:]:
             trailers.update(line.split(": ", 1) for line in block.split("\n") if ": " in line)
-        return Answer(int(lines[0].split()[1]), fields, body, trailers)
+        return Response(int(lines[0].split()[1]), fields, body, trailers)
 
-    def check_problem(self, answer):
-        """Every answer of 400 and above has the same shape."""
-        assert answer.headers.get("content-type") == "application/problem+json", (answer.status, answer.headers, answer.body)
-        problem = answer.json
+    def check_problem(self, response):
+        """Checks that an error response (status 400 and above) has the standard format."""
+        assert response.headers.get("content-type") == "application/problem+json", (response.status, response.headers, response.body)
+        problem = response.json
         for field in ("type", "title", "status", "detail", "code", "retry", "request_id"):
             assert problem.get(field), (field, problem)
         assert problem["type"] == "urn:filestore:" + problem["code"], problem
-        assert problem["status"] == answer.status, problem
+        assert problem["status"] == response.status, problem
         assert problem["retry"] in ("never", "later", "elsewhere", "unknown"), problem
         if problem["code"] == "overloaded":
-            assert "retry-after" in answer.headers, answer.headers
-        self.seen_codes.setdefault(problem["code"], (answer.status, problem["retry"]))
+            assert "retry-after" in response.headers, response.headers
+        self.seen_codes.setdefault(problem["code"], (response.status, problem["retry"]))
 
     def http1(self, node, path, method="GET"):
-        """Over HTTP/1.1, as a probe does: status and body."""
+        """Sends a request over HTTP/1.1, as a probe does. Returns the status and body."""
         done = self.curl(
             "--http1.1", "--cacert", f"{self.path}/ca/nodes.pem", "-X", method, "-w", "\n%{http_code}", self.url(node, path))
         body, _, status = done.stdout.rpartition(b"\n")
         if int(status or 0) == 0:
-            body = f"curl ended with {done.returncode}: {done.stderr.decode()}".encode()
+            body = f"curl exited with {done.returncode}: {done.stderr.decode()}".encode()
         return int(status or 0), body
 
     def metric(self, node, name):
@@ -317,20 +319,20 @@ class Cluster:
         return self.metric(node, f'filestore_handshake_failures_total{{cause="{cause}"}}')
 
     def replicas(self, node):
-        """Of each node that has some, by shard."""
-        nodes = self.ask("GET", "/v1/nodes", node=node).json["nodes"]
+        """Returns the replicas by node and shard. Nodes without replicas are omitted."""
+        nodes = self.call("GET", "/v1/nodes", node=node).json["nodes"]
         return {one["id"]: {replica["shard"]: replica for replica in one["replicas"]} for one in nodes if one["replicas"]}
 
-    def member(self, node, ask=1):
-        """`voter`, `joining`, …; None: it has no replica, or nobody knows it."""
-        nodes = self.ask("GET", "/v1/nodes", node=ask).json["nodes"]
+    def member(self, node, via=1):
+        """Returns the node's membership (`voter`, `joining`, …), or None if it is unknown or has no replica."""
+        nodes = self.call("GET", "/v1/nodes", node=via).json["nodes"]
         return next((one["member"] for one in nodes if one["id"] == f"n{node}"), None)
 
-    def wait_settled(self, ask=1, seconds=60):
-        self.wait(lambda: self.ask("GET", "/v1/nodes", node=ask).json["change"] is None, "no change is under way", seconds)
+    def wait_settled(self, via=1, seconds=60):
+        self.wait(lambda: self.call("GET", "/v1/nodes", node=via).json["change"] is None, "no membership change is in progress", seconds)
 
     def wait_equal(self, node, seconds=60):
-        """All replicas have applied the same entries and hold the same state."""
+        """Waits until all replicas have applied the same entries and have the same state."""
 
         def equal():
             found = self.replicas(node)

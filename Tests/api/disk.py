@@ -1,4 +1,4 @@
-"""File systems of their own for the data of nodes: small, so that they fill, and they break when told to."""
+"""Small dedicated file systems for node data, which tests can fill or break."""
 
 import contextlib
 import fcntl
@@ -10,14 +10,14 @@ import subprocess
 import tempfile
 import time
 
-# EXT4_IOC_SHUTDOWN: from then on every read and write of the file system ends with EIO, as on a disk that is gone. What its
-# own journal had not written yet is lost.
+# EXT4_IOC_SHUTDOWN makes every later read and write of the file system fail with EIO, as if the disk were gone.
+# Anything that the ext4 journal has not written yet is lost.
 SHUTDOWN = 0x8004587D
 WITHOUT_FLUSH = struct.pack("I", 2)
 
 
 class Disk:
-    """An ext4 in a file, mounted at `path`."""
+    """An ext4 file system in a file, mounted at `path`."""
 
     def __init__(self, path, mebibytes):
         self.path, self.image = path, path + ".img"
@@ -38,21 +38,21 @@ class Disk:
         run("umount", self.path)
 
     def fail(self):
-        """Everything on it fails from now on."""
+        """Makes all further I/O fail."""
         folder = os.open(self.path, os.O_RDONLY)
         fcntl.ioctl(folder, SHUTDOWN, WITHOUT_FLUSH)
         os.close(folder)
 
     def heal(self):
-        """Whole again, with what was durable. Nobody may use it meanwhile."""
+        """Remounts the file system with its durable contents. It must not be in use."""
         self._unmount()
         self._mount()
 
     def fill(self):
-        """Takes all room: not one block is left."""
+        """Allocates all free space, down to the last block."""
         with open(self.path + "/ballast", "wb", buffering=0) as file:
             room = os.statvfs(self.path)
-            # Others may be quicker: what is left is taken block by block.
+            # Other writers may allocate concurrently, so take the remainder block by block.
             with contextlib.suppress(OSError):
                 os.posix_fallocate(file.fileno(), 0, room.f_bavail * room.f_frsize - (1 << 20))
             file.seek(0, os.SEEK_END)
@@ -77,7 +77,7 @@ def run(*arguments):
 
 @functools.cache
 def missing():
-    """Why there can be no such file system here; None when there can."""
+    """Returns why such a file system cannot be created here, or None if it can."""
     directory = tempfile.mkdtemp(prefix="filestore-disk-")
     try:
         disk = Disk(directory + "/disk", 8)
@@ -87,6 +87,6 @@ def missing():
             disk.destroy()
         return None
     except OSError as error:
-        return f"no file system to break (root, loop devices, mkfs.ext4 are needed): {error}"
+        return f"cannot create a test file system (needs root, loop devices and mkfs.ext4): {error}"
     finally:
         shutil.rmtree(directory)

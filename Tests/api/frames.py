@@ -54,7 +54,7 @@ class Connection:
         return frame(HEADERS, END_HEADERS | (END_STREAM if end else 0), stream, block)
 
     def read(self, seconds=10):
-        """The next frame: (kind, flags, stream, payload); None when the connection has ended."""
+        """Returns the next frame as (kind, flags, stream, payload), or None if the connection has closed."""
         self.socket.settimeout(seconds)
         head = self._exactly(9)
         if head is None:
@@ -76,7 +76,7 @@ class Connection:
         return data
 
     def read_until(self, kind, stream=None, seconds=10):
-        """Reads on until a frame of this kind; None when the connection ends first."""
+        """Returns the next frame of this kind, or None if the connection closes first."""
         while True:
             found = self.read(seconds)
             if found is None or found[0] == kind and (stream is None or found[2] == stream):

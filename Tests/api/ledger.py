@@ -1,10 +1,10 @@
-"""Writers that go on whatever comes, and a list of what was acknowledged to them."""
+"""Writers that continue through failures and record their acknowledged writes."""
 
 import threading
 
 
 class Ledger:
-    """Inside `with`, a thread for each node of `nodes` writes rows with keys of their own to table `t`."""
+    """A context manager that runs one thread per node in `nodes`, each writing rows with unique keys to table `t`."""
 
     def __init__(self, cluster, nodes):
         self.cluster = cluster
@@ -20,15 +20,15 @@ class Ledger:
             number += 1
             key = f"ledger-{node}-{number}"
             try:
-                answer = self.cluster.ask(
+                response = self.cluster.call(
                     "PUT", f"/v1/tables/t/rows/{key}", {"r": number}, {"fs-timeout-ms": "2000"}, node=node)
             except OSError:
                 continue
             except AssertionError as error:
                 self.wrong.append(error)
                 return
-            if answer.status < 300:
-                self.etags[key] = int(answer.headers["etag"].strip('"'))
+            if response.status < 300:
+                self.etags[key] = int(response.headers["etag"].strip('"'))
                 self.acknowledged[key] = number
 
     def __enter__(self):
@@ -44,16 +44,16 @@ class Ledger:
             raise self.wrong[0]
 
     def wait_for(self, more, seconds=10):
-        """Until so many more writes were acknowledged."""
+        """Waits until `more` further writes have been acknowledged."""
         wanted = len(self.acknowledged) + more
         self.cluster.wait(lambda: len(self.acknowledged) >= wanted, f"{more} more writes are acknowledged", seconds)
 
     def missing(self, node):
-        """Which acknowledged writes cannot be read at a node as they were written."""
+        """Returns the acknowledged writes that a node does not return as written."""
         found = {}
         keys = list(self.acknowledged)
         for start in range(0, len(keys), 500):
             part = keys[start:start + 500]
-            rows = self.cluster.ask("POST", "/v1/lookup", {"table": "t", "keys": part, "columns": ["r"]}, node=node).json["rows"]
+            rows = self.cluster.call("POST", "/v1/lookup", {"table": "t", "keys": part, "columns": ["r"]}, node=node).json["rows"]
             found.update({key: row and row["r"] for key, row in zip(part, rows)})
         return [key for key in keys if found[key] != self.acknowledged[key]]

@@ -161,7 +161,7 @@ def text_keys(client, table):
     check(scan(client, table, prefix="new y"), [keys.index("new york")])
     check(list(succeed(200, client.get_row(table, key='"x"', columns=[OTHER, VALUE]))), [OTHER, VALUE])
     check(list(succeed(200, client.get_row(table, key='"x"', columns=[f"{OTHER},k"]))), [OTHER, "k"])
-    # Whatever a client makes of these paths, they delete neither the table nor a row.
+    # However a client normalizes these paths, they must delete neither the table nor a row.
     for key in ("..", ".", ""):
         status, problem = client.delete_row_by_path(table, key)
         assert status in (400, 404, 405), (key, status, problem)

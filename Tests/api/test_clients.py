@@ -45,7 +45,7 @@ class C1_StockClients(unittest.TestCase):
 
     def test_a_client_generated_from_the_openapi_description(self):
         directory = pathlib.Path(self.cluster.directory)
-        (directory / "openapi.json").write_bytes(self.cluster.ask("GET", "/v1/openapi.json").body)
+        (directory / "openapi.json").write_bytes(self.cluster.call("GET", "/v1/openapi.json").body)
         # The hooks only reformat the generated code.
         (directory / "generator.yaml").write_text("post_hooks: []\n")
         self.run_program(

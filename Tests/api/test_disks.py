@@ -1,5 +1,6 @@
-"""Nodes whose disks break or fill, and nodes whose data fill their limit: they acknowledge nothing that could be lost, say
-why, stay there to say it, and go on by themselves."""
+"""Tests nodes with broken disks, full disks and data at disk-limit. They must acknowledge nothing that could be
+lost, stay up to report the reason, and recover automatically.
+"""
 
 import os
 import shutil
@@ -15,66 +16,69 @@ TABLE = {"name": "t", "columns": [{"name": "k", "type": "text"}, {"name": "r", "
 LARGE = {"name": "f", "columns": [{"name": "k", "type": "text"}, {"name": "s", "type": "text"}], "primary_key": ["k"]}
 NODES = (1, 2, 3)
 LONG = bool(os.environ.get("FS_LONG"))
-# What was deleted takes room until it has aged.
+# Deleted rows occupy space until their history is garbage collected.
 SOON = {"FILESTORED_HISTORY_RETENTION": "5s"}
 
 
 class Full:
-    """What full nodes have to do, whatever fills them."""
+    """The behavior required of full nodes, regardless of what fills them."""
 
     def nothing_is_lost(self, cluster, ledger):
         cluster.wait_ready()
-        # A node without a limit may have hundreds of megabytes of log to apply again.
+        # A node without a limit may have hundreds of megabytes of log to replay.
         cluster.wait_equal(1, 180)
         for node in NODES:
-            self.assertEqual(ledger.missing(node), [], f"n{node} lacks what was acknowledged")
+            self.assertEqual(ledger.missing(node), [], f"n{node} lacks acknowledged writes")
         print(f"[{len(ledger.acknowledged)} acknowledged] ", end="", file=sys.stderr)
 
     def put_large(self, cluster, number):
-        """Rows of nearly a megabyte together. A leader that is alone without room hands over, so the second answer counts."""
+        """Writes almost a megabyte of rows. If only the leader is full, it transfers leadership, so the second
+        response counts.
+        """
         for attempt in range(3):
             rows = [
                 {"op": "put", "table": "f", "key": f"{number}-{part}", "row": {"s": "x" * 110_000}} for part in range(8)]
-            answer = cluster.ask("POST", "/v1/batch", {"operations": rows}, {"fs-timeout-ms": "5000"})
-            if answer.status < 300:
-                return answer
+            response = cluster.call("POST", "/v1/batch", {"operations": rows}, {"fs-timeout-ms": "5000"})
+            if response.status < 300:
+                return response
             time.sleep(0.5)
-        return answer
+        return response
 
     def fill(self, cluster, megabytes):
-        """Large rows until some are refused: how many times some were taken, and the refusal."""
-        if cluster.ask("GET", "/v1/tables/f", note=False).status != 200:
-            self.assertEqual(cluster.ask("POST", "/v1/tables", LARGE).status, 201)
+        """Writes large rows until they are rejected. Returns the number of accepted writes and the rejection."""
+        if cluster.call("GET", "/v1/tables/f", note=False).status != 200:
+            self.assertEqual(cluster.call("POST", "/v1/tables", LARGE).status, 201)
         for number in range(megabytes):
-            answer = self.put_large(cluster, number)
-            if answer.status >= 300:
-                return number, answer
+            response = self.put_large(cluster, number)
+            if response.status >= 300:
+                return number, response
         return megabytes, None
 
-    def refuses_and_comes_back(self, cluster, ledger, full, megabytes, words):
-        """A majority is full, under load."""
+    def check_rejects_and_recovers(self, cluster, ledger, full, megabytes, words):
+        """Fills a majority of the nodes under load."""
         taken, refused = self.fill(cluster, megabytes)
-        self.assertIsNotNone(refused, f"{megabytes} MB found room")
+        self.assertIsNotNone(refused, f"{megabytes} MB were accepted")
         self.assertEqual((refused.status, refused.code, refused.json["retry"]), (503, "disk-full", "later"))
-        limits = " ".join(cluster.ask("GET", "/v1/cluster").json["limits"])
+        limits = " ".join(cluster.call("GET", "/v1/cluster").json["limits"])
         self.assertTrue(any(f"n{node}: {words}" in limits for node in full), limits)
         self.assertTrue(any(cluster.metric(node, "filestore_log_full") == 1 for node in full))
-        self.assertEqual(cluster.ask("GET", "/v1/tables/f/rows/0-0").status, 200)
-        self.assertEqual(cluster.ask("POST", "/v1/tables", {**LARGE, "name": "g"}).code, "disk-full")
-        # Nobody makes room but deletes: of one row, and of several at once.
-        patience = {"fs-timeout-ms": "20000"}
-        self.assertEqual(cluster.ask("DELETE", "/v1/tables/f/rows/0-0", headers=patience).status, 204)
+        self.assertEqual(cluster.call("GET", "/v1/tables/f/rows/0-0").status, 200)
+        self.assertEqual(cluster.call("POST", "/v1/tables", {**LARGE, "name": "g"}).code, "disk-full")
+        # Only deletes free space here: first of one row, then of several in a batch.
+        long_timeout = {"fs-timeout-ms": "20000"}
+        self.assertEqual(cluster.call("DELETE", "/v1/tables/f/rows/0-0", headers=long_timeout).status, 204)
         for number in range(taken):
             some = [{"op": "delete", "table": "f", "key": f"{number}-{part}"} for part in range(8) if number + part > 0]
-            answer = cluster.ask("POST", "/v1/batch", {"operations": some}, headers=patience)
-            if answer.code == "outcome-unknown":
-                # The first node that has room again took over in between. Nobody else deletes: what was done is not there.
-                answer = cluster.ask("POST", "/v1/batch", {"operations": some}, headers=patience)
-                self.assertIn(answer.status, (200, 404), answer.body)
+            response = cluster.call("POST", "/v1/batch", {"operations": some}, headers=long_timeout)
+            if response.code == "outcome-unknown":
+                # The first node with free space may have become leader. There is no other deleter, so a missing row was
+                # deleted by this request.
+                response = cluster.call("POST", "/v1/batch", {"operations": some}, headers=long_timeout)
+                self.assertIn(response.status, (200, 404), response.body)
                 continue
-            self.assertEqual(answer.status, 200, answer.body)
+            self.assertEqual(response.status, 200, response.body)
         before = len(ledger.acknowledged)
-        cluster.wait(lambda: len(ledger.acknowledged) >= before + 20, "writes come back")
+        cluster.wait(lambda: len(ledger.acknowledged) >= before + 20, "writes resume")
         again, refused = self.fill(cluster, 5)
         self.assertIsNone(refused, refused and refused.body)
 
@@ -87,7 +91,7 @@ class B3_Disks(Full, unittest.TestCase):
             raise unittest.SkipTest(reason)
 
     def make(self, nodes, mebibytes):
-        """A cluster that runs, the data of these nodes on a disk of their own."""
+        """Starts a cluster in which the given nodes store their data on dedicated disks."""
         cluster = Cluster("disks")
         cluster.settings = {node: dict(SOON) for node in NODES}
         self.addCleanup(cluster.destroy, keep=bool(os.environ.get("FS_KEEP")))
@@ -99,37 +103,37 @@ class B3_Disks(Full, unittest.TestCase):
             os.symlink(f"{own.path}/n{node}", f"{cluster.path}/n{node}/data")
         cluster.start()
         cluster.wait_ready()
-        self.assertEqual(cluster.ask("POST", "/v1/tables", TABLE).status, 201)
+        self.assertEqual(cluster.call("POST", "/v1/tables", TABLE).status, 201)
         return cluster, own
 
     def has_failed(self, cluster, node, reason):
-        """Alive, not ready, and it says why: to probes, in its status, in its log, to whoever asks for something."""
+        """Checks that the node is alive but not ready, and reports the reason in probes, status, log and responses."""
         cluster.wait(lambda: cluster.metric(node, "filestore_failed") == 1, f"n{node} has failed")
         status, body = cluster.http1(node, "/readyz")
         self.assertEqual(status, 503)
         self.assertIn(reason, body.decode())
         self.assertEqual(cluster.http1(node, "/healthz")[0], 200)
-        limits = " ".join(cluster.ask("GET", "/v1/cluster", node=node).json["limits"])
+        limits = " ".join(cluster.call("GET", "/v1/cluster", node=node).json["limits"])
         self.assertIn(f"n{node} serves no more", limits)
         self.assertIn(reason, limits)
-        refused = cluster.ask("PUT", "/v1/tables/t/rows/refused", {"r": 1}, node=node)
+        refused = cluster.call("PUT", "/v1/tables/t/rows/refused", {"r": 1}, node=node)
         self.assertEqual((refused.status, refused.code), (503, "not-ready"))
         with open(f"{cluster.path}/n{node}/out") as log:
-            lines = [line for line in log if "the node serves no more" in line]
+            lines = [line for line in log if "the node has failed and stopped serving" in line]
         self.assertEqual(len(lines), 1)
         self.assertIn(reason, lines[0])
 
     def test_a_leader_whose_disk_breaks(self):
         cluster, own = self.make([1], 400)
-        self.assertEqual(cluster.ask("POST", "/v1/shards/1/leader", {"to": "n1"}).status, 204)
+        self.assertEqual(cluster.call("POST", "/v1/shards/1/leader", {"to": "n1"}).status, 204)
         with Ledger(cluster, NODES) as ledger:
             ledger.wait_for(50)
             own.fail()
             self.has_failed(cluster, 1, "errno 5")
             ledger.wait_for(50)
-            states = {one["id"]: one["state"] for one in cluster.ask("GET", "/v1/nodes", node=2).json["nodes"]}
+            states = {one["id"]: one["state"] for one in cluster.call("GET", "/v1/nodes", node=2).json["nodes"]}
         self.assertEqual(states, {"n1": "failed", "n2": "up", "n3": "up"})
-        self.assertNotEqual(cluster.leader(ask=2), 1)
+        self.assertNotEqual(cluster.leader(via=2), 1)
         cluster.stop(1)
         own.heal()
         cluster.start(1)
@@ -140,7 +144,8 @@ class B3_Disks(Full, unittest.TestCase):
         with Ledger(cluster, NODES) as ledger:
             ledger.wait_for(50)
             own.fail()
-            # One to which the others have nothing more to say writes nothing, and so finds nothing out: it is not ready.
+            # A node that receives no more entries writes nothing, so it does not notice the fault. It is still not
+            # ready.
             for node in NODES:
                 cluster.wait(lambda: cluster.metric(node, "filestore_ready") == 0, f"n{node} is not ready")
             failed = [node for node in NODES if cluster.metric(node, "filestore_failed") == 1]
@@ -156,17 +161,17 @@ class B3_Disks(Full, unittest.TestCase):
         cluster.start()
         self.nothing_is_lost(cluster, ledger)
 
-    def test_disks_of_one_node_two_and_all_without_room(self):
+    def test_full_disks_on_one_two_and_all_nodes(self):
         for full in ([1], [1, 2], NODES) if LONG else ([1], NODES):
             with self.subTest(full=full):
-                self.without_room(full)
+                self.check_full_disks(full)
 
     @unittest.skipUnless(LONG, "--long")
-    def test_disks_without_room_while_a_node_is_away(self):
-        """What it lacks is not kept for it at the price of the others' service: it gets a snapshot."""
-        self.without_room([1, 2], away=3)
+    def test_full_disks_while_a_node_is_down(self):
+        """The others do not retain log for the missing node at the cost of their own service. It gets a snapshot."""
+        self.check_full_disks([1, 2], away=3)
 
-    def without_room(self, full, away=None):
+    def check_full_disks(self, full, away=None):
         cluster, own = self.make(full, 400 * len(full))
         with Ledger(cluster, NODES) as ledger:
             ledger.wait_for(20)
@@ -176,11 +181,11 @@ class B3_Disks(Full, unittest.TestCase):
                 cluster.kill(away)
             own.fill()
             if len(full) > 1:
-                self.refuses_and_comes_back(cluster, ledger, full, 150, "the disk has no room")
+                self.check_rejects_and_recovers(cluster, ledger, full, 150, "the disk is full")
             else:
-                self.assertIsNone(self.fill(cluster, 80)[1], "the others go on")
+                self.assertIsNone(self.fill(cluster, 80)[1], "the other nodes continue")
                 cluster.wait(lambda: cluster.metric(1, "filestore_log_full") == 1, "n1 is full")
-                self.assertNotEqual(cluster.leader(ask=2), 1)
+                self.assertNotEqual(cluster.leader(via=2), 1)
                 ledger.wait_for(20)
             own.empty()
             if away:
@@ -193,7 +198,9 @@ class B3_Disks(Full, unittest.TestCase):
         cluster.kill_all()
 
     def has_reserves(self, own, node):
-        """Three whole segments, two small ones for starts and the first part of the page file are there, nothing is being made."""
+        """Returns whether preallocation has finished: three full segments, two small boot segments and the first
+        part of the page file.
+        """
         log = f"{own.path}/n{node}/lane-0/log"
         sizes = sorted(os.path.getsize(f"{log}/{name}") >> 20 for name in os.listdir(log) if name.endswith(".log"))
         return sizes == [1, 1, 64, 64, 64] and os.path.getsize(f"{own.path}/n{node}/lane-0/pages") >= 33 << 20
@@ -209,16 +216,16 @@ class B3_Disks(Full, unittest.TestCase):
         own.fill()
         cluster.start()
         self.nothing_is_lost(cluster, ledger)
-        # Each start needs a file of its own.
+        # Each boot needs its own file.
         for _ in range(4):
             cluster.kill(*NODES)
             cluster.start()
             self.nothing_is_lost(cluster, ledger)
-        self.assertEqual(cluster.ask("PUT", "/v1/tables/t/rows/again", {"r": 1}).status, 201)
+        self.assertEqual(cluster.call("PUT", "/v1/tables/t/rows/again", {"r": 1}).status, 201)
 
 
 class B4_DiskLimit(Full, unittest.TestCase):
-    """The same by the setting `disk-limit`, which needs no file system of its own."""
+    """The same tests with the setting `disk-limit`, which needs no dedicated file system."""
 
     LIMIT = 256 << 20
 
@@ -230,7 +237,7 @@ class B4_DiskLimit(Full, unittest.TestCase):
             cluster.settings[node].update({"FILESTORED_DISK_LIMIT": "256MiB", "FILESTORED_MEMORY": "64MiB"})
         cluster.start()
         cluster.wait_ready()
-        self.assertEqual(cluster.ask("POST", "/v1/tables", TABLE).status, 201)
+        self.assertEqual(cluster.call("POST", "/v1/tables", TABLE).status, 201)
         return cluster
 
     def stays_below(self, cluster, node):
@@ -238,7 +245,7 @@ class B4_DiskLimit(Full, unittest.TestCase):
         names = [f"{lane}/log/{name}" for name in os.listdir(f"{lane}/log")] + [f"{lane}/pages"]
         self.assertLessEqual(sum(os.path.getsize(name) for name in names), self.LIMIT)
         self.assertEqual(cluster.metric(node, "filestore_disk_limit_bytes"), self.LIMIT)
-        disk = next(one for one in cluster.ask("GET", "/v1/nodes").json["nodes"] if one["id"] == f"n{node}")["disk"]
+        disk = next(one for one in cluster.call("GET", "/v1/nodes").json["nodes"] if one["id"] == f"n{node}")["disk"]
         self.assertEqual(disk["limit_bytes"], self.LIMIT)
         self.assertLessEqual(sum(disk[name] for name in ("data_bytes", "garbage_bytes", "free_bytes", "log_bytes")), self.LIMIT)
 
@@ -246,7 +253,7 @@ class B4_DiskLimit(Full, unittest.TestCase):
         cluster = self.make(limited)
         with Ledger(cluster, NODES) as ledger:
             ledger.wait_for(20)
-            self.refuses_and_comes_back(cluster, ledger, limited, 250, "the data fill disk-limit")
+            self.check_rejects_and_recovers(cluster, ledger, limited, 250, "disk-limit reached")
             for node in limited:
                 self.stays_below(cluster, node)
         self.nothing_is_lost(cluster, ledger)
@@ -265,22 +272,23 @@ class B4_DiskLimit(Full, unittest.TestCase):
     def test_one_node_at_its_limit(self):
         cluster = self.make([1])
         with Ledger(cluster, NODES) as ledger:
-            self.assertIsNone(self.fill(cluster, 210)[1], "the others go on")
+            self.assertIsNone(self.fill(cluster, 210)[1], "the other nodes continue")
             cluster.wait(lambda: cluster.metric(1, "filestore_log_full") == 1, "n1 is full")
             self.stays_below(cluster, 1)
-            self.assertNotEqual(cluster.leader(ask=2), 1)
+            self.assertNotEqual(cluster.leader(via=2), 1)
             ledger.wait_for(20)
-            # Deletes stand in the log behind what finds no room: a higher limit lets it catch up.
+            # The deletes are in the log after the entries that do not fit, so the node needs a higher limit to catch
+            # up.
             cluster.stop(1)
             cluster.settings[1] = dict(SOON)
             cluster.start(1)
         self.nothing_is_lost(cluster, ledger)
 
-    def test_a_limit_that_is_too_small_is_refused(self):
+    def test_a_limit_that_is_too_small_is_rejected(self):
         cluster = self.make([])
         cluster.stop(1)
         cluster.settings[1] = {"FILESTORED_DISK_LIMIT": "400MiB"}
         cluster.start(1)
         self.assertEqual(cluster.processes.pop(1).wait(timeout=10), 2)
         with open(f"{cluster.path}/n1/out") as log:
-            self.assertIn("`disk-limit`: with memory: 256MiB at least 448MiB", log.read())
+            self.assertIn("`disk-limit`: must be at least 448MiB when `memory` is 256MiB", log.read())

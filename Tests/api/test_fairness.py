@@ -1,4 +1,4 @@
-"""A client that reads or writes large rows as fast as it can does not get the small requests of others rejected."""
+"""Tests that a client that floods the node with large reads or writes does not cause rejections for other clients."""
 
 import collections
 import http.client
@@ -13,7 +13,7 @@ from cluster import Cluster
 
 ROWS = "/v1/tables/t/rows"
 LARGE = json.dumps({"v": "x" * 1_000_000})
-# How long the small requests go on beside the load, at least.
+# The minimum time for which small requests run concurrently with the load.
 SECONDS = float(os.environ.get("FS_FAIRNESS_SECONDS", 1))
 
 
@@ -25,9 +25,9 @@ class Fairness(unittest.TestCase):
         cluster.start()
         cluster.wait_ready()
         columns = [{"name": "k", "type": "text"}, {"name": "v", "type": "text"}]
-        assert cluster.ask("POST", "/v1/tables", {"name": "t", "columns": columns, "primary_key": ["k"]}).status == 201
+        assert cluster.call("POST", "/v1/tables", {"name": "t", "columns": columns, "primary_key": ["k"]}).status == 201
         for key, row in (("large", LARGE), ("small", {"v": "x"})):
-            assert cluster.ask("PUT", f"{ROWS}/{key}", row).status == 201
+            assert cluster.call("PUT", f"{ROWS}/{key}", row).status == 201
         cls.large_row = os.path.join(cluster.directory, "large.json")
         with open(cls.large_row, "w") as file:
             file.write(LARGE)
@@ -67,7 +67,7 @@ class Fairness(unittest.TestCase):
         print(f"[{dict(statuses)}, median {latencies[len(latencies) // 2] * 1000:.1f} ms, max {latencies[-1] * 1000:.0f} ms, "
               f"{self.terms() - terms} new terms] ", end="", flush=True)
         self.assertEqual(set(statuses), {200})
-        for gauge in ("http_requests_pending", "http_reads_queued", "http_waiting_bytes"):
+        for gauge in ("http_requests_pending", "http_reads_queued", "http_buffered_bytes"):
             cluster.wait(lambda: cluster.metric(node, f"filestore_{gauge}") == 0, f"{gauge} returns to 0")
 
     def terms(self):
@@ -87,7 +87,7 @@ class Fairness(unittest.TestCase):
     def test_large_puts_at_a_follower(self):
         self.small_requests(self.cluster.follower("t"), "PUT", f"{ROWS}/large", "-d", self.large_row, "-H", ":method: PUT")
 
-    def test_queued_large_reads_are_all_answered(self):
+    def test_all_queued_large_reads_get_a_response(self):
         cluster = self.cluster
         report = subprocess.check_output(
             ["h2load", "-c", "2", "-m", "32", "-n", "64", "-H", f"authorization: Bearer {cluster.token}",

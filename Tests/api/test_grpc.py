@@ -1,4 +1,6 @@
-"""gRPC as stock grpcio speaks it, with code that stock protoc makes of Docs/filestore.proto; and the scripts of Docs/examples."""
+"""Tests gRPC with stock grpcio and code that protoc generates from Docs/filestore.proto. Also runs the scripts in
+Docs/examples.
+"""
 
 import atexit
 import importlib
@@ -14,7 +16,7 @@ import tempfile
 import time
 import unittest
 
-# Children are other programs at once: grpcio need not stop its threads for them.
+# Child processes exec immediately, so grpcio does not need to stop its threads on fork.
 os.environ["GRPC_ENABLE_FORK_SUPPORT"] = "0"
 
 import grpc
@@ -37,7 +39,7 @@ sys.path.append(str(MADE))
 fs, services, health, health_services, reflection, status = map(importlib.import_module, (
     "filestore_pb2", "filestore_pb2_grpc", "health_pb2", "health_pb2_grpc", "reflection_pb2", "status_pb2"))
 
-# By type; the table `t` has a column of each, named as that.
+# Test values by type. Table `t` has one column of each type, named after the type.
 VALUES = {
     "bool": [False, True],
     "int64": [0, -2**63, 2**63 - 1],
@@ -107,7 +109,7 @@ class Case(unittest.TestCase):
         self.rows, self.tables = nodes[1].rows, nodes[1].tables
 
     def fails(self, expected, code, method, request, retry="never", **more):
-        """Returns the detail, which has to say what the trailers say."""
+        """Expects a call to fail and returns the error detail, which must agree with the trailers."""
         with self.assertRaises(grpc.RpcError) as caught:
             list(method(request, **more))
         call = caught.exception
@@ -123,7 +125,7 @@ class Case(unittest.TestCase):
 
 
 class G1_Rows(Case):
-    def test_values_come_back_as_they_were_from_any_node(self):
+    def test_values_round_trip_through_any_node(self):
         for kind, contents in VALUES.items():
             for number, content in enumerate(contents):
                 etag = nodes[number % 3 + 1].rows.Put(write("value", **{kind: content})).etag
@@ -135,7 +137,7 @@ class G1_Rows(Case):
 
     def test_json_sees_the_same_row(self):
         etag = self.rows.Put(write("a/b", bytes=b"\xff\xfe", timestamp=-1, int64=-5)).etag
-        answer = cluster.ask("GET", "/v1/tables/t/rows/a%2Fb?columns=bytes,timestamp,int64")
+        answer = cluster.call("GET", "/v1/tables/t/rows/a%2Fb?columns=bytes,timestamp,int64")
         self.assertEqual(answer.json, {"bytes": "//4=", "timestamp": "1969-12-31T23:59:59.999999Z", "int64": -5})
         self.assertEqual(answer.headers["etag"], f'"{etag}"')
 
@@ -203,7 +205,7 @@ class G1_Rows(Case):
         self.assertEqual((found, scan(cursor=cursor)[0]), (names[:1001], names[1001:]))
         self.fails("INVALID_ARGUMENT", "invalid-argument", self.rows.Scan, fs.ScanRequest(table="t", cursor="&x"))
 
-    def test_a_scan_waits_for_its_reader_and_says_why_it_broke_off(self):
+    def test_a_scan_applies_backpressure_and_reports_why_it_was_aborted(self):
         self.tables.Create(described("wide", text="text"))
         for number in range(40):
             self.rows.Put(write(str(number), "wide", text="x" * 200_000))
@@ -212,11 +214,11 @@ class G1_Rows(Case):
         next(cancelled), next(pages)
         cancelled.cancel()
         time.sleep(0.5)
-        self.assertLess(cluster.metric(1, "filestore_http_waiting_bytes"), 3 << 20)
+        self.assertLess(cluster.metric(1, "filestore_http_buffered_bytes"), 3 << 20)
         self.tables.Drop(fs.TableName(name="wide"))
         self.fails("NOT_FOUND", "table-not-found", iter, pages)
 
-    def test_metadata_means_what_headers_mean(self):
+    def test_metadata_has_the_same_meaning_as_headers(self):
         once = [("idempotency-key", "once")]
         first = self.rows.Put(write("m", int64=1, bool=True), metadata=once)
         again, call = nodes[2].rows.Put.with_call(write("m", bool=True, int64=1), metadata=once)
@@ -246,7 +248,7 @@ class G2_Services(Case):
         self.fails("PERMISSION_DENIED", "forbidden", self.tables.Drop, fs.TableName(name="fs_tables"))
         self.assertTrue(list(self.rows.Scan(fs.ScanRequest(table="fs_tables")))[0].rows)
 
-    def test_a_table_that_is_made_anew_has_its_new_types_everywhere(self):
+    def test_a_recreated_table_has_its_new_types_on_every_node(self):
         for kind, content in (("text", "AAAA"), ("bytes", b"\0\0\0")):
             self.tables.Create(described("anew", v=kind))
             for client in nodes.values():
@@ -278,7 +280,7 @@ class G2_Services(Case):
         self.tables.Create(described("halves", v="text"))
         self.addCleanup(self.tables.Drop, fs.TableName(name="halves"))
         shard, = stub.Shards(fs.TableName(name="halves")).shards
-        cluster.wait(lambda: cluster.ask("POST", f"/v1/shards/{shard.id}/split", {"at": "m"}).status == 202, "it is taken")
+        cluster.wait(lambda: cluster.call("POST", f"/v1/shards/{shard.id}/split", {"at": "m"}).status == 202, "the request is accepted")
         cluster.wait(lambda: any(one.kind == "split" for one in stub.Events(fs.Empty()).jobs), "the split has ended")
         self.assertIn([one.id for one in stub.Shards(fs.TableName(name="halves")).shards],
                       [list(one.shards) for one in stub.Events(fs.Empty()).jobs])
@@ -286,12 +288,12 @@ class G2_Services(Case):
         for name in ("", "n1/../n2", "x"):
             self.fails("INVALID_ARGUMENT", "invalid-argument", stub.Drain, fs.NodeName(name=name))
 
-    def test_what_is_not_built_says_so(self):
+    def test_unimplemented_methods_are_reported(self):
         channel = nodes[1].channel
         for method in (self.rows.Watch, services.TransactionsStub(channel).Begin, services.SQLStub(channel).Execute):
             self.fails("UNIMPLEMENTED", "not-supported", method, fs.Planned())
 
-    def test_only_health_needs_no_identity(self):
+    def test_only_health_needs_no_authentication(self):
         for token in (None, cluster.make_token("late", seconds=-3600)):
             client = Client(1, token)
             self.fails("UNAUTHENTICATED", "unauthenticated", client.rows.Get, get("k"))
@@ -307,16 +309,16 @@ class G2_Services(Case):
             f"/grpc.reflection.{version}.ServerReflection/ServerReflectionInfo",
             reflection.ServerReflectionRequest.SerializeToString, reflection.ServerReflectionResponse.FromString)
 
-    def test_reflection_answers_each_question_at_once_with_the_present_proto(self):
+    def test_reflection_responds_to_each_request_immediately_with_the_current_proto(self):
         present = descriptor_pb2.FileDescriptorSet.FromString((MADE / "descriptors").read_bytes()).file[0]
         for version in ("v1", "v1alpha"):
             questions = queue.Queue()
             self.addCleanup(questions.put, None)
-            answers = self.reflector(nodes[2], version)(iter(questions.get, None), timeout=20)
+            responses = self.reflector(nodes[2], version)(iter(questions.get, None), timeout=20)
 
             def ask(**question):
                 questions.put(reflection.ServerReflectionRequest(**question))
-                return next(answers)
+                return next(responses)
 
             def file(**question):
                 return descriptor_pb2.FileDescriptorProto.FromString(ask(**question).file_descriptor_response.file_descriptor_proto[0])
@@ -328,11 +330,11 @@ class G2_Services(Case):
             self.assertTrue(file(file_by_filename="filestore.proto") == present, "run Docs/embed")
             self.assertEqual(ask(file_containing_symbol="filestore.v1.Nothing").error_response.error_code, 5)
             questions.put(None)
-            self.assertEqual(list(answers), [])
+            self.assertEqual(list(responses), [])
 
 
 class G3_BadInput(Case):
-    def test_values_that_do_not_fit(self):
+    def test_invalid_values(self):
         for kind, content in (("float64", math.nan), ("timestamp", 2**63 - 1), ("decimal", "x"), ("uuid", ""), ("json", ""),
                               ("json", '1,"int64":2'), ("json", "null x")):
             self.fails("INVALID_ARGUMENT", "type-mismatch", self.rows.Put, write("x", **{kind: content}))
@@ -352,7 +354,7 @@ class G3_BadInput(Case):
         self.fails("RESOURCE_EXHAUSTED", "too-large", self.rows.Put, write("x", bytes=bytes(17 << 20)))
         self.fails("RESOURCE_EXHAUSTED", "too-large", self.rows.Lookup, fs.LookupRequest(table="t", keys=[key("x")] * 6000))
 
-    def test_bytes_that_are_no_message(self):
+    def test_malformed_messages(self):
         raw, good = nodes[1].channel.stream_unary("/filestore.v1.Rows/Get"), get("x").SerializeToString()
         for messages in ([], [good, good], [good[:-1]], [b"\xff" * 11], [b"\x08\x01"], [b"\x0a\x01\xff"], [good + b"\x78\x01"]):
             self.fails("INVALID_ARGUMENT", "invalid-argument", raw, iter(messages))
@@ -413,14 +415,14 @@ class G5_HealthWatch(Case):
 
 
 class G6_WithoutQuorum(Case):
-    def test_the_answer_comes_by_the_deadline(self):
+    def test_the_response_arrives_by_the_deadline(self):
         cluster.kill(2, 3)
         cluster.wait(lambda: nodes[1].health.Check(health.HealthCheckRequest()).status == 2, "n1 is not serving")
         time.sleep(1)
-        # By curl, which has no deadline of its own that could come first.
+        # Use curl, which has no deadline of its own that could expire first.
         message = get("x").SerializeToString()
         began = time.monotonic()
-        answer = cluster.ask("POST", "/filestore.v1.Rows/Get", len(message).to_bytes(5, "big") + message,
+        answer = cluster.call("POST", "/filestore.v1.Rows/Get", len(message).to_bytes(5, "big") + message,
                              {"content-type": "application/grpc", "grpc-timeout": "500m"})
         self.assertTrue(0.4 < time.monotonic() - began < 10, "grpc-timeout counts, not the default of 10 s")
         self.assertEqual((answer.headers["grpc-status"], answer.headers["fs-error"]), ("14", "no-quorum"))

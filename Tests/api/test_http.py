@@ -39,11 +39,11 @@ def setUpModule():
 
 def create_table(name, rows=0, text=PADDING):
     columns = [{"name": "k", "type": "int64"}, {"name": "v", "type": "text"}]
-    answer = cluster.ask("POST", "/v1/tables", {"name": name, "columns": columns, "primary_key": ["k"]})
+    answer = cluster.call("POST", "/v1/tables", {"name": name, "columns": columns, "primary_key": ["k"]})
     assert answer.status == 201, answer.body
     for first in range(0, rows, 500):
         operations = [{"op": "put", "table": name, "key": k, "row": {"v": text}} for k in range(first, first + 500)]
-        answer = cluster.ask("POST", "/v1/batch", {"operations": operations}, {"fs-timeout-ms": "50000"})
+        answer = cluster.call("POST", "/v1/batch", {"operations": operations}, {"fs-timeout-ms": "50000"})
         assert answer.status == 200, answer.body
 
 
@@ -138,7 +138,7 @@ class H1_HTTP1(Case):
             self.assertEqual(json.loads(raw.response()[2])["v"], str(number))
         self.assertEqual(raw.response()[1]["connection"], "close")
         self.assertEqual(raw.reader.read(), b"")
-        self.assertEqual(cluster.ask("GET", "/v1/tables/t/rows/2").status, 200)
+        self.assertEqual(cluster.call("GET", "/v1/tables/t/rows/2").status, 200)
 
     def test_identities(self):
         anonymous = b"GET /v1/tables HTTP/1.1\r\nhost: x\r\n\r\n"
@@ -149,13 +149,13 @@ class H1_HTTP1(Case):
         self.assertEqual(Raw(self, certificate=cluster.make_certificate("alice")[:2]).send(anonymous).response()[0], 200)
 
     def test_ambiguous_framing_is_rejected_and_nothing_after_it_runs(self):
-        self.assertEqual(cluster.ask("PUT", "/v1/tables/t/rows/3", {"v": "a"}).status, 201)
+        self.assertEqual(cluster.call("PUT", "/v1/tables/t/rows/3", {"v": "a"}).status, 201)
         for lines in (["content-length: 5", "transfer-encoding: chunked"], ["content-length: 5", "content-length: 0"],
                       ["transfer-encoding: gzip"], ["content-length : 5"], ["a: 1", " 2"], ["a: 1\nb: 2"], ["host: other"]):
             raw = Raw(self).send(head("PUT", "/v1/tables/t/rows/3", *lines), b"0\r\n\r\n", head("DELETE", "/v1/tables/t/rows/3"))
             self.assert_problem(raw.response(), 400, "invalid-argument")
             self.assertEqual(raw.reader.read(), b"", lines)
-        self.assertEqual(cluster.ask("GET", "/v1/tables/t/rows/3").status, 200)
+        self.assertEqual(cluster.call("GET", "/v1/tables/t/rows/3").status, 200)
 
     def test_a_client_that_sends_everything_first_still_reads_the_rejection(self):
         for body, headers in ((b" " * (17 << 20), {}), (iter([b" " * (1 << 20)] * 24), {}), (b"{}", {"x-large": "a" * 100_000})):
@@ -171,7 +171,7 @@ class H1_HTTP1(Case):
         for method, target in (("GET", "https://localhost"), ("OPTIONS", "*")):
             self.assert_problem(Raw(self).send(head(method, target)).response(), 404, "not-found")
 
-    def test_grpc_is_told_to_use_http2(self):
+    def test_grpc_over_http1_gets_a_hint_to_use_http2(self):
         response = Raw(self).send(head("POST", "/grpc.health.v1.Health/Check", "content-type: application/grpc")).response()
         self.assert_problem(response, 415, "unsupported-type")
 
@@ -188,9 +188,9 @@ class H1_HTTP1(Case):
         raw = Raw(self).send(head("GET", path, "accept: application/x-ndjson", "te: trailers", "connection: te, close"))
         name, cursor = raw.reader.read().decode().rpartition("\r\n0\r\n")[2].split()
         self.assertEqual(name, "fs-cursor:")
-        self.assertEqual(cluster.ask("GET", f"/v1/tables/many/rows?limit=1&cursor={cursor}").json["rows"][0]["k"], 1500)
+        self.assertEqual(cluster.call("GET", f"/v1/tables/many/rows?limit=1&cursor={cursor}").json["rows"][0]["k"], 1500)
 
-    def test_a_default_nginx_passes_requests_and_is_told_how_to_enable_streams(self):
+    def test_a_default_nginx_passes_requests_and_gets_a_hint_to_enable_streams(self):
         proxy = self.nginx(settings="")
         response = self.request(proxy, "PUT", "/v1/tables/t/rows/4", '{"v":"a"}')
         self.assertEqual((response.status, response.read()), (201, b""))
@@ -230,7 +230,7 @@ class H2_ExpectContinue(Case):
             response = Raw(self).send(head(method, path, *lines, token=token)).response()
             self.assertEqual((response[0], response[1]["connection"]), (status, "close"))
 
-    def test_java_is_always_asked_for_its_body(self):
+    def test_java_clients_always_get_100_continue(self):
         lines = ("user-agent: Java-http-client/17.0.15", "expect: 100-continue", f"content-length: {len(self.BODY)}")
         raw = Raw(self).send(head("PUT", "/v1/tables/t/rows/5", *lines, token="wrong"))
         self.assertEqual(raw.response()[0], 100)
@@ -279,7 +279,7 @@ class H3_FailedStreams(Case):
             self.assertEqual(clients.stdout.readline(), "paused\n")
             direct = self.request(self.client(), "GET", path, headers=headers)
             proxied = self.request(self.nginx(), "GET", path, headers=headers)
-            self.assertEqual(cluster.ask("DELETE", "/v1/tables/dropped?confirm=dropped").status, 204)
+            self.assertEqual(cluster.call("DELETE", "/v1/tables/dropped?confirm=dropped").status, 204)
             results = json.loads(clients.communicate("\n", timeout=120)[0])
         self.assertEqual({name: result["error"] for name, result in results.items()}, {
             "httpx-http2": "RemoteProtocolError", "httpx-http1": "RemoteProtocolError", "requests": "ChunkedEncodingError",
@@ -297,7 +297,7 @@ class H3_FailedStreams(Case):
         serial = os.urandom(16).hex()
         headers = {"authorization": f"Bearer {cluster.make_token('watcher', serial=serial)}", "fs-timeout-ms": "400"}
         watches = [self.request(connection, "GET", "/v1/shards?watch=true", headers=headers) for connection in (self.client(), self.nginx())]
-        self.assertEqual(cluster.ask("POST", "/v1/revocations", {"kind": "token", "serial": serial}).status, 204)
+        self.assertEqual(cluster.call("POST", "/v1/revocations", {"kind": "token", "serial": serial}).status, 204)
         for watch in watches:
             self.assertRaises(http.client.IncompleteRead, watch.read)
 

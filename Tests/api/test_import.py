@@ -39,10 +39,10 @@ class ImportCase(unittest.TestCase):
         cls.cluster.start()
         cls.cluster.wait_ready()
 
-    def ask(self, method, path, body=None, status=200):
-        answer = self.cluster.ask(method, path, body, {"fs-timeout-ms": 50000}, node=min(self.cluster.processes))
-        self.assertEqual(answer.status, status, answer.body[:500])
-        return answer
+    def call(self, method, path, body=None, status=200):
+        response = self.cluster.call(method, path, body, {"fs-timeout-ms": 50000}, node=min(self.cluster.processes))
+        self.assertEqual(response.status, status, response.body[:500])
+        return response
 
     def name(self):
         return f"t{next(self.numbers)}"
@@ -52,20 +52,20 @@ class ImportCase(unittest.TestCase):
         name = name or self.name()
         described = [{"name": column, "nullable": column not in key, **(kind if isinstance(kind, dict) else {"type": kind})}
                      for column, kind in columns.items()]
-        self.ask("POST", "/v1/tables", {"name": name, "columns": described, "primary_key": list(key), **more}, 201)
+        self.call("POST", "/v1/tables", {"name": name, "columns": described, "primary_key": list(key), **more}, 201)
         return name
 
     def put(self, table, rows, key=("id",)):
         operations = [{"op": "put", "table": table, "key": [row[name] for name in key] if len(key) > 1 else row[key[0]], "row": row}
                       for row in rows]
-        self.ask("POST", "/v1/batch", encode({"operations": operations}))
+        self.call("POST", "/v1/batch", encode({"operations": operations}))
 
     def lines(self, table):
         """All rows exactly as the server prints them."""
         path = f"/v1/tables/{urllib.parse.quote(table, safe='')}/rows"
-        answer = self.cluster.ask("GET", path, headers={"accept": "application/x-ndjson"}, node=min(self.cluster.processes))
-        self.assertEqual((answer.status, answer.trailers.get("fs-error")), (200, None), answer.body[:500])
-        return answer.body.split(b"\n")[:-1]
+        response = self.cluster.call("GET", path, headers={"accept": "application/x-ndjson"}, node=min(self.cluster.processes))
+        self.assertEqual((response.status, response.trailers.get("fs-error")), (200, None), response.body[:500])
+        return response.body.split(b"\n")[:-1]
 
     def rows(self, table):
         return [json.loads(line) for line in self.lines(table)]
@@ -74,7 +74,7 @@ class ImportCase(unittest.TestCase):
         return [row[name] for row in self.rows(table)]
 
     def types(self, table):
-        return {column["name"]: column["type"] for column in self.ask("GET", f"/v1/tables/{table}").json["columns"]}
+        return {column["name"]: column["type"] for column in self.call("GET", f"/v1/tables/{table}").json["columns"]}
 
     def file(self, text="", suffix=".csv"):
         path = pathlib.Path(self.cluster.directory, self.name() + suffix)
@@ -331,7 +331,7 @@ class I2_Batches(ImportCase):
         self.assertEqual((summary["read"], summary["rejected"], summary["acknowledged"] + summary["acknowledged_before"]), (count, bad, count - bad))
 
     def shards(self, table):
-        return self.ask("GET", f"/v1/shards?table={table}").json["shards"]
+        return self.call("GET", f"/v1/shards?table={table}").json["shards"]
 
     def test_batches_are_the_default(self):
         table, acked = self.create(self.COLUMNS), self.file()
@@ -358,7 +358,7 @@ class I2_Batches(ImportCase):
         self.cluster.wait(lambda: acked.stat().st_size > 0, "rows are imported before the pipe ends", 120)
         for step, cut in enumerate((500, 1000, 1500), 1):
             path = f"/v1/shards/{self.shards(table)[-1]['id']}/split"
-            self.cluster.wait(lambda: self.cluster.ask("POST", path, {"at": str(cut)}).status == 202, "the split begins", 120)
+            self.cluster.wait(lambda: self.cluster.call("POST", path, {"at": str(cut)}).status == 202, "the split begins", 120)
             feed(step)
             self.cluster.wait(lambda: len(self.shards(table)) == step + 1, "the split is done", 120)
         leader = self.cluster.leader_of(table)
@@ -400,11 +400,11 @@ class I3_InterruptedExports(ImportCase):
         self.addCleanup(self.release_all)
 
     def snapshots(self):
-        return self.ask("GET", "/v1/snapshots").json["snapshots"]
+        return self.call("GET", "/v1/snapshots").json["snapshots"]
 
     def release_all(self):
         for snapshot in self.snapshots():
-            self.cluster.ask("DELETE", f"/v1/snapshots/{snapshot['snapshot']}")
+            self.cluster.call("DELETE", f"/v1/snapshots/{snapshot['snapshot']}")
 
     def blocked_export(self, *options):
         process = self.spawn("export", self.table, "-", "--page", 10, *options, bufsize=0)
@@ -438,16 +438,16 @@ class I3_InterruptedExports(ImportCase):
         copy = self.create({"id": "int64", "v": "text"})
         token = self.cluster.make_token("exporter", serial="ab" * 16)
         process = self.blocked_export("--format", "csv", "--token", token)
-        self.ask("POST", "/v1/revocations", {"kind": "token", "serial": "ab" * 16}, 204)
+        self.call("POST", "/v1/revocations", {"kind": "token", "serial": "ab" * 16}, 204)
         for node in (1, 2, 3):
-            self.cluster.wait(lambda: self.cluster.ask("GET", "/v1/tables", node=node, token=token).status == 401, "the token is revoked", 120)
+            self.cluster.wait(lambda: self.cluster.call("GET", "/v1/tables", node=node, token=token).status == 401, "the token is revoked", 120)
         out, _ = process.communicate(timeout=120)
         self.assertEqual(process.returncode, 1)
         self.fscluster("import", copy, self.file(self.first + out), code=1)
 
     def test_a_dropped_table_fails_the_export(self):
         process = self.blocked_export()
-        self.ask("DELETE", f"/v1/tables/{self.table}?confirm={self.table}", status=204)
+        self.call("DELETE", f"/v1/tables/{self.table}?confirm={self.table}", status=204)
         process.communicate(timeout=120)
         self.assertEqual((process.returncode, self.snapshots()), (1, []))
 

@@ -1,4 +1,4 @@
-"""Nodes that encrypt their data: keys that change under load, also while a node is killed, and what a thief of a disk sees."""
+"""Tests encryption at rest: key rotation under load and across kills, and what is readable on a stolen disk."""
 
 import json
 import os
@@ -31,7 +31,7 @@ class B4_Keys(unittest.TestCase):
         return f"{self.cluster.path}/n{node}"
 
     def add_key(self, node):
-        """A new master key in front of those that are there."""
+        """Adds a new master key before the existing ones."""
         path, old = f"{self.folder(node)}/master.key", ""
         if os.path.exists(path):
             with open(path, encoding="ascii") as file:
@@ -41,7 +41,7 @@ class B4_Keys(unittest.TestCase):
         os.rename(path + ".new", path)
 
     def holders(self, text):
-        """The files of all data directories that hold it."""
+        """Returns the files in all data directories that contain `text`."""
         found = []
         for node in NODES:
             for folder, _, names in os.walk(f"{self.folder(node)}/data"):
@@ -60,7 +60,7 @@ class B4_Keys(unittest.TestCase):
             with open(f"{self.folder(node)}/config.yaml", "a", encoding="utf-8") as file:
                 file.write("encryption-key-file: master.key\n")
         self.fscluster("start")
-        self.assertEqual(self.cluster.ask("POST", "/v1/tables", TABLE).status, 201)
+        self.assertEqual(self.cluster.call("POST", "/v1/tables", TABLE).status, 201)
         first = self.keys()
         with Ledger(self.cluster, NODES) as ledger:
             for number in range(6):
@@ -78,7 +78,7 @@ class B4_Keys(unittest.TestCase):
             self.assertEqual(len({key["master"] for key in one["keys"]}), 1, one)
             self.assertEqual(one["keys"][0]["id"], first[name]["keys"][0]["id"])
             self.assertNotEqual(one["keys"][0]["master"], first[name]["keys"][0]["master"])
-        # Each has wrapped all by the newest: the older master keys may go.
+        # Each node has wrapped all data keys with the newest master key, so the older ones can be removed.
         for node in NODES:
             path = f"{self.folder(node)}/master.key"
             with open(path, encoding="ascii") as file:
@@ -89,7 +89,7 @@ class B4_Keys(unittest.TestCase):
         self.cluster.wait_ready()
         self.cluster.wait_equal(1)
         for node in NODES:
-            self.assertEqual(ledger.missing(node), [], f"n{node} lacks what was acknowledged")
+            self.assertEqual(ledger.missing(node), [], f"n{node} lacks acknowledged writes")
         self.fscluster("stop")
         self.assertEqual(self.holders(b"ledger-"), [])
         for node in NODES:
@@ -100,15 +100,15 @@ class B4_Keys(unittest.TestCase):
         print(f"[{len(ledger.acknowledged)} acknowledged] ", end="", file=sys.stderr)
 
     def test_without_encryption_the_rows_are_found(self):
-        """So that the search above can fail."""
+        """Proves that the search in the test above can find rows."""
         self.fscluster("start")
-        self.assertEqual(self.cluster.ask("POST", "/v1/tables", TABLE).status, 201)
+        self.assertEqual(self.cluster.call("POST", "/v1/tables", TABLE).status, 201)
         with Ledger(self.cluster, NODES) as ledger:
             ledger.wait_for(20)
         self.fscluster("stop")
         self.assertGreaterEqual(len(self.holders(b"ledger-")), 3)
 
-    def test_a_rotation_that_cannot_be_done_is_told(self):
+    def test_a_failed_rotation_is_reported(self):
         done = self.fscluster("keys", "rotate", check=False)
         self.assertEqual(done.returncode, 2, done.stderr)
         self.assertIn("does not encrypt its data", done.stderr)

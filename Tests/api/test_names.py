@@ -37,19 +37,19 @@ class N1_Names(unittest.TestCase):
         cls.cluster.wait_ready()
 
     def expect(self, status, method, target, body=None, node=1):
-        answer = self.cluster.ask(method, target, body, node=node)
-        self.assertEqual(answer.status, status, f"{method} {target}: {answer.body}")
-        return answer
+        response = self.cluster.call(method, target, body, node=node)
+        self.assertEqual(response.status, status, f"{method} {target}: {response.body}")
+        return response
 
     def create(self, name):
-        answer = self.expect(201, "POST", "/v1/tables", description(name))
+        response = self.expect(201, "POST", "/v1/tables", description(name))
         self.addCleanup(self.expect, 204, "DELETE", f"{path(name)}?confirm={quote(name, safe='')}")
-        return answer
+        return response
 
     def fscluster(self, *arguments):
         return subprocess.run([FSCLUSTER, *arguments, "--directory", self.cluster.path], check=True, capture_output=True, text=True).stdout
 
-    def test_each_name_is_a_table_or_column_of_its_own(self):
+    def test_each_name_is_a_distinct_table_or_column(self):
         for name in TABLES:
             self.assertEqual(self.create(name).headers["location"], path(name))
             location = self.expect(201, "PUT", path(name) + "/rows/k", {**ROW, "ID": TABLES.index(name)}, node=2).headers["location"]
@@ -72,7 +72,7 @@ class N1_Names(unittest.TestCase):
 
         # A batch must not write the rows of one table into another whose name looks the same.
         operations = [{"op": "put", "table": name, "key": "batch", "row": {}} for name in (COMPOSED, DECOMPOSED)]
-        self.assertGreaterEqual(self.cluster.ask("POST", "/v1/batch", {"operations": operations}).status, 400)
+        self.assertGreaterEqual(self.cluster.call("POST", "/v1/batch", {"operations": operations}).status, 400)
         self.expect(404, "GET", path(COMPOSED) + "/rows/batch")
 
     def test_a_lookup_across_shards_keeps_spaces_in_names(self):

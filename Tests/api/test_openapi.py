@@ -1,4 +1,4 @@
-"""The server does what /v1/openapi.json says, as far as schemathesis can tell."""
+"""Checks with schemathesis that the server conforms to /v1/openapi.json."""
 
 import os
 import pathlib
@@ -15,9 +15,10 @@ from pypi import programs
 HERE = pathlib.Path(__file__).resolve().parent
 ROOT = HERE.parents[1]
 LONG = bool(os.environ.get("FS_LONG"))
-# With any arguments these would take the cluster apart, have it call strangers, or leave the others without their table.
+# With arbitrary arguments, these operations would break up the cluster, make it dial unknown hosts, or drop the table
+# that the others need.
 NOT_GENERATED = "recordNode|changeMembers|forgetNode|recover|dropTable|splitShard|mergeShard|moveShard|drainNode"
-# These refuse the token that the others take.
+# These operations reject the token that the others use.
 NOT_GENERATED += "|^enrol$|^getJoin$|^certify$|^enter$"
 
 
@@ -30,9 +31,9 @@ class O1_OpenAPI(unittest.TestCase):
         cls.cluster.wait_ready()
         cls.bridge = Bridge(cls.cluster.ports[0], f"{cls.cluster.path}/ca/nodes.pem")
         cls.addClassCleanup(cls.bridge.close)
-        cls.description = cls.cluster.ask("GET", "/v1/openapi.json").json
+        cls.description = cls.cluster.call("GET", "/v1/openapi.json").json
 
-    def test_what_is_served_is_the_present_description(self):
+    def test_the_served_description_is_current(self):
         self.assertTrue(self.description == yaml.safe_load((ROOT / "Docs/openapi.yaml").read_text()), "run Docs/embed")
 
     def passes(self, *command):
@@ -46,7 +47,7 @@ class O1_OpenAPI(unittest.TestCase):
         self.passes(programs() / "python", HERE / "walk.py", self.bridge.url, self.cluster.token)
 
     @unittest.skipUnless(os.environ.get("FS_FULL"), "only with --full")
-    def test_generated_requests_are_answered_as_described(self):
+    def test_responses_to_generated_requests_match_the_description(self):
         report = self.passes(
             programs() / "schemathesis", "--config-file", HERE / "schemathesis.toml", "run", f"{self.bridge.url}/v1/openapi.json",
             "--url", self.bridge.url, "-H", f"Authorization: Bearer {self.cluster.token}", "--no-color", "--suppress-health-check",

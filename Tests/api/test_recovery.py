@@ -1,4 +1,6 @@
-"""Two of three nodes are lost for good, under writes: `fscluster recover`, and whether its report is true."""
+"""Tests `fscluster recover` and the accuracy of its report after two of three nodes are permanently lost under
+writes.
+"""
 
 import json
 import os
@@ -16,7 +18,7 @@ class Recovery(unittest.TestCase):
         cluster.start()
         cluster.wait_ready()
         table = {"name": "t", "columns": [{"name": "k", "type": "text"}, {"name": "r", "type": "int64"}], "primary_key": ["k"]}
-        self.assertEqual(cluster.ask("POST", "/v1/tables", table).status, 201)
+        self.assertEqual(cluster.call("POST", "/v1/tables", table).status, 201)
 
     def recover(self, code, *arguments):
         command = [FSCLUSTER, "recover", "--directory", self.cluster.path, *arguments]
@@ -24,9 +26,9 @@ class Recovery(unittest.TestCase):
         self.assertEqual(done.returncode, code, done.stderr)
         return done
 
-    def test_what_is_lost_is_what_the_report_says(self):
+    def test_the_lost_writes_match_the_report(self):
         cluster = self.cluster
-        self.assertIn("has its majority", self.recover(2, "--lost", "n1,n2", "--yes").stderr)
+        self.assertIn("all shards have a quorum", self.recover(2, "--lost", "n1,n2", "--yes").stderr)
         with Ledger(cluster, (1, 2)) as ledger:
             ledger.wait_for(30, 30)
             cluster.kill(3)
@@ -39,40 +41,42 @@ class Recovery(unittest.TestCase):
         report = json.loads(self.recover(0, "--lost", "n1,n2", "--yes", "--json").stdout)
         self.check_report(report, ledger)
 
-        written = cluster.ask("PUT", "/v1/tables/t/rows/after", {"r": 1}, node=3)
+        written = cluster.call("PUT", "/v1/tables/t/rows/after", {"r": 1}, node=3)
         self.assertEqual((written.status, written.headers["fs-generation"]), (201, "1"))
         self.assertGreater(int(written.headers["etag"].strip('"')), max(ledger.etags.values()))
-        self.assertEqual(cluster.ask("GET", "/v1/cluster", node=3).json["health"], "ok")
-        self.check_the_lost_are_refused()
-        self.check_it_grows_again()
+        self.assertEqual(cluster.call("GET", "/v1/cluster", node=3).json["health"], "ok")
+        self.check_lost_nodes_are_rejected()
+        self.check_cluster_grows_again()
 
     def check_report(self, report, ledger):
-        """Nothing is missing up to the etag that it names, and behind that nothing is there but what the uncertain entries hold."""
+        """Checks that no write up to the reported etag is missing, and that later writes come only from the
+        uncertain entries.
+        """
         shard = next(one for one in report["shards"] if one.get("table") == "t")
         window = {key for key, etag in ledger.etags.items() if etag > int(shard["kept_through"])}
         missing = set(ledger.missing(3))
         print(f"{len(ledger.etags)} acknowledged, {len(window)} in the window, {len(missing)} lost", end=" ", flush=True)
         self.assertTrue(missing)
         self.assertLessEqual(missing, window)
-        # An entry has a write of each of the two writers at most.
+        # An entry contains at most one write from each of the two writers.
         self.assertLessEqual(len(window - missing), 2 * shard["uncertain_entries"])
 
-    def check_the_lost_are_refused(self):
+    def check_lost_nodes_are_rejected(self):
         cluster = self.cluster
         cluster.kill(3)
         cluster.start(3)
         cluster.wait_ready(3)
         cluster.start(1, 2)
         for node in (1, 2):
-            cluster.wait(lambda: b"recovered without it" in cluster.ask("GET", "/readyz", node=node).body, f"n{node} serves no more")
+            cluster.wait(lambda: b"recovered without it" in cluster.call("GET", "/readyz", node=node).body, f"n{node} serves no more")
         cluster.kill(1, 2)
 
-    def check_it_grows_again(self):
+    def check_cluster_grows_again(self):
         cluster = self.cluster
         for _ in range(2):
             node = cluster.prepare()
             cluster.start(node)
-            self.assertEqual(cluster.ask("POST", "/v1/members", {"add": f"n{node}"}, node=3).status, 202)
-            cluster.wait_settled(ask=3)
+            self.assertEqual(cluster.call("POST", "/v1/members", {"add": f"n{node}"}, node=3).status, 202)
+            cluster.wait_settled(via=3)
         cluster.kill(3)
-        cluster.wait(lambda: cluster.ask("GET", "/v1/tables/t/rows/after", node=4).status == 200, "the new nodes serve")
+        cluster.wait(lambda: cluster.call("GET", "/v1/tables/t/rows/after", node=4).status == 200, "the new nodes serve")

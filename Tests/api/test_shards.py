@@ -1,4 +1,4 @@
-"""Tables of several shards, and the jobs that make them."""
+"""Tests tables with several shards, and the jobs that split, merge and move them."""
 
 import concurrent.futures
 import json
@@ -24,7 +24,9 @@ def puts(rows):
 
 
 class S1_Shards(unittest.TestCase):
-    """On a cluster of its own: shards that keep history are not merged, and leaders are to stay where they are put."""
+    """Uses its own cluster, because shards with history are not merged and leaders must stay where the tests put
+    them.
+    """
 
     maxDiff = None
 
@@ -46,14 +48,14 @@ class S1_Shards(unittest.TestCase):
             self.assertIsNone(process.poll(), self.cluster.log_end(node))
 
     def expect(self, status, method, path, body=None, headers=None, node=1, code=None):
-        """A conflict that is not expected is waited out, as its `retry` says."""
+        """Retries unexpected conflicts, as their `retry` field advises."""
         for _ in range(50):
-            answer = self.cluster.ask(method, path, body, headers, node=node)
-            if answer.code != "conflict" or code == "conflict":
+            response = self.cluster.call(method, path, body, headers, node=node)
+            if response.code != "conflict" or code == "conflict":
                 break
             time.sleep(0.1)
-        self.assertEqual((answer.status, answer.code), (status, code), f"{method} {path} at n{node}: {answer.body[:300]}")
-        return answer
+        self.assertEqual((response.status, response.code), (status, code), f"{method} {path} at n{node}: {response.body[:300]}")
+        return response
 
     def get(self, path, headers=None, node=1):
         return self.expect(200, "GET", path, headers=headers, node=node).json
@@ -73,7 +75,7 @@ class S1_Shards(unittest.TestCase):
         self.assertEqual(ended["state"], state, ended)
 
     def split(self, *cuts):
-        """Of a table that has one shard. Neighbours get different leaders: n1, n2, n3, n1, …"""
+        """Splits a table that has one shard. Adjacent shards get different leaders: n1, n2, n3, n1, …"""
         for count, cut in enumerate(cuts):
             shard = self.ids()[sum(earlier < cut for earlier in cuts[:count])]
             self.ends(self.expect(202, "POST", f"/v1/shards/{shard}/split", {"at": str(cut)}, node=NODES[count % 3]).json)
@@ -97,8 +99,8 @@ class S1_Shards(unittest.TestCase):
         self.fail("the scan has no end")
 
     def stream(self, query, node):
-        answer = self.expect(200, "GET", f"{PATH}?{query}", headers={"accept": "application/x-ndjson"}, node=node)
-        return [json.loads(line) for line in answer.body.splitlines()]
+        response = self.expect(200, "GET", f"{PATH}?{query}", headers={"accept": "application/x-ndjson"}, node=node)
+        return [json.loads(line) for line in response.body.splitlines()]
 
     def test_every_node_reads_all_shards(self):
         self.split(*CUTS)
@@ -124,7 +126,7 @@ class S1_Shards(unittest.TestCase):
         self.expect(200, "POST", "/v1/batch", puts(ROWS))
         self.cluster.wait_equal(1)
 
-    def test_a_route_from_before_the_split_is_told_the_leader(self):
+    def test_a_route_from_before_a_split_is_redirected_to_the_leader(self):
         direct = {"fs-route": "direct"}
         self.split()
         self.get(f"{PATH}/80", direct)
@@ -144,11 +146,11 @@ class S1_Shards(unittest.TestCase):
         self.assertEqual(list(figures), [*names, "direct/first-try"])
         self.assertTrue(all(figure["value"] > 0 and figure["ratio"] > 0 for figure in figures.values()), figures)
         self.assertLess(figures["direct/write/1x2/cpu/leader"]["value"], figures["direct/write/1x2/cpu"]["value"])
-        self.assertLess(figures["direct/first-try"]["ratio"], 1, "the move has cost some calls a second try")
+        self.assertLess(figures["direct/first-try"]["ratio"], 1, "the move caused some retries")
         self.assertNotEqual(self.cluster.leader_of("t"), before)
         self.assertEqual(self.get(f"{PATH}/4"), ROWS[1])
 
-    def test_a_route_from_before_ten_splits_is_mended_in_one_step(self):
+    def test_a_route_from_before_ten_splits_is_corrected_in_one_step(self):
         direct = {"fs-route": "direct"}
         self.split(*CUTS)
         leaders = ["n1", "n2", "n3"] * 4
@@ -159,8 +161,10 @@ class S1_Shards(unittest.TestCase):
                 self.assertEqual(self.expect(421, "PUT", path, {"v": "lost"}, direct, code="wrong-node").json["leader"], leader)
             self.assertEqual(self.get(path, direct, node=int(leader[1])), row)
 
-    def test_a_snapshot_shows_one_moment_of_shards_that_are_being_written(self):
-        """The writer counts in one shard, then in another with another leader: the second is never ahead, nor two behind."""
+    def test_a_snapshot_is_consistent_across_shards_under_writes(self):
+        """The writer increments a counter in one shard, then in another with a different leader. The second counter
+        is never ahead of the first, and never two behind.
+        """
         self.split(20, 50)
         is_over = threading.Event()
 
@@ -196,17 +200,17 @@ class S1_Shards(unittest.TestCase):
     def test_a_batch_over_two_shards_does_nothing(self):
         self.split(50)
         for node in NODES:
-            answer = self.expect(409, "POST", "/v1/batch", puts({"k": key} for key in (1, 49, 50, 2)), node=node, code="cross-shard")
-            self.assertEqual(answer.json["operation"], 2)
+            response = self.expect(409, "POST", "/v1/batch", puts({"k": key} for key in (1, 49, 50, 2)), node=node, code="cross-shard")
+            self.assertEqual(response.json["operation"], 2)
         self.assertEqual(self.scan(), ROWS)
         self.expect(200, "POST", "/v1/batch", puts({"k": key} for key in (50, 51)))
 
-    def test_a_keyed_write_is_replayed_after_split_and_merge(self):
+    def test_an_idempotent_write_is_replayed_after_split_and_merge(self):
         writes = {1: {"idempotency-key": "left"}, 81: {"idempotency-key": "right"}, 82: {"idempotency-key": "slot", "fs-sequence": 1}}
 
         def write():
-            answers = [self.expect(201, "PUT", f"{PATH}/{key}", {"v": "once"}, headers) for key, headers in writes.items()]
-            return [(answer.headers["etag"], answer.headers.get("fs-replayed")) for answer in answers]
+            responses = [self.expect(201, "PUT", f"{PATH}/{key}", {"v": "once"}, headers) for key, headers in writes.items()]
+            return [(response.headers["etag"], response.headers.get("fs-replayed")) for response in responses]
 
         replayed = [(etag, "true") for etag, _ in write()]
         self.split(50)
@@ -214,7 +218,7 @@ class S1_Shards(unittest.TestCase):
         self.merge()
         self.assertEqual(write(), replayed)
 
-    def test_a_kept_snapshot_outlives_a_split_and_prevents_a_merge(self):
+    def test_a_pinned_snapshot_survives_a_split_and_prevents_a_merge(self):
         number = self.expect(201, "POST", "/v1/snapshots", {"keep": "10m"}).json["snapshot"]
         self.addCleanup(self.expect, 204, "DELETE", f"/v1/snapshots/{number}")
         past = {"fs-read": f"snapshot={number}"}
@@ -249,7 +253,7 @@ class S1_Shards(unittest.TestCase):
         self.assertIs(self.get("/v1/tables/grows")["auto_split"], True)
         self.assertNotIn("auto_split", self.get("/v1/tables/t"))
 
-    def test_a_drop_takes_all_shards(self):
+    def test_dropping_a_table_removes_all_its_shards(self):
         self.split(20, 50)
         ids = set(self.ids())
         self.expect(204, "DELETE", "/v1/tables/t?confirm=t")
@@ -259,17 +263,17 @@ class S1_Shards(unittest.TestCase):
         self.expect(201, "POST", "/v1/tables", TABLE)
         self.assertEqual((len(self.ids()), self.scan()), (1, []))
 
-    def test_a_drained_node_leads_nothing_until_that_is_cancelled(self):
+    def test_a_drained_node_leads_nothing_until_the_drain_is_cancelled(self):
         self.split(20, 50)
         node = f"n{self.cluster.leader()}"
         job = self.fscluster("drain", node, "--json")
-        self.addCleanup(self.cluster.ask, "DELETE", f"/v1/jobs/{job['id']}")
+        self.addCleanup(self.cluster.call, "DELETE", f"/v1/jobs/{job['id']}")
         self.assertNotIn("leader", [replica["role"] for replica in self.cluster.replicas(1)[node].values()])
         self.assertEqual(self.scan(), ROWS)
         self.expect(409, "POST", f"/v1/nodes/{node}/drain", code="conflict")
         self.assertIn(f"jobs cancel {job['id']}", self.fscluster("drain", node))
         self.assertIn("drain", self.fscluster("jobs"))
-        self.assertIn("waits for", self.fscluster("jobs", "explain", job["id"]))
+        self.assertIn("waiting for", self.fscluster("jobs", "explain", job["id"]))
         self.fscluster("jobs", "cancel", job["id"])
         self.ends(job, "cancelled")
         self.expect(400, "DELETE", f"/v1/jobs/{job['id']}", code="invalid-argument")
@@ -301,11 +305,11 @@ class S1_Shards(unittest.TestCase):
         [source] = nodes()
         target = "n2" if source == "n1" else "n1"
         self.fscluster("move", self.ids()[0], "--from", source, "--to", target)
-        self.cluster.wait(lambda: nodes() == [target], "it has moved")
+        self.cluster.wait(lambda: nodes() == [target], "the replica has moved")
         for node in NODES:
             self.assertEqual(self.scan(node=node), ROWS)
 
-    def test_bad_orders_are_refused(self):
+    def test_invalid_admin_commands_are_rejected(self):
         self.split(50)
         left, right = self.ids()
         for status, code, path, body in (

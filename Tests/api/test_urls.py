@@ -18,9 +18,9 @@ class U1_URLs(unittest.TestCase):
         cls.cluster.wait_ready()
 
     def expect(self, status, method, target, body=None, headers=None, node=1):
-        answer = self.cluster.ask(method, target, body, headers, node=node)
-        self.assertEqual(answer.status, status, f"{method} {target[:200]}: {answer.body}")
-        return answer
+        response = self.cluster.call(method, target, body, headers, node=node)
+        self.assertEqual(response.status, status, f"{method} {target[:200]}: {response.body}")
+        return response
 
     def create(self, name, keys=(), partition="range", **key_types):
         """Creates a table with a row for each of `keys` and returns its path. Column v is the position in `keys`."""
@@ -37,7 +37,7 @@ class U1_URLs(unittest.TestCase):
     def test_no_normalized_row_path_deletes_the_table_or_another_row(self):
         table = self.create("normalized", ["", ".", ".."], k="text")
         self.assertIn("?confirm=normalized", self.expect(400, "DELETE", table).json["detail"])
-        # What clients and proxies make of rows/.. and rows/., and what they send if they leave the path alone.
+        # How clients and proxies normalize rows/.. and rows/., and what they send if they do not.
         for suffix, status in (("/", 404), ("/rows", 405), ("/rows/", 400), ("/rows/.", 400), ("/rows/..", 400), ("/rows/%2E%2e", 400)):
             self.expect(status, "DELETE", table + suffix)
         self.expect(400, "GET", table + "/rows/")
@@ -90,14 +90,14 @@ class U1_URLs(unittest.TestCase):
         self.assertEqual(self.scan(table + "/rows?start=a+b,2&prefix=a%20b"), [1])
         self.expect(400, "GET", table + "/rows?start=a+b,2&end=c")
 
-    def test_a_read_with_a_matching_etag_answers_304(self):
+    def test_a_read_with_a_matching_etag_returns_304(self):
         table = self.create("cached", ["a"], k="text")
         row = table + "/rows/a"
         etag = self.expect(200, "GET", row).headers["etag"]
         for node, header in zip((1, 2, 3, 1), (etag, f"W/{etag}", f'"0", {etag}', "*")):
             for method, target in (("GET", row), ("HEAD", row), ("GET", table + "/row?key=%22a%22")):
-                answer = self.expect(304, method, target, headers={"if-none-match": header}, node=node)
-                self.assertEqual((answer.headers["etag"], answer.body, answer.headers.get("content-length")), (etag, b"", None))
+                response = self.expect(304, method, target, headers={"if-none-match": header}, node=node)
+                self.assertEqual((response.headers["etag"], response.body, response.headers.get("content-length")), (etag, b"", None))
         self.expect(200, "PUT", row, {"v": 7})
         self.assertEqual(self.expect(200, "GET", row, headers={"if-none-match": etag}).json["v"], 7)
         self.expect(304, "GET", row, headers={"if-none-match": etag, "fs-read": f"snapshot={etag}"})

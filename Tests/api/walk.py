@@ -1,5 +1,7 @@
-"""walk.py URL TOKEN: each operation of the description once, with its examples, in an order in which all succeed. Run by
-test_openapi.py with the interpreter that has schemathesis, which checks the answers."""
+"""walk.py URL TOKEN: calls each OpenAPI operation once with its examples, in an order in which all succeed.
+
+test_openapi.py runs this with the interpreter that has schemathesis, which validates the responses.
+"""
 
 import sys
 import time
@@ -9,14 +11,14 @@ import schemathesis
 from schemathesis.specs.openapi import checks
 
 ORDER = """createTable listTables getTable changeTable putRow updateRow getRow scan lookup batch deleteRow
-putRowByPath updateRowByPath getRowByPath deleteRowByPath keepSnapshot listSnapshots renewSnapshot
+putRowByPath updateRowByPath getRowByPath deleteRowByPath pinSnapshot listSnapshots renewSnapshot
 releaseSnapshot transferLeadership listShards splitShard mergeShard moveShard dropTable drainNode listJobs getJob cancelJob listEvents
 getCluster recordNode changeMembers listNodes cancelChange forgetNode revoke enrol getJoin certify enter listJobsWhileJoining
 planRecovery recover injectFaults describeAPI alive ready metrics""".split()
-# Not built; needs the setting `faults`; needs a lost majority; needs a fourth member.
-REFUSED = {"changeTable": 501, "injectFaults": 403, "recover": 409, "moveShard": 404}
-# They need a token for joining: test_join.py.
-REFUSED |= dict.fromkeys(("enrol", "getJoin", "certify", "enter", "listJobsWhileJoining"), 403)
+# In order: not implemented, needs the setting `faults`, needs quorum loss, needs a fourth member.
+EXPECTED_FAILURES = {"changeTable": 501, "injectFaults": 403, "recover": 409, "moveShard": 404}
+# These need a join token and are covered by test_join.py.
+EXPECTED_FAILURES |= dict.fromkeys(("enrol", "getJoin", "certify", "enter", "listJobsWhileJoining"), 403)
 CHECKS = [checks.status_code_conformance, checks.content_type_conformance, checks.response_headers_conformance,
           checks.response_schema_conformance]
 
@@ -38,14 +40,14 @@ for name in ORDER:
     case = schema[path][method].Case(
         path_parameters={key: text for key, text in segments.items() if f"{{{key}}}" in path}, query=QUERIES.get(name, {}), **body)
     for _ in range(100):
-        answer = case.call_and_validate(base_url=url, headers=headers, checks=CHECKS)
-        if "retry-after" not in answer.headers:
+        response = case.call_and_validate(base_url=url, headers=headers, checks=CHECKS)
+        if "retry-after" not in response.headers:
             break
         time.sleep(0.1)
-    assert answer.status_code < 300 or answer.status_code == REFUSED.get(name), (name, answer.text)
-    if name == "keepSnapshot":
-        segments["snapshot"] = answer.json()["snapshot"]
+    assert response.status_code < 300 or response.status_code == EXPECTED_FAILURES.get(name), (name, response.text)
+    if name == "pinSnapshot":
+        segments["snapshot"] = response.json()["snapshot"]
     if name == "listShards":
-        segments["shard"] = next(one["id"] for one in answer.json()["shards"] if one["table"] == segments["table"])
+        segments["shard"] = next(one["id"] for one in response.json()["shards"] if one["table"] == segments["table"])
     if name == "drainNode":
-        segments["job"] = answer.json()["id"]
+        segments["job"] = response.json()["id"]

@@ -5,9 +5,9 @@ import Transport
 
 @testable import fsbench
 
-/// Requests as servers see them, and which answers are taken for right ones.
+/// Checks the requests that servers receive and which responses count as correct.
 @Suite struct CallTests {
-  /// One request for an item: what the server saw, and why the answer was refused.
+  /// Sends one request for an item. Returns what the server received and why the response was rejected, if it was.
   private func one(
     _ item: UInt64 = 17, answer: FakeServer.Answer, _ call: (Endpoint) -> any Call
   ) throws -> (request: FakeServer.Request, fault: String?) {
@@ -21,8 +21,8 @@ import Transport
     return (try #require(server.requests.first), fault)
   }
 
-  private func place(_ endpoint: Endpoint) -> FileStorePlace {
-    FileStorePlace(endpoint: endpoint, token: "fst1.x", table: "t")
+  private func place(_ endpoint: Endpoint) -> FileStoreTarget {
+    FileStoreTarget(endpoint: endpoint, token: "fst1.x", table: "t")
   }
 
   private let row = #"{"key":"key-000000000017","value":"key-000000000017"# + String(repeating: "v", count: 84) + "\"}"
@@ -39,22 +39,22 @@ import Transport
   }
 
   @Test(arguments: [204, 404, 429, 503])
-  func aPutThatIsAnsweredOtherwiseIsAnError(status: Int) throws {
+  func aPutWithAnotherStatusFails(status: Int) throws {
     let (_, fault) = try one(answer: .whole(status: status, Array("why".utf8))) { FileStorePut(place($0)) }
     #expect(fault?.contains("status \(status)") == true)
   }
 
-  @Test func aRowIsGot() throws {
+  @Test func aRowIsRead() throws {
     let (request, fault) = try one(answer: .whole(Array(row.utf8))) { FileStoreGet(place($0)) }
     #expect(fault == nil)
     #expect(request.path == "/v1/tables/t/rows/key-000000000017")
     #expect(request.authorization == "Bearer fst1.x")
   }
 
-  @Test func anotherRowIsAnError() throws {
+  @Test func aWrongRowIsAnError() throws {
     for body in [row + " ", row.replacing("17", with: "18"), row.dropLast(3) + "w\"}", String(row.dropLast(9)), ""] {
       let (_, fault) = try one(answer: .whole(Array(body.utf8))) { FileStoreGet(place($0)) }
-      #expect(fault?.contains("another row") == true)
+      #expect(fault?.contains("wrong row") == true)
     }
     let (_, fault) = try one(answer: .whole(status: 404)) { FileStoreGet(place($0)) }
     #expect(fault?.contains("status 404") == true)
@@ -78,67 +78,67 @@ import Transport
   private func grpc(_ hex: String) -> FakeServer.Answer { .grpc([GRPC.frame(Golden.bytes(hex))]) }
 
   @Test func aKeyIsPut() throws {
-    let (request, fault) = try one(answer: grpc(Golden.putAnswer)) { EtcdPut(EtcdPlace(endpoint: $0)) }
+    let (request, fault) = try one(answer: grpc(Golden.putAnswer)) { EtcdPut(EtcdTarget(endpoint: $0)) }
     #expect(fault == nil)
     #expect(request.path == "/etcdserverpb.KV/Put")
     #expect(request.contentType == "application/grpc")
     #expect(request.body == GRPC.frame(Golden.bytes(Golden.put)))
   }
 
-  @Test func anAnswerMayComeInAnyPieces() throws {
+  @Test func aResponseMayArriveInAnyChunks() throws {
     let body = GRPC.frame(Golden.bytes(Golden.rangeAnswer))
     for cut in stride(from: 1, to: body.count, by: 13) {
-      let pieces = [Array(body[..<cut]), Array(body[cut...])]
-      #expect(try one(answer: .grpc(pieces)) { EtcdRange(EtcdPlace(endpoint: $0)) }.fault == nil)
+      let chunks = [Array(body[..<cut]), Array(body[cut...])]
+      #expect(try one(answer: .grpc(chunks)) { EtcdRange(EtcdTarget(endpoint: $0)) }.fault == nil)
     }
-    #expect(try one(answer: .grpc(body.map { [$0] })) { EtcdRange(EtcdPlace(endpoint: $0)) }.fault == nil)
+    #expect(try one(answer: .grpc(body.map { [$0] })) { EtcdRange(EtcdTarget(endpoint: $0)) }.fault == nil)
   }
 
   @Test func anyStatusButZeroIsAnError() throws {
     let body = GRPC.frame(Golden.bytes(Golden.putAnswer))
     func fault(_ answer: FakeServer.Answer) throws -> String {
-      try #require(try one(answer: answer) { EtcdPut(EtcdPlace(endpoint: $0)) }.fault)
+      try #require(try one(answer: answer) { EtcdPut(EtcdTarget(endpoint: $0)) }.fault)
     }
     #expect(
       try fault(.grpc([body], status: "8", message: "etcdserver: mvcc: database space exceeded"))
         .contains("grpc-status 8: etcdserver: mvcc: database space exceeded"))
     #expect(try fault(.grpc([body], status: "00")).contains("grpc-status 00"))
-    #expect(try fault(.grpcRefusal(status: "14")).contains("grpc-status 14"))
-    #expect(try fault(.grpcRefusal(status: "0")).contains("grpc-status 0"))
-    #expect(try fault(.grpc([body], status: nil, message: "none")).contains("there is no grpc-status"))
-    #expect(try fault(.whole(body)).contains("there is no grpc-status"))
+    #expect(try fault(.grpcTrailersOnly(status: "14")).contains("grpc-status 14"))
+    #expect(try fault(.grpcTrailersOnly(status: "0")).contains("grpc-status 0"))
+    #expect(try fault(.grpc([body], status: nil, message: "none")).contains("missing grpc-status"))
+    #expect(try fault(.whole(body)).contains("missing grpc-status"))
     #expect(try fault(.whole(status: 415)).contains("HTTP status 415"))
   }
 
-  @Test func aMessageThatIsNoneIsAnError() throws {
+  @Test func aMalformedMessageIsAnError() throws {
     let message = Golden.bytes(Golden.putAnswer)
     func fault(_ body: [UInt8]) throws -> String? {
-      try one(answer: .grpc([body])) { EtcdPut(EtcdPlace(endpoint: $0)) }.fault
+      try one(answer: .grpc([body])) { EtcdPut(EtcdTarget(endpoint: $0)) }.fault
     }
     #expect(try fault([])?.contains("cut off") == true)
     #expect(try fault(GRPC.frame(message).dropLast())?.contains("cut off") == true)
-    #expect(try fault(GRPC.frame(message.dropLast()))?.contains("no protobuf message") == true)
+    #expect(try fault(GRPC.frame(message.dropLast()))?.contains("not a valid protobuf message") == true)
     #expect(try fault(GRPC.frame([]))?.contains("without a revision") == true)
   }
 
-  @Test func onlyTheKeyAndItsValueAreARightRead() throws {
+  @Test func aReadMustReturnTheKeyAndItsValue() throws {
     func fault(_ item: UInt64, _ message: [UInt8]) throws -> String? {
-      try one(item, answer: .grpc([GRPC.frame(message)])) { EtcdRange(EtcdPlace(endpoint: $0)) }.fault
+      try one(item, answer: .grpc([GRPC.frame(message)])) { EtcdRange(EtcdTarget(endpoint: $0)) }.fault
     }
     let right = Golden.bytes(Golden.rangeAnswer)
     #expect(try fault(17, right) == nil)
-    #expect(try fault(18, right)?.contains("another key or value than key-000000000018's") == true)
+    #expect(try fault(18, right)?.contains("wrong key or value for key-000000000018") == true)
     #expect(try fault(17, Golden.bytes(Golden.putAnswer))?.contains("0 values") == true)
     #expect(try fault(17, right + right)?.contains("2 values") == true)
-    var spoiled = right
-    spoiled[spoiled.count - 3] ^= 1  // the last byte of the value
-    #expect(try fault(17, spoiled)?.contains("another key or value") == true)
+    var corrupted = right
+    corrupted[corrupted.count - 3] ^= 1  // the last byte of the value
+    #expect(try fault(17, corrupted)?.contains("wrong key or value") == true)
   }
 
   @Test func aTransactionHoldsItsGroup() throws {
     let groups = KeyGroups(keys: 40, size: 2)
     let (request, fault) = try one(9, answer: grpc(Golden.transactionAnswer)) {
-      EtcdTxn(EtcdPlace(endpoint: $0), groups)
+      EtcdTxn(EtcdTarget(endpoint: $0), groups)
     }
     #expect(fault == nil)
     #expect(request.path == "/etcdserverpb.KV/Txn")
@@ -146,13 +146,13 @@ import Transport
     #expect(request.body == GRPC.frame(operations))
     let three = KeyGroups(keys: 40, size: 3)
     #expect(
-      try one(9, answer: grpc(Golden.transactionAnswer)) { EtcdTxn(EtcdPlace(endpoint: $0), three) }.fault?
+      try one(9, answer: grpc(Golden.transactionAnswer)) { EtcdTxn(EtcdTarget(endpoint: $0), three) }.fault?
         .contains("a transaction of 3 puts made 2") == true)
   }
 
   @Test func keysAreCounted() throws {
     func fault(_ least: UInt64) throws -> String? {
-      let (request, fault) = try one(answer: grpc("2080897a")) { EtcdCount(EtcdPlace(endpoint: $0), atLeast: least) }
+      let (request, fault) = try one(answer: grpc("2080897a")) { EtcdCount(EtcdTarget(endpoint: $0), atLeast: least) }
       #expect(request.body == GRPC.frame(Golden.bytes(Golden.count)))
       return fault
     }

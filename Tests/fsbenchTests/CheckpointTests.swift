@@ -18,7 +18,7 @@ private func at(_ milliseconds: UInt64) -> Instant { .zero + .milliseconds(milli
     return waits
   }
 
-  @Test func aWaitThatOverlapsACheckpointIsOneDuringIt() {
+  @Test func aWaitThatOverlapsACheckpointCountsAsDuringIt() {
     let span = Span(begun: at(2000), finished: at(2100))
     for (arrived, answered) in [(1990, 2001), (2050, 2060), (2099, 2200), (1900, 2300)] as [(UInt64, UInt64)] {
       let found = waits([(arrived, answered)]).compared([span])
@@ -53,33 +53,34 @@ private func at(_ milliseconds: UInt64) -> Instant { .zero + .milliseconds(milli
   }
 
   /// The node was started at 100 s of our clock.
-  @Test func checkpointsAreToldByOurClock() {
+  @Test func checkpointTimesAreConvertedToTheLocalClock() {
     var timeline = CheckpointTimeline()
-    timeline.add(page(up: 1, begun: 0, finished: 0), asked: at(100_990), answered: at(101_010))
+    timeline.add(page(up: 1, begun: 0, finished: 0), requestedAt: at(100_990), answered: at(101_010))
     #expect(timeline.spans == [])
-    timeline.add(page(up: 2, begun: 1.5, finished: 0), asked: at(101_999), answered: at(102_001))
+    timeline.add(page(up: 2, begun: 1.5, finished: 0), requestedAt: at(101_999), answered: at(102_001))
     #expect(timeline.spans == [.init(begun: at(101_500), finished: .never)])
-    timeline.add(page(up: 3, begun: 1.5, finished: 2.25), asked: at(102_990), answered: at(103_010))
+    timeline.add(page(up: 3, begun: 1.5, finished: 2.25), requestedAt: at(102_990), answered: at(103_010))
     #expect(timeline.spans == [.init(begun: at(101_500), finished: at(102_250))])
     #expect(abs(timeline.uncertainty - 0.002) < 1e-9)
   }
 
-  /// The page of a slow answer may have been made at either end of it.
-  @Test func theQuickestAnswerSetsTheClock() {
+  /// A slow response may have been generated at any point of its round trip.
+  @Test func theFastestResponseSetsTheClockOffset() {
     for order in [[0, 1], [1, 0]] {
       var timeline = CheckpointTimeline()
       for slow in order {
         let begun = at(slow == 1 ? 101_200 : 101_999)
-        timeline.add(page(up: 2, begun: 1, finished: 1.5), asked: begun, answered: at(slow == 1 ? 102_000 : 102_001))
+        timeline.add(
+          page(up: 2, begun: 1, finished: 1.5), requestedAt: begun, answered: at(slow == 1 ? 102_000 : 102_001))
       }
       #expect(timeline.spans == [.init(begun: at(101_000), finished: at(101_500))])
     }
   }
 
-  @Test func aCheckpointThatEndsWhileNobodyLooksEndsBeforeTheNextBegins() {
+  @Test func aCheckpointThatEndsBetweenSamplesEndsBeforeTheNextBegins() {
     var timeline = CheckpointTimeline()
-    timeline.add(page(up: 1, begun: 0.5, finished: 0), asked: at(101_000), answered: at(101_000))
-    timeline.add(page(up: 2, begun: 1.25, finished: 1), asked: at(102_000), answered: at(102_000))
+    timeline.add(page(up: 1, begun: 0.5, finished: 0), requestedAt: at(101_000), answered: at(101_000))
+    timeline.add(page(up: 2, begun: 1.25, finished: 1), requestedAt: at(102_000), answered: at(102_000))
     #expect(
       timeline.spans == [
         .init(begun: at(100_500), finished: at(101_000)), .init(begun: at(101_250), finished: .never),
@@ -102,7 +103,7 @@ private func at(_ milliseconds: UInt64) -> Instant { .zero + .milliseconds(milli
   private func result(_ checkpoints: Int, _ waits: [(UInt64, UInt64)]) throws(BenchError) -> CheckpointResult {
     var timeline = CheckpointTimeline()
     let page = "filestore_checkpoint_begun_uptime_seconds 2\nfilestore_checkpoint_finished_uptime_seconds 3"
-    timeline.add(MetricsPage(page), asked: at(0), answered: at(0))
+    timeline.add(MetricsPage(page), requestedAt: at(0), answered: at(0))
     var measured = CheckpointMeasurement(
       load: LoadResult(), waits: Waits(start: at(0)),
       before: counters(3, pages: 10, log: 5_000, beginning: 0.5),
@@ -115,37 +116,39 @@ private func at(_ milliseconds: UInt64) -> Instant { .zero + .milliseconds(milli
     return try CheckpointResult(measured, timeline)
   }
 
-  @Test func figuresCompareWaitsDuringCheckpointsWithThoseOutside() throws {
-    let figures = try result(4, [(1000, 1004), (2500, 2522), (2600, 2601), (4000, 4007)]).figures
-    func figure(_ name: String) throws -> Figure { try #require(figures.first { $0.name == "checkpoint/" + name }) }
-    #expect(try figure("rate").value == 8)
-    #expect(try figure("wait/during").value == 0.022)
-    #expect(try figure("wait/outside").value == 0.007)
-    #expect(abs(try figure("stall").value - 0.015) < 1e-9)
-    #expect(abs((try figure("stall").ratio ?? 0) - 1.5) < 1e-6)
-    #expect(abs(try figure("wait/during/p99").value - 0.022) < 0.0002)
-    #expect(abs(try figure("wait/outside/p99").value - 0.007) < 0.0001)
-    #expect(try figure("count").value == 4)
-    #expect(try figure("count").ratio == 0.2)
-    #expect(abs(try figure("begin").value - 0.003) < 1e-9)
+  @Test func measurementsCompareWaitsDuringCheckpointsWithThoseOutside() throws {
+    let measurements = try result(4, [(1000, 1004), (2500, 2522), (2600, 2601), (4000, 4007)]).measurements
+    func measurement(_ name: String) throws -> BenchMeasurement {
+      try #require(measurements.first { $0.name == "checkpoint/" + name })
+    }
+    #expect(try measurement("rate").value == 8)
+    #expect(try measurement("wait/during").value == 0.022)
+    #expect(try measurement("wait/outside").value == 0.007)
+    #expect(abs(try measurement("stall").value - 0.015) < 1e-9)
+    #expect(abs((try measurement("stall").ratio ?? 0) - 1.5) < 1e-6)
+    #expect(abs(try measurement("wait/during/p99").value - 0.022) < 0.0002)
+    #expect(abs(try measurement("wait/outside/p99").value - 0.007) < 0.0001)
+    #expect(try measurement("count").value == 4)
+    #expect(try measurement("count").ratio == 0.2)
+    #expect(abs(try measurement("begin").value - 0.003) < 1e-9)
     // 10 pages and 52 960 bytes of log for 4 rows of 116 bytes.
     let written: Double = 10 * 16_384 + 52_960
-    #expect(try figure("write-amplification").value == written / Double(4 * 116))
+    #expect(try measurement("write-amplification").value == written / Double(4 * 116))
   }
 
-  @Test func aShorterWaitDuringCheckpointsIsNoExcess() throws {
-    let figures = try result(1, [(1000, 1004), (2500, 2503)]).figures
-    #expect(figures.first { $0.name == "checkpoint/stall" }?.value == 0)
+  @Test func aShorterWaitDuringCheckpointsIsNotAStall() throws {
+    let measurements = try result(1, [(1000, 1004), (2500, 2503)]).measurements
+    #expect(measurements.first { $0.name == "checkpoint/stall" }?.value == 0)
   }
 
-  @Test func whatCannotBeComparedIsNoFigure() {
+  @Test func aRunWithNothingToCompareFails() {
     #expect(failure { _ = try result(0, [(1000, 1004), (2500, 2503)]) }?.contains("no checkpoint") == true)
     #expect(failure { _ = try result(1, [(1000, 1004)]) }?.contains("no checkpoint") == true)
     #expect(failure { _ = try result(1, [(2500, 2504)]) }?.contains("no time between") == true)
   }
 }
 
-/// The command on a real node, as small as it goes.
+/// Runs the command against a real node, at the smallest size.
 @Suite(.serialized) struct CheckpointCommandTests {
   private func withNode(_ body: (TestCluster, [String]) throws -> Void) throws {
     let cluster = try TestCluster(nodes: 1)
@@ -158,7 +161,7 @@ private func at(_ milliseconds: UInt64) -> Instant { .zero + .milliseconds(milli
     try body(cluster, ["checkpoint", "--ca", cluster.directory + "/ca/nodes.pem", "--shape", "2x8"] + place)
   }
 
-  @Test func aRunWithoutCheckpointsHasNoFigures() throws {
+  @Test func aRunWithoutCheckpointsHasNoMeasurements() throws {
     try withNode { cluster, command in
       let small = command + ["--rows", "1000", "--rate", "200", "--seconds", "0.3"]
       let result = try run(small)
@@ -168,11 +171,12 @@ private func at(_ milliseconds: UInt64) -> Instant { .zero + .milliseconds(milli
     }
   }
 
-  /// The rows fill two thirds of the node's pages: some 2 000 random writes make a checkpoint due, which takes 10 s at most.
+  /// The rows fill two thirds of the node's pages. About 2 000 random writes trigger a checkpoint, which takes at most
+  /// 10 s.
   @Test(.enabled(if: isLongRun, "half a minute of load")) func checkpointsAreFoundAndWritesCounted() throws {
     try withNode { cluster, command in
       #expect(try run(command + ["--rows", "1000", "--rate", "100", "--seconds", "0.1"]).exitCode == 1)
-      let found = try figures(command + ["--rows", "300000", "--rate", "1000", "--seconds", "14"])
+      let found = try measurements(command + ["--rows", "300000", "--rate", "1000", "--seconds", "14"])
       try #require(
         found.map(\.name)
           == [
@@ -188,11 +192,11 @@ private func at(_ milliseconds: UInt64) -> Instant { .zero + .milliseconds(milli
     ["--rate", "0"], ["--seconds", "0"], ["--seconds", "4000"], ["--rows", "0"], ["--shape", "1"],
     ["--fill-seconds", "0"],
   ])
-  func whatCannotBeMeasuredIsRefused(arguments: [String]) {
+  func invalidOptionsAreRejected(arguments: [String]) {
     #expect(throws: (any Error).self) { try Fsbench.parseAsRoot(["checkpoint"] + arguments) }
   }
 
-  @Test func whatIsMeasuredIsThatOfTheOptions() throws {
+  @Test func defaultOptionsDetermineTheSettings() throws {
     let plain = try #require(try Fsbench.parseAsRoot(["checkpoint"]) as? CheckpointCommand).settings
     #expect(plain.perSecond == 20_000 && plain.seconds == 300 && plain.rows == 2_000_000)
     #expect(plain.shape.description == "64x100")

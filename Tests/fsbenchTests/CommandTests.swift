@@ -6,7 +6,7 @@ import Testing
 @testable import fsbench
 
 /// A line of `--json`.
-struct PrintedFigure: Decodable {
+struct PrintedMeasurement: Decodable {
   var name: String
   var value: Double
   var unit: String
@@ -14,7 +14,7 @@ struct PrintedFigure: Decodable {
   var ratio: Double?
 }
 
-/// Runs a command as its program does: what it printed, and the exit code if it was none of success.
+/// Runs a command in-process. Returns its output and, if it failed, its exit code.
 func run(_ arguments: [String]) throws -> (lines: [String], exitCode: Int32?) {
   let output = Output.Capture()
   var command = try Fsbench.parseAsRoot(arguments)
@@ -24,21 +24,21 @@ func run(_ arguments: [String]) throws -> (lines: [String], exitCode: Int32?) {
   } catch let code as ExitCode { return (output.lines, code.rawValue) }
 }
 
-/// The figures of a command that succeeds.
-func figures(_ arguments: [String]) throws -> [PrintedFigure] {
+/// Runs a command that must succeed and returns its measurements.
+func measurements(_ arguments: [String]) throws -> [PrintedMeasurement] {
   let (lines, code) = try run(arguments + ["--json"])
   #expect(code == nil)
-  return try lines.map { try JSONDecoder().decode(PrintedFigure.self, from: Data($0.utf8)) }
+  return try lines.map { try JSONDecoder().decode(PrintedMeasurement.self, from: Data($0.utf8)) }
 }
 
-/// Each command once, as small as it goes, beside its real reference.
+/// Runs each command once at the smallest size, against its real reference.
 @Suite(.serialized) struct CommandTests {
-  /// Runs `body` with a directory that has to be as empty afterwards as it was before.
+  /// Runs `body` with a directory that must be empty again afterwards.
   private func withDirectory(_ body: (String) throws -> Void) throws {
     try withDirectory(temporaryDirectory(), body)
   }
 
-  /// One on a disk: what is temporary may be in memory.
+  /// Uses an on-disk directory, because the temporary directory may be in memory.
   private func withDirectoryOnDisk(_ body: (String) throws -> Void) throws {
     let path = "/var/tmp/filestore-test-\(UUID())"
     try FileManager.default.createDirectory(atPath: path, withIntermediateDirectories: false)
@@ -51,16 +51,18 @@ func figures(_ arguments: [String]) throws -> [PrintedFigure] {
     #expect(try FileManager.default.contentsOfDirectory(atPath: directory).isEmpty, "nothing is left behind")
   }
 
-  @Test func theDiskIsMeasuredBesideFio() throws {
+  @Test func theDiskIsMeasuredAgainstFio() throws {
     try withDirectory { directory in
-      let found = try figures(["disk", "--directory", directory, "--size", "1", "--seconds", "0.1", "--rounds", "1"])
+      let found = try measurements([
+        "disk", "--directory", directory, "--size", "1", "--seconds", "0.1", "--rounds", "1",
+      ])
       #expect(found.map(\.name) == ["read", "write"].flatMap { ["disk/\($0)/4k", "disk/\($0)/4k/latency"] })
       #expect(found.map(\.unit) == ["1/s", "s", "1/s", "s"])
       #expect(found.allSatisfy { $0.value > 0 && $0.reference == "fio" && $0.ratio ?? 0 > 0 })
     }
   }
 
-  @Test func theLogIsMeasuredBesideFio() throws {
+  @Test func theLogIsMeasuredAgainstFio() throws {
     try withDirectory { directory in
       let (lines, code) = try run([
         "log", "--directory", directory, "--segment", "2", "--seconds", "0.1", "--rounds", "1",
@@ -74,9 +76,9 @@ func figures(_ arguments: [String]) throws -> [PrintedFigure] {
     }
   }
 
-  @Test func theEngineIsMeasuredBesideLMDBAndRocksDB() throws {
+  @Test func theEngineIsMeasuredAgainstLMDBAndRocksDB() throws {
     try withDirectoryOnDisk { directory in
-      let found = try figures(["engine", "--directory", directory, "--rows", "2K", "--rounds", "2"])
+      let found = try measurements(["engine", "--directory", directory, "--rows", "2K", "--rounds", "2"])
       #expect(
         found.map(\.name)
           == ["insert/lmdb", "read/lmdb", "scan/lmdb", "insert-logged/rocksdb", "read/rocksdb", "scan/rocksdb"]
@@ -86,9 +88,9 @@ func figures(_ arguments: [String]) throws -> [PrintedFigure] {
     }
   }
 
-  @Test func readsFromDiskAreMeasuredBesideFioAndRocksDB() throws {
+  @Test func readsFromDiskAreMeasuredAgainstFioAndRocksDB() throws {
     try withDirectoryOnDisk { directory in
-      let found = try figures([
+      let found = try measurements([
         "engine", "--directory", directory, "--memory", "8MiB", "--rows", "100K", "--seconds", "0.2", "--rounds", "1",
       ])
       #expect(
@@ -100,39 +102,26 @@ func figures(_ arguments: [String]) throws -> [PrintedFigure] {
     }
   }
 
-  @Test func framesAreMeasuredBesideMalloc() throws {
-    let found = try figures(["memory", "--memory", "8", "--rounds", "1"])
+  @Test func framesAreMeasuredAgainstMalloc() throws {
+    let found = try measurements(["memory", "--memory", "8", "--rounds", "1"])
     #expect(found.map(\.name) == ["frames/exchange/latency", "frames/near"])
-    #expect(found.map(\.reference) == ["malloc", "bar"] && found.allSatisfy { $0.value > 0 && $0.ratio ?? 0 > 0 })
-  }
-
-  @Test func framesAreMeasuredBesideAMapping() throws {
-    try withDirectoryOnDisk { directory in
-      let small = ["mapped", "--directory", directory, "--leaves", "16MiB", "--seconds", "0.1", "--rounds", "1"]
-      let found = try figures(small)
-      #expect(found.map(\.name) == ["mapped/hit", "mapped/miss", "mapped/miss/cpu"])
-      #expect(found.map(\.unit) == ["1/s", "1/s", "s"])
-      #expect(found.allSatisfy { $0.value > 0 && $0.reference == "mapped" && $0.ratio ?? 0 > 0 })
-      let (lines, code) = try run(small)
-      #expect(code == nil && lines.count == 8, "\(lines)")
-      #expect(lines[4].hasPrefix("1, 3, 1024 pages of 16 KiB ") && lines[4].contains("; 257 in memory "), "\(lines)")
-      #expect(lines[7].contains("populated, given back one by one "), "\(lines)")
-    }
+    #expect(
+      found.map(\.reference) == ["malloc", "threshold"] && found.allSatisfy { $0.value > 0 && $0.ratio ?? 0 > 0 })
   }
 
   @Test func theLogIsNotMeasuredInMemory() throws {
     let result = try run(["engine", "--rows", "1000", "--rounds", "1", "--directory", "/dev/shm"])
     #expect(result.exitCode == 2 && result.lines.isEmpty)
-    #expect(failure { _ = try EnginePlaces(disk: "/dev/shm") }?.hasPrefix("/dev/shm is in memory; ") == true)
+    #expect(failure { _ = try EngineDirectories(disk: "/dev/shm") }?.hasPrefix("/dev/shm is in memory; ") == true)
   }
 
-  @Test func recoveryIsMeasuredBesideLMDB() throws {
+  @Test func recoveryIsMeasuredAgainstLMDB() throws {
     try withDirectory { directory in
       let small = [
         "recovery", "--directory", directory, "--lmdb-directory", directory, "--log", "2", "--rows", "1500", "--store",
         "3", "--rounds", "2",
       ]
-      let found = try figures(small)
+      let found = try measurements(small)
       #expect(found.map(\.name) == ["recovery/log-2MiB", "recovery/rows-100/lmdb", "recovery/store-3MiB"])
       #expect(found.map(\.unit) == ["s", "1/s", "s"] && found.map(\.reference) == [nil, "lmdb", nil])
       #expect(found.allSatisfy { $0.value > 0 } && found[1].ratio ?? 0 > 0)
@@ -144,8 +133,8 @@ func figures(_ arguments: [String]) throws -> [PrintedFigure] {
     }
   }
 
-  /// Here, because commands count the peak anew.
-  @Test func thePeakOfMemoryIsCountedAnew() throws {
+  /// This test is in the serialized suite because the commands reset the peak.
+  @Test func peakMemoryCanBeReset() throws {
     func touch(_ mebibytes: Int) throws {
       let flags = MAP_PRIVATE | MAP_ANONYMOUS
       let memory = try #require(mmap(nil, mebibytes << 20, PROT_READ | PROT_WRITE, flags, -1, 0))
@@ -161,21 +150,24 @@ func figures(_ arguments: [String]) throws -> [PrintedFigure] {
     #expect(PeakMemory.bytes >= new + 64 << 20)
   }
 
-  @Test func aBarThatIsMissedFailsTheCommandBehindItsFigures() throws {
+  @Test func aMissedThresholdFailsTheCommandAfterPrinting() throws {
     try withDirectoryOnDisk { directory in
-      let bars = directory + "/bars.json"
-      defer { try? FileManager.default.removeItem(atPath: bars) }
-      let small = ["engine", "--directory", directory, "--rows", "1000", "--rounds", "1", "--check", "--bars", bars]
-      for (bar, code) in [(0.0, nil), (1e9, 1)] as [(Double, Int32?)] {
-        try Data(#"{"engine/read/lmdb": {"ratio_min": \#(bar)}}"#.utf8).write(to: URL(fileURLWithPath: bars))
+      let thresholds = directory + "/thresholds.json"
+      defer { try? FileManager.default.removeItem(atPath: thresholds) }
+      let small = [
+        "engine", "--directory", directory, "--rows", "1000", "--rounds", "1", "--check", "--thresholds", thresholds,
+      ]
+      for (threshold, code) in [(0.0, nil), (1e9, 1)] as [(Double, Int32?)] {
+        try Data(#"{"engine/read/lmdb": {"ratio_min": \#(threshold)}}"#.utf8).write(
+          to: URL(fileURLWithPath: thresholds))
         let result = try run(small)
-        #expect(result.exitCode == code && result.lines.count == 9, "the head, six figures, two remarks")
+        #expect(result.exitCode == code && result.lines.count == 9, "the head, six measurements, two remarks")
       }
     }
   }
 
-  @Test func aDirectoryThatIsNoneIsWrongUsage() throws {
-    for command in [["disk"], ["log"], ["engine", "--rows", "1000"], ["recovery", "--log", "1"], ["mapped"]] {
+  @Test func aMissingDirectoryIsAUsageError() throws {
+    for command in [["disk"], ["log"], ["engine", "--rows", "1000"], ["recovery", "--log", "1"]] {
       let result = try run(command + ["--directory", "/nowhere/at/all", "--rounds", "1"])
       #expect(result.exitCode == 2 && result.lines.isEmpty)
     }
@@ -187,10 +179,9 @@ func figures(_ arguments: [String]) throws -> [PrintedFigure] {
     ["engine", "--memory", "1MiB"], ["engine", "--memory", "1"], ["engine", "--memory", "1GiB", "--seconds", "0"],
     ["api", "--seconds", "31"], ["api", "--shapes", "1"],
     ["keys", "--seconds", "0"], ["keys", "--requests", "0"], ["keys", "--fill-seconds", "0"],
-    ["mapped", "--leaves", "15MiB"], ["mapped", "--leaves", "1"], ["mapped", "--seconds", "0"],
     ["recovery", "--log", "0"], ["recovery", "--rows", "9"], ["recovery", "--store", "0"],
   ])
-  func whatCannotBeMeasuredIsRefused(arguments: [String]) {
+  func invalidOptionsAreRejected(arguments: [String]) {
     #expect(throws: (any Error).self) { try Fsbench.parseAsRoot(arguments) }
   }
 }

@@ -10,7 +10,7 @@ import Testing
     #expect(Counting.flushes(older) == 0, "an older kernel does not count them")
   }
 
-  @Test func memoryIsLimitedByTheGroupAndByThoseAroundIt() {
+  @Test func memoryIsLimitedByTheGroupAndItsAncestors() {
     #expect(
       MemoryLimit.files("0::/a/b\n")
         == ["/a/b", "/a", ""].map { "/sys/fs/cgroup\($0)/memory.max" })
@@ -23,26 +23,26 @@ import Testing
     #expect(MemoryLimit.limit("") == nil)
   }
 
-  @Test func processorTimeIsReadBehindTheName() throws {
+  @Test func cpuTimeIsParsedAfterTheProcessName() throws {
     #expect(Counting.ticks("71 (a) b (c) R 1 71 71 0 -1 4194304 118 0 0 0 17 5 0 0 20 0 1 0 9 9 9") == 22)
     #expect(Counting.ticks("") == nil)
     let me = ProcessInfo.processInfo.processIdentifier
-    #expect(try Counting.processorTime([me, me]) >= Counting.processorTime([me]))
-    #expect(throws: BenchError.self) { try Counting.processorTime([-1]) }
+    #expect(try Counting.cpuTime([me, me]) >= Counting.cpuTime([me]))
+    #expect(throws: BenchError.self) { try Counting.cpuTime([-1]) }
   }
 }
 
 @Suite struct CounterTests {
   private func counters(_ values: Double...) -> [Counter] { values.map { Counter(name: "the revision", value: $0) } }
 
-  @Test func eachHasToRiseByTheNumberOfRequests() {
+  @Test func everyCounterMustRiseByTheNumberOfRequests() {
     #expect(Counter.fault(counters(5, 1_000_000), counters(105, 1_000_100), requests: 100) == nil)
     #expect(
       Counter.fault(counters(5, 0), counters(105, 99), requests: 100) == "100 requests, but the revision rose by 99.00")
     #expect(Counter.fault(counters(5), counters(106), requests: 100) != nil)
   }
 
-  @Test func aFlushServesAtMostWhatWasInFlight() {
+  @Test func aFlushCoversOnlyTheWritesInFlight() {
     #expect(Counter.flushFault(rose: 7, requests: 100, inFlight: 16) == nil)
     #expect(Counter.flushFault(rose: 6, requests: 100, inFlight: 16)?.contains("only 6 flushes") == true)
   }
@@ -64,7 +64,7 @@ import Testing
     #expect(page.total("none") == 0)
   }
 
-  @Test func aPageIsWhatFollowsTheHead() {
+  @Test func theBodyFollowsTheHeaders() {
     func body(_ answer: String) -> String? { PlainHTTP.body(of: Array(answer.utf8)) }
     #expect(body("HTTP/1.0 200 OK\r\ncontent-type: text/plain\r\n\r\na 1\n\r\n\r\nb") == "a 1\n\r\n\r\nb")
     #expect(body("HTTP/1.1 404 Not Found\r\n\r\n200") == nil)

@@ -40,8 +40,8 @@ import Testing
     ] + more
   }
 
-  /// Only the flushes of the disks are made up: not every file system of a test has a disk that counts them.
-  @Test func theEncryptedClusterStandsBesideThePlainOne() throws {
+  /// Only the flush counter is faked, because not every test file system has a disk that counts flushes.
+  @Test func theEncryptedClusterIsComparedWithThePlainOne() throws {
     defer { destroy() }
     let command = try #require(
       try Fsbench.parseAsRoot(arguments(encrypted, plain, ["--filestore-pids", "\(getpid())"])) as? EncryptionCommand)
@@ -59,7 +59,7 @@ import Testing
     try comparison.checkFilled()
     let before = try systems.map { try $0.metrics() }
     try comparison.round()
-    let found = comparison.figures
+    let found = comparison.measurements
     let names = found.map(\.name)
     #expect(names.contains("encryption/write/2x4") && names.contains("encryption/read/2x4/latency/p99"), "\(names)")
     #expect(found.allSatisfy { $0.value > 0 && $0.reference?.name == "plain" }, "\(found)")
@@ -67,8 +67,8 @@ import Testing
     #expect(remarks.count == 2 && remarks[0].hasPrefix("encrypted: its leader wrote "), "\(remarks)")
   }
 
-  /// What compares two that encrypt, or two that do not, says nothing.
-  @Test func clustersThatAreNotWhatTheyAreTakenForAreRefused() throws {
+  /// Comparing two encrypted or two plain clusters would be meaningless.
+  @Test func clustersWithTheWrongEncryptionAreRejected() throws {
     defer { destroy() }
     for (ours, other) in [(plain, encrypted), (plain, plain), (encrypted, encrypted)] {
       #expect(try run(arguments(ours, other)).exitCode == 2)

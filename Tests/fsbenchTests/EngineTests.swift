@@ -4,9 +4,9 @@ import Testing
 
 @testable import fsbench
 
-/// All engines hold what was put into them: otherwise their rates mean nothing.
+/// Checks that every engine stores all rows, without which its rates would be meaningless.
 @Suite struct EngineTests {
-  /// More than one transaction of LMDB, ten groups of a log, and pages that were split.
+  /// Enough rows for several LMDB transactions, ten log groups and page splits.
   private let rows = Rows(count: 2500, seed: 7)
 
   private func sum(_ count: Int) throws -> UInt64 {
@@ -71,11 +71,11 @@ import Testing
       #expect(blocks.map { (bytes / (18 << 10)...bytes / (12 << 10)).contains(Int($0)) } == true, "\(blocks ?? 0)")
       #expect(try engine.number("rocksdb.block-cache-capacity") == 8 << 20)
       #expect(throws: BenchError.self) { try engine.read(Rows(count: 1000, seed: 8)) }
-      #expect(engine.counted("rocksdb.bloom.filter.useful") ?? 0 > 950, "nearly no key that is absent is looked for")
+      #expect(engine.counted("rocksdb.bloom.filter.useful") ?? 0 > 950, "the filter rejects nearly all absent keys")
     }
   }
 
-  @Test func theStoreBehindItsLogHoldsAllRows() throws {
+  @Test func theLoggedStoreHoldsAllRows() throws {
     try withDirectory { directory in
       try expectAll(LoggedStoreEngine(under: directory, rows: rows.count))
       #expect(throws: BenchError.self) { try LoggedStoreEngine(under: directory + "/none", rows: 1) }
@@ -100,7 +100,7 @@ import Testing
     #expect(try FileManager.default.contentsOfDirectory(atPath: directory).isEmpty, "nothing is left behind")
   }
 
-  /// One that counts what it does.
+  /// Runs `body` with a RocksDB that collects statistics.
   private func withRocksDB(_ body: (RocksDBEngine) throws -> Void) throws {
     try withDirectory { directory in
       try body(
@@ -108,7 +108,7 @@ import Testing
     }
   }
 
-  @Test func aReadIsEachRowOnceInAnotherOrder() {
+  @Test func readsVisitEachRowOnceInADifferentOrder() {
     let inserted = (0..<rows.count).map { Array(rows.key($0)) }
     let read = (0..<rows.count).map { Array(rows.readKey($0)) }
     #expect(Set(inserted).count == rows.count && Set(inserted) == Set(read) && inserted != read)
@@ -116,7 +116,7 @@ import Testing
     withExtendedLifetime(again) { #expect(Array(again.key(1)) == inserted[1], "the same for all engines") }
   }
 
-  @Test func whatLMDBRefusesIsSaidInItsWords() throws {
+  @Test func lmdbErrorsIncludeLMDBsMessage() throws {
     let library = try LMDBLibrary()
     #expect(
       failure { try library.check(LMDBLibrary.notFound, "mdb_get") }?.hasPrefix("LMDB: mdb_get: MDB_NOTFOUND") == true)

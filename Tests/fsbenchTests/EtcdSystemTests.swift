@@ -5,7 +5,7 @@ import Testing
 
 @testable import fsbench
 
-/// A page of metrics by HTTP/1.0, for whoever asks.
+/// Serves a metrics page over HTTP/1.0.
 private final class MetricsServer: Sendable {
   let endpoint: Endpoint
   private let listener: Int32
@@ -44,7 +44,7 @@ private final class MetricsServer: Sendable {
 
     """
 
-  /// An etcd that answers this message to everything.
+  /// Runs `body` with a fake etcd that responds to every call with `message`.
   private func withSystem(_ message: [UInt8], _ body: (EtcdSystem, FakeServer, MetricsServer) throws -> Void) throws {
     let server = try FakeServer { _ in .grpc([GRPC.frame(message)]) }
     let metrics = try MetricsServer(leading)
@@ -56,19 +56,19 @@ private final class MetricsServer: Sendable {
     try body(EtcdSystem(endpoint, tls: nil, metrics: metrics.endpoint, processes: []), server, metrics)
   }
 
-  @Test func whatItAnsweredIsCounted() throws {
+  @Test func successfulResponsesAreCounted() throws {
     try withSystem([]) { system, _, metrics in
-      let (put, revision) = (Counter(name: "answers OK to Put", value: 7), Counter(name: "the revision", value: 8))
+      let (put, revision) = (Counter(name: "OK responses to Put", value: 7), Counter(name: "the revision", value: 8))
       let writes = try system.counters(.write)
       #expect(writes == [put, revision])
       let reads = try system.counters(.read)
-      #expect(reads == [Counter(name: "answers OK to Range", value: 9)])
+      #expect(reads == [Counter(name: "OK responses to Range", value: 9)])
       metrics.set("etcd_server_is_leader 0\n")
       #expect(failure { _ = try system.counters(.read) }?.hasSuffix("is not etcd's leader") == true)
     }
   }
 
-  @Test func itsOwnCountHasToHoldAllKeys() throws {
+  @Test func theKeyCountMustCoverAllKeys() throws {
     try withSystem(Protobuf.field(4, 20)) { system, server, _ in
       try system.checkHolds(20)
       #expect(failure { try system.checkHolds(21) }?.contains("etcd holds 20 of 21 keys") == true)
@@ -76,7 +76,7 @@ private final class MetricsServer: Sendable {
     }
   }
 
-  @Test func itIsFilledByTransactionsAndAskedByCalls() throws {
+  @Test func loadingUsesTransactionsAndRunsUseSingleCalls() throws {
     try withSystem([]) { system, _, _ in
       let (call, groups) = system.filling(300)
       #expect(call is EtcdTxn && groups.count == 3 && groups.size == 128)
@@ -84,7 +84,7 @@ private final class MetricsServer: Sendable {
     }
   }
 
-  @Test func bothSystemsAreMadeOfTheOptions() throws {
+  @Test func unreadableOptionFilesAreErrors() throws {
     let options = try KeysSystemsOptions.parse(["--filestore", "https://127.0.0.1:1", "--token-file", "/nowhere"])
     #expect(failure { _ = try options.make(tls: nil) } == "/nowhere cannot be read")
     let noCA = try KeysSystemsOptions.parse(["--ca", "/nowhere"])

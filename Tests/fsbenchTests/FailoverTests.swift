@@ -7,23 +7,25 @@ import Testing
 
   private var printed: [String] {
     ["killed n1: 300 ms"]
-      + FailoverFigures.ways.flatMap { way in
-        [line("\(way)/p50", 0.4), line("\(way)/max", 0.9), line("\(way)/lost", 0), line("\(way)/unanswered", 0)]
-      } + [line("hand-over/longest-write", 0.03)]
+      + FailoverMeasurements.faultKinds.flatMap { kind in
+        [line("\(kind)/p50", 0.4), line("\(kind)/max", 0.9), line("\(kind)/lost", 0), line("\(kind)/unanswered", 0)]
+      } + [line("transfer/longest-write", 0.03)]
   }
 
-  @Test func figuresAreTakenFromWhatTheTestPrints() throws {
-    let figures = try FailoverFigures(printed).figures
-    #expect(figures.count == 10 && figures.first?.value == 0.4 && figures.last?.name == "failover/hand-over/max")
-    #expect(figures.filter { $0.name.hasSuffix("/lost") }.allSatisfy { $0.value == 0 })
+  @Test func measurementsAreParsedFromTheTestOutput() throws {
+    let measurements = try FailoverMeasurements(printed).measurements
+    #expect(
+      measurements.count == 10 && measurements.first?.value == 0.4 && measurements.last?.name == "failover/transfer/max"
+    )
+    #expect(measurements.filter { $0.name.hasSuffix("/lost") }.allSatisfy { $0.value == 0 })
   }
 
   @Test func aViolationCountsAsALoss() throws {
-    let figures = try FailoverFigures(printed + ["VIOLATION Linearizability: a stale read"]).figures
-    #expect(figures.first { $0.name == "failover/kill/lost" }?.value == 1)
+    let measurements = try FailoverMeasurements(printed + ["VIOLATION Linearizability: a stale read"]).measurements
+    #expect(measurements.first { $0.name == "failover/kill/lost" }?.value == 1)
   }
 
-  @Test func aTestThatEndedEarlyHasNoFigures() {
-    #expect(throws: BenchError.self) { try FailoverFigures(["FAILED no node leads for 15 s"]) }
+  @Test func aTestThatEndedEarlyHasNoMeasurements() {
+    #expect(throws: BenchError.self) { try FailoverMeasurements(["FAILED no node leads for 15 s"]) }
   }
 }

@@ -4,7 +4,7 @@ import Ring
 import Synchronization
 import Transport
 
-/// A socket that listens on a port of 127.0.0.1; who accepts from it closes it.
+/// A socket that listens on 127.0.0.1. The thread that accepts from it must close it.
 struct FakeListener {
   let descriptor: Int32
   let port: UInt16
@@ -20,23 +20,23 @@ struct FakeListener {
   }
 }
 
-/// A server for tests: HTTP/2 in plain text, a thread for each connection, answers from a closure.
+/// An unencrypted HTTP/2 test server with one thread per connection. A closure provides the responses.
 final class FakeServer: Sendable {
   struct Request: Sendable {
     var path: String
     var body: [UInt8]
-    /// Fields by which FileStore and etcd tell who asks what.
+    /// The headers that identify the caller and the kind of request.
     var authorization: String
     var contentType: String
   }
 
   enum Answer: Sendable {
     case whole(status: Int = 200, [UInt8] = [])
-    /// gRPC: pieces of the body, each in a frame of its own, then a status in the trailers.
+    /// A gRPC response: each body chunk in its own frame, then the status in the trailers.
     case grpc([[UInt8]], status: String? = "0", message: String? = nil)
-    /// gRPC's answer without a body: the status stands among the headers.
-    case grpcRefusal(status: String)
-    /// So many milliseconds later. The whole connection waits.
+    /// A trailers-only gRPC response, with the status in the headers.
+    case grpcTrailersOnly(status: String)
+    /// A response delayed by the given milliseconds. The delay blocks the whole connection.
     indirect case late(UInt32, Answer)
     case never
     case cut
@@ -55,13 +55,14 @@ final class FakeServer: Sendable {
     Thread { [self] in acceptAll() }.start()
   }
 
-  /// What has come, in its order.
+  /// The requests received so far, in order.
   var requests: [Request] { seen.withLock { $0 } }
 
-  /// Nobody is accepted any more.
+  /// Stops accepting connections.
   func stop() { shutdown(listener, Int32(SHUT_RDWR)) }
 
-  /// Closes what it accepts from: were it closed elsewhere, its number could be another server's by the next accept.
+  /// Accepts connections and finally closes the listener. If another thread closed it, a different server could reuse
+  /// the descriptor before the next accept.
   private func acceptAll() {
     defer { close(listener) }
     while true {
@@ -98,29 +99,29 @@ final class FakeServer: Sendable {
     }
   }
 
-  /// False: the connection ends here.
+  /// Sends the response. Returns false to close the connection.
   private func respond(
     _ answer: Answer, to handle: StreamHandle, _ session: ServerSession, flush: () -> Void
   ) -> Bool {
     let head = HeaderBlock()
     switch answer {
     case .whole(let status, let body):
-      head.answer(status)
+      head.beginResponse(status)
       body.withUnsafeBytes { _ = session.respond(handle, head, body: $0) }
-    case .grpc(let pieces, let status, let message):
-      head.answer(200)
+    case .grpc(let chunks, let status, let message):
+      head.beginResponse(200)
       head.add("content-type", "application/grpc")
       session.respondStreaming(handle, head)
-      for piece in pieces {
-        piece.withUnsafeBytes { _ = session.write(handle, $0) }
+      for chunk in chunks {
+        chunk.withUnsafeBytes { _ = session.write(handle, $0) }
         flush()
       }
       let trailers = HeaderBlock()
       if let status { trailers.add("grpc-status", status) }
       if let message { trailers.add("grpc-message", message) }
       session.finish(handle, trailers: trailers)
-    case .grpcRefusal(let status):
-      head.answer(200)
+    case .grpcTrailersOnly(let status):
+      head.beginResponse(200)
       head.add("grpc-status", status)
       session.respond(handle, head)
     case .late(let milliseconds, let answer):

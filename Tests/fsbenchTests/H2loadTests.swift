@@ -20,7 +20,7 @@ import Testing
     #expect(abs(result.meanLatency - 0.00209) < 1e-12)
   }
 
-  @Test func answersThatAreMissingHaveNoFigures() {
+  @Test func missingResponsesFailTheRun() {
     #expect(throws: BenchError.self) { try H2load.parse(output, count: 21) }
     #expect(throws: BenchError.self) {
       try H2load.parse(output.replacingOccurrences(of: "20 2xx", with: "19 2xx"), count: 20)

@@ -4,14 +4,14 @@ import Testing
 
 @Suite struct KeyTemplateTests {
   @Test(arguments: [0, 9, 10, 1_999_999, 999_999_999_998] as [UInt64])
-  func keysAreAsLongAndSortAsNumbersDo(number: UInt64) {
+  func keysHaveAFixedLengthAndSortNumerically(number: UInt64) {
     #expect(Key.text(number).utf8.count == Key.byteCount)
     #expect(Key.text(number) < Key.text(number + 1))
     #expect(Key.value(Key.text(number)).utf8.count == 100)
     #expect(Key.value(Key.text(number)).hasPrefix(Key.text(number)))
   }
 
-  @Test func aTemplateIsWhatItIsMadeOfForEachKey() {
+  @Test func aTemplateSubstitutesEachKey() {
     func row(_ key: String) -> String { #"{"key":"\#(key)","value":"\#(Key.value(key))"}\#(key)"# }
     let template = KeyTemplate(row)
     for number in [0, 17, 1_999_999, 3, 999_999_999_998] as [UInt64] {
@@ -19,7 +19,7 @@ import Testing
     }
   }
 
-  @Test func bytesMayStandAroundTheKey() {
+  @Test func aTemplateMayContainArbitraryBytes() {
     let template = KeyTemplate(bytes: { [0, 255] + Array($0.utf8) + [128] })
     #expect(Array(template.bytes(for: 5)) == [0, 255] + Array(Key.text(5).utf8) + [128])
   }

@@ -7,13 +7,13 @@ private final class Trail {
   var steps: [String] = []
 }
 
-/// A system at a server in this process that answers FileStore's calls, and counts them.
+/// A system backed by an in-process server that responds to FileStore's calls and counts them.
 private final class FakeSystem: LoadedSystem {
   let name: String
   let endpoint: Endpoint
   let processes: [Int32] = []
   private let server: FakeServer
-  private let place: FileStorePlace
+  private let place: FileStoreTarget
   private let trail: Trail
   var countsTwice = false
 
@@ -25,7 +25,7 @@ private final class FakeSystem: LoadedSystem {
       return .whole(request.body.isEmpty ? Array(#"{"key":"\#(key)","value":"\#(Key.value(key))"}"#.utf8) : [])
     }
     endpoint = Endpoint(isSecure: false, host: "127.0.0.1", port: server.port)
-    place = FileStorePlace(endpoint: endpoint, token: "t", table: "t")
+    place = FileStoreTarget(endpoint: endpoint, token: "t", table: "t")
   }
 
   func stop() { server.stop() }
@@ -49,8 +49,8 @@ private final class FakeSystem: LoadedSystem {
 }
 
 @Suite struct KeysComparisonTests {
-  /// Runs `body` with two systems of twenty keys, asked 60 times a run. `flushes`: how much the disks' flushes rise
-  /// between two looks.
+  /// Runs `body` with two systems of 20 keys and 60 requests per run. The flush counter rises by `flushes` between
+  /// samples.
   private func compare(
     perSecond: Double? = nil, flushes rise: UInt64 = 60,
     _ body: (KeysComparison, [FakeSystem], Trail) throws -> Void
@@ -79,7 +79,7 @@ private final class FakeSystem: LoadedSystem {
     }
   }
 
-  @Test func whoComesFirstAlternates() throws {
+  @Test func systemsTakeTurnsGoingFirst() throws {
     try compare { comparison, _, trail in
       try comparison.round()
       #expect(trail.steps == ["write FileStore", "write etcd", "read FileStore", "read etcd"])
@@ -88,7 +88,7 @@ private final class FakeSystem: LoadedSystem {
     }
   }
 
-  @Test func bothSidesGetTheSameKeysAndEachRunOthers() throws {
+  @Test func bothSystemsGetTheSameKeysAndRunsDiffer() throws {
     try compare { comparison, systems, _ in
       for _ in 0..<2 { try comparison.round() }
       #expect(systems[0].paths == systems[1].paths)
@@ -98,7 +98,7 @@ private final class FakeSystem: LoadedSystem {
     }
   }
 
-  @Test func countersThatRiseOtherwiseFailTheRun() throws {
+  @Test func mismatchedCountersFailTheRun() throws {
     try compare { comparison, systems, _ in
       systems[1].countsTwice = true
       let reason = failure { try comparison.round() }
@@ -113,33 +113,35 @@ private final class FakeSystem: LoadedSystem {
     }
   }
 
-  @Test func figuresStandBesideTheReference() throws {
+  @Test func measurementsIncludeTheReference() throws {
     try compare { comparison, _, _ in
       try comparison.round()
-      let figures = comparison.figures
+      let measurements = comparison.measurements
       let suffixes = ["", "/latency", "/latency/p50", "/latency/p99", "/latency/p99.9", "/latency/max"]
-      #expect(figures.map(\.name) == ["write", "read"].flatMap { task in suffixes.map { "keys/\(task)/1x1\($0)" } })
-      #expect(figures.allSatisfy { $0.value > 0 && $0.reference?.name == "etcd" && $0.ratio != nil })
+      #expect(
+        measurements.map(\.name) == ["write", "read"].flatMap { task in suffixes.map { "keys/\(task)/1x1\($0)" } })
+      #expect(measurements.allSatisfy { $0.value > 0 && $0.reference?.name == "etcd" && $0.ratio != nil })
       for (rate, latency) in [(0, 1), (6, 7)] {
-        #expect(figures[rate].value * figures[latency].value < 1.01, "one client does not do two things at once")
-        #expect(figures[rate].unit == .perSecond && figures[latency].unit == .seconds)
-        #expect(figures[latency + 1].value <= figures[latency + 4].value, "P50 and the maximum")
+        #expect(
+          measurements[rate].value * measurements[latency].value < 1.01, "one client does not do two things at once")
+        #expect(measurements[rate].unit == .perSecond && measurements[latency].unit == .seconds)
+        #expect(measurements[latency + 1].value <= measurements[latency + 4].value, "P50 and the maximum")
       }
     }
   }
 
-  @Test func figuresAtARateAreNamedAfterIt() throws {
+  @Test func fixedRateMeasurementsHaveTheRateInTheirName() throws {
     try compare(perSecond: 1000) { comparison, _, _ in
       try comparison.round()
-      #expect(comparison.figures.first?.name == "keys/write/1x1/rate-1000")
-      let rate = comparison.figures.first?.value ?? 0
+      #expect(comparison.measurements.first?.name == "keys/write/1x1/rate-1000")
+      let rate = comparison.measurements.first?.value ?? 0
       #expect(rate > 100 && rate < 1050, "no more than arrive")
     }
   }
 }
 
 @Suite struct KeysCommandTests {
-  private func refusal(_ arguments: String...) -> String? {
+  private func errorMessage(_ arguments: String...) -> String? {
     do { _ = try Fsbench.parseAsRoot(["keys"] + arguments) } catch { return Fsbench.message(for: error) }
     return nil
   }
@@ -157,13 +159,13 @@ private final class FakeSystem: LoadedSystem {
     #expect(plain.keys == 2_000_000 && plain.amount == .seconds(3) && plain.perSecond == nil)
   }
 
-  @Test func whatMakesNoSenseIsRefused() {
-    #expect(refusal("--shapes", "1x")?.contains("--shapes") == true)
-    #expect(refusal("--keys", "0")?.contains("--keys") == true)
-    #expect(refusal("--rate", "0.5")?.contains("--rate") == true)
-    #expect(refusal("--etcd", "etcd")?.contains("--etcd is") == true)
-    #expect(refusal("--etcd", "https://127.0.0.1:2379")?.contains("--etcd-metrics") == true)
-    #expect(refusal("--etcd", "https://127.0.0.1:1", "--etcd-metrics", "http://127.0.0.1:2") == nil)
-    #expect(refusal("--filestore-pids", "1,x")?.contains("--filestore-pids") == true)
+  @Test func invalidOptionsAreRejected() {
+    #expect(errorMessage("--shapes", "1x")?.contains("--shapes") == true)
+    #expect(errorMessage("--keys", "0")?.contains("--keys") == true)
+    #expect(errorMessage("--rate", "0.5")?.contains("--rate") == true)
+    #expect(errorMessage("--etcd", "etcd")?.contains("--etcd must be") == true)
+    #expect(errorMessage("--etcd", "https://127.0.0.1:2379")?.contains("--etcd-metrics") == true)
+    #expect(errorMessage("--etcd", "https://127.0.0.1:1", "--etcd-metrics", "http://127.0.0.1:2") == nil)
+    #expect(errorMessage("--filestore-pids", "1,x")?.contains("--filestore-pids") == true)
   }
 }

@@ -10,7 +10,7 @@ import Testing
     return latencies
   }
 
-  /// Of a sorted array: the smallest time that `share` of all do not exceed.
+  /// Computes the exact nearest-rank percentile by sorting.
   private func exact(_ times: [UInt64], _ share: Double) -> UInt64 {
     times.sorted()[max(0, Int((share * Double(times.count)).rounded(.up)) - 1)]
   }
@@ -40,7 +40,7 @@ import Testing
     for time in UInt64(0)..<256 { #expect(latencies([time, 1 << 40]).percentile(0.5) == Double(time) / 1e9) }
   }
 
-  @Test func anyTimeHasItsPlace() {
+  @Test func everyLatencyHasABucket() {
     #expect(latencies([.max]).percentile(0.5) == Double(UInt64.max) / 1e9)
     for shift in UInt64(0)..<64 {
       for time in [(1 << shift) - 1, 1 << shift, (1 << shift) + 1] as [UInt64] {
@@ -49,7 +49,7 @@ import Testing
     }
   }
 
-  @Test func withoutTimesAllIsZero() {
+  @Test func anEmptyHistogramReportsZero() {
     #expect([Latencies().mean, Latencies().maximum, Latencies().percentile(0.99)] == [0, 0, 0])
   }
 }

@@ -5,7 +5,7 @@ import Transport
 
 @testable import fsbench
 
-/// GET of a number's path; the answer has to be the number.
+/// Requests a path that contains a number and expects the path as the response body.
 private final class Echo: Call {
   private var path: [UInt8] = []
   private let buffer = OutputBuffer()
@@ -15,8 +15,8 @@ private final class Echo: Call {
     return UnsafeRawBufferPointer(start: nil, count: 0)
   }
 
-  func check(_ answer: ResponseView, to item: UInt64) throws(WrongAnswer) {
-    guard String(decoding: answer.body, as: UTF8.self) == "/\(item)" else { throw WrongAnswer("another number") }
+  func check(_ answer: ResponseView, to item: UInt64) throws(UnexpectedResponse) {
+    guard String(decoding: answer.body, as: UTF8.self) == "/\(item)" else { throw UnexpectedResponse("another number") }
   }
 }
 
@@ -25,7 +25,7 @@ func failure(_ body: () throws -> Void) -> String? {
   return nil
 }
 
-/// The generator against servers in this process, in plain text.
+/// Runs the load generator against unencrypted in-process servers.
 @Suite struct LoadTests {
   private func load(_ server: FakeServer, _ plan: LoadPlan) throws -> LoadResult {
     defer { server.stop() }
@@ -36,7 +36,7 @@ func failure(_ body: () throws -> Void) -> String? {
   private let echo: @Sendable (FakeServer.Request) -> FakeServer.Answer = { .whole(Array($0.path.utf8)) }
 
   @Test(arguments: ["1x1", "3x5", "16x16"])
-  func eachItemIsAskedForOnce(shape: String) throws {
+  func eachItemIsRequestedOnce(shape: String) throws {
     let server = try FakeServer(echo)
     let result = try load(server, LoadPlan(shape: try #require(Shape(shape)), amount: .requests(2000)))
     #expect(result.requests == 2000)
@@ -46,14 +46,14 @@ func failure(_ body: () throws -> Void) -> String? {
   }
 
   @Test func requestsAreInFlightTogetherOnAllConnections() throws {
-    // A connection answers two requests in 100 ms each, one after the other.
+    // Each connection serves two requests sequentially, in 100 ms each.
     let server = try FakeServer { .late(100, .whole(Array($0.path.utf8))) }
     let shape = Shape(connections: 10, streams: 2)
     let result = try load(server, LoadPlan(shape: shape, amount: .requests(20)))
     #expect(result.seconds >= 0.2 && result.seconds < 1, "one after the other they take 2 s")
   }
 
-  @Test func aLoadOfATimeEndsThen() throws {
+  @Test func aTimedLoadEndsOnTime() throws {
     let server = try FakeServer(echo)
     let result = try load(server, LoadPlan(shape: Shape(connections: 2, streams: 2), amount: .seconds(0.2)))
     #expect(result.requests == server.requests.count)
@@ -68,9 +68,9 @@ func failure(_ body: () throws -> Void) -> String? {
     #expect(result.seconds > 0.45 && result.seconds < 2, "the last one arrives after 0.495 s")
   }
 
-  /// The first answer takes 0.3 s, and everything else waits for it. Without a rate that is one slow request of thirty;
-  /// at 100 a second all thirty arrive meanwhile and wait, 0.15 s on average.
-  @Test func atARateAStandstillIsChargedToAllThatArrivedMeanwhile() throws {
+  /// The first response takes 0.3 s and blocks all others. In a closed loop, that is one slow request out of thirty. At
+  /// 100 requests per second, all thirty arrive during the stall and wait 0.15 s on average.
+  @Test func atAFixedRateAStallDelaysAllRequestsThatArriveDuringIt() throws {
     let standstill: @Sendable (FakeServer.Request) -> FakeServer.Answer = { request in
       let answer = FakeServer.Answer.whole(Array(request.path.utf8))
       return request.path == "/0" ? .late(300, answer) : answer
@@ -82,7 +82,7 @@ func failure(_ body: () throws -> Void) -> String? {
     #expect(open.latencies.maximum >= 0.3 && open.latencies.percentile(0.5) > 0.1)
   }
 
-  @Test func aWrongAnswerFailsTheLoad() throws {
+  @Test func aWrongResponseFailsTheLoad() throws {
     let server = try FakeServer { .whole(Array(($0.path == "/500" ? "/501" : $0.path).utf8)) }
     let reason = failure { _ = try load(server, LoadPlan(shape: .single, amount: .requests(1000))) }
     #expect(reason?.contains("another number") == true)
@@ -98,7 +98,7 @@ func failure(_ body: () throws -> Void) -> String? {
     let server = try FakeServer { $0.path == "/3" ? .never : .whole(Array($0.path.utf8)) }
     var plan = LoadPlan(shape: .single, amount: .requests(10))
     plan.silenceSecondsMax = 0.1
-    #expect(failure { _ = try load(server, plan) }?.contains("no answer for 0.1 s") == true)
+    #expect(failure { _ = try load(server, plan) }?.contains("no response for 0.1 s") == true)
   }
 
   @Test func aLoadThatTakesTooLongFails() throws {
@@ -108,7 +108,7 @@ func failure(_ body: () throws -> Void) -> String? {
     #expect(failure { _ = try load(server, plan) }?.contains("not done within 0.1 s") == true)
   }
 
-  @Test func nobodyWhoListensIsNamed() throws {
+  @Test func aConnectionFailureIsReported() throws {
     let server = try FakeServer(echo)
     let endpoint = Endpoint(isSecure: false, host: "127.0.0.1", port: server.port)
     server.stop()

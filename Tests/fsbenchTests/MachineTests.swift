@@ -3,10 +3,10 @@ import Testing
 @testable import fsbench
 
 @Suite struct MachineTests {
-  /// A machine from which these shares are stolen, one run after the other.
+  /// Returns a machine that reports the given fractions of CPU steal for consecutive runs.
   private func machine(stealing shares: [Double]) -> Machine {
-    var moments = shares.flatMap { [Ticks(total: 0, stolen: 0), Ticks(total: 100, stolen: 100 * $0)] }
-    return Machine(ticks: { moments.isEmpty ? Ticks(total: 0, stolen: 0) : moments.removeFirst() })
+    var samples = shares.flatMap { [Ticks(total: 0, stolen: 0), Ticks(total: 100, stolen: 100 * $0)] }
+    return Machine(ticks: { samples.isEmpty ? Ticks(total: 0, stolen: 0) : samples.removeFirst() })
   }
 
   private func runs(_ machine: Machine) throws -> Int {
@@ -20,21 +20,21 @@ import Testing
   @Test func aQuietRunIsTaken() throws {
     let machine = machine(stealing: [0.05])
     #expect(try runs(machine) == 1)
-    #expect((machine.repeats, machine.spoiled) == (0, 0))
+    #expect((machine.repeats, machine.noisyRounds) == (0, 0))
   }
 
   @Test func aRunWithStolenTimeIsRepeated() throws {
     let machine = machine(stealing: [0.06, 0.5, 0.01])
     #expect(try runs(machine) == 3)
-    #expect((machine.repeats, machine.spoiled) == (2, 0))
+    #expect((machine.repeats, machine.noisyRounds) == (2, 0))
     #expect(machine.summary.contains("2 rounds repeated"))
   }
 
-  @Test func timeThatIsAlwaysStolenIsReported() throws {
+  @Test func persistentStealIsReported() throws {
     let machine = machine(stealing: [Double](repeating: 0.5, count: 5))
     #expect(try runs(machine) == 6)
-    #expect((machine.repeats, machine.spoiled) == (5, 1))
-    #expect(machine.summary.contains("1 taken in spite of it"))
+    #expect((machine.repeats, machine.noisyRounds) == (5, 1))
+    #expect(machine.summary.contains("1 accepted despite it"))
   }
 
   @Test func stealIsItsShareOfAllTime() {

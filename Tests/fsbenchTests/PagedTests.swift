@@ -4,7 +4,7 @@ import Testing
 
 @testable import fsbench
 
-/// More rows than memory: what is read is what was inserted, and pages do come from the disk.
+/// Checks that with more rows than memory, reads return the inserted data and really go to disk.
 @Suite struct PagedTests {
   private static let plan = PagedReads.Plan(depth: 8, hotRows: 100, hotPerSecond: 1000)
 
@@ -14,7 +14,7 @@ import Testing
     }
   }
 
-  /// One on a disk, which is as empty afterwards as before.
+  /// Runs `body` with an on-disk directory that must be empty again afterwards.
   private func inDirectory(_ body: (String) throws -> Void) throws {
     let directory = "/var/tmp/filestore-test-\(UUID())"
     try FileManager.default.createDirectory(atPath: directory, withIntermediateDirectories: false)
@@ -23,7 +23,7 @@ import Testing
     #expect(try FileManager.default.contentsOfDirectory(atPath: directory).isEmpty, "nothing is left behind")
   }
 
-  @Test func whatDoesNotFitIsReadFromTheDisk() throws {
+  @Test func rowsThatDoNotFitAreReadFromDisk() throws {
     try withTarget(rows: 100_000) { target in
       #expect(target.pages > 100_000 / 127 && target.pages < 100_000 / 100, "leaves are full")
       let result = try PagedReads(target, plan: Self.plan).run(seconds: 0.3)
@@ -33,7 +33,7 @@ import Testing
     }
   }
 
-  @Test func whatFitsIsReadFromMemory() throws {
+  @Test func rowsThatFitAreReadFromMemory() throws {
     try withTarget(rows: 10_000) { target in
       let result = try PagedReads(target, plan: Self.plan).run(seconds: 0.1)
       #expect(result.perSecond > 0 && result.pagesPerSecond == 0 && result.hotHits == result.hot.count)
@@ -49,12 +49,12 @@ import Testing
     }
   }
 
-  @Test func aRowThatIsAnotherIsNoticed() throws {
+  @Test func aWrongRowIsDetected() throws {
     try withTarget(rows: 1000) { target in
       let value = [7, 0, 0, 0, 0, 0, 0, 0] + [UInt8](repeating: 0, count: Rows.valueBytes - 8)
       try value.withUnsafeBytes { value in
         try target.check(value, 7)
-        #expect(failure { try target.check(value, 8) } == "row 8 is not what was inserted")
+        #expect(failure { try target.check(value, 8) } == "row 8 does not match the inserted value")
         #expect(failure { try target.check(UnsafeRawBufferPointer(rebasing: value[..<99]), 7) } != nil)
         #expect(failure { try target.check(nil, 7) } != nil)
       }

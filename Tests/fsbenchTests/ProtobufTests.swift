@@ -3,7 +3,7 @@ import Testing
 
 @testable import fsbench
 
-/// Bytes as Google's protobuf for Python makes them from the messages' fields.
+/// Reference encodings, generated with Google's protobuf library for Python.
 enum Golden {
   static let key = Key.text(17)
   static let put = """
@@ -21,7 +21,7 @@ enum Golden {
     767676767676767676767676767676767676767676767676
     """
   static let putAnswer = "0a1c08b298eaf1948386fccd0110cdd2918bd2b881cf8e011881897a2002"
-  /// Of key 17, with its value and a count of 1.
+  /// The response for key 17, with its value and a count of 1.
   static let rangeAnswer = """
     0a1c08b298eaf1948386fccd0110cdd2918bd2b881cf8e011881897a2002127f0a106b65792d303030303030303030303137100518ac0220
     022a646b65792d30303030303030303030313776767676767676767676767676767676767676767676767676767676767676767676767676
@@ -86,7 +86,7 @@ enum Golden {
     }
   }
 
-  @Test func anAnswerOfProtobufsIsRead() throws {
+  @Test func aReferenceResponseIsDecoded() throws {
     let fields = try read(Golden.bytes(Golden.rangeAnswer))
     #expect(fields.map(\.number) == [1, 2, 4])
     #expect(fields[2].integer == 1)
@@ -98,12 +98,12 @@ enum Golden {
     #expect(keyValue[4].bytes == Array(Key.value(Golden.key).utf8))
   }
 
-  @Test func fieldsOfFixedSizeArePassedOver() throws {
+  @Test func fixedSizeFieldsAreSkipped() throws {
     let message: [UInt8] = [0x09, 1, 2, 3, 4, 5, 6, 7, 8, 0x15, 1, 2, 3, 4, 0x18, 5]
     #expect(try read(message).map(\.number) == [1, 2, 3])
   }
 
-  /// Cut anywhere but between two fields.
+  /// Truncates the message at every position except field boundaries.
   @Test func aMessageThatIsCutOffIsMalformed() throws {
     let message = Golden.bytes(Golden.rangeAnswer)
     let between = [0, 30, 159, 161]
@@ -117,7 +117,7 @@ enum Golden {
   @Test(arguments: [
     "00", "03", "0b", "0c", "0e", "0f", "8080808080808080808001", "08ffffffffffffffffff02", "0affffffffffffffffff01",
   ])
-  func whatIsNoFieldIsMalformed(hex: String) {
+  func anInvalidFieldIsMalformed(hex: String) {
     #expect(throws: ProtobufReader.Malformed.self) { try read(Golden.bytes(hex)) }
   }
 }
@@ -143,7 +143,7 @@ enum Golden {
     }
   }
 
-  @Test func moreThanOneMessageAndCompressedOnesAreRefused() {
+  @Test func moreThanOneMessageAndCompressedOnesAreRejected() {
     let frame = GRPC.frame([1, 2])
     #expect(throws: GRPC.Malformed.trailingBytes) { try message(frame + frame) }
     #expect(throws: GRPC.Malformed.trailingBytes) { try message(frame + [0]) }

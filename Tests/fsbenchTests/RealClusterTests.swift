@@ -6,7 +6,7 @@ import Testing
 
 @testable import fsbench
 
-/// What loads real nodes, on one of them.
+/// Runs the commands that need a cluster against one real node.
 @Suite(.serialized) struct RealClusterTests {
   private let cluster: TestCluster
   private let token: String
@@ -26,22 +26,22 @@ import Testing
     return ["keys", "--filestore", "\(cluster.endpoints[0])", "--token-file", file, "--ca", authority] + more
   }
 
-  @Test func aRowIsReadAndWrittenBesideNghttpd() throws {
+  @Test func aRowIsReadAndWrittenAgainstNghttpd() throws {
     defer { cluster.destroy() }
     let client = try cluster.client()
     let table = #"{"name":"t","columns":[{"name":"k","type":"text"}],"primary_key":["k"]}"#
-    #expect(try client.ask(.post, "/v1/tables", table).status == 201)
-    #expect(try client.ask(.put, "/v1/tables/t/rows/a", "{}").status == 201)
-    let before = try client.ask(.get, "/v1/tables/t/rows/a")
+    #expect(try client.send(.post, "/v1/tables", table).status == 201)
+    #expect(try client.send(.put, "/v1/tables/t/rows/a", "{}").status == 201)
+    let before = try client.send(.get, "/v1/tables/t/rows/a")
     let place = ["--endpoint", "\(cluster.endpoints[0])", "--ca", authority, "--token", token]
     let size = ["--seconds", "0.1", "--rounds", "1", "--shapes", "1x1,2x3"]
-    let found = try figures(["api", "--row", "/v1/tables/t/rows/a"] + place + size)
+    let found = try measurements(["api", "--row", "/v1/tables/t/rows/a"] + place + size)
     let names = ["1x1", "2x3"].flatMap { (shape: String) -> [String] in
       ["api/read/\(shape)/nghttpd", "api/read/\(shape)/latency", "api/write/\(shape)", "api/write/\(shape)/latency"]
     }
     #expect(found.map(\.name) == names)
     #expect(found.allSatisfy { $0.value > 0 && ($0.reference == "nghttpd") == $0.name.hasSuffix("nghttpd") })
-    let after = try client.ask(.get, "/v1/tables/t/rows/a")
+    let after = try client.send(.get, "/v1/tables/t/rows/a")
     #expect(after.body == before.body && after.etag != before.etag, "it was written as it was")
     #expect(try run(["api", "--row", "/v1/tables/t/rows/none"] + place + size).exitCode == 2)
     #expect(try run(["api", "--token", "x", "--endpoint", "nonsense"] + size).exitCode == 2)
@@ -50,11 +50,11 @@ import Testing
   @Test func manyTablesAreMadeAndEachIsWritten() throws {
     defer { cluster.destroy() }
     let options = try keys("--tables", "5", "--active", "3", "--rest", "0", "--seconds", "0.2", "--rounds", "1")
-    let found = try figures(["tables", "--shape", "1x2", "--filestore-pids", "\(getpid())"] + options.dropFirst())
+    let found = try measurements(["tables", "--shape", "1x2", "--filestore-pids", "\(getpid())"] + options.dropFirst())
     #expect(found.map(\.name) == ["created", "write/1x2", "write/log-blocks"].map { "tables/" + $0 })
     #expect(found.allSatisfy { $0.value > 0 })
     let client = try cluster.client()
-    let rows = try (0..<5).map { try client.ask(.get, "/v1/tables/fsbench_many_\($0)/rows/\($0)").status }
+    let rows = try (0..<5).map { try client.send(.get, "/v1/tables/fsbench_many_\($0)/rows/\($0)").status }
     #expect(rows == [200, 200, 200, 404, 404])
   }
 
@@ -63,14 +63,14 @@ import Testing
     let fill = try run(keys("--keys", "1200", "--fill-only"))
     #expect(fill.exitCode == nil && fill.lines.isEmpty)
     let client = try cluster.client()
-    #expect(try client.ask(.get, "/v1/tables/fsbench_keys/rows/key-000000001199").status == 200)
-    #expect(try client.ask(.get, "/v1/tables/fsbench_keys/rows/key-000000001200").status == 404)
+    #expect(try client.send(.get, "/v1/tables/fsbench_keys/rows/key-000000001199").status == 200)
+    #expect(try client.send(.get, "/v1/tables/fsbench_keys/rows/key-000000001200").status == 404)
     #expect(try run(keys("--keys", "1300", "--filled", "--fill-only")).exitCode == 1, "they are not all there")
     #expect(try run(keys("--keys", "1200", "--filled", "--fill-only")).exitCode == nil)
     #expect(try run(["keys", "--filestore", "\(cluster.endpoints[0])", "--token-file", "/nowhere"]).exitCode == 2)
   }
 
-  /// Only the flushes of the disks are made up: not every file system of a test has a disk that counts them.
+  /// Only the flush counter is faked, because not every test file system has a disk that counts flushes.
   @Test func randomKeysAreWrittenAndReadAndCountedByTheNode() throws {
     defer { cluster.destroy() }
     let command = try #require(
@@ -89,7 +89,7 @@ import Testing
     try comparison.fill()
     try comparison.checkFilled()
     try comparison.round()
-    let found = comparison.figures
+    let found = comparison.measurements
     #expect(found.map(\.name).filter { $0.hasSuffix("/cpu") } == ["keys/write/2x4/cpu", "keys/read/2x4/cpu"])
     #expect(found.allSatisfy { $0.value > 0 && $0.ratio == nil }, "\(found)")
   }

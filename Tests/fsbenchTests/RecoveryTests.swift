@@ -6,7 +6,7 @@ import Testing
 
 @testable import fsbench
 
-/// What was logged is applied, and a log that is not whole is no figure.
+/// Checks that recovery applies the whole log and that an incomplete log fails the run.
 @Suite struct RecoveryTests {
   private let rows = Rows(count: 700, seed: 5, isText: true)
 
@@ -30,7 +30,7 @@ import Testing
     }
   }
 
-  @Test func theLogEndsWhereItIsAskedTo() throws {
+  @Test func theLogHasTheRequestedSize() throws {
     let directory = try temporaryDirectory()
     defer { try? FileManager.default.removeItem(atPath: directory) }
     let many = Rows(count: 8000, seed: 6, isText: true)
@@ -39,7 +39,7 @@ import Testing
     try recover(killed)
   }
 
-  @Test func whatIsInACheckpointIsReadAndTheLogBehindItApplied() throws {
+  @Test func checkpointedRowsAreReadableAndTheLogIsApplied() throws {
     let directory = try temporaryDirectory()
     defer { try? FileManager.default.removeItem(atPath: directory) }
     let killed = try KilledNode(under: directory, stored: 500, rows: rows, valueBytes: 1000, logBytes: 8 << 20)

@@ -4,9 +4,9 @@ import Testing
 
 @testable import fsbench
 
-/// Programs of others, and what becomes of those that fail.
+/// Tests external programs and libraries, including their failures.
 @Suite(.serialized) struct ReferenceTests {
-  /// A program that writes this and ends so.
+  /// Runs `body` with a program that prints `output` and exits with `code`.
   private func withProgram(_ output: String, code: Int = 0, _ body: (Program) throws -> Void) throws {
     let directory = try temporaryDirectory()
     defer { try? FileManager.default.removeItem(atPath: directory) }
@@ -25,7 +25,7 @@ import Testing
 
   private let read = #""read":{"iops":1,"lat_ns":{"mean":1}}"#
 
-  @Test func fiosSideOfThePatternIsTaken() throws {
+  @Test func fioResultsMatchTheAccessPattern() throws {
     let write = #""write":{"iops":5000.5,"lat_ns":{"mean":2e5,"percentile":{"50.000000":1e5,"99.000000":4e6}}}"#
     let result = try fio(#"{"error":0,\#(read),\#(write)}"#)
     #expect(result.perSecond == 5000.5 && result.meanLatency == 2e-4 && result.p50 == 1e-4 && result.p99 == 4e-3)
@@ -33,12 +33,13 @@ import Testing
     #expect(short.p50 == 0 && short.p99 == 0)
   }
 
-  @Test func aFioThatFailsHasNoFigures() {
+  @Test func aFioThatFailsHasNoMeasurements() {
     let write = #""write":{"iops":5,"lat_ns":{"mean":2}}"#
     #expect(failure { _ = try fio(#"{"error":5,\#(read),\#(write)}"#) } == "fio reports an error")
     #expect(failure { _ = try fio("") } == "fio reports an error")
-    #expect(failure { _ = try fio("{}") }?.hasPrefix("fio's output is not understood") == true)
-    #expect(failure { _ = try fio(#"{"error":0,\#(read),\#(write)}"#, code: 3) }?.hasSuffix("ended with 3") == true)
+    #expect(failure { _ = try fio("{}") }?.hasPrefix("could not parse fio's output") == true)
+    #expect(
+      failure { _ = try fio(#"{"error":0,\#(read),\#(write)}"#, code: 3) }?.hasSuffix("exited with status 3") == true)
   }
 
   @Test func aProgramThatIsMissingIsNamedWithItsPackage() {
@@ -59,10 +60,10 @@ import Testing
   }
 
   @Test(arguments: [false, true])
-  func nghttpdAnswersTheRowUntilItsOwnerGoes(isSecure: Bool) throws {
+  func nghttpdServesTheRowUntilItIsReleased(isSecure: Bool) throws {
     let scratch = try Scratch(under: NSTemporaryDirectory())
     let row = Array(#"{"k":"a"}"#.utf8)
-    var server: Nghttpd? = try Nghttpd(answering: row, isSecure: isSecure, scratch: scratch)
+    var server: Nghttpd? = try Nghttpd(serving: row, isSecure: isSecure, scratch: scratch)
     let uri = try #require(server?.uri)
     #expect(uri.hasPrefix(isSecure ? "https://127.0.0.1:" : "http://127.0.0.1:") && uri.hasSuffix("/row"))
     let shape = Shape(connections: 2, streams: 2)

@@ -12,7 +12,7 @@ import Testing
     Schedule(LoadPlan(shape: .single, amount: amount, perSecond: perSecond), start: start)
   }
 
-  @Test func withoutARateSoManyLeaveAtOnce() {
+  @Test func withoutARateRequestsAreSentImmediately() {
     var schedule = schedule(.requests(2))
     #expect(schedule.begin(at: after(5)) == after(5))
     #expect(!schedule.isOver(at: after(5)))
@@ -21,7 +21,7 @@ import Testing
     #expect(schedule.begin(at: after(8)) == nil)
   }
 
-  @Test func withoutARateTheyLeaveUntilTheTimeIsOver() {
+  @Test func withoutARateRequestsAreSentUntilTheDeadline() {
     var schedule = schedule(.seconds(0.01))
     for _ in 0..<1000 { #expect(schedule.begin(at: after(9)) == after(9)) }
     #expect(schedule.begin(at: after(10)) == nil)
@@ -29,7 +29,7 @@ import Testing
     #expect(schedule.nextArrival == nil)
   }
 
-  @Test func withARateEachArrivesAtItsMoment() {
+  @Test func withARateRequestsArriveOnSchedule() {
     var schedule = schedule(.seconds(0.003), perSecond: 1000)
     #expect(schedule.begin(at: after(0)) == after(0))
     #expect(schedule.begin(at: after(0)) == nil, "the next one arrives after 1 ms")
@@ -39,14 +39,14 @@ import Testing
     #expect(schedule.isOver(at: after(2)), "1000 a second are three in 3 ms")
   }
 
-  @Test func timeCountsFromTheArrivalHoweverLateARequestLeaves() {
+  @Test func latencyIsMeasuredFromArrivalEvenIfSentLate() {
     var schedule = schedule(.requests(100), perSecond: 1000)
     let arrivals = (0..<100).compactMap { _ in schedule.begin(at: after(500)) }
     #expect(arrivals == (0..<100).map { after($0) })
     #expect(schedule.isOver(at: after(500)))
   }
 
-  @Test func timeThatIsOverEndsNoArrivals() {
+  @Test func lateRequestsAreStillSentAfterTheDeadline() {
     var schedule = schedule(.seconds(1), perSecond: 10)
     for number in 0..<10 { #expect(schedule.begin(at: after(5000)) == after(UInt64(number) * 100)) }
     #expect(schedule.isOver(at: after(5000)))
@@ -54,23 +54,23 @@ import Testing
 }
 
 @Suite struct ItemsTests {
-  @Test func aSequenceGoesOn() {
+  @Test func aSequenceYieldsConsecutiveItems() {
     var items = Items.sequence(7)
     #expect((0..<3).map { _ in items.next() } == [7, 8, 9])
   }
 
-  @Test func routedItemsGoToTheirNodeAndConnectionsWhereTheItemsAre() throws {
+  @Test func routedItemsAndConnectionsAreAssignedByNode() throws {
     let nodes = (1...3).map { Endpoint(isSecure: false, host: "127.0.0.1", port: $0) }
     let places = (0..<81).map { nodes[$0 == 80 ? 2 : $0 % 4 == 0 ? 1 : 0] }
     let routes = try ItemRoutes(places, connections: 9)
     #expect(nodes.map { node in routes.endpoints.count { $0 == node } } == [6, 2, 1])
-    var (items, asked) = (Items.routed(routes), Set<UInt64>())
+    var (items, requested) = (Items.routed(routes), Set<UInt64>())
     for number in 0..<90 {
       let item = items.next(on: number % 9)
       #expect(places[Int(item)] == routes.endpoints[number % 9])
-      asked.insert(item)
+      requested.insert(item)
     }
-    #expect(asked.count == places.count)
+    #expect(requested.count == places.count)
     #expect(throws: BenchError.self) { try ItemRoutes(places, connections: 2) }
   }
 

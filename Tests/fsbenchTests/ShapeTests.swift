@@ -10,7 +10,7 @@ import Testing
   }
 
   @Test(arguments: ["", "1", "1x", "x1", "1x1x1", "0x1", "1x0", "1001x1", "1x101", "1x1,", "a", "1x1 "])
-  func anythingElseIsNone(text: String) {
+  func invalidShapesAreRejected(text: String) {
     #expect(Shape.list(text) == nil)
   }
 }

@@ -11,36 +11,36 @@ import Testing
     return cluster
   }
 
-  @Test func aClusterIsMadeOnce() throws {
+  @Test func initRejectsAnExistingDirectory() throws {
     let cluster = try LocalCluster()
     defer { cluster.destroy() }
     let again = try cluster.initialize()
-    #expect(again.error?.outcome == .usage && again.error?.message == "\(cluster.directory) exists")
+    #expect(again.error?.outcome == .usage && again.error?.message == "\(cluster.directory) already exists")
     #expect(throws: (any Error).self) { try Init.parse(["a", "--directory", "b"]) }
   }
 
-  @Test func statusTellsHealthNodesAndLimits() throws {
+  @Test func statusShowsProblemsHealthAndNodes() throws {
     let cluster = try started()
     defer { cluster.destroy() }
-    // On a loaded machine nodes may not answer in time: then the command says so, and is given again.
+    // On a loaded machine, nodes may not respond in time. The command then fails and is retried.
     var well = try run(Status.self, "--directory", cluster.directory)
     #expect(
       try waitUntil {
         if well.error != nil { well = try run(Status.self, "--directory", cluster.directory) }
         return well.error == nil
       })
-    #expect(well.text.hasPrefix("cluster demo  ok, survives the failure of one node\n"))
-    #expect(well.text.contains("Nothing limits now."))
+    #expect(well.text.hasPrefix("No problems detected.\n"))
+    #expect(well.text.contains("cluster demo  ok, tolerates 1 node failure"))
     for (number, port) in cluster.ports.enumerated() {
       #expect(well.text.contains("n\(number + 1)") && well.text.contains("https://127.0.0.1:\(port)"))
     }
     cluster.stop("n3")
     let degraded = try run(Status.self, "--directory", cluster.directory)
     #expect(degraded.error == .silent(.degraded))
-    #expect(degraded.text.contains("degraded, survives no further failure"))
-    #expect(degraded.text.contains("- n3 at 127.0.0.1:\(cluster.ports[2]) does not answer"))
+    #expect(degraded.text.contains("degraded, cannot tolerate a node failure"))
+    #expect(degraded.text.hasPrefix("Problems:\n- n3 at 127.0.0.1:\(cluster.ports[2]) is "))
     struct Parsed: Decodable {
-      var cluster: ClusterAnswer
+      var cluster: ClusterInfo
       var nodes: [NodeList.Node]
     }
     let json = try run(Status.self, "--directory", cluster.directory, "--json").text
@@ -55,7 +55,7 @@ import Testing
   @Test func leadershipIsShownAndMoved() throws {
     let cluster = try started()
     defer { cluster.destroy() }
-    // A loaded machine may be electing at any moment: then the commands say so, and are given again.
+    // On a loaded machine, an election can happen at any time. The commands then fail and are retried.
     var name = ""
     #expect(
       try waitUntil {
@@ -74,7 +74,7 @@ import Testing
     #expect(try run(Leader.self, "--directory", cluster.directory, "7").error?.outcome == .usage)
   }
 
-  @Test func aTokenOpensTheClusterUntilItIsRevoked() throws {
+  @Test func aTokenGrantsAccessUntilItIsRevoked() throws {
     let cluster = try started()
     defer { cluster.destroy() }
     struct Issued: Decodable { var token, user, serial, expires: String }
@@ -84,11 +84,11 @@ import Testing
     let place = "https://127.0.0.1:\(cluster.ports[1])"
     let authority = cluster.directory + "/ca/nodes.pem"
     let alice = ["--endpoints", place, "--ca", authority, "--token", issued.token]
-    // With little processor time the cluster may elect another leader just now.
+    // With little CPU time, the cluster may be electing a new leader.
     #expect(try waitUntil { try run(Status.self, alice).error == nil })
     let revoked = try run(Token.self, "--revoke", issued.token, "--directory", cluster.directory)
     #expect(revoked.text == "The token with serial \(issued.serial) is revoked.\n")
-    // Each node learns it with the log.
+    // Each node learns of the revocation from the log.
     #expect(try waitUntil { try run(Status.self, alice).error?.message.contains("401") == true })
     #expect(try run(Token.self, "--revoke", "alice", "--directory", cluster.directory).error?.outcome == .usage)
     #expect(try run(Token.self, "--revoke", "fst1.x", "--directory", cluster.directory).error?.outcome == .usage)

@@ -18,14 +18,14 @@ import Yams
     [], ["127.0.0.1:1"], ["a:1", "a:1", "b:1"], ["a:1", "b:1", "c"], ["a:1", "b:1", "c:1", "d:1"],
     ["a:1", "b:1", "::1:1"],
   ])
-  func anythingElseIsWrongUsage(addresses: [String]) {
+  func invalidAddressListsAreUsageErrors(addresses: [String]) {
     #expect { try ClusterPlan(name: "demo", addresses: addresses, insecure: false) } throws: { error in
       (error as? CommandError)?.outcome == .usage
     }
   }
 
   @Test(arguments: ["", "Demo", "a b", "a_b", "-a", "ü", String(repeating: "a", count: 64)])
-  func namesArePlain(name: String) {
+  func invalidClusterNamesAreRejected(name: String) {
     #expect(throws: CommandError.self) { try ClusterPlan(name: name, addresses: three, insecure: false) }
   }
 
@@ -36,13 +36,15 @@ import Yams
 }
 
 @Suite struct ClusterFilesTests {
-  @Test func aClusterFileIsReadBack() throws {
+  @Test func aClusterFileRoundTrips() throws {
     let file = try ClusterPlan(name: "demo", addresses: ["h:1", "[::1]:2", "127.0.0.1:3"], insecure: false).file
     #expect(try ClusterFile.parse(file.yaml) == file)
   }
 
   @Test(arguments: ["", "name: x", "name: x\nid: 12\nnodes: {}", "[", "name: x\nid: [1]\nnodes: {n1: a}"])
-  func otherFilesAreRefused(yaml: String) { #expect(throws: CommandError.self) { try ClusterFile.parse(yaml) } }
+  func malformedClusterFilesAreRejected(yaml: String) {
+    #expect(throws: CommandError.self) { try ClusterFile.parse(yaml) }
+  }
 
   @Test func aNodesSettingsAreYAML() throws {
     struct Settings: Codable, Equatable {
@@ -64,7 +66,7 @@ import Yams
     "peers: {n1: h:1,\n  n2: h:2}\ncores: 1\n",
     "peers:\n\n  # both\n  n1: h:1\n  n2: h:2\ncores: 1\n",
   ])
-  func peersAreReplacedWhereTheyStand(peers: String) {
+  func peersAreReplacedInPlace(peers: String) {
     let nodes = [(name: "n2", address: "h:2"), (name: "n4", address: "[::1]:4")]
     let changed = NodeConfiguration.replacingPeers("# mine\nnode: n2\n\(peers)\n# end\n", by: nodes)
     let expected = "# mine\nnode: n2\npeers:\n  n2: \"h:2\"\n  n4: \"[::1]:4\"\ncores: 1\n\n# end\n"
@@ -73,13 +75,13 @@ import Yams
     #expect(NodeConfiguration.replacingPeers("node: n2\n", by: nodes) == nil)
   }
 
-  @Test func insecureStandsInTheSettings() {
+  @Test func insecureIsWrittenToTheSettings() {
     let nodes = [(name: "n1", address: "127.0.0.1:7101")]
     let yaml = NodeConfiguration(cluster: "demo", node: "n1", nodes: nodes, insecure: true).yaml
     #expect(NodeConfiguration.isInsecure(yaml))
   }
 
-  @Test func aMadeDirectoryIsWholeAndItsSecretsAreSecret() throws {
+  @Test func aNewDirectoryIsCompleteAndItsKeysArePrivate() throws {
     let path = NSTemporaryDirectory() + "fscluster-test-" + UUID().uuidString
     defer { try? FileManager.default.removeItem(atPath: path) }
     let plan = try ClusterPlan(name: "demo", addresses: ["127.0.0.1:1", "127.0.0.1:2", "127.0.0.1:3"], insecure: false)
@@ -96,7 +98,7 @@ import Yams
     #expect(throws: CommandError.self) { try ClusterMaker(plan: plan, path: path).make() }
   }
 
-  @Test func unknownNodesAreNamed() throws {
+  @Test func unknownNodesAreRejected() throws {
     let path = NSTemporaryDirectory() + "fscluster-test-" + UUID().uuidString
     defer { try? FileManager.default.removeItem(atPath: path) }
     let plan = try ClusterPlan(name: "demo", addresses: ["127.0.0.1:1", "127.0.0.1:2", "127.0.0.1:3"], insecure: false)

@@ -9,7 +9,7 @@ import Testing
     try String(contentsOfFile: path, encoding: .utf8).split(separator: "\n").map(String.init)
   }
 
-  @Test func rowsComeInAndGoOutAgain() throws {
+  @Test func rowsRoundTripThroughImportAndExport() throws {
     let cluster = try LocalCluster()
     defer { cluster.destroy() }
     try cluster.start("n1", "n2", "n3")
@@ -17,7 +17,7 @@ import Testing
     let rows = (100..<400).map { #"{"id":\#($0),"name":"row \#($0)"}"# }
     let file = try cluster.file("rows.ndjson", rows.joined(separator: "\n") + "\n")
 
-    #expect(try run(Import.self, ["things", file] + here).error?.message == "there is no table `things`")
+    #expect(try run(Import.self, ["things", file] + here).error?.message == "table `things` does not exist")
     let acked = cluster.directory + "/acked"
     let first = try run(Import.self, ["things", file, "--create", "--key", "id", "--acked", acked] + here)
     #expect(first.error == nil && first.text.hasPrefix("things: 300 rows acknowledged in "), "\(first)")
@@ -27,7 +27,7 @@ import Testing
     let exported = try run(Export.self, ["things", out, "--page", "70"] + here)
     #expect(exported.error == nil && exported.text.hasPrefix("things: 300 rows exported in "))
     #expect(
-      try run(Snapshots.List.self, here).text.hasPrefix("No snapshot is kept.\n"), "that of the export was released")
+      try run(Snapshots.List.self, here).text.hasPrefix("No pinned snapshots.\n"), "the export's snapshot was released")
     #expect(try lines(out) == rows)
     #expect(!FileManager.default.fileExists(atPath: out + ".partial"))
 
@@ -41,7 +41,7 @@ import Testing
     #expect(try run(Export.self, ["none", out] + here).error?.message.contains("table-not-found") == true)
   }
 
-  @Test func badLinesAreCollectedAndAnImportGoesOn() throws {
+  @Test func badLinesAreCollectedAndTheImportContinues() throws {
     let cluster = try LocalCluster()
     defer { cluster.destroy() }
     try cluster.start("n1", "n2", "n3")
@@ -64,29 +64,29 @@ import Testing
     #expect(resumed.error?.message == "2 rows rejected" && resumed.text.contains("2 before"), "\(resumed)")
     #expect(try run(Import.self, ["other", file, "--resume"] + here).error?.outcome == .usage)
     let wrong = try run(Import.self, ["x", file, "--create", "--schema", schema] + here)
-    #expect(wrong.error?.message.contains("describes another table") == true)
+    #expect(wrong.error?.message.contains("describes a table other than") == true)
     #expect(try run(Import.self, ["t", "/nowhere"] + here).error?.outcome == .usage)
     #expect(try run(Import.self, ["..", file] + here).error?.outcome == .usage)
     #expect(throws: (any Error).self) { try Import.parse(["t", "-", "--resume"]) }
   }
 
-  @Test func aStoppedNodesFilesAreReadAndJudged() throws {
+  @Test func inspectDescribesAndChecksAStoppedNode() throws {
     let cluster = try LocalCluster()
     defer { cluster.destroy() }
     let data = cluster.directory + "/n1/data"
-    #expect(try run(Inspect.self, "--data", data).text.contains("log: no segment yet"))
+    #expect(try run(Inspect.self, "--data", data).text.contains("log: no segments"))
     try cluster.start("n1", "n2")
     let file = try cluster.file("t.ndjson", #"{"id":1}"# + "\n")
     #expect(
       try run(Import.self, "t", file, "--create", "--key", "id", "--directory", cluster.directory).error == nil)
     #expect(try run(Inspect.self, "--data", data).error?.message.contains("in use by a running node") == true)
     cluster.stop("n1")
-    // The old server, which is never freed, holds the lock.
+    // The stopped server is never deallocated, so it still holds the lock.
     let copy = cluster.directory + "/copy"
     try FileManager.default.copyItem(atPath: data, toPath: copy)
     let report = try run(Inspect.self, "--data", copy, "--blocks")
     #expect(report.error == nil)
-    for part in ["No damage found.", "node n1", "starts so far 1", "00000001.log", "start", "append shard 1 index 1"] {
+    for part in ["No damage found.", "node n1", "boots 1", "00000001.log", "start", "append shard 1 index 1"] {
       #expect(report.text.contains(part), "\(part)")
     }
     let json = try run(Inspect.self, "--data", copy, "--json").text
@@ -97,7 +97,8 @@ import Testing
     try pages.write(contentsOf: [0xFF, 0xFF])
     try pages.close()
     let damaged = try run(Inspect.self, "--data", copy)
-    #expect(damaged.error?.message == "1 damaged place" && damaged.text.contains("lane-0/pages, offset 0"))
+    #expect(
+      damaged.error?.message == "data is damaged at 1 location" && damaged.text.contains("lane-0/pages, offset 0"))
     #expect(try run(Inspect.self, "--data", "/nowhere").error?.outcome == .usage)
   }
 }

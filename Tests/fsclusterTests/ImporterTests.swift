@@ -6,14 +6,14 @@ import Testing
 
 @testable import fscluster
 
-/// A table in memory behind the client's door. Of the requests in flight it answers one a turn, by seed.
+/// A fake client with an in-memory table. Each turn it completes one request in flight, chosen by the seed.
 private final class FakeCluster: ImportClient {
   private var random: SeededRandom
   private var open: [(request: ClientRequest, completion: (Result<ClientResponse, ClientError>) -> Void)] = []
   /// Bodies by key, as they appear in the batch.
   private(set) var rows: [String: String] = [:]
   private(set) var inFlightMax = 0
-  /// Answers with `unauthenticated` from this request on.
+  /// Requests after this many fail with `unauthenticated`.
   var failsAfter = Int.max
   /// The first key of the second shard.
   var cut = Int.max
@@ -158,7 +158,7 @@ private final class FakeCluster: ImportClient {
     #expect(outcome.cluster.crossings == 0)
   }
 
-  @Test func aRefusalThatConcernsEveryRowEndsTheImport() throws {
+  @Test func anErrorThatAffectsEveryRowEndsTheImport() throws {
     let outcome = try run((1...100).map { #"{"id":\#($0)}"# }, failsAfter: 30)
     #expect(outcome.error?.outcome == .failed)
     #expect(outcome.summary.acknowledged == 30)

@@ -4,7 +4,7 @@ import Testing
 
 @testable import fscluster
 
-/// Encrypted nodes as people meet them: the setting in config.yaml, `keys list`, `keys rotate`, `inspect`.
+/// Encryption as an operator uses it: the setting in config.yaml, `keys list`, `keys rotate` and `inspect`.
 @Suite(.serialized) struct KeysTests {
   private func line(_ byte: UInt8) -> String { String(repeating: "0\(byte)", count: 32) + "\n" }
 
@@ -32,9 +32,9 @@ import Testing
     let file = try cluster.file("t.ndjson", #"{"id":1}"# + "\n")
     #expect(try run(Import.self, ["t", file, "--create", "--key", "id"] + here).error == nil)
     let list = try run(Keys.List.self, here).text
-    #expect(list.contains("n1  writes with the data key") && list.contains("n3  nothing is encrypted"), "\(list)")
+    #expect(list.contains("n1  writing with data key") && list.contains("n3  not encrypted"), "\(list)")
     cluster.stop("n1")
-    // The old server, which is never freed, holds the lock.
+    // The stopped server is never deallocated, so it still holds the lock.
     let folder = cluster.directory + "/n1"
     let copy = folder + "/copy"
     try FileManager.default.copyItem(atPath: folder + "/data", toPath: copy)
@@ -52,12 +52,12 @@ import Testing
     chmod(wrong, 0o600)
     let mistaken = try run(Inspect.self, "--data", other, "--encryption-key-file", wrong)
     #expect(mistaken.error?.message.contains("is wrapped by the master key") == true, "\(mistaken)")
-    // Without the table nothing can be read, and that is said of each block and page.
+    // Without the key table nothing can be decrypted, which is reported for each block and page.
     try FileManager.default.removeItem(atPath: other + "/keys")
     #expect(try run(Inspect.self, "--data", other).error?.outcome == .failed)
   }
 
-  @Test func rotationNeedsANodeThatRunsAndEncrypts() throws {
+  @Test func rotationRequiresARunningEncryptedNode() throws {
     let cluster = try LocalCluster()
     defer { cluster.destroy() }
     let here = ["--directory", cluster.directory]
@@ -65,18 +65,18 @@ import Testing
     #expect(plain.error?.message == "n1 does not encrypt its data" && plain.error?.outcome == .usage)
     try encrypt(cluster, "n1", "n2")
     try cluster.start("n1", "n2")
-    // Nodes of this process have no pid file.
-    #expect(try run(Keys.Rotate.self, ["n1"] + here).error?.message == "n1 does not run")
+    // In-process nodes have no pid file.
+    #expect(try run(Keys.Rotate.self, ["n1"] + here).error?.message == "n1 is not running")
     #expect(try run(Keys.List.self, ["n9"] + here).error?.outcome == .usage)
     let json = try run(Keys.List.self, ["n1", "--json"] + here).text
     #expect(json.contains("\"plain\":false"), "\(json)")
   }
 
-  @Test func aDamagedTableIsNamed() throws {
+  @Test func aCorruptKeyTableIsReported() throws {
     let cluster = try LocalCluster()
     defer { cluster.destroy() }
     try Data([1, 2, 3]).write(to: URL(fileURLWithPath: cluster.directory + "/n1/data/keys"))
     let list = try run(Keys.List.self, "--directory", cluster.directory)
-    #expect(list.error?.message.contains("n1/data/keys cannot be read") == true, "\(list)")
+    #expect(list.error?.message.contains("cannot read \(cluster.resolvedDirectory)/n1/data/keys") == true, "\(list)")
   }
 }

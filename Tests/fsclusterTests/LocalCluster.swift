@@ -7,7 +7,7 @@ import Testing
 
 @testable import fscluster
 
-/// Runs a command as its program does; what it wrote to standard output, and why it failed.
+/// Runs a command in this process, and returns its standard output and its error.
 func run<C: ParsableCommand>(_ command: C.Type, _ arguments: String...) throws -> (text: String, error: CommandError?) {
   try run(command, arguments)
 }
@@ -21,7 +21,7 @@ func run<C: ParsableCommand>(_ command: C.Type, _ arguments: [String]) throws ->
   } catch let error as CommandError { return (capture.text(1), error) }
 }
 
-/// A cluster as `fscluster init` makes it, its nodes in this process.
+/// A cluster created by `fscluster init`, with nodes that run in this process.
 final class LocalCluster {
   let directory: String
   let ports: [UInt16]
@@ -32,6 +32,9 @@ final class LocalCluster {
     ports = try freePorts(3)
     #expect(try initialize().error == nil)
   }
+
+  /// The directory as commands print it.
+  var resolvedDirectory: String { URL(fileURLWithPath: directory).resolvingSymlinksInPath().path }
 
   func initialize() throws -> (text: String, error: CommandError?) {
     let addresses = ports.flatMap { ["--node", "127.0.0.1:\($0)"] }

@@ -7,7 +7,7 @@ import Testing
 
 @testable import fscluster
 
-/// Nodes that come and go. Those that join are processes of their own, as on a real machine.
+/// Tests of membership changes. Joining nodes are separate processes, as in production.
 @Suite(.serialized) struct MemberCommandTests {
   private func started() throws -> LocalCluster {
     let cluster = try LocalCluster()
@@ -25,12 +25,12 @@ import Testing
   }
 
   private func voters(_ cluster: LocalCluster, avoiding name: String) throws -> [String] {
-    try members(cluster, avoiding: name).look().nodes.filter { $0.member == "voter" }.map(\.id)
+    try members(cluster, avoiding: name).fetchView().nodes.filter { $0.member == "voter" }.map(\.id)
   }
 
-  /// All nodes hold the same rows.
+  /// Returns whether all nodes hold the same rows.
   private func areEqual(_ cluster: LocalCluster, avoiding name: String) throws -> Bool {
-    let nodes = try members(cluster, avoiding: name).look().nodes
+    let nodes = try members(cluster, avoiding: name).fetchView().nodes
     let states = nodes.map { $0.replicas.first?.stateHash }
     return !states.contains(nil) && Set(states).count == 1
       && Set(nodes.map { $0.replicas.first?.appliedIndex }).count == 1
@@ -46,22 +46,22 @@ import Testing
     let directory = try ClusterDirectory(cluster.directory)
     #expect(directory.file.nodeNames == ["n1", "n2", "n3", "n4"] && directory.joiningNodes == [])
     #expect(try voters(cluster, avoiding: "n4") == ["n1", "n2", "n3", "n4"])
-    #expect(try run(Join.self, here + ["--name", "n4"]).error?.message == "n4 belongs to the cluster already")
+    #expect(try run(Join.self, here + ["--name", "n4"]).error?.message == "n4 is already a member")
 
-    // Leadership may move between the two commands: then it is a follower that leaves, and the test is a weaker one.
+    // If leadership moves between the two commands, a follower is removed instead, which only weakens the test.
     let leader = String(try run(Leader.self, here).text.prefix { $0 != " " })
     #expect(["n1", "n2", "n3", "n4"].contains(leader))
     let removed = try run(Remove.self, [leader] + here)
-    #expect(removed.error == nil && removed.text.hasPrefix("\(leader) is no member any more"), "\(removed)")
+    #expect(removed.error == nil && removed.text.hasPrefix("\(leader) was removed"), "\(removed)")
     let left = ["n1", "n2", "n3", "n4"].filter { $0 != leader }
     #expect(try voters(cluster, avoiding: leader) == left)
     #expect(try ClusterDirectory(cluster.directory).file.nodeNames == left)
     #expect(FileManager.default.fileExists(atPath: directory.inside(leader, "config.yaml")))
-    // A node that has not heard of it yet would go on with the removal, which changes nothing.
+    // A node that has not learned of the removal yet would resume it, which changes nothing.
     #expect(
       try waitUntil {
         let again = try run(Remove.self, [leader] + here)
-        return again.error?.outcome == .usage && again.error?.message == "there is no node `\(leader)`"
+        return again.error?.outcome == .usage && again.error?.message == "node `\(leader)` does not exist"
       })
 
     let written = writer.stop()
@@ -83,15 +83,15 @@ import Testing
     #expect(replaced.text.contains("\"node\":\"n4\"") && replaced.text.contains("\"node\":\"n3\""))
     #expect(try voters(cluster, avoiding: "n3") == ["n1", "n2", "n4"])
     #expect(try waitUntil { try run(Status.self, here).error == nil })
-    #expect(try run(Replace.self, ["n3"] + here).error?.message == "n3 is no member")
-    // Its number is never given to another one.
+    #expect(try run(Replace.self, ["n3"] + here).error?.message == "n3 is not a member")
+    // A node ID is never reused.
     let prepared = try run(Join.self, here + ["--prepare", "--json"])
     #expect(prepared.error == nil && prepared.text.contains("\"node\":\"n5\""), "\(prepared)")
     let sound = try run(Verify.self, "--data", try ClusterDirectory(cluster.directory).data(of: "n5"))
-    #expect(sound.error == nil && sound.text.contains("it is to join, and knows of no members yet"), "\(sound)")
+    #expect(sound.error == nil && sound.text.contains("does not know the membership yet"), "\(sound)")
   }
 
-  @Test func threeNodesBecomeOneAndThatGrowsAgain() throws {
+  @Test func aClusterShrinksToOneNodeAndGrowsAgain() throws {
     let cluster = try started()
     defer { end(cluster) }
     let here = ["--directory", cluster.directory]
@@ -107,7 +107,8 @@ import Testing
     for last in [try run(Remove.self, ["n3", "--yes"] + here), try run(Replace.self, ["n3"] + here)] {
       #expect(last.error?.outcome == .usage && last.error?.message.hasPrefix("n3 is the only member") == true)
     }
-    #expect(try run(Join.self, here + ["--name", "n1"]).error?.message == "n1 was removed, and no name comes again")
+    #expect(
+      try run(Join.self, here + ["--name", "n1"]).error?.message == "n1 was removed, and node names cannot be reused")
     #expect(try run(Join.self, here).error == nil)
     #expect(try run(Remove.self, ["n3", "--yes"] + here).error == nil)
     #expect(try run(Join.self, here).error == nil)
@@ -116,51 +117,52 @@ import Testing
     #expect(FileManager.default.contentsEqual(atPath: file, andPath: file + ".out"))
   }
 
-  @Test func aNodeIsForgottenAsSoonAsItsLastReplicaHasLeft() throws {
+  @Test func aNodeIsDeregisteredOnceItsLastReplicaHasMoved() throws {
     let cluster = try started()
     defer { end(cluster) }
     let file = try cluster.file("t.ndjson", "{\"id\":1}\n")
     #expect(try run(Import.self, "t", file, "--create", "--key", "id", "--directory", cluster.directory).error == nil)
     let members = try members(cluster, avoiding: "n1")
-    let refusal = #expect(throws: CommandError.self) { try members.forget("n1", within: 0.5) }
-    #expect(refusal?.next?.contains("n1 has a replica") == true)
-    #expect(try members.begin(MemberOrder(remove: "n1")) != nil)
-    try members.forget("n1")
+    let error = #expect(throws: CommandError.self) { try members.deregister("n1", within: 0.5) }
+    #expect(error?.next?.contains("n1 has a replica") == true)
+    #expect(try members.begin(MembershipRequest(remove: "n1")) != nil)
+    try members.deregister("n1")
     #expect(try members.recordedNodes() == [RecordedNode(node: 1, state: "removed")])
   }
 
-  @Test func aChangeIsShownWaitedForGivenUpAndBegunAgain() throws {
+  @Test func aChangeIsShownAwaitedCancelledAndRestarted() throws {
     let cluster = try started()
     defer { end(cluster) }
     let here = ["--directory", cluster.directory]
-    #expect(try run(MembersCommand.self, here).text.contains("No change of members is under way."))
+    #expect(try run(MembersCommand.self, here).text.contains("No membership change is in progress."))
     let none = try run(MembersCommand.self, here + ["--cancel"])
-    #expect(none.error?.outcome == .usage && none.error?.message == "no change of members is under way", "\(none)")
-    // It does not run, so it cannot catch up.
-    #expect(try run(Join.self, here + ["--prepare"]).text.contains("go on with: fscluster join --name n4"))
-    let order = MemberOrder(add: "n4")
+    #expect(none.error?.outcome == .usage && none.error?.message == "no membership change is in progress", "\(none)")
+    // The prepared node is not running, so it cannot catch up.
+    #expect(try run(Join.self, here + ["--prepare"]).text.contains("Continue with: fscluster join --name n4"))
+    let request = MembershipRequest(add: "n4")
     let members = try members(cluster)
-    let index = try #require(try members.begin(order))
-    #expect(try members.begin(order) != nil, "it is under way")
+    let index = try #require(try members.begin(request))
+    #expect(try members.begin(request) != nil, "the change is in progress")
     let late = #expect(throws: CommandError.self) {
-      try ChangeWait(members: members, order: order, seconds: 0.5).end(of: index)
+      try ChangeWait(members: members, request: request, seconds: 0.5).end(of: index)
     }
-    #expect(late?.next?.contains("goes on by itself") == true && late?.message.hasSuffix("n4 does not answer") == true)
+    #expect(
+      late?.next?.contains("in the background") == true && late?.message.hasSuffix("n4 is not responding") == true)
 
     let shown = try run(MembersCommand.self, here).text
-    #expect(shown.contains("joining") && shown.contains("n1, n2, n3, n4 are to vote"), "\(shown)")
-    #expect(try run(Status.self, here).text.contains("A change of members is under way"))
+    #expect(shown.contains("joining") && shown.contains("new voters: n1, n2, n3, n4"), "\(shown)")
+    #expect(try run(Status.self, here).text.contains("A membership change is in progress"))
     #expect(try run(MembersCommand.self, here + ["--json"]).text.contains("\"state\":\"learning\""))
-    #expect(try run(Remove.self, ["n4"] + here).error?.message == "n4 is joining just now")
+    #expect(try run(Remove.self, ["n4"] + here).error?.message == "n4 is still joining")
     let busy = try run(Remove.self, ["n2", "--yes"] + here)
-    #expect(busy.error?.message.hasPrefix("another change of members is under way") == true, "\(busy)")
+    #expect(busy.error?.message.hasPrefix("another membership change is in progress") == true, "\(busy)")
     let other = try run(Join.self, here + ["--name", "n5"])
-    #expect(other.error?.message.hasPrefix("another change of members is under way") == true, "\(other)")
+    #expect(other.error?.message.hasPrefix("another membership change is in progress") == true, "\(other)")
     #expect(!FileManager.default.fileExists(atPath: cluster.directory + "/n5"))
 
     let cancelled = try run(MembersCommand.self, here + ["--cancel"])
-    #expect(cancelled.error == nil && cancelled.text.contains("No change"), "\(cancelled)")
-    #expect(throws: CommandError.self) { try ChangeWait(members: members, order: order, seconds: 5).end(of: index) }
+    #expect(cancelled.error == nil && cancelled.text.contains("No membership change"), "\(cancelled)")
+    #expect(throws: CommandError.self) { try ChangeWait(members: members, request: request, seconds: 5).end(of: index) }
     let joined = try run(Join.self, here)
     #expect(joined.error == nil && joined.text.hasPrefix("n4  "), "\(joined)")
     #expect(try voters(cluster, avoiding: "n4") == ["n1", "n2", "n3", "n4"])
@@ -173,7 +175,7 @@ import Testing
     let file = try cluster.file("t.ndjson", (0..<50).map { "{\"id\":\($0)}\n" }.joined())
     #expect(try run(Import.self, ["t", file, "--create", "--key", "id"] + here).error == nil)
     cluster.stop("n3")
-    #expect(try run(Join.self, here + ["--name", "n3"]).error?.outcome == .usage, "it has its data")
+    #expect(try run(Join.self, here + ["--name", "n3"]).error?.outcome == .usage, "n3 still has its data")
     let directory = try ClusterDirectory(cluster.directory)
     let data = directory.data(of: "n3")
     try FileManager.default.moveItem(atPath: data, toPath: data + ".lost")
@@ -184,7 +186,7 @@ import Testing
     #expect(directory.joiningNodes == [])
   }
 
-  @Test func aNodeThatWasRestoredFromABackupIsRefusedAndJoinsAgain() throws {
+  @Test func aNodeRestoredFromABackupIsFencedAndRejoins() throws {
     let cluster = try LocalCluster()
     try cluster.start("n1", "n2")
     defer { end(cluster) }
@@ -196,17 +198,17 @@ import Testing
     #expect(try run(Stop.self, ["n3"] + here).error == nil)
     try files.removeItem(atPath: data)
     try files.moveItem(atPath: data + ".backup", toPath: data)
-    _ = try? NodeStarter(directory: directory).start(["n3"], until: .answering)
+    _ = try? NodeStarter(directory: directory).start(["n3"], until: .responding)
     let log = directory.inside("n3", "log")
     #expect(try waitUntil { try String(contentsOfFile: log, encoding: .utf8).contains("knows a later state of it") })
     #expect(try run(Stop.self, ["n3"] + here).error == nil)
-    #expect(try run(Start.self, ["n3"] + here).error != nil, "it remembers")
+    #expect(try run(Start.self, ["n3"] + here).error != nil, "the rejection is persisted")
     try files.removeItem(atPath: data)
     #expect(try run(Join.self, here + ["--name", "n3"]).error == nil)
     #expect(try voters(cluster, avoiding: "n3") == ["n1", "n2", "n3"])
   }
 
-  /// Its settings are of the time of the first three nodes, none of which is there any more but itself.
+  /// The node's configuration lists the first three nodes, and the other two have been replaced.
   @Test func aNodeThatLostItsDataFindsNodesThatCameLater() throws {
     let cluster = try started()
     defer { end(cluster) }
@@ -215,20 +217,20 @@ import Testing
     cluster.stop("n3")
     let directory = try ClusterDirectory(cluster.directory)
     try FileManager.default.removeItem(atPath: directory.data(of: "n3"))
-    // Where a command ended that had not brought the settings up to date, and its node was started.
+    // Simulate an interrupted command that started the node without updating its configuration.
     let settings = directory.inside("n3", "config.yaml")
     let old = try String(contentsOfFile: settings, encoding: .utf8)
     #expect(try run(Join.self, here + ["--name", "n3", "--prepare"]).error == nil)
     #expect(try String(contentsOfFile: settings, encoding: .utf8).contains("n5"))
     try old.write(toFile: settings, atomically: true, encoding: .utf8)
-    _ = try NodeStarter(directory: directory).start(["n3"], until: .answering)
+    _ = try NodeStarter(directory: directory).start(["n3"], until: .responding)
     let joined = try run(Join.self, here + ["--timeout", "60s"])
     #expect(joined.error == nil && joined.text.hasPrefix("n3  "), "\(joined)")
     #expect(try voters(cluster, avoiding: "n3") == ["n3", "n4", "n5"])
     #expect(try waitUntil { try areEqual(cluster, avoiding: "n3") })
   }
 
-  @Test func wrongInputChangesNothing() throws {
+  @Test func invalidInputChangesNothing() throws {
     let cluster = try started()
     defer { end(cluster) }
     let here = ["--directory", cluster.directory]
@@ -247,12 +249,13 @@ import Testing
     try FileManager.default.moveItem(
       atPath: cluster.directory + "/ca/nodes.key", toPath: cluster.directory + "/ca/away.key")
     let unsigned = try run(Join.self, here)
-    #expect(unsigned.error?.message.hasSuffix("ca/nodes.key cannot be read") == true, "\(unsigned)")
+    #expect(
+      unsigned.error?.message.hasSuffix("cannot read \(cluster.resolvedDirectory)/ca/nodes.key") == true, "\(unsigned)")
     #expect(try members(cluster).recordedNodes() == [])
   }
 }
 
-/// Puts rows until it is told to stop.
+/// Writes rows until it is stopped.
 private final class RowWriter: Sendable {
   private let state = Locked((rows: [Int](), isStopping: false, hasEnded: false))
 
@@ -266,7 +269,7 @@ private final class RowWriter: Sendable {
       guard let client = try? Client(configuration) else { return }
       var row = 1
       while !state.withLock({ $0.isStopping }) {
-        let request = ClientRequest(.put, "/v1/tables/rows/rows/\(row)", body: Array("{}".utf8), mayRepeat: true)
+        let request = ClientRequest(.put, "/v1/tables/rows/rows/\(row)", body: Array("{}".utf8), isSafeToRetry: true)
         let isWritten = (try? client.send(request).isSuccess) == true
         if isWritten { state.withLock { $0.rows.append(row) } }
         row += 1
@@ -276,7 +279,7 @@ private final class RowWriter: Sendable {
     thread.start()
   }
 
-  /// The rows that were acknowledged.
+  /// Stops writing, and returns the acknowledged rows.
   func stop() -> [Int] {
     state.withLock { $0.isStopping = true }
     #expect(waitUntil(seconds: 60) { state.withLock { $0.hasEnded } })
@@ -284,7 +287,7 @@ private final class RowWriter: Sendable {
   }
 }
 
-@Suite struct MemberOrderTests {
+@Suite struct MembershipRequestTests {
   private func node(_ id: String, _ member: String?, applied: UInt64 = 9, state: String = "up") -> NodeList.Node {
     let replica = NodeList.Replica(
       shard: 1, role: "follower", term: 1, leader: nil, commitIndex: applied, appliedIndex: applied)
@@ -293,33 +296,35 @@ private final class RowWriter: Sendable {
       replicas: state == "up" ? [replica] : [])
   }
 
-  @Test func aChangeIsKnownByWhereItLeads() {
-    var sight = MemberSight(nodes: [node("n1", "voter"), node("n3", "leaving"), node("n4", "joining", applied: 0)])
-    let replace = MemberOrder(add: "n4", remove: "n3")
-    #expect(!replace.isUnderWay(sight) && !replace.isReached(sight))
-    sight.change = .init(state: "learning", voters: ["n1", "n4"])
-    #expect(replace.isUnderWay(sight) && MemberOrder(remove: "n3").isUnderWay(sight))
-    #expect(!MemberOrder(add: "n5").isUnderWay(sight) && !MemberOrder(remove: "n1").isUnderWay(sight))
-    sight = MemberSight(nodes: [node("n1", "voter"), node("n4", "voter")])
-    #expect(replace.isReached(sight) && replace.wasReached(sight))
+  @Test func aChangeIsMatchedByItsTargetVoters() {
+    var view = MembershipView(nodes: [node("n1", "voter"), node("n3", "leaving"), node("n4", "joining", applied: 0)])
+    let replace = MembershipRequest(add: "n4", remove: "n3")
+    #expect(!replace.isInProgress(view) && !replace.isReached(view))
+    view.change = .init(state: "learning", voters: ["n1", "n4"])
+    #expect(replace.isInProgress(view) && MembershipRequest(remove: "n3").isInProgress(view))
+    #expect(!MembershipRequest(add: "n5").isInProgress(view) && !MembershipRequest(remove: "n1").isInProgress(view))
+    view = MembershipView(nodes: [node("n1", "voter"), node("n4", "voter")])
+    #expect(replace.isReached(view) && replace.wasReached(view))
   }
 
-  /// It votes by the data that it had.
-  @Test func aNodeThatLostItsDataIsNoMemberYet() {
-    var sight = MemberSight(nodes: [node("n1", "voter"), node("n2", "leaving"), node("n3", "voter", applied: 0)])
-    let again = MemberOrder(add: "n3")
-    #expect(!again.wasReached(sight))
-    sight.change = .init(state: "learning", voters: ["n1", "n3"])
-    #expect(!again.isUnderWay(sight) && again.mayBeUnderWay(sight), "that one is somebody else's")
+  /// The node is still listed as a voter under its old incarnation.
+  @Test func aNodeThatLostItsDataIsNotYetAMember() {
+    var view = MembershipView(nodes: [node("n1", "voter"), node("n2", "leaving"), node("n3", "voter", applied: 0)])
+    let again = MembershipRequest(add: "n3")
+    #expect(!again.wasReached(view))
+    view.change = .init(state: "learning", voters: ["n1", "n3"])
+    #expect(!again.isInProgress(view) && again.mayBeInProgress(view), "the change belongs to another request")
   }
 
-  @Test func whatANodeSawMayBeOld() {
-    #expect(MemberSight(nodes: [], index: 7).isAsNew(as: 7) && !MemberSight(nodes: [], index: 6).isAsNew(as: 7))
+  @Test func aViewReportsItsStaleness() {
     #expect(
-      MemberSight(nodes: [node("n1", "voter", applied: 9), node("n2", nil, applied: 4)]).entriesBehind("n2") == 5)
+      MembershipView(nodes: [], index: 7).includesEntry(as: 7)
+        && !MembershipView(nodes: [], index: 6).includesEntry(as: 7))
+    #expect(
+      MembershipView(nodes: [node("n1", "voter", applied: 9), node("n2", nil, applied: 4)]).entriesBehind("n2") == 5)
   }
 
-  @Test func newNodesGetNumbersThatNobodyHad() throws {
+  @Test func newNodesGetUnusedIDs() throws {
     let path = NSTemporaryDirectory() + "fscluster-test-" + UUID().uuidString
     defer { try? FileManager.default.removeItem(atPath: path) }
     let ports = try freePorts(3)
@@ -328,7 +333,7 @@ private final class RowWriter: Sendable {
     let nodes = [node("n1", "voter"), node("n2", "voter"), node("n6", "voter")]
     func plan(_ recorded: [UInt32], name: String? = nil) throws -> JoinPlan {
       let planner = JoinPlanner(
-        directory: try ClusterDirectory(path), sight: MemberSight(nodes: nodes),
+        directory: try ClusterDirectory(path), view: MembershipView(nodes: nodes),
         recorded: recorded.map { RecordedNode(node: $0, state: "removed") })
       return try planner.plan(name: name, address: nil)
     }
@@ -352,7 +357,8 @@ private final class RowWriter: Sendable {
     try FileManager.default.removeItem(atPath: path + "/n20/data")
     #expect(try NodeMaker(directory: ClusterDirectory(path), plan: plan([])).make() != first, "other data")
     let old = try ClusterDirectory(path)
-    _ = try old.describing("n5", at: "127.0.0.1:5")
-    #expect(try old.describing("n3", at: nil).file.nodeNames == ["n1", "n2", "n5"], "what another command wrote stays")
+    _ = try old.settingNode("n5", at: "127.0.0.1:5")
+    #expect(
+      try old.settingNode("n3", at: nil).file.nodeNames == ["n1", "n2", "n5"], "another command's edit is preserved")
   }
 }

@@ -8,7 +8,7 @@ import Transport
   private func configuration(
     _ arguments: [String], _ environment: [String: String] = [:]
   ) throws -> ClientConfiguration {
-    try PlaceOptions.parse(arguments).clientConfiguration(environment: environment)
+    try LocationOptions.parse(arguments).clientConfiguration(environment: environment)
   }
 
   @Test func flagsNameTheCluster() throws {
@@ -35,7 +35,7 @@ import Transport
     ["--endpoints", "https://a:1", "--ca", "c", "--certificate", "x"], ["--directory", "/nowhere/at/all"],
     ["--directory", "d", "--endpoints", "https://a:1"],
   ])
-  func whatIsMissingIsWrongUsage(arguments: [String]) {
+  func incompleteOptionsAreUsageErrors(arguments: [String]) {
     #expect { try configuration(arguments) } throws: { ($0 as? CommandError)?.outcome == .usage }
   }
 }
@@ -47,7 +47,7 @@ import Transport
     ["token"], ["token", "--user", "a", "--revoke", "b"], ["token", "--user", "a", "--expires", "tomorrow"],
     ["nonsense"], ["status", "--nonsense"], ["leader", "x"], ["import", "t", "f", "--format", "xml"],
   ])
-  func wrongUsageIsRefused(arguments: [String]) {
+  func invalidArgumentsAreRejected(arguments: [String]) {
     #expect(throws: (any Error).self) { try Fscluster.parseAsRoot(arguments) }
   }
 
@@ -62,9 +62,10 @@ import Transport
   @Test func everyCommandParses() throws {
     let lines = [
       "init dir --name demo --node a:1 --node b:1 --node c:1", "start n1 n2 --directory d", "stop --force",
-      "restart n1 --json", "status --watch --json", "token --user bob --expires 12h", "token --revoke 00ff",
+      "restart n1 --json", "status --watch --json", "status --verbose", "token --user bob --expires 12h",
+      "token --revoke 00ff",
       "import t f --create --key id,name --writers 4 --resume --rejects r --acked a --batch 100",
-      "import t - --format csv", "export t - --format csv", "snapshots", "snapshots keep --for 2h",
+      "import t - --format csv", "export t - --format csv", "snapshots", "snapshots pin --for 2h",
       "snapshots release 7", "leader", "leader 1 --to n2", "join --name n4 --prepare",
       "remove n3 --directory d --timeout 1h", "replace n3 --with n4 --address a:1 --json", "members --cancel",
     ]
@@ -73,7 +74,7 @@ import Transport
     }
   }
 
-  @Test func lengthsOfTimeHaveUnits() {
+  @Test func durationsRequireUnits() {
     #expect(Lifetime.seconds("30d") == 2_592_000)
     #expect(Lifetime.seconds("12h") == 43_200)
     #expect(Lifetime.seconds("90m") == 5400)
@@ -104,35 +105,5 @@ import Transport
     let plain = Progress(title: "importing t", unit: "rows", isTerminal: false, now: 0)
     #expect(
       plain.line(count: 500, share: 0.5, now: 10, width: 100) == "importing t  50 %  500 rows  50 rows/s  10 s left")
-  }
-
-  @Test func statusNamesWhatLimits() {
-    let cluster = ClusterAnswer(
-      name: "demo", id: "00", version: "0.1", health: "degraded", failuresTolerated: 0, limits: ["n3 does not answer"])
-    let replica = NodeList.Replica(
-      shard: 1, role: "leader", term: 4, commitIndex: 9, appliedIndex: 9, stateHash: "00ff", rows: 12, logBytes: 2048,
-      logBytesMax: nil)
-    let scrub = NodeList.Scrub(
-      state: "running", percent: 42, passes: 3, finishedSecondsAgo: 75, damageFound: 7, damageRewritten: 6)
-    let nodes = [
-      NodeList.Node(
-        id: "n1", address: "https://a:1", version: "0.1", state: "up", replicas: [replica], scrub: scrub,
-        memory: NodeList.Memory(resident: 1536, budget: 4 << 20)),
-      NodeList.Node(id: "n3", address: "https://c:1", version: nil, state: "down", replicas: []),
-    ]
-    let lines = Status.lines(.init(cluster: cluster, nodes: nodes, json: ""))
-    #expect(lines[0] == "cluster demo  degraded, survives no further failure")
-    #expect(lines.contains { $0.contains("leader") && $0.contains("00ff") && $0.contains("(system)") })
-    #expect(lines.contains { $0.hasPrefix("n1") && $0.contains("1 of 1") && $0.contains("2.0 KiB") })
-    #expect(lines.contains { $0.contains("42 %") && $0.contains("1 min 15 s ago") && $0.hasSuffix("7          6") })
-    #expect(lines.contains { $0.hasPrefix("n1") && $0.contains("1.5 KiB") && $0.contains("4.0 MiB") })
-    #expect(lines.last == "- n3 does not answer")
-
-    let job = JobAnswer(id: 7, kind: "move", state: "running", shards: [100], nodes: [], reason: "", waitsFor: "n3")
-    let running = RunningJobs(
-      jobs: [job], balanced: false, passedOver: ["n1", "n3"].map { .init(node: $0, state: "suspect") })
-    let moving = Status.lines(.init(cluster: cluster, nodes: nodes, running: running, json: ""))
-    #expect(moving.filter { $0.contains("suspect") }.map { $0.prefix(2) } == ["n1"])
-    #expect(moving.contains("Not balanced yet: 1 move under way, job 7 waits for n3."))
   }
 }

@@ -6,7 +6,7 @@ import Testing
 @testable import fscluster
 
 @Suite struct PortTests {
-  @Test func aTakenPortIsNamedWithItsHolder() throws {
+  @Test func aPortInUseIsReportedWithItsProcess() throws {
     let listener = try Listener(SocketAddress("127.0.0.1:0"))
     let path = NSTemporaryDirectory() + "fscluster-test-" + UUID().uuidString
     defer { try? FileManager.default.removeItem(atPath: path) }
@@ -40,7 +40,7 @@ import Testing
     #expect(process.running() == nil)
   }
 
-  @Test func theNodeIsKnownByItsConfiguration() throws {
+  @Test func aProcessIsIdentifiedByItsConfigurationFile() throws {
     let path = NSTemporaryDirectory() + "fscluster-test-" + UUID().uuidString
     let script = path + ".sh"
     try makeProgram("#!/bin/sh\nsleep 30 & wait\n", at: script)
@@ -54,7 +54,7 @@ import Testing
     while node.running() == nil, Monotonic.now() < end { usleep(10_000) }
     #expect(node.running() == pid)
     kill(pid, SIGKILL)
-    #expect(NodeProcess.awaitEnd(pid, seconds: 60))
+    #expect(NodeProcess.waitForExit(pid, seconds: 60))
     #expect(node.running() == nil)
   }
 }

@@ -4,7 +4,7 @@ import Testing
 
 @testable import fscluster
 
-/// A file for one test.
+/// Calls `body` with the path of a temporary file that holds `bytes`.
 func withFile<T>(_ bytes: [UInt8], _ body: (String) throws -> T) throws -> T {
   let path = NSTemporaryDirectory() + "fscluster-test-" + UUID().uuidString
   try Data(bytes).write(to: URL(fileURLWithPath: path))
@@ -86,9 +86,9 @@ func records(
   @Test(arguments: [FileFormat.csv, .postgresText, .mysqlCSV, .ndjson])
   func recordsDoNotDependOnHowTheInputArrives(format: FileFormat) throws {
     var random = SeededRandom(seed: 1)
-    let pieces = ["a", ",", "\t", "\"", "\"\"", "\\", "\\x4", "1", "\r", "\n", "\n"]
+    let fragments = ["a", ",", "\t", "\"", "\"\"", "\\", "\\x4", "1", "\r", "\n", "\n"]
     for _ in 0..<100 {
-      let text = (0..<30).map { _ in pieces[Int(random.below(UInt64(pieces.count)))] }.joined()
+      let text = (0..<30).map { _ in fragments[Int(random.below(UInt64(fragments.count)))] }.joined()
       #expect(
         try records(text, format, fieldCount: 2, readBytes: 1) == records(text, format, fieldCount: 2),
         "\(text.debugDescription)")

@@ -13,15 +13,16 @@ import Testing
     return RowSources.Copy(shard: ShardID(shard), span: span, version: Timestamp(version))
   }
 
-  /// For the keys 1 and 9, the shards that it is taken from if all have it. Shard 200 is another table's.
+  /// Returns the authoritative shards for the keys 1 and 9, if all shards hold both. Shard 200 belongs to another
+  /// table.
   private func sources(_ copies: RowSources.Copy...) -> [[UInt64]] {
     var sources = RowSources(copies: copies + [copy(200, [], [], at: 99)])
     return [[1], [9]].map { (key: [UInt8]) in
-      copies.map(\.shard).filter { sources.takes(key, from: $0) { $0 < ShardID(200) } }.map(\.rawValue)
+      copies.map(\.shard).filter { sources.isAuthoritative(key, from: $0) { $0 < ShardID(200) } }.map(\.rawValue)
     }
   }
 
-  @Test func rowsOnTheirWayIntoTheLeftShardAreTheRightOnesUntilTheLastPiece() {
+  @Test func theRightShardOwnsItsRowsUntilAMergeCompletes() {
     let right = copy(101, [5], [], at: 7, frozen: true)
     #expect(sources(copy(100, [], [5], at: 3), right) == [[100], [101]])
     #expect(sources(copy(100, [], [], at: 4), right) == [[100], [100]])

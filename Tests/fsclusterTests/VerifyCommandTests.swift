@@ -6,7 +6,7 @@ import Testing
 
 @testable import fscluster
 
-/// `verify` and `dump` on a node that was stopped: what they say, and that they change nothing.
+/// Checks the output of `verify` and `dump` on a stopped node, and that they modify nothing.
 @Suite(.serialized) struct VerifyCommandTests {
   private struct Parsed: Decodable {
     struct Finding: Decodable {
@@ -19,7 +19,7 @@ import Testing
     var pages: Int
   }
 
-  /// The copy of a directory whose node took rows, checkpointed and was stopped.
+  /// Returns a copy of the data directory of a node that imported rows, checkpointed and was stopped.
   private func stoppedData(_ cluster: LocalCluster) throws -> String {
     try cluster.start("n1", "n2")
     let rows = (100..<140).map { #"{"id":\#($0),"name":"row \#($0)"}"# }
@@ -27,7 +27,7 @@ import Testing
     let here = ["--directory", cluster.directory]
     #expect(try run(Import.self, ["things", file, "--create", "--key", "id"] + here).error == nil)
     cluster.stop("n1")
-    // The old server, which is never freed, holds the lock.
+    // The stopped server is never deallocated, so it still holds the lock.
     let copy = cluster.directory + "/copy"
     try FileManager.default.copyItem(atPath: cluster.directory + "/n1/data", toPath: copy)
     return copy
@@ -50,7 +50,7 @@ import Testing
     return parsed.findings
   }
 
-  /// Changes one byte for as long as `body` runs.
+  /// Corrupts one byte while `body` runs.
   private func flipping(_ file: String, _ offset: UInt64, _ body: () throws -> Void) throws {
     let open = try File(file, .write)
     func flip() throws {
@@ -66,14 +66,14 @@ import Testing
     try flip()
   }
 
-  @Test func aSoundDirectoryIsSoundAndUnchanged() throws {
+  @Test func aValidDirectoryPassesAndIsUnchanged() throws {
     let cluster = try LocalCluster()
     defer { cluster.destroy() }
-    #expect(try run(Verify.self, "--data", cluster.directory + "/n2/data").error == nil, "a new one is sound")
+    #expect(try run(Verify.self, "--data", cluster.directory + "/n2/data").error == nil, "a new directory passes")
     let data = try stoppedData(cluster)
     let before = try fingerprint(data)
     let result = try run(Verify.self, "--data", data)
-    #expect(result.error == nil && result.text.hasSuffix("Sound.\n"), "\(result)")
+    #expect(result.error == nil && result.text.hasSuffix("No problems found.\n"), "\(result)")
     #expect(try findings(data).isEmpty)
     #expect(try run(Dump.self, "--data", data).error == nil)
     #expect(try fingerprint(data) == before)
@@ -83,7 +83,7 @@ import Testing
     #expect(try run(Dump.self, "--data", cluster.directory + "/n2/data").error?.outcome == .usage)
   }
 
-  @Test func whatIsWrongIsNamedWithItsPlace() throws {
+  @Test func corruptionIsReportedWithItsLocation() throws {
     let cluster = try LocalCluster()
     defer { cluster.destroy() }
     let data = try stoppedData(cluster)
@@ -107,7 +107,7 @@ import Testing
     try File(log, .write).resize(1 << 19)
     #expect(
       try findings(data).map { "\($0.file) \($0.offset ?? 0) \($0.text)" }
-        == ["lane-0/log/00000001.log 524288 the file was cut short there"])
+        == ["lane-0/log/00000001.log 524288 file is truncated"])
     try FileSystem.remove(log)
     #expect(try findings(data).map(\.file) == ["lane-0/log/00000001.log"])
     try File(pages, .write).resize(2 * 16384 + 100)
@@ -119,11 +119,11 @@ import Testing
       }
     }
     let foreign = try run(Verify.self, "--data", data)
-    #expect(foreign.error?.outcome == .usage && foreign.error?.message.contains("no page file") == true)
+    #expect(foreign.error?.outcome == .usage && foreign.error?.message.contains("not a FileStore page file") == true)
   }
 }
 
-/// `verify` and `dump` on a directory with checkpoints, whose node ran in memory.
+/// Tests `verify` and `dump` on a directory with checkpoints that was written by an in-memory node.
 @Suite struct DumpCommandTests {
   private func withDirectory(_ body: (_ data: String, _ run: RecordedRun) throws -> Void) throws {
     let recorded = try RecordedRun(putsPerStart: 20)
@@ -143,13 +143,13 @@ import Testing
       let table = try run(Dump.self, "--data", data, "--table", "t")
       let rows = lines(table.text)
       #expect(lines(all.text) == rows.map { #"{"table":"t","row":\#($0)}"# })
-      // Some moment of the run, and not its beginning.
-      let moments = (0...recorded.puts.count).map { count in
+      // The dump must match the state at some point of the run, well after its start.
+      let states = (0...recorded.puts.count).map { count in
         recorded.state(after: count).enumerated().compactMap { key, value in
           value.map { #"{"k":"k\#(key)","v":"\#($0)"}"# }
         }
       }
-      #expect(moments.firstIndex(of: rows) ?? 0 > 20)
+      #expect(states.firstIndex(of: rows) ?? 0 > 20)
       let system = try run(Dump.self, "--data", data, "--table", "fs_tables")
       #expect(system.text.hasPrefix(#"{"name":"t","id":100,"#) && lines(system.text).count == 1)
       let none = try run(Dump.self, "--data", data, "--table", "none")
@@ -160,7 +160,7 @@ import Testing
     }
   }
 
-  @Test func rowsInDamagedPagesAreMissingAndThatIsSaid() throws {
+  @Test func rowsInDamagedPagesAreSkippedAndReported() throws {
     try withDirectory { data, recorded in
       let whole = Set(lines(try run(Dump.self, "--data", data).text))
       let pages = data + "/lane-0/pages"

@@ -4,7 +4,8 @@ import GRPCNIOTransportHTTP2Posix
 import GRPCProtobuf
 import SwiftProtobuf
 
-/// Every method that is built but those of jobs, and how calls fail, at one node after the other: most of them forward.
+/// Calls every implemented method except those for jobs, and checks error reporting. It runs against each node in turn,
+/// so most calls are forwarded.
 @main struct Check {
   typealias Transport = HTTP2ClientTransport.Posix
 
@@ -13,7 +14,7 @@ import SwiftProtobuf
   }
 
   static let table = "by_grpc_swift"
-  /// More than one page of a scan, and of a batch more than is applied at once.
+  /// Enough rows for a multi-page scan and a staged batch.
   static let rowCount: Int64 = 2_500
 
   let client: GRPCClient<Transport>
@@ -25,10 +26,10 @@ import SwiftProtobuf
     let environment = ProcessInfo.processInfo.environment
     guard let endpoints = environment["FS_ENDPOINTS"], let authority = environment["FS_CA"],
       let token = environment["FS_TOKEN"]
-    else { throw Failure(what: "FS_ENDPOINTS, FS_CA and FS_TOKEN name the cluster") }
+    else { throw Failure(what: "set FS_ENDPOINTS, FS_CA and FS_TOKEN to select a cluster") }
     for endpoint in endpoints.split(separator: ",") {
       guard let url = URL(string: String(endpoint)), let host = url.host(), let port = url.port else {
-        throw Failure(what: "\(endpoint) is https://HOST:PORT")
+        throw Failure(what: "\(endpoint) must have the form https://HOST:PORT")
       }
       let transport = try Transport(
         target: .ipv4(address: host, port: port),
@@ -36,7 +37,7 @@ import SwiftProtobuf
       try await withGRPCClient(transport: transport) { client in
         try await Check(client: client, identity: ["authorization": "Bearer \(token)"]).everything()
       }
-      print("\(endpoint): all answers are as expected")
+      print("\(endpoint): all responses are as expected")
     }
   }
 
@@ -45,7 +46,7 @@ import SwiftProtobuf
     try await oneRow()
     try await manyRows()
     try await cluster()
-    try await refusals()
+    try await errors()
     _ = try await tables.drop(.with { $0.name = Self.table }, metadata: identity)
   }
 
@@ -70,14 +71,14 @@ import SwiftProtobuf
     var update = write(-1, "changed")
     update.ifMatch = first.etag
     let second = try await rows.update(update, metadata: identity)
-    let error = try await refusal(.failedPrecondition) { try await rows.update(update, metadata: identity) }
+    let error = try await expectError(.failedPrecondition) { try await rows.update(update, metadata: identity) }
     try expect(error.code == "condition-failed" && error.retry == "never" && error.currentEtag == second.etag)
 
     let get = Filestore_V1_GetRequest.with { ($0.table, $0.key) = (Self.table, key(-1)) }
     let found = try await rows.get(get, metadata: identity)
     try expect(found.etag == second.etag && found.row.columns["note"]?.textValue == "changed")
     _ = try await rows.delete(.with { ($0.table, $0.key) = (Self.table, key(-1)) }, metadata: identity)
-    try expect(try await refusal(.notFound) { try await rows.get(get, metadata: identity) }.code == "row-not-found")
+    try expect(try await expectError(.notFound) { try await rows.get(get, metadata: identity) }.code == "row-not-found")
   }
 
   private func manyRows() async throws {
@@ -108,19 +109,19 @@ import SwiftProtobuf
     let nodes = try await cluster.nodes(.init(), metadata: identity).nodes.map(\.id)
     let shards = try await cluster.shards(.with { $0.name = Self.table }, metadata: identity).shards
     guard let shard = shards.first, let other = nodes.first(where: { $0 != shard.leader }) else {
-      throw Failure(what: "the table has a shard, and the cluster several nodes")
+      throw Failure(what: "expected a table with a shard and a cluster with several nodes")
     }
     _ = try await cluster.transferLeadership(.with { ($0.shard, $0.to) = (shard.id, other) }, metadata: identity)
   }
 
-  private func refusals() async throws {
-    try expect(try await refusal(.unauthenticated) { try await tables.list(.init()) }.code == "unauthenticated")
+  private func errors() async throws {
+    try expect(try await expectError(.unauthenticated) { try await tables.list(.init()) }.code == "unauthenticated")
     let transactions = Filestore_V1_Transactions.Client(wrapping: client)
-    let begin = try await refusal(.unimplemented) { try await transactions.begin(.init(), metadata: identity) }
+    let begin = try await expectError(.unimplemented) { try await transactions.begin(.init(), metadata: identity) }
     try expect(begin.code == "not-supported")
-    // The details are base64: three lengths in a row end in each way that it can.
+    // Error details are base64, and three consecutive lengths cover every kind of padding.
     for name in ["a", "ab", "abc"] {
-      let error = try await refusal(.notFound) {
+      let error = try await expectError(.notFound) {
         try await rows.scan(.with { $0.table = name }, metadata: identity) {
           try await $0.messages.contains { _ in true }
         }
@@ -135,22 +136,22 @@ import SwiftProtobuf
     .with { ($0.table, $0.key, $0.row.columns) = (Self.table, key(id), ["note": .with { $0.textValue = note }]) }
   }
 
-  /// The details of a call that has to fail with `status`.
-  private func refusal(
+  /// Returns the error details of a call that must fail with `status`.
+  private func expectError(
     _ status: RPCError.Code, line: Int = #line, _ call: () async throws -> some Sendable
   ) async throws -> Filestore_V1_Error {
     do {
       _ = try await call()
     } catch let error as RPCError where error.code == status {
       guard let detail = try error.unpackGoogleRPCStatus()?.details.first?.any else {
-        throw Failure(what: "line \(line): no details are read of \(error), \(error.metadata)")
+        throw Failure(what: "line \(line): could not read the details of \(error), \(error.metadata)")
       }
       return try Filestore_V1_Error(unpackingAny: detail)
     }
-    throw Failure(what: "line \(line): the call has not failed")
+    throw Failure(what: "line \(line): expected the call to fail")
   }
 
   private func expect(_ holds: Bool, line: Int = #line) throws {
-    guard holds else { throw Failure(what: "line \(line) does not hold") }
+    guard holds else { throw Failure(what: "line \(line): expectation failed") }
   }
 }

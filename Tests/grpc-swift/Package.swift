@@ -1,5 +1,5 @@
 // swift-tools-version: 6.1
-// Stock grpc-swift as a client. A package of its own, so that nothing else has to build it: see `run`.
+// A client that uses stock grpc-swift. It is a separate package, so that nothing else has to build it. See `run`.
 import PackageDescription
 
 let package = Package(

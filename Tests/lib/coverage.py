@@ -11,7 +11,7 @@ import sys
 
 
 def by_target(report, root):
-    """Lines reached and lines at all of each directory of ROOT/Sources."""
+    """Returns the (covered, total) lines of each directory in ROOT/Sources."""
     targets = {}
     prefix = os.path.join(os.path.realpath(root), "Sources") + os.sep
     for export in report["data"]:
@@ -38,13 +38,13 @@ def main(arguments):
     with open(options.report, encoding="utf-8") as source:
         targets = by_target(json.load(source), options.root)
     if not targets:
-        print("the report names no file of Sources")
+        print("the report contains no files from Sources")
         return 1
     for name in sorted(targets):
         covered, count = targets[name]
         print(f"{name:20} {covered:7} of {count:7} lines {percent(covered, count):6.1f} %")
     total = percent(sum(t[0] for t in targets.values()), sum(t[1] for t in targets.values()))
-    print(f"{'all':20} {total:.1f} %, at least {options.minimum:.1f} % asked")
+    print(f"{'all':20} {total:.1f} %, minimum {options.minimum:.1f} %")
     return 0 if total >= options.minimum else 1
 
 

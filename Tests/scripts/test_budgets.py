@@ -1,4 +1,4 @@
-"""Tests/Budgets/judge.py: what it reads of callgrind's files, and when it says no."""
+"""Tests/Budgets/judge.py: parsing callgrind's output, and enforcing the budgets."""
 
 import importlib.util
 import io
@@ -32,7 +32,7 @@ class Counting(unittest.TestCase):
     def test_instructions_are_the_total(self):
         self.assertEqual(judge.instructions_of(CALLGRIND.splitlines(keepends=True)), 2000)
 
-    def test_a_file_without_counts_is_no_figure_of_zero(self):
+    def test_a_file_without_counts_is_an_error(self):
         for text in ("", "fn=(1) a\n", "totals: 0\n"):
             with self.assertRaises(judge.Unreadable):
                 judge.instructions_of(text.splitlines(keepends=True))
@@ -60,7 +60,7 @@ class Judging(unittest.TestCase):
             code = judge.main([*arguments, self.path("budgets.json"), self.place.name, *paths])
         return code, out.getvalue()
 
-    def test_on_the_budget_is_good(self):
+    def test_exactly_meeting_the_budget_passes(self):
         code, text = self.run_judge({"get": {"instructions": 200, "allocations": 1}})
         self.assertEqual(code, 0, text)
         self.assertRegex(text, r"get +200 +200 +1\.00 +1  request\n")
@@ -101,7 +101,7 @@ class Judging(unittest.TestCase):
         self.assertEqual(code, 1)
         self.assertRegex(text, r"gone +FAIL")
 
-    def test_what_cannot_be_read_fails(self):
+    def test_unreadable_results_fail(self):
         budgets = {"get": {"instructions": 200, "allocations": 1}, "put": {"instructions": 200, "allocations": 1}}
         self.assertEqual(self.run_judge(budgets, paths=("get", "put"))[0], 1)
         self.write("get.json", RUN.replace('"units":10', '"units":0'))

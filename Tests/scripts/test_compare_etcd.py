@@ -1,4 +1,4 @@
-"""Cluster/compare-etcd: what its parts make of outputs, counters and figures. The comparison itself is no test."""
+"""Cluster/compare-etcd: unit tests for parsing, counter checks and thresholds. They do not run the comparison."""
 
 import argparse
 import importlib.machinery
@@ -46,7 +46,7 @@ time for connect:      157us       318us       238us       114us   100.00%
 time to 1st byte:      435us       545us       490us        77us   100.00%
 req/s           :   12172.00    13887.23    13029.61     1212.85   100.00%
 """
-REFUSED = OUTPUT.replace("20 succeeded, 0 failed", "0 succeeded, 20 failed").replace(
+REJECTED = OUTPUT.replace("20 succeeded, 0 failed", "0 succeeded, 20 failed").replace(
     "20 2xx, 0 3xx, 0 4xx", "0 2xx, 0 3xx, 20 4xx")
 
 
@@ -63,26 +63,26 @@ class H2load(unittest.TestCase):
         for text in ("245", "us", "1.2m", "-1us", "1us "):
             self.assertRaises(Failed, h2load.seconds, text)
 
-    def test_requests_that_fail_have_no_figures(self):
-        self.assertRaisesRegex(Failed, "of 20 requests 0 succeeded", h2load.parse, REFUSED, 20)
+    def test_requests_that_fail_yield_no_measurements(self):
+        self.assertRaisesRegex(Failed, "of 20 requests 0 succeeded", h2load.parse, REJECTED, 20)
 
-    def test_fewer_requests_than_were_asked_for_have_no_figures(self):
+    def test_fewer_requests_than_were_asked_for_yield_no_measurements(self):
         self.assertRaisesRegex(Failed, "of 21 requests 20 succeeded", h2load.parse, OUTPUT, 21)
 
-    def test_other_output_is_not_guessed_at(self):
+    def test_unknown_output_is_rejected(self):
         for line in ("finished in", "requests:", "status codes:", "time for request:"):
-            self.assertRaisesRegex(Failed, "not understood", h2load.parse, OUTPUT.replace(line, "x"), 20)
+            self.assertRaisesRegex(Failed, "cannot parse", h2load.parse, OUTPUT.replace(line, "x"), 20)
 
 
 class Numbers(unittest.TestCase):
-    def test_four_digits_count(self):
+    def test_numbers_have_four_significant_digits(self):
         for value, written in ((18656.72, 18657), (1.23456, 1.235), (0.000123456, 0.0001235), (99999, 99999), (0, 0)):
             self.assertEqual(number(value), written)
 
-    def test_what_is_no_number_is_zero(self):
+    def test_non_numbers_become_zero(self):
         self.assertEqual([number(math.nan), number(math.inf), number(None)], [0, 0, 0])
 
-    def test_negative_numbers_too(self):
+    def test_negative_numbers_are_rounded(self):
         self.assertEqual(number(-1.23456), -1.235)
 
 
@@ -99,7 +99,7 @@ class OneFigure(unittest.TestCase):
         self.assertEqual((figure.value, figure.reference_value), (40, 30))
         self.assertAlmostEqual(figure.ratio, 4 / 3)
 
-    def test_of_two_rounds_the_median_lies_between(self):
+    def test_the_median_of_two_rounds_is_their_mean(self):
         self.assertEqual(self.figure([10, 20], [1, 3]).ratio, 7.5)
 
     def test_nothing_measured_has_no_ratio(self):
@@ -110,7 +110,7 @@ class OneFigure(unittest.TestCase):
             self.figure([1234.5678], [1000.0]).json(),
             '{"name":"write/1x1","value":1235,"unit":"1/s","reference":"etcd","reference_value":1000,"ratio":1.235}')
 
-    def test_people_read_scaled_numbers(self):
+    def test_table_values_are_scaled(self):
         figure = self.figure([1], [1], unit="s")
         self.assertEqual([figure.readable(value) for value in (2.5, 0.0123, 44.1e-6, 1e-9)],
                          ["2.5 s", "12.3 ms", "44.1 µs", "0.001 µs"])
@@ -118,7 +118,7 @@ class OneFigure(unittest.TestCase):
         self.assertEqual([figure.readable(value) for value in (999, 12345)], ["999 /s", "12.3 K/s"])
 
 
-class Bars(unittest.TestCase):
+class Thresholds(unittest.TestCase):
     def missed(self, bars, prefixes=("write/", "read/", "tls/", "forwarded/"), **measured):
         figures = Figures()
         for name, ratio in measured.items():
@@ -128,25 +128,25 @@ class Bars(unittest.TestCase):
             file.flush()
             return figures.missed(file.name, prefixes)
 
-    def test_a_bar_that_is_reached_is_silent(self):
+    def test_a_met_threshold_is_not_reported(self):
         self.assertEqual(self.missed({"write/1x1": {"ratio_min": 4}, "read/1x1": {"ratio_max": 0.5}},
                                      write_1x1=4.0, read_1x1=0.5), [])
 
-    def test_a_bar_that_is_missed_says_by_how_much(self):
+    def test_a_missed_threshold_is_reported_with_its_ratio(self):
         self.assertEqual(self.missed({"write/1x1": {"ratio_min": 4}}, write_1x1=3.99), ["write/1x1: 3.99, at least 4"])
         self.assertEqual(self.missed({"read/1x1": {"ratio_max": 0.5}}, read_1x1=0.51), ["read/1x1: 0.51, at most 0.5"])
 
-    def test_no_ratio_is_no_success(self):
+    def test_an_undefined_ratio_misses_the_threshold(self):
         for bar in ({"ratio_min": 4}, {"ratio_max": 4}):
             self.assertEqual(len(self.missed({"write/1x1": bar}, write_1x1=math.nan)), 1)
 
-    def test_what_was_asked_for_and_not_measured_is_missed(self):
+    def test_a_missing_measurement_misses_the_threshold(self):
         bars = {"write/1x1": {"ratio_min": 4}, "keys/write/16x16": {"ratio_min": 4}, "log/append-64": {"ratio_min": 2}}
         self.assertEqual(self.missed(bars), ["write/1x1: not measured"])
         self.assertEqual(self.missed(bars, prefixes=["keys/"]), ["keys/write/16x16: not measured"])
 
-    def test_the_bars_of_the_repository_can_be_read(self):
-        sentences = Figures().missed(ROOT / "Docs" / "Bars.json", ["write/", "read/", "tls/", "forwarded/", "keys/"])
+    def test_the_thresholds_of_the_repository_can_be_read(self):
+        sentences = Figures().missed(ROOT / "Docs" / "Thresholds.json", ["write/", "read/", "tls/", "forwarded/", "keys/"])
         self.assertIn("write/16x16: not measured", sentences)
 
 
@@ -169,7 +169,7 @@ etcd_debugging_mvcc_current_revision 2.000001e+06
             metrics.total(page, "grpc_server_handled_total", 'grpc_method="Put"', 'grpc_code="OK"'), 2000)
         self.assertEqual(metrics.total(page, "etcd_debugging_mvcc_current_revision"), 2000001)
 
-    def test_what_is_not_there_is_zero(self):
+    def test_a_missing_metric_is_zero(self):
         self.assertEqual(metrics.total(metrics.parse(self.PAGE), "no_such_metric"), 0)
 
 
@@ -178,7 +178,7 @@ class Machine(unittest.TestCase):
         self.assertEqual(machine.steal((1000, 10), (1200, 20)), 0.05)
         self.assertEqual(machine.steal((1000, 10), (1000, 10)), 0)
 
-    def test_ports_in_use_are_passed_over(self):
+    def test_ports_in_use_are_skipped(self):
         with socket.socket() as one:
             one.bind(("127.0.0.1", machine.free_ports(1, first=24100)[0]))
             one.listen()
@@ -194,10 +194,10 @@ class Machine(unittest.TestCase):
         self.assertGreater(machine.memory_peak(me), before + (32 << 20))
         self.assertGreater(len(block), before)
 
-    def test_processor_time_is_that_of_the_process(self):
-        before = machine.processor_seconds([types.SimpleNamespace(pid=os.getpid())])
+    def test_cpu_time_is_that_of_the_process(self):
+        before = machine.cpu_seconds([types.SimpleNamespace(pid=os.getpid())])
         sum(range(3_000_000))
-        self.assertGreater(machine.processor_seconds([types.SimpleNamespace(pid=os.getpid())]), before)
+        self.assertGreater(machine.cpu_seconds([types.SimpleNamespace(pid=os.getpid())]), before)
 
 
 class Counters(unittest.TestCase):
@@ -216,30 +216,30 @@ class Counters(unittest.TestCase):
 
 
 class Runner(unittest.TestCase):
-    """With h2load, the machine and the servers replaced."""
+    """Uses fakes for h2load, the machine and the servers."""
 
     def run_with(self, steals, request_of, flushes=10**9, rate=1000.0):
-        """A run in which the shares of `steals` are stolen, one after the other; the runner and h2load's counts."""
+        """Runs with the given sequence of CPU steal shares. Returns the runner and h2load's request counts."""
         counts, ticks = [], iter([pair for share in steals for pair in ((0, 0), (100, 100 * share))])
-        moments = iter([0, flushes] * 20)
+        flush_counts = iter([0, flushes] * 20)
 
         def answer(_request, _connections, _streams, count):
             counts.append(count)
             return h2load.Result(rate, 1e-3, 2e-3)
 
         with mock.patch.object(h2load, "run", answer), mock.patch.object(machine, "ticks", lambda: next(ticks)), \
-                mock.patch.object(machine, "flushes", lambda: next(moments)):
+                mock.patch.object(machine, "flushes", lambda: next(flush_counts)):
             runner = runs.Runner(types.SimpleNamespace(check=lambda: None), seconds=3.0)
             runner.run(request_of(counts), (4, 4))
         return runner, counts
 
     def counting(self, factor=1):
-        """A request at a server that counts `factor` for each request."""
+        """Makes a request for a server that counts `factor` for each request."""
         def make(counts):
             return Request("FileStore", [], "u", [], None, lambda: {"commands": factor * sum(counts)}, True)
         return make
 
-    def test_the_first_run_tells_how_many_requests_fill_the_time(self):
+    def test_the_first_run_calibrates_the_request_count(self):
         runner, counts = self.run_with([0.0], self.counting())
         self.assertEqual(counts, [160, 3000])
         self.assertEqual((runner.runs, runner.repeats, runner.spoiled), (2, 0, 0))
@@ -252,7 +252,7 @@ class Runner(unittest.TestCase):
         runner, counts = self.run_with([0.5] * 5, self.counting())
         self.assertEqual((len(counts), runner.repeats, runner.spoiled), (6, 5, 1))
 
-    def test_a_server_that_counts_otherwise_fails_the_run(self):
+    def test_a_server_with_wrong_counters_fails_the_run(self):
         for factor in (0, 2):
             self.assertRaisesRegex(
                 Failed, "160 requests, but commands rose", self.run_with, [0.0], self.counting(factor))
@@ -267,14 +267,53 @@ class EtcdMessages(unittest.TestCase):
         self.assertEqual(etcd.grpc(message), bytes.fromhex("0000000008 0a036b6579 120176".replace(" ", "")))
 
 
+class EtcdBinary(unittest.TestCase):
+    def fake(self, output):
+        directory = tempfile.TemporaryDirectory()
+        self.addCleanup(directory.cleanup)
+        path = pathlib.Path(directory.name, "etcd")
+        path.write_text(f"#!/bin/sh\necho '{output}'\n", encoding="utf-8")
+        path.chmod(0o755)
+        return str(path)
+
+    def check(self, version, thresholds):
+        comparison = script.Comparison.__new__(script.Comparison)
+        comparison.figures, comparison.etcd_version, comparison.parts = Figures(), version, lambda: ["read/"]
+        comparison.figures.add("read/16x16", "1/s", "etcd", 4.0, 1.0)
+        comparison.figures.add("read/16x16/nghttpd", "1/s", "nghttpd", 0.5, 1.0)
+        with tempfile.NamedTemporaryFile("w", suffix=".json") as file, mock.patch.object(script, "say"):
+            json.dump(thresholds, file)
+            file.flush()
+            comparison.check(file.name)
+
+    def test_an_explicit_binary_overrides_the_one_on_the_path(self):
+        default, chosen = self.fake(""), self.fake("")
+        with mock.patch.dict(os.environ, {"PATH": os.path.dirname(default)}):
+            self.assertEqual(etcd.program("unused"), default)
+            self.assertEqual(etcd.program("unused", chosen), chosen)
+            self.assertRaisesRegex(Missing, "not an executable", etcd.program, "unused", "/nowhere/etcd")
+
+    def test_the_version_is_parsed(self):
+        self.assertEqual(etcd.version(self.fake("etcd Version: 3.5.30\nGo Version: go1.24")), "3.5.30")
+        self.assertRaisesRegex(Missing, "is not etcd", etcd.version, self.fake("something else"))
+
+    def test_etcd_thresholds_apply_only_to_3_4_23(self):
+        thresholds = {"read/16x16": {"ratio_min": 12}}
+        self.assertRaisesRegex(Failed, "read/16x16: 4, at least 12", self.check, "3.4.23", thresholds)
+        self.check("3.5.30", thresholds)
+
+    def test_other_thresholds_apply_to_every_version(self):
+        self.assertRaisesRegex(Failed, "nghttpd", self.check, "3.5.30", {"read/16x16/nghttpd": {"ratio_min": 1}})
+
+
 class Keys(unittest.TestCase):
     LINE = ('{"name":"keys/write/16x16","value":60000,"unit":"1/s","reference":"etcd","reference_value":6000,'
             '"ratio":10.00}\n')
 
-    def test_figures_are_read(self):
+    def test_measurements_are_parsed(self):
         self.assertEqual([figure["value"] for figure in keys.parse(self.LINE * 2)], [60000, 60000])
 
-    def test_anything_else_is_no_result(self):
+    def test_other_output_is_rejected(self):
         for output in ("", "no figures\n", self.LINE + "{", '{"name":"keys/write/16x16","value":1,"unit":"1/s"}\n'):
             self.assertRaises(Failed, keys.parse, output)
 
@@ -310,13 +349,13 @@ class Keys(unittest.TestCase):
         with mock.patch.dict(os.environ, {"FSBENCH": "/nowhere/fsbench"}):
             self.assertRaisesRegex(Missing, "--product fsbench", keys.program, str(ROOT))
 
-    def test_a_failed_run_has_no_figures(self):
+    def test_a_failed_run_yields_no_measurements(self):
         with tempfile.TemporaryDirectory() as directory:
             store = types.SimpleNamespace(
                 path=directory, token="secret", leader=lambda: 0, address=lambda node: "", children=[])
             other = types.SimpleNamespace(leader=lambda: 0, plain=[1], children=[])
             options = types.SimpleNamespace(keys=1, rounds=1, seconds=1)
-            self.assertRaisesRegex(Failed, "ended with 1", keys.run, "/bin/false", store, other, options)
+            self.assertRaisesRegex(Failed, "exited with 1", keys.run, "/bin/false", store, other, options)
             self.assertEqual(os.stat(os.path.join(directory, "token")).st_mode & 0o777, 0o600)
 
 
@@ -342,13 +381,13 @@ class Options(unittest.TestCase):
         self.assertEqual(self.options("--quick", "--keys", "5").keys, 5)
         self.assertEqual(self.options("--quick", "--only-keys").keys, 2_000_000)
 
-    def test_what_makes_no_sense_is_refused(self):
+    def test_invalid_options_are_rejected(self):
         for arguments in (("--keys", "-1"), ("--only-keys", "--keys", "0"), ("--seconds", "0"), ("--rounds", "0")):
-            with self.assertRaises(SystemExit) as refusal:
+            with self.assertRaises(SystemExit) as caught:
                 self.options(*arguments)
-            self.assertEqual(refusal.exception.code, 2)
+            self.assertEqual(caught.exception.code, 2)
 
-    def test_bars_count_for_the_parts_that_were_asked_for(self):
+    def test_thresholds_apply_to_the_requested_parts(self):
         self.assertEqual(self.parts(), ["write/", "read/", "forwarded/", "tls/", "keys/"])
         self.assertEqual(self.parts("--no-tls", "--keys", "0"), ["write/", "read/", "forwarded/"])
         self.assertEqual(self.parts("--only-keys"), ["keys/"])

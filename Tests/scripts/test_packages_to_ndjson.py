@@ -1,4 +1,4 @@
-"""Cluster/packages-to-ndjson: what it makes of a package index."""
+"""Cluster/packages-to-ndjson: converting a package index to rows."""
 
 import importlib.machinery
 import importlib.util
@@ -68,11 +68,11 @@ class Rows(unittest.TestCase):
         text = "Package: a\nVersion: 2\n\nPackage: a\nVersion: 1\n"
         self.assertEqual([row["version"] for row in rows(text)], ["2"])
 
-    def test_a_limit_and_nothing(self):
+    def test_a_limit_and_an_empty_index(self):
         self.assertEqual(len(rows(INDEX, limit=1)), 1)
         self.assertEqual(rows("\n\nNonsense\n continued\n"), [])
 
-    def test_a_line_is_one_line(self):
+    def test_each_row_is_one_line(self):
         out = io.StringIO()
         module.write_rows(io.StringIO(INDEX), out, 0, None)
         self.assertEqual(len(out.getvalue().splitlines()), 2)

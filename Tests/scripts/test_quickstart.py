@@ -1,4 +1,4 @@
-"""Cluster/quickstart: what it refuses, with exit code 2 and nothing changed. A whole run is the stage `quickstart`."""
+"""Cluster/quickstart: usage errors, which exit with 2 and change nothing. The `quickstart` stage tests a full run."""
 
 import os
 import socket
@@ -21,41 +21,41 @@ class QuickstartArguments(unittest.TestCase):
         return subprocess.run(
             ["/bin/bash", QUICKSTART, *arguments], capture_output=True, text=True, timeout=60, env=environment, check=False)
 
-    def assert_refused(self, result, *words):
+    def assert_usage_error(self, result, *words):
         self.assertEqual(result.returncode, 2, result.stderr)
         for word in words:
             self.assertIn(word, result.stderr)
 
-    def test_unknown_options_are_refused(self):
-        self.assert_refused(self.run_script("--nonsense"), "--nonsense", "usage:")
+    def test_unknown_options_are_rejected(self):
+        self.assert_usage_error(self.run_script("--nonsense"), "--nonsense", "usage:")
 
     def test_values_are_needed(self):
-        self.assert_refused(self.run_script("--port"), "--port needs a value")
-        self.assert_refused(self.run_script("--directory"), "--directory needs a value")
+        self.assert_usage_error(self.run_script("--port"), "--port needs a value")
+        self.assert_usage_error(self.run_script("--directory"), "--directory needs a value")
 
-    def test_ports_are_numbers_with_room_for_three(self):
+    def test_the_port_must_start_a_valid_range_of_three(self):
         for port in ("x", "0", "65534", "-1", "1e3"):
-            self.assert_refused(self.run_script("--port", port), port)
+            self.assert_usage_error(self.run_script("--port", port), port)
 
     def test_down_takes_no_other_option(self):
-        self.assert_refused(self.run_script("--down", "--empty"), "--down")
+        self.assert_usage_error(self.run_script("--down", "--empty"), "--down")
 
-    def test_help_is_no_error(self):
+    def test_help_succeeds(self):
         result = self.run_script("--help")
         self.assertEqual(result.returncode, 0)
         self.assertIn("--directory", result.stdout)
 
-    def test_down_without_a_cluster_is_done_already(self):
+    def test_down_without_a_cluster_succeeds(self):
         result = self.run_script("--down", "--directory", self.directory)
         self.assertEqual(result.returncode, 0)
         self.assertIn("There is no cluster", result.stdout)
 
-    def test_a_directory_of_somebody_else_is_left_alone(self):
+    def test_a_foreign_directory_is_left_alone(self):
         os.mkdir(self.directory)
         keep = os.path.join(self.directory, "keep")
         open(keep, "w", encoding="utf-8").close()
-        self.assert_refused(self.run_script("--down", "--directory", self.directory), "was not made by")
-        self.assert_refused(self.run_script("--directory", self.directory), "was not made by")
+        self.assert_usage_error(self.run_script("--down", "--directory", self.directory), "was not created by")
+        self.assert_usage_error(self.run_script("--directory", self.directory), "was not created by")
         self.assertTrue(os.path.exists(keep))
 
     def test_a_directory_of_its_own_is_removed(self):
@@ -65,15 +65,15 @@ class QuickstartArguments(unittest.TestCase):
         self.assertEqual(self.run_script("--down", "--directory", self.directory).returncode, 0)
         self.assertFalse(os.path.exists(self.directory))
 
-    def test_a_taken_port_is_named_with_its_holder(self):
+    def test_a_port_in_use_is_reported_with_its_process(self):
         with socket.socket() as listener:
             listener.bind(("127.0.0.1", 0))
             listener.listen()
             port = listener.getsockname()[1]
             if port > 65533:
-                self.skipTest("the system chose a port without room behind it")
+                self.skipTest("the system chose a port too close to the maximum")
             result = self.run_script("--port", str(port), "--directory", self.directory)
-        self.assert_refused(result, f"port {port} is taken by", f"(pid {os.getpid()})")
+        self.assert_usage_error(result, f"port {port} is in use by", f"(pid {os.getpid()})")
         self.assertFalse(os.path.exists(self.directory))
 
     def test_without_a_toolchain_nothing_is_changed(self):
@@ -81,11 +81,11 @@ class QuickstartArguments(unittest.TestCase):
         os.mkdir(tools)
         for name in ("bash", "dirname", "realpath", "sed", "head", "sort", "grep", "cat"):
             os.symlink(f"/usr/bin/{name}", os.path.join(tools, name))
-        self.assert_refused(self.run_script("--directory", self.directory, path=tools), "Swift 6.3", "swift.org")
+        self.assert_usage_error(self.run_script("--directory", self.directory, path=tools), "Swift 6.3", "swift.org")
         with open(os.path.join(tools, "swift"), "w", encoding="utf-8") as old:
             old.write("#!/bin/bash\necho 'Swift version 5.10.1 (swift-5.10.1-RELEASE)'\n")
         os.chmod(os.path.join(tools, "swift"), 0o755)
-        self.assert_refused(self.run_script("--directory", self.directory, path=tools), "found: 5.10.1")
+        self.assert_usage_error(self.run_script("--directory", self.directory, path=tools), "found: 5.10.1")
         self.assertFalse(os.path.exists(self.directory))
 
 

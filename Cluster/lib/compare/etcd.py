@@ -1,7 +1,8 @@
-"""Three etcd nodes on loopback, from Debian's etcd-server, and its gRPC calls as h2load can send them."""
+"""Runs three etcd nodes on loopback, and encodes their gRPC calls for h2load."""
 
 import glob
 import os
+import re
 import shutil
 import struct
 import subprocess
@@ -12,11 +13,18 @@ from .machine import free_ports
 from .request import Request
 
 PACKAGE = "etcd-server"
+# The version against which the etcd thresholds in Docs/Thresholds.json were set. Newer versions are faster.
+THRESHOLDS_VERSION = "3.4.23"
 
 
-def program(directory):
-    """etcd's program: the installed one, or out of the package unpacked below `directory`. Installing the package would
-    start a service; unpacking it does not."""
+def program(directory, path=None):
+    """Returns the etcd binary: `path`, or else the one on PATH, or else Debian's, unpacked below `directory`. The package
+    is not installed, because that would start a service."""
+    if path is not None:
+        found = shutil.which(path)
+        if not found:
+            raise Missing(f"--etcd {path} is not an executable file")
+        return os.path.abspath(found)
     installed = shutil.which("etcd")
     if installed:
         return installed
@@ -30,18 +38,30 @@ def program(directory):
     return os.path.join(directory, "etcd", "usr", "bin", "etcd")
 
 
+def version(binary):
+    """Returns the version that an etcd binary reports, such as `3.5.30`."""
+    try:
+        output = subprocess.run([binary, "--version"], capture_output=True, text=True, timeout=60, check=True).stdout
+    except (OSError, subprocess.SubprocessError) as error:
+        raise Missing(f"cannot run {binary} --version: {error}") from error
+    match = re.search(r"^etcd Version: *(\S+)", output, re.M)
+    if not match:
+        raise Missing(f"{binary} is not etcd: --version printed {output[:200]!r}")
+    return match[1]
+
+
 def field(number, payload):
-    """A length-delimited field of protobuf, shorter than 128 bytes."""
+    """Encodes a length-delimited protobuf field that is shorter than 128 bytes."""
     return bytes([number << 3 | 2, len(payload)]) + payload
 
 
 def grpc(message):
-    """One message: not compressed, its length, its bytes."""
+    """Frames one uncompressed gRPC message."""
     return struct.pack(">BI", 0, len(message)) + message
 
 
 class Etcd:
-    """`certificate` and `key` are for clients by TLS, beside plain text; `arguments` are further ones of etcd's."""
+    """A three-node cluster. `certificate` and `key` are for its TLS ports; `arguments` are extra etcd flags."""
 
     def __init__(self, program, directory, processes, certificate, key, arguments=()):
         self.program, self.directory, self.processes, self.children = program, directory, processes, []
@@ -55,7 +75,7 @@ class Etcd:
             self.children.append(self.processes.start(
                 f"etcd e{i}", [self.program] + self.member(i) + self.arguments,
                 os.path.join(self.directory, f"e{i}.log")))
-        # With millions of keys it reads its index first.
+        # With millions of keys, etcd first has to rebuild its index.
         self.processes.wait(self.leader_or_none, "etcd has a leader", seconds=120)
 
     def member(self, i):
@@ -67,7 +87,7 @@ class Etcd:
                 "--listen-client-urls", f"{plain},https://127.0.0.1:{self.tls[i]}", "--advertise-client-urls", plain]
 
     def restart(self):
-        """All three, with what they have on disk."""
+        """Restarts all nodes with their existing data."""
         self.processes.stop(self.children)
         self.children = []
         self.start()
@@ -76,7 +96,7 @@ class Etcd:
         return metrics.fetch(f"http://127.0.0.1:{self.plain[node]}/metrics")
 
     def leader_or_none(self):
-        """(number,) of the leading node, once all three have one."""
+        """Returns (leader index,) once all nodes know a leader, and otherwise None."""
         pages = [self.samples(node) for node in range(3)]
         if any(metrics.total(page, "etcd_server_has_leader") != 1 for page in pages):
             return None
@@ -96,7 +116,7 @@ class Etcd:
         return path
 
     def request(self, is_write, key, value, node, tls=False):
-        """KV/Put, or a linearizable KV/Range, of one key at a node."""
+        """Returns a KV/Put or a linearizable KV/Range request for one key at a node."""
         method = "Put" if is_write else "Range"
         message = field(1, key) + (field(2, value) if is_write else b"")
         body = self.write_body(method, grpc(message))
@@ -106,7 +126,7 @@ class Etcd:
         def counters():
             page = self.samples(node)
             counts = {
-                f"answers OK to {method}": metrics.total(
+                f"successful {method} calls": metrics.total(
                     page, "grpc_server_handled_total", f'grpc_method="{method}"', 'grpc_code="OK"')}
             if is_write:
                 counts["revision"] = metrics.total(

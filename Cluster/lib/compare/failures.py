@@ -1,9 +1,9 @@
-"""Why a comparison has no figures."""
+"""The errors that end a comparison."""
 
 
 class Missing(Exception):
-    """A program is not there. Exit 2, nothing was changed."""
+    """A required program is missing. The exit code is 2, and nothing was changed."""
 
 
 class Failed(Exception):
-    """A run did not do what its figures would say. Exit 1."""
+    """A run failed, or its measurements are invalid. The exit code is 1."""

@@ -1,4 +1,4 @@
-"""Figures: medians over rounds, the table, `--json` lines and the bars of Docs/Bars.json."""
+"""Measurements: medians over rounds, table and JSON output, and the thresholds in Docs/Thresholds.json."""
 
 import json
 import math
@@ -6,7 +6,7 @@ import statistics
 
 
 def number(value):
-    """Four significant digits, in plain decimals."""
+    """Rounds to four significant digits, or to a whole number if it has more."""
     if not value or not math.isfinite(value):
         return 0
     digits = max(0, 3 - math.floor(math.log10(abs(value))))
@@ -14,7 +14,7 @@ def number(value):
 
 
 class Figure:
-    """A value of ours and the reference's. `value` and `reference_value` are medians of rounds."""
+    """A measurement of FileStore and of a reference system. `value` and `reference_value` are medians."""
 
     def __init__(self, name, unit, reference):
         self.name, self.unit, self.reference = name, unit, reference
@@ -52,7 +52,7 @@ class Figure:
 
 
 class Figures:
-    """All figures of a run, in the order in which they were first measured."""
+    """All measurements of a run, in the order in which they were first measured."""
 
     def __init__(self):
         self.all = {}
@@ -64,13 +64,16 @@ class Figures:
         head = f"{'':<32}{'FileStore':>12}{'reference':>12}  {'':<8}{'ratio':>8}"
         return "\n".join([head] + [figure.row() for figure in self.all.values()])
 
-    def missed(self, path, prefixes):
-        """A sentence for each bar that is missed, of those whose names begin with one of `prefixes`."""
+    def missed(self, path, prefixes, skip_etcd=False):
+        """Returns a message for each missed threshold whose name starts with one of `prefixes`.
+
+        With `skip_etcd`, only the thresholds relative to nghttpd are checked.
+        """
         with open(path, encoding="utf-8") as file:
             bars = json.load(file)
         sentences = []
         for name, bar in sorted(bars.items()):
-            if not name.startswith(tuple(prefixes)):
+            if not name.startswith(tuple(prefixes)) or (skip_etcd and not name.endswith("/nghttpd")):
                 continue
             figure = self.all.get(name)
             if figure is None:

@@ -1,4 +1,4 @@
-"""Three FileStore nodes on loopback, made by `fscluster init`, run by `filestored`."""
+"""Runs three FileStore nodes on loopback, created by `fscluster init`."""
 
 import json
 import os
@@ -18,7 +18,7 @@ TABLE = {
 
 
 def programs(root):
-    """FILESTORED and FSCLUSTER, by default those of .build/release."""
+    """Returns FILESTORED and FSCLUSTER, which default to the programs in .build/release."""
     found = []
     for name in ["filestored", "fscluster"]:
         path = os.environ.get(name.upper()) or os.path.join(root, ".build", "release", name)
@@ -29,8 +29,8 @@ def programs(root):
 
 
 class FileStore:
-    """`init` happens at once, so that its certificates can be used; the nodes run between `start` and `stop`, with further
-    `arguments` of filestored's."""
+    """A three-node cluster. It is created immediately, so that its certificates are available. The nodes run between
+    `start` and `stop`, with `arguments` as extra filestored flags."""
 
     def __init__(self, programs, directory, processes, tls, arguments=()):
         self.filestored, self.fscluster = programs
@@ -63,7 +63,7 @@ class FileStore:
         self.processes.wait(self.leader_or_none, "FileStore has a leader")
         status = self.call("POST", "/v1/tables", TABLE)
         if status != 201:
-            raise Failed(f"the table was not made: status {status}")
+            raise Failed(f"cannot create the table: status {status}")
 
     def stop(self):
         self.processes.stop(self.children)
@@ -76,11 +76,11 @@ class FileStore:
         return metrics.fetch(f"{self.address(node)}/metrics", self.context)
 
     def leader_or_none(self):
-        """(number,) of the leading node, once all three are ready."""
+        """Returns (leader index,) once all nodes are ready, and otherwise None."""
         pages = [self.samples(node) for node in range(3)]
         if any(metrics.total(page, "filestore_ready") != 1 for page in pages):
             return None
-        # The first table's shard is 100; the system's alone is there before it.
+        # The first table's shard is 100. Until it is created, only the system shard exists.
         shard = 100 if metrics.total(pages[0], "filestore_raft_role", 'shard="100"') else 1
         roles = [metrics.total(page, "filestore_raft_role", f'shard="{shard}",role="leader"') for page in pages]
         leaders = [i for i, role in enumerate(roles) if role == 1]
@@ -93,7 +93,7 @@ class FileStore:
         return found[0]
 
     def call(self, method, path, body, node=None):
-        """The status of one call, by curl."""
+        """Sends one request with curl, and returns its HTTP status."""
         node = self.leader() if node is None else node
         how = ["--http2", "--cacert", f"{self.path}/ca/nodes.pem"] if self.tls else ["--http2-prior-knowledge"]
         done = subprocess.run(
@@ -105,11 +105,11 @@ class FileStore:
         return int(done.stdout)
 
     def row(self, key, value):
-        """The row as a read answers it."""
+        """Returns the response body for a read of the row."""
         return json.dumps({"key": key.decode(), "value": value.decode()}, separators=(",", ":")).encode()
 
     def request(self, is_write, key, value, node):
-        """PUT, or a linearizable GET, of one row at a node, with a token each time."""
+        """Returns a PUT or a linearizable GET request for one row at a node, authenticated by a token."""
         headers = [f"authorization: Bearer {self.token}"]
         body = None
         if is_write:

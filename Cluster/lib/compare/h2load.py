@@ -1,4 +1,4 @@
-"""One run of h2load: a fixed number of requests, so that what the servers count can be compared with it."""
+"""Runs h2load with a fixed number of requests, which can then be compared with the servers' counters."""
 
 import re
 import subprocess
@@ -10,21 +10,21 @@ UNITS = {"us": 1e-6, "ms": 1e-3, "s": 1.0}
 
 class Result:
     def __init__(self, rate, mean, worst):
-        # Requests a second; seconds.
+        # The rate is in requests per second, and the latencies are in seconds.
         self.rate, self.mean, self.worst = rate, mean, worst
-        # Processor seconds of all nodes for one request, when somebody has counted them.
-        self.processor = 0.0
+        # CPU seconds per request on all nodes; set by the caller.
+        self.cpu = 0.0
 
 
 def seconds(text):
     match = re.fullmatch(r"([0-9.]+)(us|ms|s)", text)
     if not match:
-        raise Failed(f"h2load wrote a time that is none: {text}")
+        raise Failed(f"cannot parse h2load's duration: {text}")
     return float(match[1]) * UNITS[match[2]]
 
 
 def run(request, connections, streams, count):
-    """`request` has uri, headers, and for a POST or PUT the file of its body. All answers must be 2xx."""
+    """Runs h2load. `request` has a URI, headers and, for POST or PUT, a body file. All responses must be 2xx."""
     arguments = ["h2load", "-n", str(count), "-c", str(connections), "-m", str(streams), "-t", "1"]
     for header in request.headers:
         arguments += ["-H", header]
@@ -34,9 +34,9 @@ def run(request, connections, streams, count):
         output = subprocess.run(
             arguments + [request.uri], capture_output=True, text=True, timeout=120, check=True).stdout
     except subprocess.TimeoutExpired:
-        raise Failed(f"h2load did not end within 120 s: {request.uri}") from None
+        raise Failed(f"h2load did not finish within 120 s: {request.uri}") from None
     except subprocess.CalledProcessError as error:
-        raise Failed(f"h2load ended with {error.returncode}: {error.stderr}") from None
+        raise Failed(f"h2load exited with {error.returncode}: {error.stderr}") from None
     return parse(output, count)
 
 
@@ -46,7 +46,7 @@ def parse(output, count):
     codes = re.search(r"^status codes: (\d+) 2xx", output, re.M)
     times = re.search(r"^time for request:\s+(\S+)\s+(\S+)\s+(\S+)", output, re.M)
     if not (rate and done and codes and times):
-        raise Failed(f"h2load's output is not understood:\n{output}")
+        raise Failed(f"cannot parse h2load's output:\n{output}")
     if int(done[1]) != count or int(codes[1]) != count:
         raise Failed(f"of {count} requests {done[1]} succeeded, {codes[1]} with 2xx:\n{output}")
     return Result(float(rate[1]), seconds(times[3]), seconds(times[2]))

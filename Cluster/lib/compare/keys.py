@@ -1,4 +1,4 @@
-"""Random keys on both sides, by `fsbench keys`: it fills both, drives them in turn and checks their counters itself."""
+"""Benchmarks random keys with `fsbench keys`, which fills both systems, measures them in turn and checks their counters."""
 
 import json
 import os
@@ -7,17 +7,17 @@ import subprocess
 from .failures import Failed, Missing
 
 SHAPES = "16x16"
-# 2 GiB by default, which the history of many rounds may reach.
+# The default quota is 2 GiB, which the history of many rounds can reach.
 ETCD_ARGUMENTS = ["--quota-backend-bytes", str(8 << 30)]
-# A hundred rounds at their longest.
+# Enough for a hundred rounds of the maximum length.
 SECONDS_MAX = 15000
 
 
 def program(root):
-    """FSBENCH, by default that of .build/release."""
+    """Returns FSBENCH, which defaults to the program in .build/release."""
     path = os.environ.get("FSBENCH") or os.path.join(root, ".build", "release", "fsbench")
     if not os.access(path, os.X_OK):
-        raise Missing(f"{path} is missing: swift build -c release --static-swift-stdlib --product fsbench (or leave it out by --keys 0)")
+        raise Missing(f"{path} is missing: swift build -c release --static-swift-stdlib --product fsbench (or skip this part with --keys 0)")
     return os.path.abspath(path)
 
 
@@ -33,19 +33,19 @@ def arguments(fsbench, store, other, options, token_file):
 
 
 def measuring(store, other, options):
-    """What follows when the keys are there."""
+    """Returns the extra arguments for measuring once the keys are loaded."""
     return ["--filled", "--json", "--filestore-pids", pids(store.children), "--etcd-pids", pids(other.children),
             "--shapes", SHAPES, "--rounds", str(options.rounds), "--seconds", str(options.seconds)]
 
 
 def parse(output):
-    """fsbench's figures, a JSON object a line, each beside etcd's."""
+    """Parses fsbench's measurements: one JSON object per line, each with etcd as its reference."""
     try:
         figures = [json.loads(line) for line in output.splitlines()]
     except ValueError as error:
-        raise Failed(f"fsbench's figures are not understood: {error}\n{output}") from error
+        raise Failed(f"cannot parse fsbench's output: {error}\n{output}") from error
     if not figures or any(figure.get("reference") != "etcd" for figure in figures):
-        raise Failed(f"fsbench printed no figures beside etcd's:\n{output}")
+        raise Failed(f"fsbench printed no comparison with etcd:\n{output}")
     return figures
 
 
@@ -53,14 +53,14 @@ def call(arguments):
     try:
         done = subprocess.run(arguments, stdout=subprocess.PIPE, text=True, timeout=SECONDS_MAX, check=False)
     except subprocess.TimeoutExpired:
-        raise Failed(f"fsbench keys did not end within {SECONDS_MAX} s") from None
+        raise Failed(f"fsbench keys did not finish within {SECONDS_MAX} s") from None
     if done.returncode != 0:
-        raise Failed(f"fsbench keys ended with {done.returncode}")
+        raise Failed(f"fsbench keys exited with {done.returncode}")
     return done.stdout
 
 
 def run(fsbench, store, other, options):
-    """Fills both, restarts etcd (`fsbench keys --help` says why), measures."""
+    """Fills both systems, restarts etcd (`fsbench keys --help` explains why), and measures."""
     token_file = os.path.join(store.path, "token")
     with open(os.open(token_file, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "w", encoding="ascii") as file:
         file.write(store.token)

@@ -1,4 +1,4 @@
-"""What the machine does meanwhile: stolen time, load, flushes of its disks; and child processes that end with us."""
+"""Machine statistics (CPU steal, load, disk flushes), and child processes that exit with this one."""
 
 import ctypes
 import glob
@@ -16,7 +16,7 @@ _libc = ctypes.CDLL(None)
 
 
 def ticks():
-    """(all, stolen) processor time since boot."""
+    """Returns the (total, stolen) CPU time since boot, in ticks."""
     with open("/proc/stat", encoding="ascii") as file:
         fields = [int(field) for field in file.readline().split()[1:9]]
     return sum(fields), fields[7]
@@ -26,8 +26,8 @@ def steal(before, after):
     return (after[1] - before[1]) / max(1, after[0] - before[0])
 
 
-def processor_seconds(children):
-    """Processor time that these processes have used."""
+def cpu_seconds(children):
+    """Returns the CPU time that these processes have used."""
     total = 0
     for child in children:
         with open(f"/proc/{child.pid}/stat", encoding="utf-8") as file:
@@ -37,7 +37,7 @@ def processor_seconds(children):
 
 
 def memory_peak(child):
-    """The most memory that a process has had resident, in bytes."""
+    """Returns the peak resident memory of a process, in bytes."""
     with open(f"/proc/{child.pid}/status", encoding="utf-8") as file:
         peak = next(line for line in file if line.startswith("VmHWM:"))
     return int(peak.split()[1]) << 10
@@ -49,7 +49,7 @@ def load():
 
 
 def flushes():
-    """Flushes of all disks: io_uring's durable writes are no system calls that could be traced, but these show."""
+    """Returns the flush count of all disks. io_uring's durable writes cannot be traced as system calls, but show here."""
     total = 0
     for path in glob.glob("/sys/block/*/stat"):
         with open(path, encoding="ascii") as file:
@@ -59,7 +59,7 @@ def flushes():
 
 
 def free_ports(count, first=23100):
-    """Ports of 127.0.0.1 that nobody uses now."""
+    """Returns unused ports on 127.0.0.1."""
     found = []
     for port in range(first, 32000):
         with socket.socket() as one:
@@ -71,11 +71,11 @@ def free_ports(count, first=23100):
         found.append(port)
         if len(found) == count:
             return found
-    raise Failed("there are no free ports")
+    raise Failed("no free ports")
 
 
 class Processes:
-    """Children of ours. They end with us, however we end."""
+    """Child processes that are killed when this process exits for any reason."""
 
     def __init__(self):
         self.children = []
@@ -90,7 +90,7 @@ class Processes:
         return child
 
     def stop(self, children):
-        """SIGTERM, and SIGKILL to those who do not listen."""
+        """Sends SIGTERM, and SIGKILL to any child that has not exited after 10 s."""
         for child in children:
             if child.poll() is None:
                 child.terminate()
@@ -109,7 +109,7 @@ class Processes:
     def check(self):
         for child in self.children:
             if child.poll() is not None:
-                raise Failed(f"{child.name} ended with {child.returncode}:\n{last_lines(child.log)}")
+                raise Failed(f"{child.name} exited with {child.returncode}:\n{last_lines(child.log)}")
 
     def wait(self, condition, what, seconds=30):
         end = time.monotonic() + seconds
@@ -123,7 +123,7 @@ class Processes:
                 pass
             time.sleep(0.05)
         logs = "\n".join(f"{child.name}: {last_lines(child.log)}" for child in self.children)
-        raise Failed(f"not within {seconds} s: {what}\n{logs}")
+        raise Failed(f"timed out after {seconds} s waiting until {what}\n{logs}")
 
 
 def last_lines(path, count=5):

@@ -1,4 +1,4 @@
-"""Prometheus pages, as both systems serve them by HTTP/1.1."""
+"""Reads Prometheus metrics, which both systems serve over HTTP/1.1."""
 
 import urllib.request
 
@@ -12,7 +12,7 @@ def fetch(url, context=None):
 
 
 def parse(text):
-    """All samples of a page: `name` or `name{label="value",…}` to number."""
+    """Returns the value of each sample, keyed by `name` or `name{label="value",…}`."""
     samples = {}
     for line in text.splitlines():
         if line and not line.startswith("#"):
@@ -22,7 +22,7 @@ def parse(text):
 
 
 def total(samples, name, *labels):
-    """The sum over all samples of a name that carry these labels (`key="value"`)."""
+    """Returns the sum of a metric's samples that have these labels (`key="value"`)."""
     return sum(
         value for sample, value in samples.items()
         if sample.partition("{")[0] == name and all(label in sample for label in labels))

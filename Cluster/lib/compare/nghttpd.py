@@ -1,4 +1,4 @@
-"""nghttpd with one thread and one file: what HTTP/2 alone costs here."""
+"""A single-threaded nghttpd that serves one file, as a baseline for the cost of HTTP/2 itself."""
 
 import os
 import shutil

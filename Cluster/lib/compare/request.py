@@ -1,9 +1,9 @@
-"""What h2load sends to one place, and how to tell that it was really done there."""
+"""A request for h2load to send, and the counters that prove that it was executed."""
 
 
 class Request:
-    """`counters()` gives numbers that must each rise by exactly the number of requests; `children` are the processes of
-    the system that is driven."""
+    """`counters()` returns values that must each increase by exactly the number of requests. `children` are the
+    processes of the system under test."""
 
     def __init__(self, system, children, uri, headers, body, counters, is_write):
         self.system, self.children = system, children

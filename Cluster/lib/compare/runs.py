@@ -1,4 +1,4 @@
-"""Runs in turn: how many requests, what must have been counted afterwards, again when the host stole time."""
+"""Sizes each run, checks the servers' counters afterwards, and repeats runs with CPU steal."""
 
 from . import h2load, machine
 from .failures import Failed
@@ -8,7 +8,7 @@ REQUESTS_MAX = 2_000_000
 
 
 class Runner:
-    """Runs h2load against places. A run lasts about `seconds`: the number of requests follows from the last rate."""
+    """Runs h2load against a target. The request count is derived from the last rate, so that a run lasts about `seconds`."""
 
     def __init__(self, processes, seconds):
         self.processes, self.seconds = processes, seconds
@@ -33,9 +33,9 @@ class Runner:
     def once(self, request, shape, count):
         self.processes.check()
         counters, flushes = request.counters(), machine.flushes()
-        processor = machine.processor_seconds(request.children)
+        cpu_before = machine.cpu_seconds(request.children)
         result = h2load.run(request, shape[0], shape[1], count)
-        result.processor = (machine.processor_seconds(request.children) - processor) / count
+        result.cpu = (machine.cpu_seconds(request.children) - cpu_before) / count
         self.runs += 1
         check_counters(request, counters, request.counters(), count)
         if request.is_write:
@@ -44,14 +44,14 @@ class Runner:
 
 
 def check_counters(request, before, after, count):
-    """h2load counts a gRPC error as a success. What the servers count has to be what was sent."""
+    """h2load counts a gRPC error as a success. So check that the servers counted every request."""
     for name, value in after.items():
         if value - before[name] != count:
             raise Failed(f"{request.system}: {count} requests, but {name} rose by {value - before[name]:.0f}")
 
 
 def check_flushes(request, rose, count, shape):
-    """One flush makes at most those writes durable that were in flight."""
+    """Checks the flush count: one flush can make durable at most the writes that are in flight."""
     least = -(-count // (shape[0] * shape[1]))
     if rose < least:
         raise Failed(f"{request.system}: {count} writes, {shape[0]} x {shape[1]} in flight, but only {rose} flushes")

@@ -1,7 +1,7 @@
 import FileStoreClient
 
-/// Eight tasks move money between accounts, and none is made or lost. Finds its cluster by FS_ENDPOINTS, FS_CA and FS_TOKEN, and
-/// leaves the table `example_accounts` there.
+/// Eight tasks transfer money between accounts, and the total stays constant. The program finds its cluster through
+/// FS_ENDPOINTS, FS_CA and FS_TOKEN, and leaves the table `example_accounts` in place.
 @main
 struct Bank {
   struct Account: Codable {
@@ -38,7 +38,8 @@ struct Bank {
     print("total", total)
   }
 
-  /// Writes both accounts unless one has changed since it was read. Lost answers and new leaders are the client's business.
+  /// Updates both accounts atomically, and retries if either has changed since it was read. The client library handles
+  /// lost responses and leader changes.
   func transfer(_ cents: Int, from payer: String, to payee: String) async throws {
     while let from = try await accounts.get(payer), let to = try await accounts.get(payee), from.row.cents >= cents {
       do {

@@ -1,7 +1,7 @@
-/// A node as clients name it: `https://127.0.0.1:7101`. `http://` is for clusters with `insecure: true`, on loopback.
+/// A node's client address, such as `https://127.0.0.1:7101`. `http://` is for loopback clusters with `insecure: true`.
 public struct Endpoint: Hashable, Sendable, CustomStringConvertible {
   public let isSecure: Bool
-  /// Without brackets.
+  /// The host name or IP address, without brackets.
   public let host: String
   public let port: UInt16
 
@@ -11,8 +11,8 @@ public struct Endpoint: Hashable, Sendable, CustomStringConvertible {
     self.port = port
   }
 
-  /// Reads `https://HOST:PORT`, `http://HOST:PORT` or `HOST:PORT` (https), with an IPv6 host in brackets. A final slash
-  /// is allowed. Nil for anything else.
+  /// Parses `https://HOST:PORT`, `http://HOST:PORT` or `HOST:PORT` (https), with an IPv6 host in brackets. A trailing
+  /// slash is allowed. Returns nil for any other input.
   public init?(_ text: some StringProtocol) {
     var rest = Substring(text)
     var secure = true
@@ -36,7 +36,7 @@ public struct Endpoint: Hashable, Sendable, CustomStringConvertible {
     self.init(isSecure: secure, host: String(host), port: port)
   }
 
-  /// `HOST:PORT`, as HTTP's `:authority` and as a name for the resolver.
+  /// `HOST:PORT`, used for HTTP's `:authority` and for name resolution.
   public var authority: String { host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)" }
 
   public var description: String { (isSecure ? "https://" : "http://") + authority }

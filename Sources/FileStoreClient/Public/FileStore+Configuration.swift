@@ -1,23 +1,25 @@
 import Foundation
 
-// What an application tells a client, and what it is told about each call.
+// The client's configuration and per-call metrics.
 
 extension FileStore {
   public struct Configuration: Sendable {
-    /// Nodes to begin with; the others are learnt from them.
+    /// The seed nodes. The client discovers the other nodes from them.
     public var endpoints: [Endpoint]
     /// Path of the PEM file with the CA of the nodes; needed for `https`.
     public var authority: String?
     public var identity: ClientIdentity
-    /// For a call with all its attempts. The answer to an attempt in flight is awaited half a second longer.
+    /// The timeout for a call, including all retries. The client waits half a second longer for the response to an
+    /// attempt in flight.
     public var timeout = Duration.seconds(30)
-    /// For one attempt: so long can a silent node hold a call up.
+    /// The timeout for one attempt, which bounds how long an unresponsive node can delay a call.
     public var attemptTimeout = Duration.seconds(5)
-    /// Until a connection is open, TLS included.
+    /// The timeout for opening a connection, including the TLS handshake.
     public var connectTimeout = Duration.seconds(2)
-    /// False behind a load balancer: only `endpoints` are asked, and the nodes forward.
+    /// Whether to send requests directly to shard leaders. Set it to false when using a load balancer; the client then
+    /// contacts only `endpoints`, and the nodes forward requests.
     public var routesToLeaders = true
-    /// Called at the end of each call, and of each page of a scan, by the task that made it.
+    /// Called on the calling task after each call and after each page of a scan.
     public var onCall: (@Sendable (CallMetrics) -> Void)?
 
     public init(endpoints: [Endpoint], authority: String? = nil, identity: ClientIdentity) {
@@ -26,54 +28,57 @@ extension FileStore {
       self.identity = identity
     }
 
-    /// From `FS_ENDPOINTS` (separated by commas), `FS_CA` and `FS_TOKEN`, as `fscluster` reads them.
+    /// Reads the configuration from `FS_ENDPOINTS` (comma-separated), `FS_CA` and `FS_TOKEN`, as `fscluster` does.
     public static func fromEnvironment(
       _ environment: [String: String] = ProcessInfo.processInfo.environment
     ) throws(FileStoreError) -> Configuration {
       guard let listed = environment["FS_ENDPOINTS"], let token = environment["FS_TOKEN"] else {
-        throw .configuration("name a cluster by FS_ENDPOINTS, FS_CA and FS_TOKEN")
+        throw .configuration("set FS_ENDPOINTS, FS_CA and FS_TOKEN to select a cluster")
       }
       let endpoints = try listed.split(separator: ",").map { text throws(FileStoreError) in
-        guard let endpoint = Endpoint(text) else { throw .configuration("FS_ENDPOINTS: `\(text)` is no address") }
+        guard let endpoint = Endpoint(text) else {
+          throw .configuration("FS_ENDPOINTS: `\(text)` is not a valid address")
+        }
         return endpoint
       }
       return Configuration(endpoints: endpoints, authority: environment["FS_CA"], identity: .token(token))
     }
 
-    var ofClient: ClientConfiguration {
+    var clientConfiguration: ClientConfiguration {
       var made = ClientConfiguration(endpoints: endpoints, authority: authority, identity: identity)
       made.connectMilliseconds = connectTimeout.clampedMilliseconds
-      // As many as a node takes: a call that waits in the client is known not to be executed.
+      // Match the node's stream limit, because a call that is still queued in the client is known not to have executed.
       made.streamsMax = 128
       return made
     }
   }
 
-  /// How one call went.
+  /// The metrics of one call.
   public struct CallMetrics: Sendable {
     /// The name of the method: `get`, `put`, `createTable`.
     public internal(set) var operation = ""
-    /// Of a call about rows.
+    /// The table, for calls that read or write rows.
     public internal(set) var table: String?
     public internal(set) var duration = Duration.zero
-    /// How often it was sent.
+    /// The number of times the request was sent.
     public internal(set) var sends = 0
-    /// How often a node answered that another one leads.
+    /// The number of times a node redirected the request to the leader.
     public internal(set) var redirections = 0
-    /// Where it was sent last.
+    /// The node that received the last attempt.
     public internal(set) var node: Endpoint?
-    /// That node was not allowed to forward it.
+    /// Whether that node was instructed not to forward the request.
     public internal(set) var isDirect = false
-    /// The answer is the recorded one of an earlier attempt.
+    /// Whether the response is the recorded response to an earlier attempt.
     public internal(set) var isReplayed = false
-    /// Of the last answer, if there was one.
+    /// The HTTP status of the last response, if any.
     public internal(set) var status: Int?
-    /// Also the `row-not-found` that `get` and `delete` do not throw.
+    /// The call's error, including the `row-not-found` that `get` and `delete` do not throw.
     public internal(set) var error: FileStoreError?
   }
 }
 
 extension Duration {
-  /// Between a millisecond and an hour: no write is repeated when the record of its key may be gone.
+  /// The duration clamped to between one millisecond and one hour, so that a write is never retried after its
+  /// idempotency record may have expired.
   var clampedMilliseconds: UInt32 { UInt32(min(max(self / .milliseconds(1), 1), 3_600_000)) }
 }

@@ -1,18 +1,21 @@
 import Tables
 
-// Tables are made, described and dropped. These writes have no idempotency key: one whose answer is lost is not sent again.
+// Creating, describing and dropping tables. These writes have no idempotency key, so they are not retried if the
+// response is lost.
 
 extension FileStore {
   public struct Schema: Equatable, Sendable {
     public var name: String
     public var columns: [Column]
-    /// Names of columns, in the order in which they sort.
+    /// The names of the key columns, in sort order.
     public var primaryKey: [String]
-    /// Of each shard, 1 to 9.
+    /// The number of replicas of each shard, from 1 to 9.
     public var replicas: Int
-    /// The cluster splits and merges the table's shards by size and load. Any batch of several rows may then be `cross-shard`.
+    /// Whether the cluster splits and merges the table's shards by size and load. If so, any multi-row batch may fail
+    /// with `cross-shard`.
     public var autoSplit: Bool
-    /// Nil: rows are in the order of their keys. Otherwise they are spread over so many shards, 1 to 256, by a hash of the first key column.
+    /// The number of shards, from 1 to 256, over which rows are spread by a hash of the first key column. If nil, rows
+    /// are stored in key order.
     public var hashShards: Int?
 
     public init(
@@ -32,7 +35,7 @@ extension FileStore {
     public var name: String
     public var type: ColumnType
     public var isNullable: Bool
-    /// What a nullable column takes when a row leaves it out, as JSON text: `0`, `"none"`.
+    /// The default for a nullable column that a row omits, as JSON text such as `0` or `"none"`.
     public var defaultJSON: String?
 
     public init(_ name: String, _ type: ColumnType, isNullable: Bool = false, defaultJSON: String? = nil) {
@@ -43,13 +46,13 @@ extension FileStore {
     }
   }
 
-  /// In a row, in this order: `Bool`, `Int64` or `Int`, `Double`, ``FileStore/Decimal``, `String`, `Data`, `Date`, `UUID`, anything
-  /// `Codable`.
+  /// A column type. The corresponding Swift types are, in order: `Bool`, `Int64` or `Int`, `Double`,
+  /// ``FileStore/Decimal``, `String`, `Data`, `Date`, `UUID`, and any `Codable` type.
   public enum ColumnType: String, Sendable {
     case bool, int64, float64, decimal, text, bytes, timestamp, uuid, json
   }
 
-  /// With `ifAbsent` a table of this name is no error, whatever its columns are.
+  /// Creates a table. With `ifAbsent`, an existing table of the same name is not an error, even if its columns differ.
   public func createTable(_ schema: Schema, ifAbsent: Bool = false) async throws(FileStoreError) {
     let request = ClientRequest(.post, "/v1/tables", body: try schema.json().bytes)
     do { _ = try await send("createTable", request) } catch {
@@ -66,14 +69,14 @@ extension FileStore {
     return try Schema(json: JSONValue(response.body))
   }
 
-  /// Of all tables but the system's.
+  /// Returns the schemas of all user tables.
   public func schemas() async throws(FileStoreError) -> [Schema] {
     let response = try await send("schemas", ClientRequest(.get, "/v1/tables"))
     return try JSONValue(response.body)["tables"].elements().map(Schema.init(json:))
   }
 }
 
-// By `JSONValue`, which keeps a default of any type as it was written.
+// Uses `JSONValue`, which preserves the original text of a default of any type.
 
 extension FileStore.Schema {
   fileprivate init(json: JSONValue) throws(FileStoreError) {
@@ -81,7 +84,7 @@ extension FileStore.Schema {
     columns = try json["columns"].elements().map(FileStore.Column.init(json:))
     primaryKey = try json["primary_key"].elements().map { name throws(FileStoreError) in try name.text() }
     guard let count = Int(String(decoding: json["replicas"].bytes, as: UTF8.self)) else {
-      throw .coding("a table's description lacks its replicas")
+      throw .coding("the table description has no replica count")
     }
     replicas = count
     autoSplit = json["auto_split"] == .bool(true)
@@ -128,7 +131,7 @@ extension FileStore.Column {
 
 extension JSONValue {
   fileprivate init(_ text: [UInt8]) throws(FileStoreError) {
-    do { self = try .parse(text) } catch { throw .coding("no JSON in a table's description: \(error)") }
+    do { self = try .parse(text) } catch { throw .coding("invalid JSON in the table description: \(error)") }
   }
 
   fileprivate subscript(name: String) -> JSONValue {
@@ -137,12 +140,12 @@ extension JSONValue {
   }
 
   fileprivate func text() throws(FileStoreError) -> String {
-    guard case .string(let text) = self else { throw .coding("a table's description lacks a name") }
+    guard case .string(let text) = self else { throw .coding("expected a string in the table description") }
     return text
   }
 
   fileprivate func elements() throws(FileStoreError) -> [JSONValue] {
-    guard case .array(let elements) = self else { throw .coding("a table's description lacks a list") }
+    guard case .array(let elements) = self else { throw .coding("expected an array in the table description") }
     return elements
   }
 }

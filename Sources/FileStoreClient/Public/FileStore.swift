@@ -1,59 +1,61 @@
-/// A FileStore cluster, for an application. Make one and share it among all tasks.
+/// A client for a FileStore cluster. Create one and share it among all tasks.
 ///
 ///     let store = try await FileStore(.fromEnvironment())
 ///     let people = store.table("people", of: Person.self)
 ///     try await people.put("ada", Person(name: "ada", born: 1815), if: .absent)
 ///     for try await person in people.scan(prefix: "a") { … }
 ///
-/// **How it works.** A thread of its own holds one HTTP/2 connection to each node that is needed, by io_uring or, where that is
-/// refused, by epoll. A call goes to the leader of its shard, or through another node while the leader cannot be reached, and is
-/// repeated until its timeout as the answers allow. Rows are encoded and decoded by the calling task.
+/// **How it works.** A dedicated thread holds one HTTP/2 connection to each node in use. It uses io_uring, or epoll
+/// where io_uring is unavailable. A call goes to its shard's leader, or through another node while the leader is
+/// unreachable. Retryable failures are retried until the call times out. The calling task encodes and decodes the rows.
 ///
-/// **Invariants.** Reads are linearizable. A write of rows takes effect at most once, however often it is sent. A call that throws
-/// has changed nothing and will not, unless the error is ``FileStoreError/outcomeUnknown(_:)``. A call whose task is cancelled ends at
-/// once.
+/// **Invariants.** Reads are linearizable. A row write takes effect at most once, however often it is sent. A call that
+/// throws has had no effect and never will, unless the error is ``FileStoreError/outcomeUnknown(_:)``. Cancelling a
+/// task ends its call immediately.
 ///
-/// **What it does not do.** Reads at followers; administration; a new token without a new client.
+/// **Limitations.** The client does not support follower reads or administration. A new token requires a new client.
 public final class FileStore: Sendable {
   public let configuration: Configuration
   private let thread: ClientThread
 
-  /// Reads the files that the configuration names. Connections are opened when calls need them.
+  /// Creates a client and reads the files named in the configuration. Connections are opened on demand.
   public init(_ configuration: Configuration) async throws(FileStoreError) {
     self.configuration = configuration
-    thread = try await ClientThread.start(configuration.ofClient)
+    thread = try await ClientThread.start(configuration.clientConfiguration)
   }
 
   deinit { thread.stop() }
 
-  /// Ends open calls as cancellation would, and waits until the connections are closed. A client that is dropped closes by itself.
+  /// Ends open calls as if they were cancelled, and waits for the connections to close. A client also closes when it is
+  /// deinitialized.
   public func close() async {
     thread.stop()
     await thread.ended.value()
   }
 
-  /// The rows of a table as values of a type. Asks nothing of the cluster.
+  /// Returns a typed handle to a table, without contacting the cluster.
   public func table<Row>(_ name: String, of type: Row.Type = Row.self) -> Table<Row> {
     Table(store: self, name: name, timeout: configuration.timeout)
   }
 
   func ranges(of table: String) async -> KeyRanges { await thread.ranges(of: table) }
 
-  /// The way of every call. Returns only an answer of success; `operation` is for metrics.
+  /// Sends a request on behalf of any public call, and throws unless the response is a success. `operation` labels the
+  /// metrics.
   package func send(
     _ operation: String, _ request: ClientRequest, timeout: Duration? = nil
   ) async throws(FileStoreError) -> ClientResponse {
-    // HTTP/2 would not send it, which would look like a node that cannot be reached.
-    guard request.path.utf8.count <= 48 << 10 else { throw .coding("a key has at most 4 KiB") }
+    // The HTTP/2 layer would not send such a long path, and the node would appear unreachable.
+    guard request.path.utf8.count <= 48 << 10 else { throw .coding("the key exceeds the limit of 4 KiB") }
     var sent = request
     sent.timeoutMilliseconds = (timeout ?? configuration.timeout).clampedMilliseconds
     sent.attemptMilliseconds = configuration.attemptTimeout.clampedMilliseconds
     if !configuration.routesToLeaders { sent.table = nil }
     let begun = ContinuousClock.now
-    let answer = await thread.perform(sent)
-    let result = answer.result.flatMap { FileStoreError($0, to: request).map(Result.failure) ?? .success($0) }
+    let outcome = await thread.perform(sent)
+    let result = outcome.result.flatMap { FileStoreError($0, to: request).map(Result.failure) ?? .success($0) }
     if let observe = configuration.onCall {
-      var metrics = answer.metrics
+      var metrics = outcome.metrics
       (metrics.operation, metrics.table, metrics.duration) = (operation, request.table, .now - begun)
       if case .failure(let error) = result { metrics.error = error }
       observe(metrics)

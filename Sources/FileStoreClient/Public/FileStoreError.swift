@@ -1,33 +1,36 @@
-/// Why a call failed. After every case but `outcomeUnknown` it is certain that the call has changed nothing, and never will.
+/// The reason why a call failed. In every case except `outcomeUnknown`, the call has had no effect and never will.
 public enum FileStoreError: Error, Equatable, Sendable, CustomStringConvertible {
-  /// The row is not as the condition asked. The problem has its `currentVersion`, and in a batch the `operation`.
+  /// The row did not satisfy the condition. The problem contains `currentVersion` and, for a batch, `operation`.
   case conditionFailed(ClientProblem)
-  /// The request is wrong, and would be again. The problem's `code` is one of Docs/API.md, section 4.
-  case refused(ClientProblem)
-  /// No node served it within the timeout. It may be repeated.
+  /// The request is invalid, and a retry would fail too. Docs/API.md, section 4, lists the values of the problem's
+  /// `code`.
+  case rejected(ClientProblem)
+  /// No node served the request before the timeout. It is safe to retry.
   case unavailable(String)
-  /// A write was sent, and the timeout, cancellation or `close` came before its result. It may have been executed, or still be.
+  /// A write was sent, but a timeout, cancellation or `close` occurred before the result arrived. The write may have
+  /// been executed, or may still be.
   case outcomeUnknown(String)
   case cancelled
   case closed
-  /// A value cannot be encoded, or what was read is none of the type.
+  /// A value could not be encoded, or a response could not be decoded as the expected type.
   case coding(String)
-  /// The settings cannot work: a missing file, nodes that the CA does not vouch for.
+  /// The configuration is invalid, for example because a file is missing or the nodes' certificates are not signed by
+  /// the CA.
   case configuration(String)
 
   public var mayHaveExecuted: Bool { if case .outcomeUnknown = self { true } else { false } }
 
-  /// What the cluster said, when it refused.
+  /// The error that the cluster reported, if it rejected the request.
   public var problem: ClientProblem? {
     switch self {
-    case .conditionFailed(let problem), .refused(let problem): problem
+    case .conditionFailed(let problem), .rejected(let problem): problem
     default: nil
     }
   }
 
   public var description: String {
     switch self {
-    case .conditionFailed(let problem), .refused(let problem): "\(problem.code): \(problem.detail)"
+    case .conditionFailed(let problem), .rejected(let problem): "\(problem.code): \(problem.detail)"
     case .unavailable(let reason): "not served in time: \(reason)"
     case .outcomeUnknown(let reason): "the write may or may not have been executed: \(reason)"
     case .cancelled: "the task was cancelled"
@@ -46,19 +49,19 @@ extension FileStoreError {
     }
   }
 
-  /// Of the answer to the last attempt; nil when that is a success.
+  /// Creates the error for the response to the last attempt. Returns nil for a success.
   init?(_ response: ClientResponse, to request: ClientRequest) {
     guard let problem = response.problem else { return nil }
     let text = "\(problem.code): \(problem.detail)"
-    // What the shard decided under the idempotency key holds for all attempts. A token that has expired since the first says
-    // nothing about that one.
+    // An outcome that the shard determined under the idempotency key applies to all attempts. Other errors, such as an
+    // expired token, say nothing about earlier attempts.
     let isDecided = response.isReplayed || problem.code == "condition-failed" || problem.code == "row-not-found"
     if !request.isRead, problem.retry == .unknown || (response.mayHaveExecutedBefore && !isDecided) {
       self = .outcomeUnknown(text)
     } else if problem.retry != .never {
       self = .unavailable(text)
     } else {
-      self = problem.code == "condition-failed" ? .conditionFailed(problem) : .refused(problem)
+      self = problem.code == "condition-failed" ? .conditionFailed(problem) : .rejected(problem)
     }
   }
 }

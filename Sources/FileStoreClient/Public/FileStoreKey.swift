@@ -2,13 +2,14 @@ import Foundation
 import Tables
 import Transport
 
-/// A primary key: a value of a key column's type, a ``FileStore/Key`` of several, or a type of the application that makes one.
+/// A primary key: a value of a key column's type, a composite ``FileStore/Key``, or an application type that converts
+/// to one.
 public protocol FileStoreKey: Sendable {
   var fileStoreKey: FileStore.Key { get }
 }
 
 extension FileStore {
-  /// The values of a composite key, `Key("eu", 17)`; as a bound of a scan also only the first ones.
+  /// The values of a composite key, such as `Key("eu", 17)`. A scan bound may give only the leading values.
   public struct Key: FileStoreKey {
     private let parts: [(value: AnyValue, text: String)]
 
@@ -27,7 +28,8 @@ extension FileStore {
     var inBody: AnyValue { parts.count == 1 ? parts[0].value : AnyValue(value: parts.map(\.value)) }
   }
 
-  /// The value of a `decimal` column. Foundation's alone would travel as a number, which JSON does not keep exact.
+  /// The value of a `decimal` column. A plain `Foundation.Decimal` would be encoded as a JSON number, which can lose
+  /// precision.
   public struct Decimal: Hashable, Codable, FileStoreKey {
     public var value: Foundation.Decimal
 
@@ -35,7 +37,7 @@ extension FileStore {
 
     public init(from decoder: any Decoder) throws {
       guard let value = Foundation.Decimal(string: try String(from: decoder)) else {
-        throw DecodingError.dataCorrupted(.init(codingPath: decoder.codingPath, debugDescription: "no decimal"))
+        throw DecodingError.dataCorrupted(.init(codingPath: decoder.codingPath, debugDescription: "invalid decimal"))
       }
       self.value = value
     }

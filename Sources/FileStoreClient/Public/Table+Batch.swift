@@ -1,12 +1,12 @@
-// Several writes to one shard, all or nothing.
+// Atomic batches of writes to one shard.
 
 extension FileStore.Table {
-  /// One step of a batch. A patch or a delete of a row that is not there fails the batch.
+  /// One operation of a batch. Patching or deleting a missing row fails the batch.
   public enum Operation: Sendable {
     case put(any FileStoreKey, Row, if: FileStore.Condition? = nil)
     case patch(any FileStoreKey, FileStore.Changes, if: FileStore.Condition? = nil)
     case delete(any FileStoreKey, if: FileStore.Condition? = nil)
-    /// Changes nothing. Without a condition it asks that the row exists.
+    /// Checks a condition without writing. Without a condition, it checks that the row exists.
     case check(any FileStoreKey, if: FileStore.Condition? = nil)
 
     var key: any FileStoreKey {
@@ -16,9 +16,11 @@ extension FileStore.Table {
     }
   }
 
-  /// Up to 10 000 operations, each of which sees what those before it did. An error's problem names the `operation` that failed.
-  /// Rows of several shards are refused with `cross-shard`: see `batchByShard`.
-  /// - Returns: for each operation the row's version, where the answer has one: after every put and patch.
+  /// Applies up to 10 000 operations atomically. Each operation sees the effects of the earlier ones. On failure, the
+  /// problem's `operation` identifies the cause. A batch that spans shards fails with `cross-shard`; see
+  /// `batchByShard`.
+  ///
+  /// - Returns: The row's version for each operation that reports one, which includes every put and patch.
   @discardableResult
   public func batch(_ operations: [Operation]) async throws(FileStoreError) -> [FileStore.Version?] {
     guard !operations.isEmpty else { return [] }
@@ -26,10 +28,10 @@ extension FileStore.Table {
     var request = ClientRequest(.post, "/v1/batch", body: body)
     request.firstKey = operations[0].key
     let response = try await send("batch", request)
-    guard let answer = try? RowCoding.decode(BatchResults.self, response.body) else {
-      throw .outcomeUnknown("the answer is not understood")
+    guard let decoded = try? RowCoding.decode(BatchResults.self, response.body) else {
+      throw .outcomeUnknown("the response could not be parsed")
     }
-    return answer.results.map { $0.etag.map(FileStore.Version.init) }
+    return decoded.results.map { $0.etag.map(FileStore.Version.init) }
   }
 
   private func step(_ operation: Operation) -> [String: AnyValue] {

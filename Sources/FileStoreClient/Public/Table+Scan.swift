@@ -1,8 +1,8 @@
-// Rows in the order of their keys.
+// Scans in key order.
 
 extension FileStore.Table {
-  /// The rows from `start` and before `end`, or with a `prefix`, whose last value may be the beginning of a text or of bytes.
-  /// `pageRows` is 1 to 10 000.
+  /// Scans the rows from `start` (inclusive) to `end` (exclusive), or those with a key `prefix`. The last value of a
+  /// prefix may be partial text or bytes. `pageRows` is 1 to 10 000.
   public func scan(
     from start: (any FileStoreKey)? = nil, before end: (any FileStoreKey)? = nil, prefix: (any FileStoreKey)? = nil,
     descending: Bool = false, columns: [String]? = nil, pageRows: Int = 1000
@@ -16,21 +16,21 @@ extension FileStore.Table {
     return Scan(table: self, path: path)
   }
 
-  /// Rows as they were at one moment. There may be few, or none, and yet more behind them.
+  /// One page of rows, consistent at one timestamp. A page may be short or empty even if more rows follow.
   public struct Page: Decodable, Sendable {
     public let rows: [Row]
-    /// Where the scan goes on, for any client; nil at its end.
+    /// The cursor for the next page, usable by any client; nil at the end of the scan.
     public let cursor: String?
   }
 
-  /// A page is fetched when the one before is used up: a slow reader holds one page, and nothing of a node's. Each page is a call with
-  /// its own timeout and repeats, so a scan outlives nodes and leaders. No key comes twice; different pages show different moments,
-  /// unless the table is `at` a snapshot.
+  /// A sequence of rows that fetches each page on demand, so a slow reader holds one page and no server resources. Each
+  /// page is a separate call with its own timeout and retries, so a scan survives node failures and leader changes. No
+  /// key is returned twice. Pages are read at different timestamps unless the table is `at` a snapshot.
   public struct Scan: AsyncSequence, Sendable {
     let table: FileStore.Table<Row>
     let path: String
 
-    /// The first page, or the one at the cursor of another: for who keeps its place itself.
+    /// Returns the first page, or the page at `cursor`. Use it to manage pagination yourself.
     public func page(at cursor: String? = nil) async throws(FileStoreError) -> Page {
       let request = ClientRequest(.get, path + (cursor.map { "&cursor=" + $0.percentEncoded } ?? ""))
       return try RowCoding.decode(Page.self, await table.send("scan", request).body)

@@ -1,10 +1,11 @@
 import Foundation
 
-// Calls about many rows go to each shard's leader at once. What the client believes of the shards only saves hops: a node that gets keys
-// of another shard gathers their rows, and refuses to write them.
+// Multi-row calls, which are sent to all relevant shard leaders in parallel. The cached shard map only saves network
+// hops: a node that receives another shard's keys fetches those rows for a read, and rejects a write.
 
 extension FileStore.Table {
-  /// Up to 10 000 rows, those of each shard as they were at one moment, in the order of `keys`; nil for each that is not there.
+  /// Returns up to 10 000 rows in the order of `keys`, with nil for each missing row. Rows from the same shard are read
+  /// at one timestamp.
   public func lookup(_ keys: [some FileStoreKey], columns: [String]? = nil) async throws(FileStoreError) -> [Row?] {
     let keys = keys.map(\.fileStoreKey)
     var rows: [Row?] = []
@@ -17,10 +18,11 @@ extension FileStore.Table {
     return rows
   }
 
-  /// Operations on rows of any shards: those of one shard are one `batch`, all or nothing and in their order, **whatever becomes of the
-  /// others**. For loading and cleaning up.
-  /// - Returns: for each operation the row's version, as `batch` does, or why its shard's batch failed. The `operation` of a problem counts
-  ///   among all of them.
+  /// Applies operations to rows in any shards, for bulk loading and cleanup. Each shard's operations form one ordered,
+  /// atomic `batch` that succeeds or fails **independently of the other shards**.
+  ///
+  /// - Returns: For each operation, the row's version as in `batch`, or the error of its shard's batch. A problem's
+  ///   `operation` is an index into `operations`.
   public func batchByShard(_ operations: [Operation]) async -> [Result<FileStore.Version?, FileStoreError>] {
     await batchByShard(
       operations, Array(operations.indices), by: await store.ranges(of: name), triesLeft: Self.regroupingsMax)
@@ -38,19 +40,19 @@ extension FileStore.Table {
       }
       guard triesLeft > 0, case .failure(let error)? = outcomes.first else { return outcomes }
       if triesLeft == Self.regroupingsMax {
-        // A client that knows no shards yet has sent all as one.
+        // A client without a shard map has sent everything as one batch.
         guard ["cross-shard", "too-large"].contains(error.problem?.code) else { return outcomes }
       } else {
-        // A shard knows of its split a moment before the map does.
+        // A shard applies a split shortly before the map shows it.
         guard error.problem?.code == "cross-shard" else { return outcomes }
         try? await Task.sleep(for: .milliseconds(250))
       }
-      guard let newer = try? await presentRanges() else { return outcomes }
+      guard let newer = try? await fetchRanges() else { return outcomes }
       return await batchByShard(all, positions, by: newer, triesLeft: triesLeft - 1)
     }
   }
 
-  private func presentRanges() async throws -> KeyRanges {
+  private func fetchRanges() async throws -> KeyRanges {
     let map = try await store.send(
       "shards", ClientRequest(.get, "/v1/shards?table=" + name.percentEncoded), timeout: timeout)
     var ranges = KeyRanges()
@@ -72,24 +74,25 @@ extension FileStore.Table {
 
   private func lookup(part keys: [FileStore.Key], _ columns: [String]?) async throws(FileStoreError) -> [Row?] {
     let body = try RowCoding.encode(Lookup(table: name, keys: keys.map(\.inBody), columns: columns))
-    var request = ClientRequest(.post, "/v1/lookup", body: body, mayRepeat: true)
+    var request = ClientRequest(.post, "/v1/lookup", body: body, isSafeToRetry: true)
     request.firstKey = keys.first
     return try RowCoding.decode(Found.self, await send("lookup", request).body).rows
   }
 }
 
-/// One for each of these positions: its value, or the error of them all.
+/// Returns one result per position: its value, or the error of the whole call.
 private func results<T>(of positions: [Int], _ call: () async throws(FileStoreError) -> [T]) async -> [Result<
   T, FileStoreError
 >] {
   do throws(FileStoreError) {
     let values = try await call()
-    guard values.count == positions.count else { throw .outcomeUnknown("the answer is not understood") }
+    guard values.count == positions.count else { throw .outcomeUnknown("the response could not be parsed") }
     return values.map { .success($0) }
   } catch { return Array(repeating: .failure(error.placed(among: positions)), count: positions.count) }
 }
 
-/// `parts` divide the positions below `count` among them; `call` gives a value for each position of its part.
+/// Runs `call` on all parts concurrently. `parts` partition `0..<count`, and `call` returns one value per position in
+/// its part.
 private func inParallel<T: Sendable>(_ parts: [[Int]], count: Int, _ call: @escaping @Sendable ([Int]) async -> [T])
   async -> [T]
 {
@@ -105,18 +108,18 @@ private func inParallel<T: Sendable>(_ parts: [[Int]], count: Int, _ call: @esca
 }
 
 extension KeyRanges {
-  /// The positions of the keys, by shard. Those that cannot be placed stay together.
+  /// Groups the positions of the keys by shard. Keys whose shard is unknown form one group.
   fileprivate func parts(of keys: [FileStore.Key]) -> [[Int]] {
     Array(Dictionary(grouping: keys.indices) { position(of: Array(keys[$0].inPath.utf8)) }.values)
   }
 }
 
 extension FileStoreError {
-  /// Of a request that had only these of the caller's operations.
+  /// Maps the failed operation's index in a partial batch back to its index in the caller's operations.
   fileprivate func placed(among positions: [Int]) -> FileStoreError {
     guard var problem, let operation = problem.operation, positions.indices.contains(operation) else { return self }
     problem.operation = positions[operation]
     if case .conditionFailed = self { return .conditionFailed(problem) }
-    return .refused(problem)
+    return .rejected(problem)
   }
 }

@@ -1,34 +1,35 @@
 import Tables
 
-// Rows, one at a time and by their keys.
+// Single-row operations by primary key.
 
 extension FileStore {
-  /// One state of one row. It never comes again, not even when the row is deleted and made anew.
+  /// Identifies one version of a row. A version is never reused, even if the row is deleted and recreated.
   public struct Version: Hashable, Sendable {
-    /// With its quotes, as HTTP has it.
+    /// The etag, including its quotes.
     public let etag: String
 
-    /// With quotes, as in a header, or without, as in a body.
+    /// Creates a version from a quoted etag (as in a header) or an unquoted one (as in a body).
     public init(etag: String) { self.etag = etag.first == "\"" ? etag : "\"\(etag)\"" }
   }
 
-  /// What a write asks of the row, at the moment at which it takes effect.
+  /// A precondition that the row must satisfy when the write is applied.
   public enum Condition: Equatable, Sendable {
     case absent
     case version(Version)
   }
 
-  /// New values by the names of their columns; nil is null.
+  /// New values by column name. A nil value sets the column to null.
   public typealias Changes = [String: (any Encodable & Sendable)?]
 
-  /// A table whose columns are the coding keys of `Row` (``ColumnType`` has their types). `Row` may leave the key columns out.
+  /// A table whose columns are the coding keys of `Row`. ``ColumnType`` lists their types. `Row` may omit the key
+  /// columns.
   public struct Table<Row: Codable & Sendable>: Sendable {
     let store: FileStore
     public let name: String
     let timeout: Duration
     var snapshot: Snapshot?
 
-    /// The same table, with another timeout for each call than the configuration's.
+    /// Returns a copy of this handle that overrides the configured timeout for each call.
     public func withTimeout(_ timeout: Duration) -> Table {
       Table(store: store, name: name, timeout: timeout, snapshot: snapshot)
     }
@@ -36,7 +37,7 @@ extension FileStore {
 }
 
 extension FileStore.Table {
-  /// Nil when there is no such row. `columns`: only these are fetched.
+  /// Returns a row and its version, or nil if the row does not exist. Pass `columns` to fetch only those columns.
   public func get(
     _ key: some FileStoreKey, columns: [String]? = nil
   ) async throws(FileStoreError) -> (row: Row, version: FileStore.Version)? {
@@ -46,7 +47,7 @@ extension FileStore.Table {
     }
     do throws(FileStoreError) {
       let response = try await send("get", request)
-      guard let etag = response.etag else { throw .coding("the answer has no etag") }
+      guard let etag = response.etag else { throw .coding("the response has no etag") }
       return (try RowCoding.decode(Row.self, response.body), FileStore.Version(etag: etag))
     } catch {
       guard error.problem?.code == "row-not-found" else { throw error }
@@ -54,8 +55,8 @@ extension FileStore.Table {
     }
   }
 
-  /// Creates or replaces a row. A column that is not encoded, as Swift does with nil, takes its default, or null: so a null that was
-  /// read and is put back becomes the default. `patch` keeps it.
+  /// Creates or replaces a row. An omitted column gets its default, or null. Swift omits nil properties when encoding,
+  /// so reading a null and putting it back stores the default. Use `patch` to preserve nulls.
   @discardableResult
   public func put(
     _ key: some FileStoreKey, _ row: Row, if condition: FileStore.Condition? = nil
@@ -64,7 +65,7 @@ extension FileStore.Table {
     return try await send("put", request, if: condition).writtenVersion()
   }
 
-  /// Changes some columns of a row. Refused with `row-not-found` when there is none.
+  /// Updates some columns of a row. Fails with `row-not-found` if the row does not exist.
   @discardableResult
   public func patch(
     _ key: some FileStoreKey, _ changes: FileStore.Changes, if condition: FileStore.Condition? = nil
@@ -73,7 +74,7 @@ extension FileStore.Table {
     return try await send("patch", request, if: condition).writtenVersion()
   }
 
-  /// False when there was no such row.
+  /// Deletes a row. Returns false if it did not exist.
   @discardableResult
   public func delete(
     _ key: some FileStoreKey, if condition: FileStore.Condition? = nil
@@ -104,11 +105,13 @@ extension FileStore.Table {
   ) async throws(FileStoreError) -> ClientResponse {
     var request = request
     request.table = name
-    request.takesEffectOnce = !request.isRead
+    request.usesIdempotencyKey = !request.isRead
     switch condition {
     case .absent: request.headers = [Header("if-none-match", "*")]
     case .version(let version):
-      guard version.etag.utf8.allSatisfy({ $0 > 0x20 && $0 < 0x7F }) else { throw .coding("the version is no etag") }
+      guard version.etag.utf8.allSatisfy({ $0 > 0x20 && $0 < 0x7F }) else {
+        throw .coding("the version is not a valid etag")
+      }
       request.headers = [Header("if-match", version.etag)]
     case nil: break
     }
@@ -119,7 +122,7 @@ extension FileStore.Table {
 
 extension ClientResponse {
   fileprivate func writtenVersion() throws(FileStoreError) -> FileStore.Version {
-    guard let etag else { throw .outcomeUnknown("the answer has no etag") }
+    guard let etag else { throw .outcomeUnknown("the response has no etag") }
     return FileStore.Version(etag: etag)
   }
 }

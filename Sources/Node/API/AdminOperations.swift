@@ -27,7 +27,7 @@ package enum ShardOrder: Equatable, Sendable {
   /// To work towards these voters for a while.
   case place([Member])
   /// Answered with the shard's span.
-  case reshape(Reshape)
+  case splitOrMerge(SplitMergeCommand)
   /// Answered with a `MergePiece` from this key on, and as cursor where the next one begins.
   case piece(from: [UInt8])
 
@@ -85,7 +85,7 @@ extension ShardOrder {
     case .place(let voters):
       writer.writeVarints(3)
       writer.writeSized(Configuration(voters: voters).encoded())
-    case .reshape(let order):
+    case .splitOrMerge(let order):
       writer.writeVarints(4)
       order.encode(into: &writer)
     case .piece(let start):
@@ -103,7 +103,7 @@ extension ShardOrder {
     case 2: self = .close
     case 6: self = .confirmSaved
     case 3: self = .place(try Configuration(decoding: reader.readOwned(limit: Configuration.encodedBytesMax)).voters)
-    case 4: self = .reshape(try Reshape(from: &reader))
+    case 4: self = .splitOrMerge(try SplitMergeCommand(from: &reader))
     case 5: self = .piece(from: try reader.readOwned(limit: StoreLimits.keyCountMax))
     default: throw .invalid("an unknown order to a shard")
     }

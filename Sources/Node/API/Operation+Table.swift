@@ -26,8 +26,8 @@ extension Operation {
   /// The name in the description of a table that is to be made.
   var createdTable: String? {
     guard case .createTable(let body) = self else { return nil }
-    do throws(Refusal) {
-      return try body.withBytes { (body) throws(Refusal) in try TableDescription.parse(body).name }
+    do throws(Rejection) {
+      return try body.withBytes { (body) throws(Rejection) in try TableDescription.parse(body).name }
     } catch { return nil }
   }
 
@@ -55,18 +55,18 @@ extension Operation {
 /// Two byte strings as pointers, for the time of `body`.
 func withBytes<T>(
   _ first: [UInt8], _ second: [UInt8],
-  _ body: (UnsafeRawBufferPointer, UnsafeRawBufferPointer) throws(Refusal) -> T
-) throws(Refusal) -> T {
-  try first.withBytes { first throws(Refusal) in
-    try second.withBytes { second throws(Refusal) in try body(first, second) }
+  _ body: (UnsafeRawBufferPointer, UnsafeRawBufferPointer) throws(Rejection) -> T
+) throws(Rejection) -> T {
+  try first.withBytes { first throws(Rejection) in
+    try second.withBytes { second throws(Rejection) in try body(first, second) }
   }
 }
 
 extension Catalog {
   /// By name as text; see `find` for bytes.
-  func find(_ name: String) throws(Refusal) -> Table {
+  func find(_ name: String) throws(Rejection) -> Table {
     if let table = table(named: name) { return table }
-    return try Array(name.utf8).withBytes { bytes throws(Refusal) in try find(bytes) }
+    return try Array(name.utf8).withBytes { bytes throws(Rejection) in try find(bytes) }
   }
 }
 

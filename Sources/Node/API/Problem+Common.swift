@@ -35,16 +35,16 @@ extension Problem {
 
 extension Problem {
   /// What Tables refused, as the API says it.
-  init(_ refusal: Refusal, of operation: Operation) {
-    self.init(ErrorCode(refusal.code), refusal.detail)
-    table = refusal.table ?? operation.table
+  init(_ rejection: Rejection, of operation: Operation) {
+    self.init(ErrorCode(rejection.code), rejection.detail)
+    table = rejection.table ?? operation.table
     key = operation.keyText
-    self.operation = refusal.operation
+    self.operation = rejection.operation
   }
 }
 
 extension ErrorCode {
-  init(_ code: Refusal.Code) {
+  init(_ code: Rejection.Code) {
     switch code {
     case .invalidJSON: self = .invalidJSON
     case .invalidKey: self = .invalidKey

@@ -177,7 +177,7 @@ final class JobRunner {
 
   private func isDropped(_ job: Job) -> Bool {
     let catalog = lane.catalog
-    return job.kind != .drain && catalog.shard(job.shard).map { catalog.leaving.contains($0.table) } ?? true
+    return job.kind != .drain && catalog.shard(job.shard).map { catalog.dropping.contains($0.table) } ?? true
   }
 
   /// How it ends without another order. A split or merge ends only by what its shard says.
@@ -195,7 +195,7 @@ final class JobRunner {
       }
       let isWaitedFor = job.kind == .move && report?.configuration.isVoter(member) == false
       let isLate = jobs.progress[job.id].map { lane.now - $0.begunAt >= lane.settings.placement.deadAfter } ?? false
-      if isWaitedFor, isLate, node.state == .strained {
+      if isWaitedFor, isLate, node.state == .degraded {
         return .end(.cancelled, why: "\(member) has no room, or is slow")
       }
       if isWaitedFor, node.state == .dead { return .end(.cancelled, why: "\(member) does not answer") }
@@ -204,21 +204,22 @@ final class JobRunner {
   }
 
   private func order(for job: Job, _ step: JobProgress.Step, _ nodes: [NodeView]) -> Operation? {
-    func reshape(_ shard: ShardID, _ step: Reshape.Step) -> Operation? {
-      lane.catalog.shard(shard).map { .steer(shard, .reshape(Reshape(step, epoch: $0.span.epoch))) }
+    func splitOrMerge(_ shard: ShardID, _ step: SplitMergeCommand.Step) -> Operation? {
+      lane.catalog.shard(shard).map { .steer(shard, .splitOrMerge(SplitMergeCommand(step, epoch: $0.span.epoch))) }
     }
     let isCancelled = job.state == .cancelling
     switch (job.kind, step) {
     case (_, .end): return nil
     case (_, .read(let start)): return .steer(job.other, .piece(from: start))
-    case (_, .absorb(let piece, _)): return reshape(job.shard, .absorb(piece))
+    case (_, .absorb(let piece, _)): return splitOrMerge(job.shard, .absorb(piece))
     case (.move, _): return .steer(job.shard, .place(job.members.map(Member.init)))
     case (.leader, _): return .transferLeadership(job.shard, to: job.members[0].node)
     case (.split, _) where job.state == .saving: return .steer(job.other, .confirmSaved)
-    case (.split, _) where isCancelled: return reshape(job.shard, .fence)
+    case (.split, _) where isCancelled: return splitOrMerge(job.shard, .fence)
     case (.split, _):
-      return router.liveLeader(of: job.other) == nil ? nil : reshape(job.shard, .split(at: job.key, into: job.other))
-    case (.merge, _) where isCancelled: return reshape(job.other, .fence)
+      return router.liveLeader(of: job.other) == nil
+        ? nil : splitOrMerge(job.shard, .split(at: job.key, into: job.other))
+    case (.merge, _) where isCancelled: return splitOrMerge(job.other, .fence)
     case (.merge, _):
       guard router.liveLeader(of: job.shard) != nil, let left = replicaSet.replica(job.shard)?.place.report else {
         return nil
@@ -226,8 +227,8 @@ final class JobRunner {
       // What is frozen cannot go back.
       let isReady =
         left.epoch == lane.catalog.shard(job.shard)?.span.epoch
-        && !nodes.contains { $0.state == .strained && left.configuration.contains($0.member) }
-      return reshape(job.other, isReady ? .freeze : .fence)
+        && !nodes.contains { $0.state == .degraded && left.configuration.contains($0.member) }
+      return splitOrMerge(job.other, isReady ? .freeze : .fence)
     case (.drain, _):
       guard job.members == [lane.settings.me.founder] else { return nil }
       return nodes.filter { $0.state <= .suspect }.min { $0.state < $1.state }.map {
@@ -255,7 +256,7 @@ final class JobRunner {
   private func step(of job: Job, after step: JobProgress.Step, refusedWith problem: Problem) -> JobProgress.Step? {
     if job.kind == .leader { return .end(.cancelled, why: problem.detail) }
     guard case .absorb(let piece, _) = step, problem.code == .diskFull else { return nil }
-    return Reshape.half(of: piece).map { .absorb($0.bytes, next: $0.next) }
+    return SplitMergeCommand.half(of: piece).map { .absorb($0.bytes, next: $0.next) }
   }
 
   /// Nil: the same again.
@@ -331,7 +332,7 @@ final class JobRunner {
     func isIt(_ member: Member) -> Bool { member.node == node && member.incarnation == recorded ?? member.incarnation }
     for replica in replicaSet.replicas where replica !== lane.system {
       let members = replica.members
-      let voters = members.isKnown ? members.voters : catalog.shard(replica.shard)?.founders.map(Member.init) ?? []
+      let voters = members.isKnown ? members.voters : catalog.shard(replica.shard)?.initialVoters.map(Member.init) ?? []
       if let member = voters.first(where: isIt) ?? members.outgoing.first(where: isIt) { return member }
     }
     return nil

@@ -64,7 +64,7 @@ final class Membership {
 
   private func append(_ replica: Replica, _ change: MemberChange, for handle: RequestHandle) throws(Problem) {
     proposer.proposeBatch(replica)
-    do throws(MemberRefusal) {
+    do throws(MemberChangeError) {
       let proposal = try raftDriver.proposeMembers(change, to: replica)
       router.setStage(.appended(proposal.index), of: handle)
       replica.proposals.appended.append(AppendedEntry(index: proposal.index, term: proposal.term, handles: [handle]))
@@ -123,7 +123,7 @@ final class Membership {
     let needs = replica.sending.needs.map(\.node)
     return voters.count - doubtful > voters.count / 2
       && !staying.contains {
-        peerSet.isHeard($0.member.node) && ($0.room == .restoring || needs.contains($0.member.node))
+        peerSet.isHeard($0.member.node) && ($0.capacity == .restoring || needs.contains($0.member.node))
       }
   }
 
@@ -184,7 +184,7 @@ final class Membership {
   }
 
   private func record(_ replica: Replica, _ record: NodeRecord) {
-    do throws(Refusal) { try lane.commands.setNode(record) } catch { return }  // an address that no record may have
+    do throws(Rejection) { try lane.commands.setNode(record) } catch { return }  // an address that no record may have
     proposer.batchOwn(replica)
   }
 
@@ -241,7 +241,7 @@ final class Membership {
     if let holder = peerSet.nodeDirectory.addresses.first(where: { $0.address == address }) {
       throw Problem(.nodeInUse, "\(address) is the address of \(holder.node): give another one.")
     }
-    do throws(Refusal) {
+    do throws(Rejection) {
       try lane.commands.join(
         JoinRecord(token: token, node: node, incarnation: incarnation, publicKey: publicKey), at: address)
     } catch { throw Problem(error, of: .join(token: token, step)) }
@@ -294,8 +294,8 @@ extension Problem {
   static let removed = Problem(
     .notReady, "This node does not belong to the cluster any more: ask another one, and stop it.", retry: .elsewhere)
 
-  fileprivate init(_ refusal: MemberRefusal) {
-    switch refusal {
+  fileprivate init(_ rejection: MemberChangeError) {
+    switch rejection {
     case .notLeader, .notReady:
       self.init(.notReady, "The leader has just changed or is changing. Nothing was done: repeat it in a moment.")
     case .changing:

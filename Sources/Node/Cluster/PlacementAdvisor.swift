@@ -17,7 +17,7 @@ final class PlacementAdvisor {
   private let leadership: LeadershipTransfer
 
   private(set) var leadingSince = Instant.zero
-  private var silences = Silences()
+  private var silences = FlapDetector()
   private var verdict: (isBalanced: Bool, nodes: [NodeView], until: Instant)?
   /// Tables that this leader has given founders.
   private var founded = 0
@@ -37,7 +37,7 @@ final class PlacementAdvisor {
   }
 
   /// Starts afresh, because this node has become the leader of the system shard.
-  func restart() { (leadingSince, silences, verdict, founded, isFounding) = (lane.now, Silences(), nil, 0, false) }
+  func restart() { (leadingSince, silences, verdict, founded, isFounding) = (lane.now, FlapDetector(), nil, 0, false) }
 
   /// Records which nodes are silent, to recognize nodes that fail repeatedly.
   func observe(_ nodes: [NodeView]) {
@@ -71,7 +71,7 @@ final class PlacementAdvisor {
       job = self.job(
         for: Decision(shard: shard, action: try action(order, record, members.voters), reason: Self.byOperator))
     }
-    if let refusal = lane.catalog.refusal(of: job) { throw Problem(refusal, of: .job(order)) }
+    if let rejection = lane.catalog.rejection(of: job) { throw Problem(rejection, of: .job(order)) }
     return job
   }
 
@@ -92,8 +92,8 @@ final class PlacementAdvisor {
     }
     if case .split(_, let text) = order {
       var key: [UInt8] = []
-      do throws(Refusal) {
-        try Array(text.utf8).withBytes { (path) throws(Refusal) in
+      do throws(Rejection) {
+        try Array(text.utf8).withBytes { (path) throws(Rejection) in
           _ = try lane.catalog.table(record.table)?.appendComponents(path: path, openEnd: false, to: &key)
         }
       } catch { throw Problem(error, of: .job(order)) }
@@ -127,16 +127,16 @@ final class PlacementAdvisor {
   private static let copiedBytesMax: UInt64 = 128 << 20
 
   /// What it proposes when it is asked for this: a fence where that would do harm.
-  func checked(_ order: Reshape, _ replica: Replica) throws(Refusal) -> Reshape {
+  func checked(_ order: SplitMergeCommand, _ replica: Replica) throws(Rejection) -> SplitMergeCommand {
     guard order.epoch == replica.machine.span.epoch else { return order }
     let (configuration, size) = (replica.raft.configuration, replicaSet.bytes(of: replica))
     switch order.step {
     case .split(_, let child):
-      guard let founders = lane.catalog.shard(child)?.founders else {
-        throw Refusal(.conflict, "The leader has not heard of the new shard yet.")
+      guard let initialVoters = lane.catalog.shard(child)?.initialVoters else {
+        throw Rejection(.conflict, "The leader has not heard of the new shard yet.")
       }
       // The rows go to replicas on the same nodes, or nowhere.
-      if configuration == Configuration(voters: founders.map(Member.init)), size.rest <= Self.copiedBytesMax,
+      if configuration == Configuration(voters: initialVoters.map(Member.init)), size.rest <= Self.copiedBytesMax,
         !spaceBudget.lacksRoom(for: 4 * size.rest)
       {
         return order
@@ -144,7 +144,7 @@ final class PlacementAdvisor {
     case .freeze: if size.rows + size.rest <= 2 * lane.settings.placement.mergeBytes { return order }
     case .fence, .absorb: return order
     }
-    return Reshape(.fence, epoch: order.epoch)
+    return SplitMergeCommand(.fence, epoch: order.epoch)
   }
 
   /// The members of the system's shard; while those change, the ones before.
@@ -158,7 +158,7 @@ final class PlacementAdvisor {
         if !isMe, !peerSet.isHeard(member.node) {
           silence >= lane.settings.placement.deadAfter ? .dead : .down
         } else if drained.contains(member.founder) { .drained } else {
-          peer?.isStrained ?? leadership.isStrained ? .strained : silences.isSuspect(member) ? .suspect : .up
+          peer?.isDegraded ?? leadership.isDegraded ? .degraded : silences.isSuspect(member) ? .suspect : .up
         }
       return NodeView(
         member, state, labels: peer?.labels ?? lane.settings.labels, disk: isMe ? spaceBudget.diskUse : peer?.disk)
@@ -191,7 +191,9 @@ final class PlacementAdvisor {
     }
     var view = ShardView(record.id, voters: report.configuration.voters, leader: router.liveLeader(of: record.id))
     (view.replicasWanted, view.bytes, view.load) = (Int(table.description.replicas), report.bytes, report.load)
-    (view.keptBytes, view.isUnsettled, view.hasJob) = (report.keptBytes, !report.configuration.isSettled, job != nil)
+    (view.retainedBytes, view.isUnsettled, view.hasJob) = (
+      report.retainedBytes, !report.configuration.isSettled, job != nil
+    )
     (view.sinceJob, view.sinceBusy) = (
       lane.now - replica.place.jobAt, lane.now - max(replica.place.busyAt, leadingSince)
     )
@@ -233,7 +235,7 @@ final class PlacementAdvisor {
     }
     let stuck = lane.catalog.shards.filter { record in
       let report = replicaSet.replica(record.id)?.place.report
-      let voters = report?.configuration.voters ?? record.founders.map(Member.init)
+      let voters = report?.configuration.voters ?? record.initialVoters.map(Member.init)
       return voters.contains(where: leaving.contains)
         && (record.isPending || report == nil || router.liveLeader(of: record.id) == nil)
     }
@@ -281,18 +283,18 @@ final class PlacementAdvisor {
 
   /// The first replicas of a table: nodes that are members whether a change under way ends or is given up. One that leaves may be
   /// switched off before it has heard of the table, and its vote would be waited for for ever.
-  func founders(_ count: Int) throws(Refusal) -> [Member] {
+  func initialVoters(_ count: Int) throws(Rejection) -> [Member] {
     let (all, configuration) = (nodeViews, lane.system.raft.configuration)
     let goal = configuration.goal.isEmpty ? configuration.voters : configuration.goal
     let staying = all.filter { goal.contains($0.member) }
     guard staying.count > min(count, all.count) / 2 else {
-      throw Refusal(
+      throw Rejection(
         .conflict, "The cluster's members are changing, and too few of them stay for a new table: repeat it after that."
       )
     }
     founded += 1
     isFounding = true
-    return Scheduler.founders(count, among: staying, turn: founded)
+    return Scheduler.initialVoters(count, among: staying, turn: founded)
   }
 
   func checkInvariants() {

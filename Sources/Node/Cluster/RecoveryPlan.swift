@@ -117,6 +117,6 @@ extension NodeStatus {
 extension Replica {
   /// As far as it knows its voters.
   fileprivate func hasMajority(in survivors: [Member]) -> Bool {
-    !members.isKnown || raft.isRecovering || members.outcome(granted: survivors, refused: []) == .won
+    !members.isKnown || raft.isRecovering || members.outcome(granted: survivors, rejected: []) == .won
   }
 }

@@ -121,7 +121,7 @@ final class ShardLifecycle {
     lane.store.createShard(shard)
     lane.store.endWrite()
     let log = logs.removeValue(forKey: shard)
-    var record = ReplicaRecord.founding(home, on: lane.settings.me)
+    var record = ReplicaRecord.bootstrap(home, on: lane.settings.me)
     // Mostly the members of the one before: one list for all.
     if let last = replicaSet.replicas.last?.raft.configuration, last == record.configuration {
       record.configuration = last
@@ -209,7 +209,7 @@ final class ShardLifecycle {
 
   private func isAwaitingBirth(_ child: Replica) -> Bool {
     child.isVacant && child.appliedIndex == .zero && !child.isDismissed
-      && lane.catalog.shard(child.shard).map { !$0.isFirst && $0.founders.contains(lane.settings.me.founder) }
+      && lane.catalog.shard(child.shard).map { !$0.isFirst && $0.initialVoters.contains(lane.settings.me.founder) }
         == true
   }
 
@@ -217,7 +217,7 @@ final class ShardLifecycle {
   func applySplit(_ parent: Replica, _ command: UnsafeRawBufferPointer, _ version: Timestamp) throws(PrepareFailure)
     -> Bool
   {
-    let cut = parent.apply.cut ?? ShardCut(command, of: parent.machine)
+    let cut = parent.apply.cut ?? ShardSplitter(command, of: parent.machine)
     if replicaSet.wasNeverMade(cut.child, namedIn: Generation(of: version)) { return true }
     let child = replicaSet.replica(cut.child)
     let catalog = lane.catalog
@@ -242,7 +242,7 @@ final class ShardLifecycle {
     parent.apply.cut = nil
     parent.place.sample = nil
     parent.place.load /= 2
-    guard let child, let machine = cut.born else { return true }
+    guard let child, let machine = cut.childMachine else { return true }
     var record = child.record
     (record.totals, record.presentVersion, record.isVacant) = (machine.totals, version, false)
     if child.receiving.hasIncoming { child.receiving.giveUp() }
@@ -320,11 +320,12 @@ extension TableID {
 
 extension ReplicaRecord {
   /// Of a shard that is only now made, on a node that has applied its table's creation.
-  static func founding(_ home: ShardRecord, on me: Member) -> ReplicaRecord {
-    let founders = home.founders.map(Member.init)
+  static func bootstrap(_ home: ShardRecord, on me: Member) -> ReplicaRecord {
+    let initialVoters = home.initialVoters.map(Member.init)
     var record = ReplicaRecord(
       appliedIndex: .zero, appliedTerm: .zero, totals: ShardTotals(), configurationIndex: .zero,
-      configuration: founders.contains(me) ? Configuration(voters: founders) : .unknown, hardState: HardState())
+      configuration: initialVoters.contains(me) ? Configuration(voters: initialVoters) : .unknown,
+      hardState: HardState())
     record.isVacant = !home.isFirst
     return record
   }

@@ -67,7 +67,7 @@ final class ShardReporter {
     let changed = activity.takeChanged()
     let shards = changed.filter { $0.isLeader && !$0.isGone }.map(report)
     let own = NodeReport(
-      labels: lane.settings.labels, isStrained: leadership.isStrained, disk: spaceBudget.diskUse, shards: shards)
+      labels: lane.settings.labels, isDegraded: leadership.isDegraded, disk: spaceBudget.diskUse, shards: shards)
     for peer in peerSet.peers { peerSet.send(.report(own), to: peer.node) }
     reported(own, by: lane.settings.me.node)
   }
@@ -78,13 +78,13 @@ final class ShardReporter {
       shard: replica.shard, term: raft.term, configuration: raft.configuration,
       configurationIndex: raft.configurationIndex,
       isCommitted: raft.configurationIndex <= raft.commitIndex, bytes: size.rows,
-      load: UInt64(replica.place.load), keptBytes: size.rest,
+      load: UInt64(replica.place.load), retainedBytes: size.rest,
       epoch: replica.machine.span.epoch, hasHistory: replica.machine.totals.history.records > 0)
     guard !replica.hasLostState, let table = replica.machine.catalog.allTables.first, table.description.autoSplits
     else { return report }
     var key = report.bytes >= lane.settings.placement.splitBytes ? middleKey(of: replica).map(table.splitKey) : nil
     if key == nil, report.load >= lane.settings.placement.splitLoad, let sample = replica.place.sample, sample.isFull {
-      key = sample.divider
+      key = sample.splitKey
       report.hasHotKey = key == nil
     }
     if let key, replica.machine.span.canSplit(at: key) { report.splitKey = key }
@@ -93,7 +93,7 @@ final class ShardReporter {
 
   private func middleKey(of replica: Replica) -> [UInt8]? {
     do throws(PageMissing) {
-      let key = try StateKey.behindRows.withBytes { (end) throws(PageMissing) in
+      let key = try StateKey.rowsEnd.withBytes { (end) throws(PageMissing) in
         try lane.store.middleKey(replica.shard, before: end)
       }
       return key.map { Array($0.dropFirst(StateKey.rowPrefixBytes)) }

@@ -24,7 +24,7 @@ final class TableDropper {
 
   /// Closes the shards of the tables that are being dropped. Called at the end of each turn on the system shard's leader.
   func closeDroppedShards() {
-    let leaving = lane.catalog.leaving
+    let leaving = lane.catalog.dropping
     guard !leaving.isEmpty, lane.now >= closeAgainAt else { return }
     // A shard that no checkpoint holds yet is made anew from its parent's log after a crash: it goes first.
     let parents = lane.catalog.jobs.filter {

@@ -30,7 +30,7 @@ extension Replica {
   var isSavedByMajority: Bool {
     let saved = raft.followers.filter(\.hasState).map(\.member)
     return raft.configuration.outcome(
-      granted: checkpoints.checkpointsToKeep == 0 ? saved + [raft.me] : saved, refused: []) == .won
+      granted: checkpoints.checkpointsToKeep == 0 ? saved + [raft.me] : saved, rejected: []) == .won
   }
 
   /// The newest that is known here.
@@ -44,11 +44,11 @@ extension Replica {
 
 extension RaftGroup.FollowerStatus {
   /// It has said so, and that a checkpoint holds it. The levels that take no entries say nothing of that.
-  var hasState: Bool { answeredSentAt > .zero && (room == .ample || room == .scarce) }
+  var hasState: Bool { ackedSentAt > .zero && (room == .ample || room == .scarce) }
 }
 
 extension Member {
-  init(_ founder: TableHome.Founder) { self.init(node: founder.node, incarnation: founder.incarnation) }
+  init(_ founder: InitialPlacement.InitialVoter) { self.init(node: founder.node, incarnation: founder.incarnation) }
 
-  var founder: TableHome.Founder { TableHome.Founder(node: node, incarnation: incarnation) }
+  var founder: InitialPlacement.InitialVoter { InitialPlacement.InitialVoter(node: node, incarnation: incarnation) }
 }

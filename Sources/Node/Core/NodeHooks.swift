@@ -33,7 +33,7 @@ protocol NodeHooks: AnyObject {
   /// Committed entries are in memory and can be applied.
   func entriesCommitted(_ replica: Replica)
   /// Offers entries that were read from the log to a salvage attempt. Returns true if it had requested them.
-  func takeToReplay(_ entries: [Entry], _ order: LoadOrder, _ replica: Replica) -> Bool
+  func takeToReplay(_ entries: [Entry], _ order: LoadRequest, _ replica: Replica) -> Bool
   /// A log write of a removed shard is durable.
   func persistedOfGone(_ shard: ShardID, _ id: PersistID)
   /// All effects of the journal have been handled, so more of the log may be durable.
@@ -46,7 +46,7 @@ protocol NodeHooks: AnyObject {
   /// Returns the reply to a query about jobs.
   func listJobs(_ query: JobQuery) -> Reply
   /// Encodes a write that is not about rows into `Lane.commands`.
-  func encodeCatalogChange(_ replica: Replica, _ operation: Operation, _ catalog: Catalog) throws(Refusal)
+  func encodeCatalogChange(_ replica: Replica, _ operation: Operation, _ catalog: Catalog) throws(Rejection)
   /// Raft has rejected an entry that held commands of the node itself.
   func ownCommandsRejected()
 

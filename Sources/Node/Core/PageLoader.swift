@@ -45,7 +45,7 @@ final class PageLoader {
     guard !isLoading(missing.page) else { return }
     lane.statistics.pageMisses += 1
     start(missing.page, for: user)
-    lane.effects.pageReads.append(lane.store.loadOrder(for: missing))
+    lane.effects.pageReads.append(lane.store.pageRead(for: missing))
   }
 
   func checkInvariants() {

@@ -163,7 +163,7 @@ final class Replica {
     if proposals.batchHandles.isEmpty { (proposals.batch, proposals.batchHandles) = (EntryBuilder(), []) }
     if reads.waitingForApply.isEmpty { reads.waitingForApply = [] }
     if apply.hasAhead, !hasCommitted { apply.ahead = nil }
-    machine.rest()
+    machine.releaseBuffers()
   }
 
   func removeNextCommitted() {

@@ -237,7 +237,7 @@ final class ReplicaSet {
   var canGetLostLogs: Bool { replicas.allSatisfy(canGetLog) }
 
   private func canGetLog(of replica: Replica) -> Bool {
-    replica.raft.hardState.promised == nil || replica.raft.canBeHelped
+    replica.raft.hardState.promised == nil || replica.raft.hasRepairSource
   }
 
   /// What executes a shard's commands, for a state that came from elsewhere.
@@ -257,7 +257,7 @@ final class ReplicaSet {
     guard Generation(of: replica.raft.term) > .zero, replica.isLeader,
       let record = lane.catalog.shard(replica.shard), !record.isPending
     else { return false }
-    if replica.isVacant { return replica.raft.followers.allSatisfy { $0.room == .restoring } }
+    if replica.isVacant { return replica.raft.followers.allSatisfy { $0.capacity == .restoring } }
     return replica.raft.committedInTerm.map { replica.appliedIndex >= $0 } == true
       && replica.machine.span.epoch < record.span.epoch
   }
@@ -272,7 +272,7 @@ final class ReplicaSet {
   func isBehindUnknownSplit(_ span: ShardSpan, of shard: ShardID) -> Bool {
     let catalog = lane.catalog
     guard let record = catalog.shard(shard), span.epoch > record.span.epoch, !span.end.isEmpty,
-      record.span.holds(span.end), !catalog.leaving.contains(record.table)
+      record.span.holds(span.end), !catalog.dropping.contains(record.table)
     else { return false }
     return !catalog.jobs.contains { !$0.isOver && $0.kind == .split && $0.shard == shard && $0.key == span.end }
   }

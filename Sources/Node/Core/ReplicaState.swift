@@ -29,7 +29,7 @@ struct ReplicaApply {
   /// How far pages were looked for ahead of applying: the place inside an entry.
   @Boxed var ahead: (index: LogIndex, cursor: EntryCursor)?
   /// The split that is being applied.
-  var cut: ShardCut?
+  var cut: ShardSplitter?
   /// Checkpoints that ended since the next command found no room for its pages.
   var checkpointsForRoom = 0
   /// After a restart: how many commands of the next entry the checkpoint holds already.

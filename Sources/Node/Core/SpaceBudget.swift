@@ -27,7 +27,7 @@ struct RoomState {
   /// The log is kept for nobody who is away.
   var isDiskFull = false
   /// What all replicas know of it.
-  var told = RoomLevel.ample
+  var told = CapacityLevel.ample
 }
 
 /// A disk without room for more log. Segments that are used again end the want of room for a while, the disk is as full as before: so
@@ -74,7 +74,7 @@ final class SpaceBudget {
       room.fullDisk = nil
     }
     let hasLasted = room.fullDisk.map { $0.seenAt - $0.since >= lane.settings.limits.logKeptOnFullDisk } ?? false
-    room.isDiskFull = hasLasted || lane.journal.isDiskFull && !lane.journal.hasRoomForDeletes
+    room.isDiskFull = hasLasted || lane.journal.isDiskFull && !lane.journal.hasSpaceForDeletes
   }
 
   /// Recomputes the level that Raft reports to leaders. Returns true if it changed.
@@ -87,20 +87,20 @@ final class SpaceBudget {
   }
 
   /// One without a state has room, and should not be asked to lead.
-  func roomLevel(of replica: Replica) -> RoomLevel {
+  func roomLevel(of replica: Replica) -> CapacityLevel {
     // Little room must not hide that it has no rows: the others would give theirs up.
     if replica.isVacant || replica.checkpoints.checkpointsToKeep > 0, room.told.takesEntries { return .restoring }
     return replica.hasLostState && room.told == .ample ? .restoring : room.told
   }
 
-  var roomLevel: RoomLevel {
-    !lane.journal.hasRoomForEntries ? .exhausted : !lane.journal.canAppend ? .busy : shortage == nil ? .ample : .scarce
+  var roomLevel: CapacityLevel {
+    !lane.journal.hasSpaceForEntries ? .exhausted : !lane.journal.canAppend ? .busy : shortage == nil ? .ample : .scarce
   }
 
   private func notePages() {
-    let pages = lane.store.room
+    let pages = lane.store.freeSpace
     let left = pages.total - pagesUnapplied
-    if left < pages.low { room.pages = pages.isRefusedByDisk ? .disk : .pages }
+    if left < pages.low { room.pages = pages.isLimitedByDisk ? .disk : .pages }
     if left >= pages.high { room.pages = nil }
   }
 
@@ -113,17 +113,17 @@ final class SpaceBudget {
 
   /// Why the command in `commands` is not proposed; nil when it is.
   func wantOfRoom(_ replica: Replica, _ patchedPages: Int) -> Problem? {
-    let pages = lane.store.room
+    let pages = lane.store.freeSpace
     let spoken = pagesUnapplied
-    let wanted = lane.commands.pagesMax(keepingHistory: replica.machine.totals.history.isKept) + patchedPages
-    if lane.commands.takesIn {
+    let wanted = lane.commands.pagesMax(retainingHistory: replica.machine.totals.history.isRetained) + patchedPages
+    if lane.commands.addsData {
       let left = pages.total - spoken
-      if left < pages.low { room.pages = pages.isRefusedByDisk ? .disk : .pages }
+      if left < pages.low { room.pages = pages.isLimitedByDisk ? .disk : .pages }
       if let shortage { return .diskFull(shortage, on: [lane.settings.me.node]) }
       if replica.votersRoom.isMajorityShort { return .diskFull(nil, on: replica.votersRoom.short) }
       return left - wanted < pages.lowest ? .batchTooLarge(on: lane.settings.me.node) : nil
     }
-    guard lane.journal.takesDeletes else {
+    guard lane.journal.acceptsDeletes else {
       return .diskFull(lane.journal.shortage ?? .disk, on: [lane.settings.me.node])
     }
     return pages.totalForDeletes - spoken - wanted < pages.lowest ? .batchTooLarge(on: lane.settings.me.node) : nil
@@ -136,14 +136,14 @@ final class SpaceBudget {
 
   /// Commands of the cluster's own that make room go on as deletes do, in smaller steps.
   func hasRoomForOwnWork(of replica: Replica) -> Bool {
-    let pages = lane.store.room
-    return lane.journal.takesDeletes && replica.apply.applyStall == nil
-      && pages.totalForDeletes >= pages.lowest + CommandWriter.pagesOfOwnMax
+    let pages = lane.store.freeSpace
+    return lane.journal.acceptsDeletes && replica.apply.applyStall == nil
+      && pages.totalForDeletes >= pages.lowest + CommandWriter.internalCommandPagesMax
   }
 
   /// It would fill the page file and never end, and no table could be written to meanwhile. For a small one room may come.
   func lacksRoom(for bytes: UInt64) -> Bool {
-    let room = lane.store.room
+    let room = lane.store.freeSpace
     return bytes / UInt64(Store.pageBytes) > UInt64(max(room.high, room.total - room.high))
   }
 
@@ -152,7 +152,7 @@ final class SpaceBudget {
     let (pages, size) = (lane.store.statistics, UInt64(Store.pageBytes))
     let allowed = UInt64(max(0, Int(lane.store.limits.pagesMax) - pages.livePages))
     let possible = UInt64(max(0, pages.filePages - pages.livePages)) + fileSystemFreeBytes / size
-    let (free, reserve) = (min(allowed, possible), UInt64(lane.store.room.high))
+    let (free, reserve) = (min(allowed, possible), UInt64(lane.store.freeSpace.high))
     return DiskUse(used: UInt64(pages.livePages) * size, free: (free - min(free, reserve)) * size)
   }
 

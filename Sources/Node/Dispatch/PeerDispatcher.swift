@@ -108,7 +108,7 @@ final class PeerDispatcher {
       }
       guard Generation(of: raft.term) <= lane.generation else { return }
       if raft.carriesEntries { raftDriver.noteRoom() }
-      if raft.tellsOfLittleRoom { replica.votersRoom.lookAt = .zero }
+      if raft.reportsLowCapacity { replica.votersRoom.lookAt = .zero }
       raftDriver.stepRaft(replica, .received(raft))
     case .forward(let shard, let id, let remaining, let responseBytesMax, let operation):
       receivedForward(

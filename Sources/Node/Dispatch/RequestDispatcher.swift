@@ -60,16 +60,16 @@ final class RequestDispatcher {
 
   func encodeCatalogChange(
     _ replica: Replica, _ operation: Operation, _ catalog: Catalog
-  ) throws(Refusal) {
+  ) throws(Rejection) {
     switch operation {
     case .createTable(let body):
       let description = try TableDescription.parse(body)
       lane.commands.createTable(
-        description, founders: try placementAdvisor.founders(Int(description.replicas)).map(\.founder))
+        description, initialVoters: try placementAdvisor.initialVoters(Int(description.replicas)).map(\.founder))
     case .dropTable(let name):
       let table = try catalog.find(name)
       guard !table.id.isSystem else {
-        throw Refusal(.forbidden, "Table \(name) belongs to the system and cannot be dropped.", table: name)
+        throw Rejection(.forbidden, "Table \(name) belongs to the system and cannot be dropped.", table: name)
       }
       lane.commands.dropTable(table.id)
     case .revoke(let kind, let serial):
@@ -80,22 +80,22 @@ final class RequestDispatcher {
     case .releaseSnapshot(let snapshot): lane.commands.release(snapshot)
     case .removeNode(let node):
       guard var record = membership.knownRecord(of: node) else {
-        throw Refusal(.conflict, "The address book has no \(node).")
+        throw Rejection(.conflict, "The address book has no \(node).")
       }
       record.isRemoved = true
       try lane.commands.setNode(record)
     case .steer(let shard, _) where replica === lane.system || shard != replica.shard: throw noShard(shard)
     case .steer(_, .hold(let milliseconds, _)): lane.commands.hold(milliseconds: milliseconds)
     case .steer(_, .close): lane.commands.close()
-    case .steer(_, .reshape(let order)): lane.commands.reshape(try placementAdvisor.checked(order, replica))
+    case .steer(_, .splitOrMerge(let order)): lane.commands.splitOrMerge(try placementAdvisor.checked(order, replica))
     default: preconditionFailure("only writes are planned")
     }
   }
 
   /// This node may have had no room for its replica yet.
-  private func noShard(_ shard: ShardID) -> Refusal {
+  private func noShard(_ shard: ShardID) -> Rejection {
     lane.catalog.shard(shard) == nil
-      ? Refusal(.tableNotFound, "The table is gone.") : Refusal(.conflict, "The table's shard is not here yet.")
+      ? Rejection(.tableNotFound, "The table is gone.") : Rejection(.conflict, "The table's shard is not here yet.")
   }
 
   /// Replies to the request that started or cancelled a job.

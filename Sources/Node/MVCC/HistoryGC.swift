@@ -3,7 +3,7 @@ import Raft
 import Tables
 
 // `/v1/snapshots`: moments that are kept on request, with who asked for them and how old they are. The system's shard has the list
-// (`Tables/History/ShardMachine+Pins.swift`), and they are of all tables:
+// (`Tables/MVCC/ShardMachine+Pins.swift`), and they are of all tables:
 //
 //     asked for ─► every table's shard holds: it keeps what is replaced from here on ─► pinned, later than all of that
 //
@@ -128,7 +128,7 @@ final class HistoryGC {
     guard !replica.isVacant else { return false }
     let history = replica.machine.totals.history
     let pins = lane.catalog.pins
-    return history.records > 0 || history.isKept != (lane.settings.historyRetention > .zero || !pins.isEmpty)
+    return history.records > 0 || history.isRetained != (lane.settings.historyRetention > .zero || !pins.isEmpty)
       || replica === lane.system && !pins.isEmpty
   }
 

@@ -108,7 +108,7 @@ final class DiskFencing {
     case .outdated(let nonce):
       guard nonce == peerSet.ownMark.nonce, admission.memory.refusedBy == nil else { return }
       (admission.memory.refusedBy, admission.writeAt) = (node, lane.now)
-      lane.fail("its data directory is refused: \(OpenRefusal.outdated(by: node, me: lane.settings.me.node))")
+      lane.fail("its data directory is refused: \(OpenError.outdated(by: node, me: lane.settings.me.node))")
     }
   }
 

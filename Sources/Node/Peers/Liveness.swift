@@ -37,14 +37,15 @@ final class Liveness {
     guard lane.now >= signs.dueAt else { return false }
     // This process stood still: what others said meanwhile may wait to be read.
     let isLate = signs.dueAt > .zero && lane.now - signs.dueAt >= lane.settings.raft.heartbeatInterval
-    let isResting = noteRest(hasRequests: hasRequests)
-    signs.dueAt = lane.now + (isResting ? lane.settings.raft.restingInterval : lane.settings.raft.heartbeatInterval)
-    if isResting, lane.system.isLeader, lane.system.raft.nextDeadline > lane.now {
+    let usesIdleHeartbeats = noteRest(hasRequests: hasRequests)
+    signs.dueAt =
+      lane.now + (usesIdleHeartbeats ? lane.settings.raft.idleHeartbeatInterval : lane.settings.raft.heartbeatInterval)
+    if usesIdleHeartbeats, lane.system.isLeader, lane.system.raft.nextDeadline > lane.now {
       signs.dueAt = min(signs.dueAt, lane.system.raft.nextDeadline)
     }
     for peer in peerSet.peers where peer.isOpen {
       // At rest two looks are too long a silence: only heartbeats and their answers come often enough to stand in for a sign.
-      let isOwed = isResting && !lane.system.isLeader && peer.node != lane.system.leader
+      let isOwed = usesIdleHeartbeats && !lane.system.isLeader && peer.node != lane.system.leader
       if isOwed || !peer.hasSpoken { peerSet.send(.alive, to: peer.node) }
       if !isLate, !peer.isSilent, lane.now - max(peer.heardAt, peer.openedAt) >= lane.settings.raft.electionTimeoutMin {
         peerSet.setSilent(peer.node, true)
@@ -58,13 +59,13 @@ final class Liveness {
   private func noteRest(hasRequests: Bool) -> Bool {
     let count = lane.statistics.replies &+ lane.statistics.entriesApplied
     if count != signs.work.count || hasRequests { signs.work = (count, lane.now) }
-    lane.system.raft.isResting = lane.now - signs.work.since >= SignsOfLife.restAfter
-    return lane.system.raft.isResting
+    lane.system.raft.usesIdleHeartbeats = lane.now - signs.work.since >= SignsOfLife.restAfter
+    return lane.system.raft.usesIdleHeartbeats
   }
 
   func checkInvariants() {
     precondition(
-      signs.dueAt <= lane.now + max(lane.settings.raft.restingInterval, lane.settings.raft.heartbeatInterval),
+      signs.dueAt <= lane.now + max(lane.settings.raft.idleHeartbeatInterval, lane.settings.raft.heartbeatInterval),
       "the next heartbeat is at most one interval away")
   }
 }

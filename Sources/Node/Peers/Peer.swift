@@ -20,7 +20,7 @@ struct Peer {
   var sentBefore: UInt64 = 0
   /// What it has reported of itself.
   var labels = NodeLabels()
-  var isStrained = true
+  var isDegraded = true
   var disk: DiskUse?
   /// It was sent something since.
   var hasSpoken: Bool { sent != sentBefore }

@@ -88,8 +88,8 @@ final class PeerSet {
   /// Stores what a peer has reported about itself.
   func noteReport(_ report: NodeReport, of node: NodeID) {
     if let index = peers.firstIndex(where: { $0.node == node }) {
-      (peers[index].labels, peers[index].isStrained, peers[index].disk) = (
-        report.labels, report.isStrained, report.disk
+      (peers[index].labels, peers[index].isDegraded, peers[index].disk) = (
+        report.labels, report.isDegraded, report.disk
       )
     }
   }

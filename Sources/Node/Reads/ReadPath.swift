@@ -148,7 +148,7 @@ final class ReadPath {
   private func waitForPage(_ missing: PageMissing, _ handle: RequestHandle) {
     let user = PageUser.shard(router.requests[handle]?.shard ?? lane.system.shard)
     pageLoader.load(missing, for: user)
-    for ahead in lane.store.takeMissesAhead() { pageLoader.load(ahead, for: user) }
+    for ahead in lane.store.takeReadAhead() { pageLoader.load(ahead, for: user) }
     router.setStage(.waitingForPage(missing.page), of: handle)
     pageLoader.add(handle, to: missing.page)
   }
@@ -168,7 +168,7 @@ final class ReadPath {
       return reply
     }
     if case .steer(let shard, .piece(let start)) = operation { return try piece(of: shard, replica, from: start) }
-    do throws(Refusal) {
+    do throws(Rejection) {
       switch operation {
       case .listTables:
         var reply = Reply(status: 200)
@@ -180,7 +180,7 @@ final class ReadPath {
         return reply
       case .listShards(let name):
         return renderer.listShards(
-          of: try name.map { (name) throws(Refusal) in try replica.machine.catalog.find(name) })
+          of: try name.map { (name) throws(Rejection) in try replica.machine.catalog.find(name) })
       case .listJobs(let query): return lane.hooks.listJobs(query)
       case .steer(let shard, _):
         return replica.shard == shard && replica.isSavedByMajority
@@ -204,19 +204,19 @@ final class ReadPath {
   }
 
   /// Leaves the read in `reads.bytes`.
-  private func encodeRead(_ replica: Replica, _ operation: Operation) throws(Refusal) {
+  private func encodeRead(_ replica: Replica, _ operation: Operation) throws(Rejection) {
     let catalog = replica.machine.catalog
     switch operation {
     case .get(let path, let columns):
       let table = try catalog.find(path.table)
-      try withBytes(path.key, columns ?? []) { (key, text) throws(Refusal) in
+      try withBytes(path.key, columns ?? []) { (key, text) throws(Rejection) in
         try reads.get(table, path: key, columns: columns == nil ? nil : text)
       }
     case .lookup(let body):
-      try withBytes(body, []) { (body, _) throws(Refusal) in try reads.lookup(json: body, catalog: catalog) }
+      try withBytes(body, []) { (body, _) throws(Rejection) in try reads.lookup(json: body, catalog: catalog) }
     case .scan(let query):
       let table = try catalog.find(query.table)
-      try query.withParameters { (parameters) throws(Refusal) in try reads.scan(table, parameters) }
+      try query.withParameters { (parameters) throws(Rejection) in try reads.scan(table, parameters) }
     default: preconditionFailure("only reads are performed")
     }
   }
@@ -226,8 +226,9 @@ final class ReadPath {
       return Reply(Problem(.conflict, "The shard is not being merged."))
     }
     var reply = Reply(status: 200)
-    (reply.body, reply.cursor) = try replica.machine.piece(
-      from: start, count: lane.settings.limits.mergeEntriesMax, present: replica.presentVersion, store: lane.store)
+    (reply.body, reply.cursor) = try replica.machine.mergeChunk(
+      from: start, count: lane.settings.limits.mergeEntriesMax, latestVersion: replica.presentVersion, store: lane.store
+    )
     return reply
   }
 
@@ -254,15 +255,15 @@ final class ReadPath {
     guard room > 0 else { return noRoomForAnswers() }
     let outcome = try reads.bytes.withBytes { raw throws(PageMissing) in
       try replica.machine.read(
-        raw, present: present, store: lane.store, progress: &partial.progress,
+        raw, latestVersion: present, store: lane.store, progress: &partial.progress,
         bytesMax: min(room, bytesMax, operation.isStreamed ? lane.settings.limits.streamPageBytes : .max),
         rowBytesMax: bytesMax, into: &partial.body)
     }
-    if case .noRoom = outcome { return bytesMax < room ? .lookupTooLarge(for: bytesMax) : noRoomForAnswers() }
+    if case .overBudget = outcome { return bytesMax < room ? .lookupTooLarge(for: bytesMax) : noRoomForAnswers() }
     if case .rowTooLong(let bytes) = outcome { return Reply(responseBytesNeeded: bytes) }
     if case .wrongShard = outcome { return .staleRoute }
     var reply = Reply(status: 200, body: partial.body)
-    if let refusal = outcome.refusal(table: operation.table) { return Reply(Problem(refusal, of: operation)) }
+    if let rejection = outcome.rejection(table: operation.table) { return Reply(Problem(rejection, of: operation)) }
     switch outcome {
     case .row(let version): reply.etag = version
     case .rows(let cursor):
@@ -271,7 +272,7 @@ final class ReadPath {
       if case .snapshot(let version, _) = operation {
         reply.snapshot = version
       } else {
-        reply.snapshot = partial.progress.moment
+        reply.snapshot = partial.progress.timestamp
       }
     default: break
     }

@@ -100,9 +100,9 @@ final class ReplyRenderer {
       reply.isReplayed = true
       return reply
     case .wrongShard: return .staleRoute
-    case .keyMismatch, .superseded, .tooManyKeys, .jobRefused, .joinRefused, .notStaged:
-      guard let refusal = outcome.refusal(table: operation.table) else { preconditionFailure("these are refusals") }
-      return Reply(problem(refusal, of: operation))
+    case .keyMismatch, .superseded, .tooManyKeys, .jobRejected, .joinRejected, .notStaged:
+      guard let rejection = outcome.rejection(table: operation.table) else { preconditionFailure("these are refusals") }
+      return Reply(problem(rejection, of: operation))
     case .row(let row): return reply(row, to: operation)
     case .batch(let rows):
       var reply = Reply(status: 200)
@@ -118,13 +118,13 @@ final class ReplyRenderer {
       return Reply(Problem(.tooLarge, "\(TableLimits.pinsMax) snapshots are kept, the most there may be. Release one."))
     case .tableExists:
       return refused(.tableExists, "Choose another name, or drop the table first with DELETE.", operation)
-    case .tableLeaving:
+    case .tableDropping:
       return refused(.conflict, "A table of this name is being dropped: repeat the request in a moment.", operation)
     case .tableNotFound: return refused(.tableNotFound, "The table was dropped meanwhile.", operation)
     case .tooManyTables: return Reply(Problem(.tooLarge, "The limit of tables is reached. Drop one first."))
     case .tooManyNodes:
       return Reply(Problem(.tooLarge, "The limit of recorded nodes is reached. Use the number of a removed one."))
-    case .advanced, .expired, .reshaped, .cutWanted, .jobSet, .partStaged, .partApplied, .malformed:
+    case .advanced, .expired, .splitMergeApplied, .splitPending, .jobSet, .partStaged, .partApplied, .malformed:
       return Reply(Problem(.internalError, "The command was not understood. Please report this with the request id."))
     }
   }
@@ -144,8 +144,8 @@ final class ReplyRenderer {
 
   func reply(_ row: RowOutcome, to operation: Operation, position: Int? = nil) -> Reply {
     let kind = operation.kind ?? position.flatMap { place($0, in: operation)?.kind }
-    if let refusal = row.refusal(table: operation.table, operation: position, kind: kind) {
-      var problem = problem(refusal, of: operation)
+    if let rejection = row.rejection(table: operation.table, operation: position, kind: kind) {
+      var problem = problem(rejection, of: operation)
       if case .conditionFailed(let current) = row { problem.currentETag = current }
       return Reply(problem)
     }
@@ -157,12 +157,12 @@ final class ReplyRenderer {
   }
 
   /// What Tables refused, as the API says it; of a batch with the row that it is about.
-  func problem(_ refusal: Refusal, of operation: Operation) -> Problem {
-    if case .once(_, let write) = operation { return self.problem(refusal, of: write) }
-    var problem = Problem(refusal, of: operation)
-    guard let position = refusal.operation, let place = place(position, in: operation) else { return problem }
+  func problem(_ rejection: Rejection, of operation: Operation) -> Problem {
+    if case .once(_, let write) = operation { return self.problem(rejection, of: write) }
+    var problem = Problem(rejection, of: operation)
+    guard let position = rejection.operation, let place = place(position, in: operation) else { return problem }
     problem.table = place.table
-    if refusal.code == .crossShard, refusal.table == nil, let key = place.key {
+    if rejection.code == .crossShard, rejection.table == nil, let key = place.key {
       let other = replicaSet.shard(of: .get(RowPath(table: place.table, key: key), columns: nil))
       if other != replicaSet.shard(of: operation) {
         problem.detail += " They are \(replicaSet.shard(of: operation).rawValue) and \(other.rawValue)."
@@ -188,8 +188,8 @@ final class ReplyRenderer {
     let clock = lane.system.machine.totals.history.clock
     var json = JSONObjectWriter()
     json.add("snapshots", lane.catalog.pins.map { self.json($0, at: clock) })
-    json.add("kept_versions", replicaSet.replicas.reduce(0) { $0 + $1.machine.totals.history.records })
-    json.add("kept_bytes", replicaSet.replicas.reduce(0) { $0 + $1.machine.totals.history.bytes })
+    json.add("retained_versions", replicaSet.replicas.reduce(0) { $0 + $1.machine.totals.history.records })
+    json.add("retained_bytes", replicaSet.replicas.reduce(0) { $0 + $1.machine.totals.history.bytes })
     return Reply(status: 200, body: json.finish())
   }
 

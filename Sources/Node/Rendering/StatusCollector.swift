@@ -230,7 +230,7 @@ final class StatusCollector {
     if let shard = job.shards.first(where: { router.liveLeader(of: $0) == nil }) {
       return "a leader of shard \(shard.rawValue), which needs a majority of its replicas"
     }
-    if let refusal = jobRunner.jobs.progress[job.id]?.obstacle { return "its last order to be taken: \(refusal)" }
+    if let rejection = jobRunner.jobs.progress[job.id]?.obstacle { return "its last order to be taken: \(rejection)" }
     switch job.kind {
     case .drain:
       let led = replicaSet.replicas.count { $0.leader == job.members[0].node }
@@ -269,7 +269,7 @@ extension NodeView.State {
     switch self {
     case .up: "up"
     case .suspect: "suspect"
-    case .strained: "strained"
+    case .degraded: "degraded"
     case .drained: "drained"
     case .down: "down"
     case .dead: "dead"
@@ -280,7 +280,7 @@ extension NodeView.State {
     switch self {
     case .up: "up"
     case .suspect: "up, but was silent again and again"
-    case .strained: "short of room, slow or stopping"
+    case .degraded: "short of room, slow or stopping"
     case .drained: "drained"
     case .down, .dead: "silent"
     }

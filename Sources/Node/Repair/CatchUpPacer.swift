@@ -31,7 +31,7 @@ final class CatchUpPacer {
   }
 
   func noteCatchingUp(_ replica: Replica) {
-    guard !replica.scheduling.awaitsCatchUpTurn, replica.raft.followersHeldBack > 0 else { return }
+    guard !replica.scheduling.awaitsCatchUpTurn, replica.raft.throttledFollowerCount > 0 else { return }
     replica.scheduling.awaitsCatchUpTurn = true
     catchingUp.waiting.append(replica)
   }
@@ -40,7 +40,7 @@ final class CatchUpPacer {
   func allowCatchingUp() {
     while lane.now >= catchingUp.nextTurnAt, let replica = catchingUp.waiting.popFirst() {
       replica.scheduling.awaitsCatchUpTurn = false
-      guard !replica.isGone, case let followers = replica.raft.followersHeldBack, followers > 0 else { continue }
+      guard !replica.isGone, case let followers = replica.raft.throttledFollowerCount, followers > 0 else { continue }
       let bytes = isLogNearItsLimit ? 0 : followers * lane.settings.raft.appendBytesMax
       catchingUp.nextTurnAt =
         lane.now + Nanoseconds(bytes: bytes, perSecond: lane.settings.limits.catchUpBytesPerSecond)

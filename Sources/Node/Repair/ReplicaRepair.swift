@@ -127,7 +127,7 @@ final class ReplicaRepair {
       LostState(text: text, isWrong: isWrong, askAt: lane.now, salvageAt: lane.now + Salvager.salvageAfter), of: replica
     )
     snapshotSender.endSending(replica)
-    raftDriver.stepRaft(replica, .roomChanged(spaceBudget.roomLevel(of: replica)))
+    raftDriver.stepRaft(replica, .capacityChanged(spaceBudget.roomLevel(of: replica)))
     replicaSet.touch(replica)
   }
 

@@ -40,7 +40,7 @@ final class SalvageReplay {
   /// How far, but for the totals, which the machine has.
   var record: ReplicaRecord
   var entries: Deque<Entry> = []
-  var load: LoadOrder?
+  var load: LoadRequest?
   var hasMetGoal = false
   /// At the goal with another hash, all that can be read is taken from whoever is there: from this key on, after what has come. First
   /// the outcomes of writes, which mostly are all that differs.

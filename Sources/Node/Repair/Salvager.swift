@@ -229,7 +229,7 @@ final class Salvager {
         let outcome = try entry.payload.withBytes { raw throws(PrepareFailure) in
           try replay.machine.apply(UnsafeRawBufferPointer(rebasing: raw[range]), version: version, store: lane.store)
         }
-        if outcome == .cutWanted {
+        if outcome == .splitPending {
           giveUpSalvage(replica)
           return false
         }
@@ -255,7 +255,7 @@ final class Salvager {
   }
 
   /// False when the entries are for somebody else.
-  func takeToReplay(_ entries: [Entry], _ order: LoadOrder, _ replica: Replica) -> Bool {
+  func takeToReplay(_ entries: [Entry], _ order: LoadRequest, _ replica: Replica) -> Bool {
     guard replica.hasLostState, let replay = replica.receiving.incoming?.salvage?.replay, replay.load == order else {
       return false
     }

@@ -74,7 +74,7 @@ final class SnapshotInstaller {
   func install(_ replica: Replica) {
     guard let ready = replica.receiving.incoming, replica.apply.awaitedPage == nil else { return }
     // The next checkpoint waits until the log says so, and a full log may wait for the checkpoint.
-    guard lane.journal.hasPlaceForMore || ready.position.index <= replica.raft.durableIndex else {
+    guard lane.journal.hasAllocatedSpaceForMore || ready.position.index <= replica.raft.durableIndex else {
       replica.receiving.stall = .room(lane.now + Self.roomInterval)
       return
     }

@@ -255,7 +255,7 @@ final class SnapshotReceiver {
       case .notPrepared(let failure):
         installer.stall(replica, by: failure)
         return false
-      case .refused(let refusal): throw SnapshotRefusal(text: "its rows cannot be stored: \(refusal)")
+      case .rejected(let rejection): throw SnapshotRefusal(text: "its rows cannot be stored: \(rejection)")
       }
     }
   }

@@ -16,7 +16,7 @@ import Store
 struct OutgoingSnapshot {
   let id: UInt64
   let record: ReplicaRecord
-  let tree: KeptTree
+  let tree: PinnedTree
   var receivers: [SnapshotRecipient] = []
 }
 
@@ -108,7 +108,7 @@ final class SnapshotSender {
 
   /// At the end of a turn.
   func sendSnapshots(_ replica: Replica) {
-    guard isAnyoneAwaitingSnapshot(of: replica) || replica.sending.hasOutgoing || replica.sending.wantsCheckpoint
+    guard hasFollowerAwaitingSnapshot(of: replica) || replica.sending.hasOutgoing || replica.sending.wantsCheckpoint
     else { return }
     if !replica.sending.needs.isEmpty { replica.sending.needs.removeAll { lane.now >= $0.until } }
     guard replica.isLeader, !replica.hasLostState, !lane.isDraining, canReachReceiver(of: replica),
@@ -140,7 +140,7 @@ final class SnapshotSender {
       record.appliedOrdinal == 0
     else { return }
     do throws(PageMissing) {
-      let tree = try lane.store.keep(replica.shard)
+      let tree = try lane.store.pinTree(replica.shard)
       replica.sending.count += 1
       replica.sending.followsAnother = lane.now < replica.sending.catchingUpUntil
       var kept = record
@@ -159,8 +159,8 @@ final class SnapshotSender {
     replica.comparison.undecidedAt == nil || !replica.raft.configuration.isSettled
   }
 
-  private func isAnyoneAwaitingSnapshot(of replica: Replica) -> Bool {
-    !replica.sending.needs.isEmpty || replica.raft.isAnyoneAwaitingSnapshot
+  private func hasFollowerAwaitingSnapshot(of replica: Replica) -> Bool {
+    !replica.sending.needs.isEmpty || replica.raft.hasFollowerAwaitingSnapshot
   }
 
   private func receivers(of replica: Replica) -> [NodeID] {
@@ -179,7 +179,7 @@ final class SnapshotSender {
 
   /// Pages are held back for it that others want.
   private var isHoldingTooMuch: Bool {
-    lane.store.heldBytes > 0 && (lane.store.room.isTight || spaceBudget.room.pages != nil)
+    lane.store.heldBytes > 0 && (lane.store.freeSpace.isTight || spaceBudget.room.pages != nil)
   }
 
   /// A receiver found that it is not what was promised: another one is made, later.
@@ -195,7 +195,7 @@ final class SnapshotSender {
     let index = outgoing.record.appliedIndex
     if replica.raft.membersAwaitingSnapshot.contains(where: { $0.match >= index }) { return true }
     let position = LogPosition(index: index, term: outgoing.record.appliedTerm)
-    if replica.sending.needs.contains(where: { !position.isAsNew(as: $0.position) }) { return true }
+    if replica.sending.needs.contains(where: { !position.isAtLeastAsUpToDate(as: $0.position) }) { return true }
     return lane.journal.firstIndex(of: replica.shard) > index.next
       && outgoing.receivers.allSatisfy { $0.sentBytes == 0 }
   }
@@ -203,10 +203,10 @@ final class SnapshotSender {
   func endSending(_ replica: Replica) {
     replica.sending.wantsCheckpoint = false
     guard let outgoing = replica.sending.outgoing else { return }
-    if isAnyoneAwaitingSnapshot(of: replica) {
+    if hasFollowerAwaitingSnapshot(of: replica) {
       lane.effects.notices.append(.snapshotGivenUp(replica.shard, outgoing.record.appliedIndex))
     }
-    lane.store.letGo(outgoing.tree)
+    lane.store.releaseTree(outgoing.tree)
     replica.sending.outgoing = nil
     replica.sending.catchingUpUntil = lane.now + Self.catchingUpTime
     applier.roomCameBack()
@@ -317,7 +317,7 @@ final class SnapshotSender {
       receiver.begun = writer.bytes
       receiver.page = error.page
       pageLoader.load(error, for: .shard(replica.shard))
-      for ahead in lane.store.takeMissesAhead() { pageLoader.load(ahead, for: .shard(replica.shard)) }
+      for ahead in lane.store.takeReadAhead() { pageLoader.load(ahead, for: .shard(replica.shard)) }
       return 0
     }
   }
@@ -347,7 +347,7 @@ final class SnapshotSender {
 
   func snapshotNeeded(_ replica: Replica, _ position: LogPosition, by node: NodeID) {
     // One without a state has none to give, and is to know who else lacks it.
-    guard replica.isLeader, replica.hasLostState || replica.position.isAsNew(as: position),
+    guard replica.isLeader, replica.hasLostState || replica.position.isAtLeastAsUpToDate(as: position),
       replica.raft.getsSnapshots(node)
     else { return }
     replica.comparison.forget(node)

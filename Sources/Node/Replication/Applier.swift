@@ -108,7 +108,7 @@ final class Applier {
   /// A checkpoint that speaks of an entry waits until the log has it, and a full log may wait for the checkpoint: so what is applied
   /// has its place there.
   private func hasPlace(_ entry: Entry, _ replica: Replica) -> Bool {
-    lane.journal.hasPlaceForWaiting || entry.index <= replica.raft.durableIndex
+    lane.journal.hasAllocatedSpaceForPending || entry.index <= replica.raft.durableIndex
   }
 
   /// Applies what is committed until a page is missing or the turn's share is used up. Each command is applied whole.
@@ -206,7 +206,7 @@ final class Applier {
       do throws(PrepareFailure) {
         outcome = try machine.apply(
           UnsafeRawBufferPointer(rebasing: raw[range]), version: version, store: store, ahead: ahead)
-        if case .cutWanted = outcome,
+        if case .splitPending = outcome,
           try !lane.hooks.applySplit(replica, UnsafeRawBufferPointer(rebasing: raw[range]), version)
         {
           replica.apply.cursor = cursor
@@ -235,7 +235,7 @@ final class Applier {
   /// What the node itself proposes is no client's command.
   private func count(_ outcome: Tables.Reply, _ replica: Replica) {
     switch outcome {
-    case .advanced, .expired, .tableRemoved, .jobSet, .jobRefused, .reshaped, .cutWanted, .partStaged:
+    case .advanced, .expired, .tableRemoved, .jobSet, .jobRejected, .splitMergeApplied, .splitPending, .partStaged:
       lane.statistics.ownCommandsApplied += 1
     case .partApplied:
       lane.statistics.ownCommandsApplied += 1
@@ -256,7 +256,7 @@ final class Applier {
     case .missing(let missing):
       pageLoader.load(missing, for: .shard(replica.shard))
       if replica.apply.cut != nil {
-        for ahead in lane.store.takeMissesAhead() { pageLoader.load(ahead, for: .shard(replica.shard)) }
+        for ahead in lane.store.takeReadAhead() { pageLoader.load(ahead, for: .shard(replica.shard)) }
       }
       replica.apply.awaitedPage = missing.page
     // The next turn tries it again.

@@ -6,7 +6,7 @@ import Raft
 /// the order of the log, whichever ends first.
 struct Backlog {
   private struct Part {
-    let order: LoadOrder
+    let order: LoadRequest
     let last: LogIndex
     /// Empty until they have come.
     var entries: Deque<Entry> = []
@@ -19,7 +19,7 @@ struct Backlog {
   private var parts: Deque<Part> = []
   private var nextID = firstID
 
-  static func isOrder(_ order: LoadOrder) -> Bool { order.id >= firstID }
+  static func isOrder(_ order: LoadRequest) -> Bool { order.id >= firstID }
 
   var isEmpty: Bool { parts.isEmpty }
   var hasRoom: Bool { parts.count < Self.partsMax }
@@ -35,20 +35,20 @@ struct Backlog {
     return nil
   }
 
-  mutating func order(_ shard: ShardID, from: LogIndex, through: LogIndex, bytesMax: Int) -> LoadOrder {
+  mutating func order(_ shard: ShardID, from: LogIndex, through: LogIndex, bytesMax: Int) -> LoadRequest {
     defer { nextID += 1 }
-    return LoadOrder(shard: shard, id: nextID, from: from, through: through, bytesMax: bytesMax)
+    return LoadRequest(shard: shard, id: nextID, from: from, through: through, bytesMax: bytesMax)
   }
 
-  mutating func ordered(_ order: LoadOrder, through last: LogIndex) { parts.append(Part(order: order, last: last)) }
+  mutating func ordered(_ order: LoadRequest, through last: LogIndex) { parts.append(Part(order: order, last: last)) }
 
   /// Nobody waits for what is being read any more.
   mutating func clear() { parts.removeAll() }
 
-  func awaits(_ order: LoadOrder) -> Bool { parts.contains { $0.order == order } }
+  func awaits(_ order: LoadRequest) -> Bool { parts.contains { $0.order == order } }
 
   /// False when the entries are for somebody else.
-  mutating func take(_ entries: [Entry], _ order: LoadOrder) -> Bool {
+  mutating func take(_ entries: [Entry], _ order: LoadRequest) -> Bool {
     guard Self.isOrder(order), let position = parts.firstIndex(where: { $0.order == order }) else { return false }
     precondition(entries.last?.index == parts[position].last, "the log holds what it said it would")
     parts[position].entries = Deque(entries)

@@ -38,7 +38,7 @@ final class LeadershipTransfer {
     }
     if target == lane.settings.me { return router.finish(handle, Reply(status: 204)) }
     // It would hand over at once, and each time the snapshot for it would begin anew.
-    if replica.raft.followers.contains(where: { $0.member == target && $0.room == .restoring }) {
+    if replica.raft.followers.contains(where: { $0.member == target && $0.capacity == .restoring }) {
       return router.finish(
         handle, Reply(Problem(.conflict, "\(node) is still getting its copy of this shard: repeat it in a moment.")))
     }
@@ -91,7 +91,7 @@ final class LeadershipTransfer {
     guard lane.now >= replica.votersRoom.handOverAt, !replica.raft.isTransferring, !lane.isDraining else { return }
     let voters = replica.raft.configuration.voters.filter { wanted?.contains($0) ?? true }
     let others = replica.raft.followers.filter {
-      let hasRoom = reason == .lostState ? $0.room.takesEntries && $0.room != .restoring : $0.room == .ample
+      let hasRoom = reason == .lostState ? $0.capacity.takesEntries && $0.capacity != .restoring : $0.capacity == .ample
       let (node, needs) = ($0.member.node, replica.sending.needs)
       return voters.contains($0.member) && hasRoom && peerSet.isLinkOpen(node) && !needs.contains { $0.node == node }
     }
@@ -102,7 +102,7 @@ final class LeadershipTransfer {
     raftDriver.stepRaft(replica, .transferRequested(target.member))
   }
 
-  var isStrained: Bool { lane.isDraining || spaceBudget.shortage != nil || lane.now < strainedUntil }
+  var isDegraded: Bool { lane.isDraining || spaceBudget.shortage != nil || lane.now < strainedUntil }
 
   func checkInvariants() {
     precondition(!drainReported || lane.isDraining, "only a draining node reports that it is drained")

@@ -11,13 +11,13 @@ final class Lookahead {
   private static let placeDistance: UInt32 = 2
 
   /// Two groups, by their distance from `first`.
-  private let keys = UnsafeMutableBufferPointer<KeyAhead>.allocate(capacity: 2 * groupCount)
+  private let keys = UnsafeMutableBufferPointer<PrefetchKey>.allocate(capacity: 2 * groupCount)
   private var first: UInt32 = 0
   /// The first command that was not looked at; nil when none is left.
   private var front: EntryCursor?
   private var seen: UInt32 = 0
 
-  init() { keys.initialize(repeating: KeyAhead.none) }
+  init() { keys.initialize(repeating: PrefetchKey.none) }
   deinit { keys.deallocate() }
 
   /// The commands from `cursor` on are going to be applied.
@@ -27,13 +27,13 @@ final class Lookahead {
   }
 
   /// The command at `ordinal` is next. Returns the leaf of its row, as far as it was seen.
-  func look(from ordinal: UInt32, _ shard: ShardID, _ store: Store) throws(DecodeError) -> LeafAhead {
+  func look(from ordinal: UInt32, _ shard: ShardID, _ store: Store) throws(DecodeError) -> LeafHint {
     if front != nil, (ordinal - first) % UInt32(Self.groupCount) == 0 {
       if ordinal == first { try ask(shard, store) }
       try ask(shard, store)
     }
     let next = ordinal + Self.placeDistance
-    if next < seen { store.prefetchPlace(keys[Int(next - first) % keys.count]) }
+    if next < seen { store.prefetchInsertionPoint(keys[Int(next - first) % keys.count]) }
     return ordinal < seen ? keys[Int(ordinal - first) % keys.count].leaf : .none
   }
 

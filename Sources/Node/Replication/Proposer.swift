@@ -72,7 +72,7 @@ final class Proposer {
 
   func append(_ replica: Replica, _ handle: RequestHandle) {
     // Applying decides; this keeps tries that are bound to fail out of the log.
-    if !replica.machine.span.isPristine, lane.commands.bytes.withBytes({ replica.machine.isOfAnotherShard($0) }) {
+    if !replica.machine.span.isPristine, lane.commands.bytes.withBytes({ replica.machine.belongsToAnotherShard($0) }) {
       return router.finish(handle, .staleRoute)
     }
     activity.countLoad(replica, bytes: lane.commands.bytes.count)
@@ -137,7 +137,7 @@ final class Proposer {
     replica.proposals.unstampedBytes -= batch.payload.count
     EntryBuilder.stamp(&batch.payload, first)
     timestamps.countOwnDemand(batch.handles.count)
-    do throws(ProposeRefusal) {
+    do throws(ProposalError) {
       let proposal = try raftDriver.propose(batch.payload, to: replica)
       for case .some(let handle) in batch.handles { router.setStage(.appended(proposal.index), of: handle) }
       replica.proposals.appended.append(
@@ -150,19 +150,19 @@ final class Proposer {
     }
   }
 
-  private func notProposed(_ replica: Replica, _ handles: [RequestHandle?], _ refusal: ProposeRefusal) {
+  private func notProposed(_ replica: Replica, _ handles: [RequestHandle?], _ rejection: ProposalError) {
     let hasOwn = handles.contains { $0 == nil }
     if hasOwn { lane.hooks.ownCommandsRejected() }
     replica.history.advanceInFlight = replica.history.advanceInFlight && !hasOwn
     for case .some(let handle) in handles {
-      switch refusal {
+      switch rejection {
       case .notLeader, .transferring: router.setStage(.waitingForLeader, of: handle)
       case .overloaded, .tooLarge:
         lane.statistics.overloaded += 1
         router.finish(handle, Reply(.overloaded))
       }
     }
-    if case .notLeader = refusal { router.routeWaiting(replica) }
+    if case .notLeader = rejection { router.routeWaiting(replica) }
   }
 
   /// The command in `commands`, which nobody waits for.
@@ -245,7 +245,7 @@ final class Proposer {
     staged.planned.removeAll { $0.handle == handle }
     let bytes = staged.planned.reduce(lane.commands.bytes.count) { $0 + $1.batch.byteCount }
     let batch: StagedBatch
-    do throws(Refusal) {
+    do throws(Rejection) {
       batch = try lane.commands.takeBatch(partOperations: lane.settings.limits.partOperations)
     } catch {
       if let request = router.requests[handle] {
@@ -306,7 +306,7 @@ final class Proposer {
       return false
     }
     let keep = lane.settings.limits.deadlineMax + expiryInterval
-    lane.commands.stage(part: write.partsProposed, of: batch, keepMilliseconds: keep.wholeMilliseconds)
+    lane.commands.stage(part: write.partsProposed, of: batch, ttlMilliseconds: keep.wholeMilliseconds)
     guard isTaken(replica, write.handle, 0) else { return giveUp(write) }
     write.partsProposed += 1
     batchCommand(replica, write.handle, 0)
@@ -347,10 +347,10 @@ final class Proposer {
   }
 
   /// Of the command in `commands`. The first interval that counts for its record has begun before it.
-  func makeOnce(_ key: IdempotencyKey) {
+  func makeIdempotent(_ key: IdempotencyKey) {
     let keep = lane.settings.limits.idempotencyTime + expiryInterval
-    lane.commands.makeOnce(
-      key, keepMilliseconds: keep.wholeMilliseconds, bytesMax: lane.settings.limits.idempotencyBytesMax)
+    lane.commands.makeIdempotent(
+      key, ttlMilliseconds: keep.wholeMilliseconds, bytesMax: lane.settings.limits.idempotencyBytesMax)
   }
 
   /// An interval that cannot be proposed is not counted: records are kept longer, never shorter.

@@ -43,12 +43,12 @@ final class RaftDriver {
   /// effects are then carried out at once. The lists that each write fills keep their memory.
   func carryOutRaft(_ replica: Replica) {
     replicaSet.touch(replica)
-    raftEffects.persist.drain { lane.journal.append(shard: replica.shard, order: $0) }
+    raftEffects.persist.drain { lane.journal.append(shard: replica.shard, request: $0) }
     raftEffects.messages.drain { peerSet.send($0) }
     raftEffects.loads.drain { lane.journal.load($0, into: &journalEffects) }
     let hasCommitted = !raftEffects.committed.isEmpty
     raftEffects.committed.drain { replica.apply.committed.append($0) }
-    if !raftEffects.changes.isEmpty || !raftEffects.readsReady.isEmpty || !raftEffects.readsRefused.isEmpty {
+    if !raftEffects.changes.isEmpty || !raftEffects.readsReady.isEmpty || !raftEffects.readsRejected.isEmpty {
       tellChangesAndReads(replica)
     }
     if hasCommitted { lane.hooks.entriesCommitted(replica) }
@@ -57,8 +57,8 @@ final class RaftDriver {
   }
 
   private func tellChangesAndReads(_ replica: Replica) {
-    let (changes, ready, refused) = (raftEffects.changes, raftEffects.readsReady, raftEffects.readsRefused)
-    (raftEffects.changes, raftEffects.readsReady, raftEffects.readsRefused) = ([], [], [])
+    let (changes, ready, refused) = (raftEffects.changes, raftEffects.readsReady, raftEffects.readsRejected)
+    (raftEffects.changes, raftEffects.readsReady, raftEffects.readsRejected) = ([], [], [])
     for change in changes { lane.hooks.roleChanged(replica, change) }
     for read in ready { lane.hooks.readIndexDecided(replica, RequestHandle(read.id), at: read.index) }
     for id in refused { lane.hooks.readIndexDecided(replica, RequestHandle(id), at: nil) }
@@ -71,17 +71,17 @@ final class RaftDriver {
   }
 
   /// Appends an entry to the leader's log. The caller must call `carryOutRaft` afterwards.
-  func propose(_ payload: [UInt8], to replica: Replica) throws(ProposeRefusal) -> Proposal {
+  func propose(_ payload: [UInt8], to replica: Replica) throws(ProposalError) -> Proposal {
     try replica.raft.propose(payload, at: lane.now, into: &raftEffects)
   }
 
   /// Starts or cancels a membership change. The caller must call `carryOutRaft` afterwards, also after an error.
-  func proposeMembers(_ change: MemberChange, to replica: Replica) throws(MemberRefusal) -> Proposal {
+  func proposeMembers(_ change: MemberChange, to replica: Replica) throws(MemberChangeError) -> Proposal {
     try replica.raft.changeMembers(change, at: lane.now, into: &raftEffects)
   }
 
   /// Starts reading entries from the log. Returns the last index that the read will deliver, or nil if it failed.
-  func loadEntries(_ order: LoadOrder) -> LogIndex? { lane.journal.load(order, into: &journalEffects) }
+  func loadEntries(_ order: LoadRequest) -> LogIndex? { lane.journal.load(order, into: &journalEffects) }
 
   func removeUnusedSegments() { lane.journal.removeUnusedSegments(into: &journalEffects) }
 
@@ -195,8 +195,8 @@ final class RaftDriver {
   }
 
   func tellRoom(to replica: Replica) {
-    if spaceBudget.roomLevel(of: replica) != replica.raft.room {
-      stepRaft(replica, .roomChanged(spaceBudget.roomLevel(of: replica)))
+    if spaceBudget.roomLevel(of: replica) != replica.raft.capacity {
+      stepRaft(replica, .capacityChanged(spaceBudget.roomLevel(of: replica)))
     }
   }
 

@@ -34,7 +34,7 @@ final class WritePath {
   func plan(_ replica: Replica, _ handle: RequestHandle, _ request: PendingRequest) {
     if replica.raft.isTransferring { return router.setStage(.waitingForLeader, of: handle) }
     if !proposer.staged.isEmpty, proposer.waitsToStage(handle, request.operation) { return }
-    do throws(Refusal) {
+    do throws(Rejection) {
       try encode(replica, request.operation)
       proposer.append(replica, handle)
     } catch {
@@ -45,7 +45,7 @@ final class WritePath {
 
   /// The catalog is current: what it refuses now is refused.
   func planConfirmed(_ replica: Replica, _ handle: RequestHandle, _ request: PendingRequest) {
-    do throws(Refusal) {
+    do throws(Rejection) {
       try encode(replica, request.operation)
       proposer.append(replica, handle)
     } catch {
@@ -54,49 +54,49 @@ final class WritePath {
   }
 
   /// Leaves the command in `commands.bytes`.
-  private func encode(_ replica: Replica, _ operation: Operation) throws(Refusal) {
+  private func encode(_ replica: Replica, _ operation: Operation) throws(Rejection) {
     let catalog = replica.machine.catalog
     switch operation {
     case .put(let path, let body, let condition):
       let table = try catalog.find(path.table)
-      try withBytes(path.key, body) { (key, body) throws(Refusal) in
+      try withBytes(path.key, body) { (key, body) throws(Rejection) in
         try lane.commands.put(table, path: key, json: body, condition: condition)
       }
     case .patch(let path, let body, let condition):
       let table = try catalog.find(path.table)
-      try withBytes(path.key, body) { (key, body) throws(Refusal) in
+      try withBytes(path.key, body) { (key, body) throws(Rejection) in
         try lane.commands.patch(table, path: key, json: body, condition: condition)
       }
     case .delete(let path, let condition):
       let table = try catalog.find(path.table)
-      try withBytes(path.key, []) { (key, _) throws(Refusal) in
+      try withBytes(path.key, []) { (key, _) throws(Rejection) in
         try lane.commands.delete(table, path: key, condition: condition)
       }
     case .batch(let body):
-      do throws(Refusal) {
-        try withBytes(body, []) { (body, _) throws(Refusal) in try lane.commands.batch(json: body, catalog: catalog) }
+      do throws(Rejection) {
+        try withBytes(body, []) { (body, _) throws(Rejection) in try lane.commands.batch(json: body, catalog: catalog) }
       } catch { throw crossShard(replica, error) ?? error }
     case .once(let key, let write):
       try encode(replica, write)
-      proposer.makeOnce(key)
+      proposer.makeIdempotent(key)
     default: try lane.hooks.encodeCatalogChange(replica, operation, catalog)
     }
   }
 
   /// Another table than that of the first operation is in another shard.
-  private func crossShard(_ replica: Replica, _ refusal: Refusal) -> Refusal? {
-    guard refusal.code == .tableNotFound, let name = refusal.table, replica !== lane.system,
+  private func crossShard(_ replica: Replica, _ rejection: Rejection) -> Rejection? {
+    guard rejection.code == .tableNotFound, let name = rejection.table, replica !== lane.system,
       let other = lane.catalog.table(named: name)
     else { return nil }
     if other.id.isSystem {
-      return Refusal(
+      return Rejection(
         .forbidden, "Table \(name) belongs to the system and is changed by the cluster only.", table: name,
-        operation: refusal.operation)
+        operation: rejection.operation)
     }
-    return Refusal(
+    return Rejection(
       .crossShard,
       "\(name) is in shard \(other.id.shard.rawValue), the table of the first operation in shard \(replica.shard.rawValue): "
-        + "send a batch for each table.", table: name, operation: refusal.operation)
+        + "send a batch for each table.", table: name, operation: rejection.operation)
   }
 
   // MARK: - Answers
@@ -110,7 +110,7 @@ final class WritePath {
       router.setStage(.waitingForLeader, of: handle)
       router.route(handle)
     case .partStaged: router.setStage(.waitingToStage, of: handle)
-    case .held, .reshaped, .cutWanted: router.finish(handle, steered(request))
+    case .held, .splitMergeApplied, .splitPending: router.finish(handle, steered(request))
     case .tableCreated(let description): router.setStage(.waitingForTable(description.id), of: handle)
     case .tableDropped(let table): router.setStage(.waitingForRemoval(table), of: handle)
     default: router.finish(handle, renderer.reply(outcome, to: request.operation))

@@ -74,7 +74,7 @@ final class RequestRouter {
 
   /// Serves a request at once where that is possible, otherwise keeps it.
   func admit(_ request: PendingRequest) {
-    if let problem = refusal(of: request) { return answer(request.origin, Reply(problem)) }
+    if let problem = rejection(of: request) { return answer(request.origin, Reply(problem)) }
     if let replica = replicaSet.replica(request.shard), lane.hooks.serveAtOnce(replica, request) { return }
     guard let handle = enqueue(request) else { return }
     if request.operation.isAboutNodes { return lane.hooks.dispatch(lane.system, handle, request) }
@@ -97,8 +97,8 @@ final class RequestRouter {
   func isBeingDropped(_ replica: Replica, _ request: PendingRequest) -> Bool {
     guard replica !== lane.system else {
       let catalog = lane.catalog
-      guard !catalog.leaving.isEmpty, let name = request.operation.table else { return false }
-      return catalog.table(named: name) == nil && catalog.isNameLeaving(Array(name.utf8))
+      guard !catalog.dropping.isEmpty, let name = request.operation.table else { return false }
+      return catalog.table(named: name) == nil && catalog.isDroppingTable(Array(name.utf8))
     }
     return replica.machine.isClosed && request.operation.table != nil
   }
@@ -108,7 +108,7 @@ final class RequestRouter {
     request.shard != lane.system.shard || replicaSet.shard(of: request.operation) == lane.system.shard
   }
 
-  private func refusal(of request: PendingRequest) -> Problem? {
+  private func rejection(of request: PendingRequest) -> Problem? {
     var leader: String? { (replicaSet.replica(request.shard) ?? lane.system).leaderName }
     if let fault = lane.fault, !request.operation.isAboutNodes { return .failed(fault.text) }
     if lane.isClosing, !request.operation.isAboutNodes { return .draining(leader: leader) }
@@ -388,8 +388,8 @@ final class RequestRouter {
     guard let lookup = gathering.lookup, part.problem == nil else { return finish(handle, reply) }
     gathering.bodies[number] = part.body
     gathering.bytes += part.body.count
-    if gathering.bytes > TableLimits.pageBytesMax, let refusal = ReadOutcome.tooLarge.refusal(table: nil) {
-      return finish(handle, Reply(Problem(refusal, of: request.operation)))
+    if gathering.bytes > TableLimits.pageBytesMax, let rejection = ReadOutcome.tooLarge.rejection(table: nil) {
+      return finish(handle, Reply(Problem(rejection, of: request.operation)))
     }
     guard left == 1 else {
       routing.gatherings[handle] = gathering

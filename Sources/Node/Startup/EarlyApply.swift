@@ -79,7 +79,8 @@ final class EarlyApply {
       store.createShard(id)
     }
     guard isReady else { return nil }
-    let shard = EarlyShard(ShardMachine(table, shard: id, beside: system.machine), ReplicaRecord.founding(home, on: me))
+    let shard = EarlyShard(
+      ShardMachine(table, shard: id, beside: system.machine), ReplicaRecord.bootstrap(home, on: me))
     shards[id] = shard
     return shard
   }
@@ -97,7 +98,7 @@ final class EarlyApply {
           let command = UnsafeRawBufferPointer(rebasing: raw[range])
           var isSplit = false
           let isApplied = preparing { () throws(PrepareFailure) in
-            if case .cutWanted = try shard.machine.apply(command, version: version, store: store, ahead: ahead) {
+            if case .splitPending = try shard.machine.apply(command, version: version, store: store, ahead: ahead) {
               isSplit = true
             }
           }

@@ -15,10 +15,10 @@ package protocol LaneFiles: JournalSource {
 }
 
 /// Why a data directory is not opened. Nothing of it was changed.
-package enum OpenRefusal: Error, Sendable, CustomStringConvertible {
+package enum OpenError: Error, Sendable, CustomStringConvertible {
   case noPageFile
-  case store(StoreRefusal)
-  case journal(JournalRefusal)
+  case store(StoreError)
+  case journal(JournalError)
   case page(PageDamage)
   case unreadable(offset: UInt64, errno: Int32)
   case record(String)
@@ -29,8 +29,8 @@ package enum OpenRefusal: Error, Sendable, CustomStringConvertible {
   package var description: String {
     switch self {
     case .noPageFile: "it holds no page file; `fscluster init` makes a cluster's data directories"
-    case .store(let refusal): "the page file: \(refusal)"
-    case .journal(let refusal): "the log: \(refusal)"
+    case .store(let rejection): "the page file: \(rejection)"
+    case .journal(let rejection): "the log: \(rejection)"
     case .page(let damage): "the page file: \(damage)"
     case .unreadable(let offset, let errno): "the page file cannot be read at offset \(offset) (errno \(errno))"
     case .record(let text): "the shard's record cannot be read: \(text)"
@@ -44,7 +44,7 @@ package enum OpenRefusal: Error, Sendable, CustomStringConvertible {
 }
 
 /// Whose page file this is, from the first superblock that can be read. Compare before anything is written.
-package func readIdentity(_ files: some LaneFiles) throws(OpenRefusal) -> StoreIdentity {
+package func readIdentity(_ files: some LaneFiles) throws(OpenError) -> StoreIdentity {
   let pages = try readSuperblocks(files)
   for bytes in [pages.first, pages.second] {
     do throws(SuperblockProblem) {
@@ -99,21 +99,21 @@ struct OpenedLane {
 enum Startup {
   static func open(
     _ settings: NodeSettings, _ identity: StoreIdentity, _ start: NumberedStart,
-    _ files: some LaneFiles, _ storeLimits: StoreLimits, _ journalSettings: JournalSettings, doesWithout: Bool,
+    _ files: some LaneFiles, _ storeLimits: StoreLimits, _ journalSettings: JournalSettings, skipsLostBlocks: Bool,
     _ now: Instant
-  ) throws(OpenRefusal) -> OpenedLane {
+  ) throws(OpenError) -> OpenedLane {
     var storeLimits = storeLimits
-    storeLimits.reservesRoom = true
+    storeLimits.preallocates = true
     let store = try openStore(files, identity, storeLimits)
     var settings = settings
     settings.me = Member(node: settings.me.node, incarnation: identity.incarnation)
     let stored = try StoredShards(store, files)
     let journalIdentity = JournalIdentity(directory: identity.directory, lane: identity.lane, boot: start.boot.number)
     let early = EarlyApply(stored.shards, stored.system, settings.me, store) { missing in
-      do throws(OpenRefusal) { try loadPage(missing, store, files) } catch { return false }  // the loop will say why
+      do throws(OpenError) { try loadPage(missing, store, files) } catch { return false }  // the loop will say why
       return true
     }
-    let recovered = try recover(files, journalIdentity, stored, start.opened, settings, doesWithout ? nil : early)
+    let recovered = try recover(files, journalIdentity, stored, start.opened, settings, skipsLostBlocks ? nil : early)
     let journal = Journal(
       recovered: recovered, identity: journalIdentity, settings: journalSettings, memory: storeLimits.memory)
     let shards = try openShards(settings, stored, early, recovered, store, files, now)
@@ -122,11 +122,11 @@ enum Startup {
 
   private static func openStore(
     _ files: some LaneFiles, _ identity: StoreIdentity, _ limits: StoreLimits
-  ) throws(OpenRefusal) -> Store {
+  ) throws(OpenError) -> Store {
     let pages = try readSuperblocks(files)
-    do throws(StoreRefusal) {
-      return try pages.first.withBytes { first throws(StoreRefusal) in
-        try pages.second.withBytes { second throws(StoreRefusal) in
+    do throws(StoreError) {
+      return try pages.first.withBytes { first throws(StoreError) in
+        try pages.second.withBytes { second throws(StoreError) in
           try Store(
             superblocks: first, second, fileBytes: files.pagesBytes, identity: identity, limits: limits)
         }
@@ -137,17 +137,17 @@ enum Startup {
   private static func recover(
     _ files: some LaneFiles, _ identity: JournalIdentity, _ stored: StoredShards, _ opened: OpenedStart?,
     _ settings: NodeSettings, _ early: EarlyApply?
-  ) throws(OpenRefusal) -> RecoveredJournal {
+  ) throws(OpenError) -> RecoveredJournal {
     let checkpoints = stored.records.map {
       ShardCheckpoint(shard: $0.key, appliedIndex: $0.value.appliedIndex, hardState: $0.value.hardState)
     }
     // Each shard has its share of the memory. What is left of a damaged log others may ask for.
     let shares = early == nil ? 1 : max(1, checkpoints.count - 1)
     let share = settings.limits.recoveredBytesMax / shares
-    do throws(JournalRefusal) {
+    do throws(JournalError) {
       return try recoverJournal(
         files, identity: identity, checkpoints: checkpoints, opened: opened, entriesBytesMax: share,
-        doesWithout: early == nil, take: early?.take)
+        skipsLostBlocks: early == nil, take: early?.take)
     } catch { throw .journal(error) }
   }
 
@@ -155,7 +155,7 @@ enum Startup {
     _ settings: NodeSettings, _ stored: StoredShards, _ early: EarlyApply, _ recovered: RecoveredJournal,
     _ store: Store,
     _ files: some LaneFiles, _ now: Instant
-  ) throws(OpenRefusal) -> OpenedShards {
+  ) throws(OpenError) -> OpenedShards {
     var logs = Dictionary(uniqueKeysWithValues: recovered.shards.map { ($0.shard, $0) })
     var opened = OpenedShards(replicas: [], logs: [:], leftovers: [], hadSnapshot: false)
     opened.catalogCommitted = logs[ShardID.system]?.committed
@@ -182,7 +182,7 @@ enum Startup {
   /// The log says that a snapshot took the shard's place, and no checkpoint was made since: it stands beside the shard.
   private static func install(
     _ position: LogPosition, _ shard: ShardID, _ system: ShardMachine, _ store: Store, _ files: some LaneFiles
-  ) throws(OpenRefusal) -> RestoredState {
+  ) throws(OpenError) -> RestoredState {
     let bytes = try loading(store, files) { () throws(PageMissing) in try store.metadata(shard.incoming) }
     guard let bytes, let record = try? ReplicaRecord(decoding: bytes),
       record.appliedIndex == position.index, record.appliedTerm == position.term
@@ -215,10 +215,10 @@ enum Startup {
       appliedTerm: record.appliedTerm, committedIndex: state.applied.appliedIndex,
       lastIndex: log?.lastIndex ?? record.appliedIndex, terms: log?.terms ?? [],
       configurations: log?.configurations ?? [], entries: log?.entries ?? [])
-    restored.room = record.isVacant ? .restoring : .ample
+    restored.capacity = record.isVacant ? .restoring : .ample
     // Whoever has promised anything has a term on record.
     restored.isNew = shard != ShardID.system && restored.hardState.term == .zero
-    (restored.lostThrough, restored.remains) = (log?.lostThrough, log?.remains ?? [])
+    (restored.lostThrough, restored.salvagedEntries) = (log?.lostThrough, log?.salvagedEntries ?? [])
     #if PLANTED_BUGS
       if PlantedBug.lostLogForgotten.isPlanted { restored.lostThrough = nil }
     #endif
@@ -243,7 +243,7 @@ private struct StoredShards {
   /// checkpoint may ever have described those.
   private(set) var incoming: [ShardID] = []
 
-  init(_ store: Store, _ files: some LaneFiles) throws(OpenRefusal) {
+  init(_ store: Store, _ files: some LaneFiles) throws(OpenError) {
     let all = try loading(store, files) { () throws(PageMissing) in try store.shards() }
     for shard in all {
       let bytes = try loading(store, files) { () throws(PageMissing) in try store.metadata(shard) } ?? []
@@ -274,7 +274,7 @@ private struct StoredShards {
 /// Runs `body` again and again, loading each page that it misses.
 private func loading<T>(
   _ store: Store, _ files: some LaneFiles, _ body: () throws(PageMissing) -> T
-) throws(OpenRefusal) -> T {
+) throws(OpenError) -> T {
   while true {
     do throws(PageMissing) {
       return try body()
@@ -285,7 +285,7 @@ private func loading<T>(
 /// The same for a batch of changes.
 private func preparing(
   _ store: Store, _ files: some LaneFiles, _ body: () throws(PrepareFailure) -> Void
-) throws(OpenRefusal) {
+) throws(OpenError) {
   while true {
     defer { store.endWrite() }
     do throws(PrepareFailure) {
@@ -299,15 +299,15 @@ private func preparing(
   }
 }
 
-private func loadPage(_ missing: PageMissing, _ store: Store, _ files: some LaneFiles) throws(OpenRefusal) {
-  let order = store.loadOrder(for: missing)
+private func loadPage(_ missing: PageMissing, _ store: Store, _ files: some LaneFiles) throws(OpenError) {
+  let order = store.pageRead(for: missing)
   let bytes = try readPage(files, order.fileOffset)
   do throws(PageDamage) {
     try bytes.withBytes { raw throws(PageDamage) in try store.pageLoaded(order, raw) }
   } catch { throw .page(error) }
 }
 
-private func readSuperblocks(_ files: some LaneFiles) throws(OpenRefusal) -> (first: [UInt8], second: [UInt8]) {
+private func readSuperblocks(_ files: some LaneFiles) throws(OpenError) -> (first: [UInt8], second: [UInt8]) {
   guard files.pagesBytes > 0 else { throw .noPageFile }
   let pageBytes = UInt64(Store.pageBytes)
   guard files.pagesBytes >= 2 * pageBytes else {
@@ -316,7 +316,7 @@ private func readSuperblocks(_ files: some LaneFiles) throws(OpenRefusal) -> (fi
   return (try readPage(files, 0), try readPage(files, pageBytes))
 }
 
-private func readPage(_ files: some LaneFiles, _ offset: UInt64) throws(OpenRefusal) -> [UInt8] {
+private func readPage(_ files: some LaneFiles, _ offset: UInt64) throws(OpenError) -> [UInt8] {
   let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: Store.pageBytes, alignment: 4096)
   defer { buffer.deallocate() }
   do throws(JournalReadError) {
@@ -327,16 +327,16 @@ private func readPage(_ files: some LaneFiles, _ offset: UInt64) throws(OpenRefu
 
 /// The page file of a new lane: empty but for shard 1, whose record names the founders. For `init`; write it, then sync
 /// file and directory.
-package func formatLane(identity: StoreIdentity, founders: Configuration) -> [UInt8] {
+package func formatLane(identity: StoreIdentity, initialVoters: Configuration) -> [UInt8] {
   let (first, second) = Store.format(identity: identity)
   var image = first + second
   var limits = StoreLimits(framesMax: 256, pagesMax: 1024)
   limits.growPages = 1
   let record = ReplicaRecord(
     appliedIndex: .zero, appliedTerm: .zero, totals: ShardTotals(), configurationIndex: .zero,
-    configuration: founders, hardState: HardState())
+    configuration: initialVoters, hardState: HardState())
   do {
-    let store = try image.withBytes { raw throws(StoreRefusal) in
+    let store = try image.withBytes { raw throws(StoreError) in
       try Store(
         superblocks: UnsafeRawBufferPointer(rebasing: raw[..<Store.pageBytes]),
         UnsafeRawBufferPointer(rebasing: raw[Store.pageBytes...]), fileBytes: UInt64(raw.count), identity: identity,
@@ -346,7 +346,8 @@ package func formatLane(identity: StoreIdentity, founders: Configuration) -> [UI
     store.createShard(ShardID.system)
     store.setMetadata(ShardID.system, record.encoded())
     store.endWrite()
-    writeCheckpoint(of: store, to: &image)
+    // Each superblock must have the shard, so that the node can start from either one.
+    for _ in 0..<2 { writeCheckpoint(of: store, to: &image) }
   } catch { preconditionFailure("an empty store in memory opens and takes a shard: \(error)") }
   return image
 }
@@ -369,7 +370,7 @@ private func writeCheckpoint(of store: Store, to image: inout [UInt8]) {
     case .writeSuperblock(let page, let offset):
       image.replaceSubrange(Int(offset)..<Int(offset) + Store.pageBytes, with: store.bytes(of: page))
       store.step(.superblockWritten, into: &orders)
-    case .shrink, .awaitRoom, .finished, .failed: break
+    case .shrink, .awaitDiskSpace, .finished, .failed: break
     }
   }
 }

@@ -83,7 +83,7 @@ final class Checkpointer {
     let (dirtyPages, dirtyPagesMax) = (lane.store.statistics.dirtyPages, lane.store.dirtyPagesMax)
     let isPressing =
       logBytes > 0 && logBytes / 2 >= lane.settings.limits.checkpointLogBytes || dirtyPages > dirtyPagesMax || isLogLong
-      || lane.store.room.wantsCheckpoint || checkpointsToBegin > 0
+      || lane.store.freeSpace.wantsCheckpoint || checkpointsToBegin > 0
       || applier.unapplied.contains(where: stallWantsCheckpoint)
       || replicaSet.attention.moving.contains(where: wantsCheckpoint)
     guard isPressing || isTurnToCheckpoint(logBytes, dirtyPages, dirtyPagesMax / 8 * 7) else { return }
@@ -205,14 +205,14 @@ final class Checkpointer {
   func growWhenDue() {
     guard lane.now >= checkpoint.growAgainAt else { return }
     checkpoint.growAgainAt = .never
-    checkpointStep(.growAgain)
+    checkpointStep(.retryGrow)
   }
 
   private func takeCheckpointOrders(_ orders: [CheckpointEffect]) {
     for order in orders {
       switch order {
       case .grow, .shrink, .writePage, .sync, .writeSuperblock: lane.effects.checkpoint.append(order)
-      case .awaitRoom: checkpoint.growAgainAt = lane.now + lane.settings.limits.growAgainAfter
+      case .awaitDiskSpace: checkpoint.growAgainAt = lane.now + lane.settings.limits.growAgainAfter
       case .awaitLog: checkpoint.awaitsLog = true
       case .finished: checkpointFinished()
       case .failed(let failure): checkpointFailed(failure)
@@ -294,7 +294,7 @@ final class Checkpointer {
       checkpoint.pace = pace
     }
     let isHurried =
-      isLogLong || lane.store.room.isTight || applier.unapplied.contains(where: \.awaitsCheckpoint)
+      isLogLong || lane.store.freeSpace.isTight || applier.unapplied.contains(where: \.awaitsCheckpoint)
       || replicaSet.attention.moving.contains(where: \.awaitsCheckpoint)
     let due = isHurried ? pace.pages : pace.due(facts, lane.settings.limits)
     if due < pace.pages { checkpoint.paceAt = lane.now + lane.settings.limits.checkpointPaceStep }

@@ -123,7 +123,9 @@ final class Compactor {
         current.trees.append(tree)
         if case .diskFull = error { return finish(current) }
         pass = current
-        if case .missing(let page) = error { return pageLoader.load(page, for: tree.shard.map(PageUser.shard) ?? .store) }
+        if case .missing(let page) = error {
+          return pageLoader.load(page, for: tree.shard.map(PageUser.shard) ?? .store)
+        }
         // Memory is full of dirty pages.
         dueAt = lane.now + settings.interval
         return checkpointer.requestCheckpoints(1)

@@ -123,11 +123,11 @@ final class SpaceManager {
   }
 
   private func neededByLive(_ replica: Replica) -> LogIndex? {
-    let isKept =
+    let isRetained =
       !lane.journal.isLonger(than: lane.settings.limits.logKeptBytesMax / 2 * 3)
-      || replica.sending.isRepeated(at: lane.now) && lane.journal.isSegmentBeforeFull
-    guard isKept, lane.journal.hasRoomForDeletes else { return nil }
-    let needed = [replica.sending.outgoing?.record.appliedIndex, replica.raft.matchOfLive].compactMap { $0 }.min()
+      || replica.sending.isRepeated(at: lane.now) && lane.journal.canWriteAnotherSegment
+    guard isRetained, lane.journal.hasSpaceForDeletes else { return nil }
+    let needed = [replica.sending.outgoing?.record.appliedIndex, replica.raft.minLiveMatchIndex].compactMap { $0 }.min()
     return needed.map { $0 == .zero ? .zero : $0.previous }
   }
 
@@ -176,7 +176,7 @@ final class SpaceManager {
     guard replica.isLeader else { return }
     var ample = 0
     if spaceBudget.shortage == nil { ample += 1 } else { replica.votersRoom.short.append(lane.settings.me.node) }
-    replica.raft.forEachVoterHeard { member, level in
+    replica.raft.forEachResponsiveVoter { member, level in
       if level.isEnough { ample += 1 } else { replica.votersRoom.short.append(member.node) }
     }
     let quorum = replica.raft.configuration.voters.count / 2 + 1

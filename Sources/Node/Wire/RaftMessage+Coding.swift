@@ -190,7 +190,7 @@ extension AppendReply {
     }
     writer.write(sentAt.nanoseconds)
     writer.writeVarint(readRound)
-    writer.write(room.rawValue)
+    writer.write(capacity.rawValue)
     writer.write(quiesces)
   }
 
@@ -210,8 +210,8 @@ extension AppendReply {
     }
     let sentAt = Instant(nanoseconds: try reader.read())
     let readRound = try reader.readVarint()
-    guard let room = RoomLevel(rawValue: try reader.read()) else { throw .invalid("an unknown level of room") }
+    guard let room = CapacityLevel(rawValue: try reader.read()) else { throw .invalid("an unknown level of room") }
     self.init(
-      outcome: outcome, sentAt: sentAt, readRound: readRound, room: room, quiesces: try reader.readFlag())
+      outcome: outcome, sentAt: sentAt, readRound: readRound, capacity: room, quiesces: try reader.readFlag())
   }
 }

@@ -15,7 +15,7 @@ package struct ShardReport: Equatable, Sendable {
   var bytes: UInt64 = 0
   var load: UInt64 = 0
   /// Of all else in its tree.
-  var keptBytes: UInt64 = 0
+  var retainedBytes: UInt64 = 0
   /// Of its span.
   var epoch: UInt64 = 1
   var hasHistory = false
@@ -32,7 +32,7 @@ package struct ShardReport: Equatable, Sendable {
 package struct NodeReport: Equatable, Sendable {
   var labels: NodeLabels
   /// It is short of room, slow, or stopping.
-  var isStrained: Bool
+  var isDegraded: Bool
   var disk: DiskUse?
   var shards: [ShardReport]
 }
@@ -41,7 +41,7 @@ extension NodeReport {
   func encode(into writer: inout ByteWriter) {
     writer.writeSized(labels.zone)
     let hasDatacenter = !labels.datacenter.isEmpty
-    let flags = [isStrained, labels.prefersLeading, hasDatacenter, disk != nil]
+    let flags = [isDegraded, labels.prefersLeading, hasDatacenter, disk != nil]
     writer.write(flags.reversed().reduce(UInt8(0)) { $0 << 1 | ($1 ? 1 : 0) })
     if hasDatacenter { writer.writeSized(labels.datacenter) }
     if let disk {
@@ -52,7 +52,7 @@ extension NodeReport {
     for report in shards {
       for number in [
         report.shard.rawValue, report.term.rawValue, report.configurationIndex.rawValue, report.bytes, report.load,
-        report.keptBytes, report.epoch,
+        report.retainedBytes, report.epoch,
       ] { writer.writeVarint(number) }
       for flag in [report.isCommitted, report.hasHistory, report.hasHotKey] { writer.write(flag) }
       writer.writeSized(report.splitKey)
@@ -69,7 +69,7 @@ extension NodeReport {
     if let disk, disk.percent > 100 || disk.scale > 57 { throw .invalid("more than a disk has") }
     self.init(
       labels: NodeLabels(datacenter: datacenter, zone: zone, prefersLeading: flags & 2 != 0),
-      isStrained: flags & 1 != 0, disk: disk, shards: [])
+      isDegraded: flags & 1 != 0, disk: disk, shards: [])
     while !reader.isAtEnd {
       let (shard, term, index) = (ShardID(try reader.readVarint()), try reader.readTerm(), try reader.readIndex())
       let (bytes, load, kept) = (try reader.readVarint(), try reader.readVarint(), try reader.readVarint())
@@ -77,7 +77,7 @@ extension NodeReport {
       guard max(bytes, load, kept) < 1 << 44 else { throw .invalid("more than a shard has") }
       var report = ShardReport(
         shard: shard, term: term, configuration: shards.last?.configuration ?? .unknown, configurationIndex: index,
-        isCommitted: try reader.readFlag(), bytes: bytes, load: load, keptBytes: kept, epoch: epoch,
+        isCommitted: try reader.readFlag(), bytes: bytes, load: load, retainedBytes: kept, epoch: epoch,
         hasHistory: try reader.readFlag(),
         hasHotKey: try reader.readFlag(),
         splitKey: try reader.readOwned(limit: ShardSpan.keyBytesMax))

@@ -7,13 +7,13 @@ import Ring
 import Store
 import Transport
 
-/// What a server is put together from.
+/// The components that `Boot` assembles into a `Server`.
 struct ServerParts {
   let configuration: Configuration
   let ring: Ring
   let log: Logger
   let node: Node
-  /// Where the node's pages are.
+  /// The memory that backs the node's page cache.
   let memory: ResidentMemory
   let inbox: Inbox
   let clients: Clients
@@ -26,43 +26,46 @@ struct ServerParts {
   let encryption: Encryption?
 }
 
-/// Who this node is, by its certificate.
+/// This node's identity, as stated in its certificate.
 struct NodeIdentity {
   let clusterID: String
   let cluster: [UInt8]
-  /// Seconds since 1970.
+  /// The certificate's expiry, in seconds since 1970.
   let expires: UInt64
 }
 
-/// From a configuration to a server, in the order in which refusing changes nothing: certificates, io_uring, whose data it
-/// is; then the lock and recovery, which only read; then the start is counted.
+/// Builds a server from a configuration.
+///
+/// The steps are ordered so that a failed start changes nothing. First come the checks of the certificates, io_uring
+/// and the owner of the data directory. Then the directory is locked and recovered, which only reads. Finally the boot
+/// is recorded.
 package enum Boot {
   package static let version = NodeSettings.release
 
   package static func start(
     _ configuration: Configuration, log: Logger, limits: EdgeLimits? = nil
-  ) throws(StartRefusal) -> Server {
+  ) throws(StartupError) -> Server {
     let signals = try reading { () throws(SystemError) in try SignalReader() }
     let identity = try readIdentity(configuration)
     let contexts = try TLSContexts(configuration)
     let ring = try makeRing()
-    if let refusal = ring.refusal {
+    if let refusal = ring.setupError {
       log.warning(
-        "the kernel refuses io_uring: other system calls do the same, and take longer",
-        metadata: ["refusal": "\(systemText(refusal.code))", "remedy": "\(refusal.remedy)"])
+        "io_uring is unavailable; falling back to slower system calls",
+        metadata: ["reason": "\(systemText(refusal.code))", "hint": "\(refusal.remedy)"])
     }
-    try lookUp([configuration.address])
+    try checkResolvable([configuration.address])
     let directory = try DataDirectory(path: configuration.data)
     let found = try directory.checkIdentity(
       cluster: identity.cluster, clusterID: identity.clusterID, node: configuration.node)
     _ = try Encryption(configuration.encryptionKeyFile, data: configuration.data, identity: found)
-    let start = try directory.take(found)
+    let start = try directory.acquire(found)
     let boot = start.boot
-    // Again, now that nobody else can change it.
+    // Read the keys again, now that the lock keeps other processes from changing them.
     let encryption = try Encryption(configuration.encryptionKeyFile, data: configuration.data, identity: found)
     directory.sealer = encryption?.sealer
     log.info(
-      "starts",
+      "starting node",
       metadata: [
         "version": "\(version)", "cluster": "\(configuration.cluster)", "node": "\(configuration.node)",
         "boot": "\(boot.number)", "data": "\(configuration.data)",
@@ -70,8 +73,8 @@ package enum Boot {
     warn(identity, configuration, log)
     let began = ring.now()
     let (node, memory) = try open(configuration, identity, found, start, directory, log, now: began)
-    if let lost = directory.lostKeyRefusal { throw lost }
-    try directory.countStart(found: node.durableSequence)
+    if let lost = directory.missingKeyError { throw lost }
+    try directory.recordBoot(found: node.durableSequence)
     try encryption?.begin(epoch: node.durableEpoch, sequence: node.durableSequence)
     directory.clean()
     directory.endRecovery()
@@ -94,24 +97,24 @@ package enum Boot {
       configuration, identity, contexts, ring, directory, encryption, node, memory, hello, signals, log, edge)
   }
 
-  /// Log, pages and other nodes: a log that cannot open its next segment stops the node.
-  private static let filesOfItsOwn = 160
+  /// File descriptors reserved for the log, the page file and peers. The node fails if it cannot open a log segment.
+  private static let reservedDescriptors = 160
 
   private static func limitConnections(_ edge: inout EdgeLimits, _ log: Logger) {
-    let most = max(16, OpenFiles.raiseLimit() - filesOfItsOwn)
-    guard edge.connectionsMax > most else { return }
+    let allowed = max(16, OpenFiles.raiseLimit() - reservedDescriptors)
+    guard edge.connectionsMax > allowed else { return }
     log.warning(
-      "fewer connections than `connections` allows: the process may not open more files (ulimit -n)",
-      metadata: ["connections": "\(most)"])
-    edge.connectionsMax = most
+      "reducing `connections` to fit the open file limit (ulimit -n)",
+      metadata: ["connections": "\(allowed)"])
+    edge.connectionsMax = allowed
   }
 
-  /// Everything that `start` checks before it changes something. For `--check`.
-  package static func check(_ configuration: Configuration) throws(StartRefusal) {
+  /// Runs the checks that `start` performs before it changes anything. Implements `--check`.
+  package static func check(_ configuration: Configuration) throws(StartupError) {
     let identity = try readIdentity(configuration)
     _ = try TLSContexts(configuration)
     _ = try makeRing()
-    try lookUp([configuration.address] + configuration.peers.map(\.address))
+    try checkResolvable([configuration.address] + configuration.peers.map(\.address))
     let directory = try DataDirectory(path: configuration.data)
     let found = try directory.checkIdentity(
       cluster: identity.cluster, clusterID: identity.clusterID, node: configuration.node)
@@ -120,31 +123,31 @@ package enum Boot {
 
   // MARK: - Steps
 
-  private static func makeRing() throws(StartRefusal) -> Ring {
-    do throws(RingRefusal) { return try Ring(entries: 4096) } catch { throw StartRefusal("\(error)") }
+  private static func makeRing() throws(StartupError) -> Ring {
+    do throws(RingError) { return try Ring(entries: 4096) } catch { throw StartupError("\(error)") }
   }
 
-  private static func reading<T>(_ body: () throws(SystemError) -> T) throws(StartRefusal) -> T {
-    do throws(SystemError) { return try body() } catch { throw StartRefusal("\(error)") }
+  private static func reading<T>(_ body: () throws(SystemError) -> T) throws(StartupError) -> T {
+    do throws(SystemError) { return try body() } catch { throw StartupError("\(error)") }
   }
 
-  private static func readIdentity(_ configuration: Configuration) throws(StartRefusal) -> NodeIdentity {
+  private static func readIdentity(_ configuration: Configuration) throws(StartupError) -> NodeIdentity {
     let found: PeerIdentity
-    do throws(TLSRefusal) { found = try certificateIdentity(.file(configuration.certificate)) } catch {
-      throw StartRefusal("\(error)")
+    do throws(TLSError) { found = try certificateIdentity(.file(configuration.certificate)) } catch {
+      throw StartupError("\(error)")
     }
     guard case .node(let cluster, let node, _, let expires) = found else {
-      throw StartRefusal("\(configuration.certificate): this is no node's certificate (it has no filestore:// name)")
+      throw StartupError("\(configuration.certificate): not a node certificate (it has no filestore:// name)")
     }
     guard node == configuration.node else {
-      throw StartRefusal(
-        "\(configuration.certificate): the certificate is that of \(node), this is \(configuration.node)")
+      throw StartupError(
+        "\(configuration.certificate): the certificate is for \(node), but this node is \(configuration.node)")
     }
     guard let bytes = bytes(hexadecimal: cluster), bytes.count == 16 else {
-      throw StartRefusal("\(configuration.certificate): `\(cluster)` is no cluster id")
+      throw StartupError("\(configuration.certificate): `\(cluster)` is not a valid cluster id")
     }
     guard expires > wallTime() / 1_000_000_000 else {
-      throw StartRefusal("\(configuration.certificate): the certificate has expired; make a new one")
+      throw StartupError("\(configuration.certificate): the certificate has expired; issue a new one")
     }
     return NodeIdentity(clusterID: cluster, cluster: bytes, expires: expires)
   }
@@ -152,26 +155,26 @@ package enum Boot {
   private static func warn(_ identity: NodeIdentity, _ configuration: Configuration, _ log: Logger) {
     let left = (identity.expires - min(identity.expires, wallTime() / 1_000_000_000)) / 86400
     if left < 30 { log.warning("this node's certificate expires soon", metadata: ["days": "\(left)"]) }
-    if configuration.insecure { log.warning("insecure: plain text, and peers are not checked") }
+    if configuration.insecure { log.warning("insecure mode: traffic is not encrypted and peers are not authenticated") }
     do throws(SystemError) {
       if try FileSystem.mode(configuration.key) & 0o077 != 0 {
-        log.warning("the node's key can be read by others", metadata: ["file": "\(configuration.key)"])
+        log.warning("the node's private key is readable by other users", metadata: ["file": "\(configuration.key)"])
       }
     } catch { log.warning("\(error)") }
   }
 
-  /// A name that is not found is refused. Those of the other nodes only by `--check`: one may be of a node that was removed
-  /// long ago, and the links look again for what they do not find.
-  private static func lookUp(_ addresses: [String]) throws(StartRefusal) {
-    do throws(SocketAddress.Refusal) {
+  /// Throws if an address cannot be resolved. Only `--check` passes the peers' addresses: a peer may have been removed
+  /// long ago, and `LinkTable` retries failed lookups.
+  private static func checkResolvable(_ addresses: [String]) throws(StartupError) {
+    do throws(SocketAddress.ParseError) {
       for address in addresses { _ = try SocketAddress(address) }
-    } catch { throw StartRefusal("\(error)") }
+    } catch { throw StartupError("\(error)") }
   }
 
   private static func open(
     _ configuration: Configuration, _ identity: NodeIdentity, _ found: StoreIdentity, _ start: NumberedStart,
     _ directory: DataDirectory, _ log: Logger, now: Instant
-  ) throws(StartRefusal) -> (Node, ResidentMemory) {
+  ) throws(StartupError) -> (Node, ResidentMemory) {
     var settings = NodeSettings(
       clusterName: configuration.cluster, clusterID: identity.clusterID,
       node: configuration.node, addresses: configuration.peers.map { ($0.node, $0.address) }, version: version,
@@ -200,35 +203,35 @@ package enum Boot {
       spareBytes: spareBytes)
     limits.memory = memory.forPages
     limits.framesAtStart = Int(Configuration.memoryMin) / Store.pageBytes
-    do throws(OpenRefusal) {
+    do throws(OpenError) {
       let node = try Node.open(
         settings, identity: found, start: start, files: directory, storeLimits: limits,
         journalSettings: journalSettings, now: now)
       for damage in node.losses {
-        log.error("the start does without a part of the log", metadata: ["damage": "\(directory.words(damage))"])
+        log.error("starting without a corrupt part of the log", metadata: ["damage": "\(directory.describe(damage))"])
       }
       return (node, memory)
-    } catch { throw directory.refusal(error) }
+    } catch { throw directory.startupError(error) }
   }
 
   private static func assemble(
     _ configuration: Configuration, _ identity: NodeIdentity, _ contexts: TLSContexts, _ ring: Ring,
     _ directory: DataDirectory, _ encryption: Encryption?, _ node: Node, _ memory: ResidentMemory, _ hello: Hello,
     _ signals: SignalReader, _ log: Logger, _ limits: EdgeLimits
-  ) throws(StartRefusal) -> Server {
+  ) throws(StartupError) -> Server {
     let inbox = Inbox()
     let scratch = TransportScratch()
-    // Who the peers are, and where, they get by the node's directory in the first turn.
+    // The peers and their addresses are filled in from the node directory in the first turn.
     let arrivals = PeerArrivals(hello: hello, clusterID: identity.clusterID, peers: [], node: node, inbox: inbox)
-    let answers = Answers(prefix: "\(configuration.node)-\(hello.boot)", addresses: [])
+    let responder = Responder(prefix: "\(configuration.node)-\(hello.boot)", addresses: [])
     let verifier: TokenVerifier
-    do throws(TLSRefusal) {
+    do throws(TLSError) {
       verifier = try TokenVerifier(
         authority: .file(configuration.ca + "/clients.pem"), cluster: identity.clusterID)
-    } catch { throw StartRefusal("\(error)") }
+    } catch { throw StartupError("\(error)") }
     let clients = Clients(
       ring: ring, node: node, inbox: inbox, log: log, limits: limits, context: contexts.server, scratch: scratch,
-      answers: answers, authenticator: Authenticator(verifier, node: node), arrivals: arrivals)
+      responder: responder, authenticator: Authenticator(verifier, node: node), arrivals: arrivals)
     clients.authorities = configuration.ca
     let linkSettings = LinkSettings(
       context: contexts.client, scratch: scratch, clusterID: identity.clusterID, hello: hello,
@@ -251,16 +254,16 @@ package enum Boot {
   }
 }
 
-/// The two ends of TLS; none with `insecure`. The files are checked in any case.
+/// The server and client TLS contexts; both are nil with `insecure`. The files are validated in either case.
 struct TLSContexts {
   let server: TLSContext?
   let client: TLSContext?
 
-  init(_ configuration: Configuration) throws(StartRefusal) {
+  init(_ configuration: Configuration) throws(StartupError) {
     let certificate = PEMSource.file(configuration.certificate)
     let key = PEMSource.file(configuration.key)
     let nodes = PEMSource.file(configuration.ca + "/nodes.pem")
-    do throws(TLSRefusal) {
+    do throws(TLSError) {
       let server = try TLSContext(
         server: TLSContext.ServerSettings(
           certificate: certificate, key: key, nodeAuthority: nodes,
@@ -270,6 +273,6 @@ struct TLSContexts {
           nodeAuthority: nodes, certificate: certificate, key: key, speaks: .peer))
       self.server = configuration.insecure ? nil : server
       self.client = configuration.insecure ? nil : client
-    } catch { throw StartRefusal("\(error)") }
+    } catch { throw StartupError("\(error)") }
   }
 }

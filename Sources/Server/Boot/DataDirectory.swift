@@ -8,17 +8,18 @@ import Sealing
 import Store
 import Transport
 
-/// A node's data on disk, as it is opened: who owns it, who uses it, how often it was started.
+/// A node's data directory during startup. Checks its owner, locks it and records the boot.
 ///
 ///     data/LOCK              held while a process uses the directory
-///     data/boots             the starts, replaced as a whole at each
-///     data/peers             how far the directories of other nodes had come
-///     data/keys              with encryption, its keys (Encryption.swift)
+///     data/boots             the boot history, replaced atomically at each boot
+///     data/peers             the last known progress of the other nodes' directories
+///     data/keys              the data keys, if encrypted (Encryption.swift)
 ///     data/lane-0/pages      the page file
-///     data/lane-0/log/       the log's segments
+///     data/lane-0/log/       the log segments
 ///
-/// Nothing is changed before `countStart`, which is called when recovery has accepted everything: a directory of somebody else
-/// and a damaged one stay as they are. (`take` makes an empty `LOCK` where there is none.)
+/// Nothing is modified before `recordBoot`, which is called after recovery has succeeded. A corrupt directory or
+/// another node's directory is therefore left untouched, except that `acquire` creates an empty `LOCK` if there is
+/// none.
 package final class DataDirectory: LaneFiles {
   let path: String
   package let pagesBytes: UInt64
@@ -26,15 +27,15 @@ package final class DataDirectory: LaneFiles {
   private let pages: OpenFile
   private var segments: [UInt32: OpenFile] = [:]
   private var lock: OpenFile?
-  /// Opens what is encrypted; set before anything but the superblocks is read.
+  /// Decrypts pages and log blocks. Must be set before anything other than the superblocks is read.
   var sealer: Sealer?
   private lazy var openedBlock = IOBuffer(count: JournalFormat.blockBytesMax)
-  /// A data key that something here is encrypted with, and that nobody has.
-  private var lostKey: UInt32?
+  /// The ID of a data key that some data here is encrypted with, but that is not in the keyring.
+  private var missingKey: UInt32?
   private var directoryID: UInt64 = 0
-  /// With the start that is under way.
+  /// The boot history, including the current boot.
   private var boots: Boots?
-  /// Reads segments ahead during recovery; nil where the kernel gives no more rings, and each read is waited for then.
+  /// Reads segments ahead during recovery. Nil if the kernel cannot provide another ring; reads are then synchronous.
   private lazy var reader: ParallelRead? = Self.makeReader()
 
   private var bootsPath: String { path + "/boots" }
@@ -42,109 +43,112 @@ package final class DataDirectory: LaneFiles {
   var pagesPath: String { path + "/lane-0/pages" }
   package var logPath: String { path + "/lane-0/log" }
 
-  package init(path: String) throws(StartRefusal) {
+  package init(path: String) throws(StartupError) {
     self.path = path
     try Self.checkIsFormatted(path)
     do throws(SystemError) {
       pages = try OpenFile(path + "/lane-0/pages", [.read, .direct])
       pagesBytes = try pages.file.size()
-    } catch { throw StartRefusal("\(error)") }
+    } catch { throw StartupError("\(error)") }
   }
 
-  private static func checkIsFormatted(_ path: String) throws(StartRefusal) {
+  private static func checkIsFormatted(_ path: String) throws(StartupError) {
     let remedy =
-      "make a cluster's directories by `fscluster init --name NAME --node ADDRESS --node ADDRESS --node ADDRESS`; a node "
-      + "of a cluster that lost its data gets a new one by `fscluster join --name NODE`"
-    guard FileSystem.isDirectory(path) else { throw StartRefusal("there is no data directory \(path): \(remedy)") }
+      "create a cluster with `fscluster init --name NAME --node ADDRESS --node ADDRESS --node ADDRESS`; if this node "
+      + "lost its data, rejoin its cluster with `fscluster join --name NODE`"
+    guard FileSystem.isDirectory(path) else { throw StartupError("data directory \(path) does not exist: \(remedy)") }
     do throws(SystemError) {
       let names = try FileSystem.list(path)
       if names.isEmpty { throw SystemError("empty", path, code: 0) }
       if !FileSystem.exists(path + "/lane-0/pages") { throw SystemError("foreign", path, code: 0) }
     } catch {
       switch error.call {
-      case "empty": throw StartRefusal("the data directory \(path) is empty: \(remedy)")
+      case "empty": throw StartupError("the data directory \(path) is empty: \(remedy)")
       case "foreign":
-        throw StartRefusal("\(path) is no data directory of FileStore (it has no lane-0/pages): \(remedy)")
-      default: throw StartRefusal("\(error)")
+        throw StartupError("\(path) is not a FileStore data directory (it has no lane-0/pages): \(remedy)")
+      default: throw StartupError("\(error)")
       }
     }
   }
 
-  /// Whose it is. Nothing is changed when it is not this node's.
+  /// Returns the directory's identity. Throws, without changing anything, if it belongs to another cluster or node.
   package func checkIdentity(
     cluster: [UInt8], clusterID: String, node: NodeID
-  ) throws(StartRefusal) -> StoreIdentity {
+  ) throws(StartupError) -> StoreIdentity {
     let found: StoreIdentity
-    do throws(OpenRefusal) { found = try readIdentity(self) } catch { throw refusal(error) }
+    do throws(OpenError) { found = try readIdentity(self) } catch { throw startupError(error) }
     directoryID = found.directory
     guard found.cluster == cluster else {
-      throw refusal(.anotherCluster(found: hexadecimal(found.cluster), expected: clusterID))
+      throw startupError(.anotherCluster(found: hexadecimal(found.cluster), expected: clusterID))
     }
-    guard found.node == node else { throw refusal(.anotherNode(found: found.node, expected: node)) }
+    guard found.node == node else { throw startupError(.anotherNode(found: found.node, expected: node)) }
     return found
   }
 
-  package func refusal(_ refusal: OpenRefusal) -> StartRefusal {
-    if let lost = lostKeyRefusal { return lost }
-    if case .journal(let journal) = refusal { return StartRefusal("data directory \(path): \(words(journal))") }
-    return StartRefusal("data directory \(path): \(refusal)")
+  package func startupError(_ error: OpenError) -> StartupError {
+    if let lost = missingKeyError { return lost }
+    if case .journal(let journal) = error { return StartupError("data directory \(path): \(describe(journal))") }
+    return StartupError("data directory \(path): \(error)")
   }
 
-  /// Set when something turned up that is encrypted with a key that is not there. A log that cannot be read looks like none,
-  /// so nothing may be written then, however well everything else went.
-  var lostKeyRefusal: StartRefusal? {
-    lostKey.map { key in
-      StartRefusal(
-        "data directory \(path): something is encrypted with the data key \(keyName(key)), which the file `keys` does not "
-          + "hold: restore this directory's own file `keys` from a copy")
+  /// The error to report if data was found that is encrypted with a missing key. An unreadable log looks like an empty
+  /// one, so nothing may be written in that case, even if recovery otherwise succeeded.
+  var missingKeyError: StartupError? {
+    missingKey.map { key in
+      StartupError(
+        "data directory \(path): found data encrypted with data key \(keyName(key)), which is not in the "
+          + "`keys` file; restore this directory's `keys` file from a backup")
     }
   }
 
-  /// Locks it, numbers the start, and makes what a killed process left behind durable: what recovery reads must stay.
-  package func take(_ identity: StoreIdentity) throws(StartRefusal) -> NumberedStart {
+  /// Locks the directory and assigns the boot number. Also syncs whatever a killed process left behind, because
+  /// everything that recovery reads must be durable.
+  package func acquire(_ identity: StoreIdentity) throws(StartupError) -> NumberedStart {
     do throws(SystemError) {
       let lock = try OpenFile(path + "/LOCK", [.write, .create])
       try lock.file.lock()
       self.lock = lock
       try listSegments()
       for file in files { try segments[file.file]?.file.synchronize() }
-      return try numberStart(identity)
+      return try numberBoot(identity)
     } catch {
-      if error.isInUse { throw StartRefusal("data directory \(path): another filestored uses it") }
-      throw StartRefusal("data directory \(path): \(error)")
+      if error.isInUse { throw StartupError("data directory \(path): in use by another filestored") }
+      throw StartupError("data directory \(path): \(error)")
     }
   }
 
-  /// Makes the start durable, with the sequence of the last block that it `found`. Before anybody hears of it, and before its first write.
-  package func countStart(found: UInt64) throws(StartRefusal) {
+  /// Durably records the boot, with the sequence of the last block that recovery `found`. Must be called before any
+  /// peer learns of the boot and before its first write.
+  package func recordBoot(found: UInt64) throws(StartupError) {
     boots?.noteFound(found)
     try writeBoots()
   }
 
-  /// The start block is durable: a log that lacks it from now on has lost a file. Before anything is taken from anybody.
-  package func noteOpened(_ start: OpenedStart) throws(StartRefusal) {
+  /// Records that the start block is durable; from now on, a log without it has lost a file. Must be called before the
+  /// node accepts any input.
+  package func noteOpened(_ start: OpenedStart) throws(StartupError) {
     boots?.noteOpened(start)
     try writeBoots()
   }
 
-  private func writeBoots() throws(StartRefusal) {
-    guard let boots else { preconditionFailure("the start is numbered") }
+  private func writeBoots() throws(StartupError) {
+    guard let boots else { preconditionFailure("the boot has been numbered") }
     do throws(SystemError) {
-      try FileSystem.exchange(bootsPath, with: boots.encoded(), room: Boots.bytesMax)
+      try FileSystem.exchange(bootsPath, with: boots.encoded(), reserving: Boots.bytesMax)
     } catch {
-      throw StartRefusal("data directory \(path): \(error)")
+      throw StartupError("data directory \(path): \(error)")
     }
   }
 
-  private func numberStart(_ identity: StoreIdentity) throws(SystemError) -> NumberedStart {
+  private func numberBoot(_ identity: StoreIdentity) throws(SystemError) -> NumberedStart {
     let file = bootsPath
     var boots = Boots(directory: identity.directory)
     if FileSystem.exists(file) {
       do throws(DecodeError) { boots = try Boots(decoding: try readBytes(file)) } catch {
-        throw SystemError("the list of starts is damaged: \(error.message)", file, code: EIO)
+        throw SystemError("the boot history is corrupt: \(error.message)", file, code: EIO)
       }
       guard boots.directory == identity.directory else {
-        throw SystemError("the list of starts is of another directory", file, code: EINVAL)
+        throw SystemError("the boot history belongs to another directory", file, code: EINVAL)
       }
     }
     let peers = PeerMemory(file: FileSystem.exists(peersPath) ? try FileSystem.read(peersPath) : [])
@@ -166,25 +170,25 @@ package final class DataDirectory: LaneFiles {
     }
   }
 
-  /// Removes half-made segments. After recovery accepted the rest.
+  /// Removes incomplete segments. Called after recovery has succeeded.
   package func clean() {
     do throws(SystemError) {
       for name in try FileSystem.list(logPath) where name.hasSuffix(".log.new") {
         try FileSystem.remove(logPath + "/" + name)
       }
     } catch {
-      // Only space; the next start tries again.
+      // This only wastes space, and the next start retries.
     }
   }
 
-  /// Closes what only recovery needed.
+  /// Closes the files that only recovery needed.
   package func endRecovery() {
     segments = [:]
     reader = nil
   }
 
   private static func makeReader() -> ParallelRead? {
-    do throws(RingRefusal) { return try ParallelRead() } catch { return nil }
+    do throws(RingError) { return try ParallelRead() } catch { return nil }
   }
 
   // MARK: - LaneFiles
@@ -216,18 +220,18 @@ package final class DataDirectory: LaneFiles {
   }
 
   private func note(_ keyID: UInt32?) {
-    if let keyID, sealer?.holds(keyID) != true { lostKey = keyID }
+    if let keyID, sealer?.holds(keyID) != true { missingKey = keyID }
   }
 
   package func opened(_ block: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer? {
-    // A client's bytes may look like a block; they do not know the directory's id.
+    // Client data may look like a block, but it cannot contain the directory's ID.
     if JournalFormat.directory(of: block) == directoryID { note(SealedForm.block.keyID(of: block)) }
     guard let sealer else { return block }
     let target = UnsafeMutableRawBufferPointer(rebasing: openedBlock.memory.bytes[..<block.count])
     switch sealer.open(.block, block, into: target) {
     case .plain: return block
     case .opened: return UnsafeRawBufferPointer(target)
-    case .refused: return nil
+    case .rejected: return nil
     }
   }
 
@@ -240,39 +244,39 @@ package final class DataDirectory: LaneFiles {
     } catch { throw JournalReadError(errno: error.code) }
   }
 
-  /// A log that is not opened, with the file and the place.
-  private func words(_ refusal: JournalRefusal) -> String {
-    switch refusal {
+  /// Describes why the log could not be opened, with the file and offset.
+  private func describe(_ error: JournalError) -> String {
+    switch error {
     case .damage(let damage):
-      "the log is damaged: \(words(damage)). Nothing was changed; restore this node's data from its peers"
+      "the log is corrupt: \(describe(damage)). Nothing was changed; restore this node's data from its peers"
     case .foreign(let file, _, _): "\(LogFiles.name(of: file)) belongs to another data directory"
     case .unknownVersion(let file, let version):
-      "\(LogFiles.name(of: file)) has the format version \(version), which this program does not read"
+      "\(LogFiles.name(of: file)) has unsupported format version \(version)"
     case .bootNotRaised(let file, let found):
-      "\(LogFiles.name(of: file)) was written by start \(found), which is not before this one: an old copy of `boots`?"
+      "\(LogFiles.name(of: file)) was written by boot \(found), which does not precede this one; is `boots` an old copy?"
     case .unreadable(let file, let offset, let errno):
       "\(LogFiles.name(of: file)) cannot be read at offset \(offset): \(systemText(errno))"
     }
   }
 
-  func words(_ damage: JournalDamage) -> String {
-    "\(LogFiles.name(of: damage.file)) at offset \(damage.offset) (\(words(damage.kind)))"
+  func describe(_ damage: JournalDamage) -> String {
+    "\(LogFiles.name(of: damage.file)) at offset \(damage.offset) (\(describe(damage.kind)))"
   }
 
-  private func words(_ kind: JournalDamage.Kind) -> String {
+  private func describe(_ kind: JournalDamage.Kind) -> String {
     switch kind {
-    case .lostBlock: "a block that was durable is missing or its checksum is wrong"
-    case .malformed: "a record that no writer writes"
+    case .lostBlock: "a durable block is missing or has a bad checksum"
+    case .malformed: "malformed record"
     case .lostEntries: "entries are missing"
-    case .shortFile: "the file was cut short there"
-    case .missingFile: "the file is missing, and the log may go on in it"
-    case .missingStart: "the last start of this node began its log in it, and that is not there"
+    case .shortFile: "the file is truncated"
+    case .missingFile: "the file is missing, and the log may continue in it"
+    case .missingStart: "the start block of this node's last boot is missing"
     }
   }
 }
 
-/// Why a node does not start. One line for people; the process ends with 1.
-package struct StartRefusal: Error, Equatable, Sendable, CustomStringConvertible {
+/// The reason why a node failed to start, as one human-readable line. The process exits with status 1.
+package struct StartupError: Error, Equatable, Sendable, CustomStringConvertible {
   package let description: String
   package init(_ description: String) { self.description = description }
 }
@@ -284,7 +288,7 @@ func hexadecimal(_ bytes: [UInt8]) -> String {
   }.joined()
 }
 
-/// The bytes of an even number of hexadecimal digits.
+/// Decodes an even number of hexadecimal digits. Returns nil for anything else.
 func bytes(hexadecimal text: String) -> [UInt8]? {
   let digits = Array(text.utf8)
   guard digits.count % 2 == 0 else { return nil }

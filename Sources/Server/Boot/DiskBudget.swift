@@ -3,14 +3,17 @@ import Primitives
 import Ring
 import Store
 
-/// How `disk-limit` is shared out: a quarter at most for the log, in 16 segments; one more for a start of a full log; all
-/// else for pages. Both parts are fixed from the start, so neither can take from the other what it needs to get out of a
+/// Divides `disk-limit` between the log and the page file.
+///
+/// The log gets at most a quarter, in 16 segments, plus one segment so that a node with a full log can start. Pages get
+/// the rest. Both shares are fixed at startup, so neither can take the space that the other needs to recover from a
 /// shortage.
 struct DiskBudget: Equatable {
   private static let segmentBytesRange: ClosedRange<UInt64> = 4 << 20...64 << 20
   private static let segments: UInt64 = 16
-  /// Beside the pages that memory holds: the smallest log, and the reserves for writes, deletes and checkpoints.
-  private static let leastBesideMemory: UInt64 = 192 << 20
+  /// The space needed in addition to the cached pages: the smallest log, and the reserves for writes, deletes and
+  /// checkpoints.
+  private static let overheadBytes: UInt64 = 192 << 20
 
   var segmentBytes = Self.segmentBytesRange.upperBound
   var pages: UInt32 = 64 << 20
@@ -26,8 +29,8 @@ struct DiskBudget: Equatable {
 
   var logBytesMax: UInt64 { segmentBytes * Self.segments }
 
-  /// What `disk-limit` has to be at least: a checkpoint writes what memory holds beside what is there.
-  static func least(memory: UInt64) -> UInt64 { memory + leastBesideMemory }
+  /// Returns the minimum `disk-limit`. A checkpoint may write the whole page cache next to the existing pages.
+  static func minimumLimit(memory: UInt64) -> UInt64 { memory + overheadBytes }
 
   var journal: JournalSettings {
     var settings = JournalSettings()

@@ -5,22 +5,24 @@ import Primitives
 import Ring
 import Store
 
-/// What the process may use of memory, as a sum of parts that each have a bound. All bounds are fixed at the start, from the
-/// settings `memory`, `connections` and `disk-limit`; the sum follows the number of nodes, which may change:
+/// The memory that the process may use, as a sum of individually bounded parts.
 ///
-///     program      code and libraries, tables of fixed size
-///     pages        `memory`
+/// All bounds are derived at startup from the settings `memory`, `connections` and `disk-limit`. The sum also depends
+/// on the number of nodes, which may change.
+///
+///     program      code, libraries and fixed-size tables
+///     pages        the page cache (`memory`)
 ///     page-table   40 bytes for each page that the page file may have
-///     log          entries in memory, blocks on their way to and from the disk, 20 bytes for each entry on the disk
-///     requests     bodies that are being received, requests that wait
-///     answers      what is printed in one turn, copied to its streams, and what clients have not taken
-///     connections  buffers and TLS of each
-///     peers        what is on its way to the other nodes and from them
+///     log          cached entries, blocks in flight to and from disk, 20 bytes for each entry on disk
+///     requests     bodies being received, and waiting requests
+///     responses    responses rendered in one turn, their copies in streams, and unread responses
+///     connections  buffers and TLS state
+///     peers        messages in flight to and from other nodes
 ///
-/// The parts beside the pages follow a share: a quarter of `memory`, between 16 MiB and 64 MiB.
+/// The parts other than the pages scale with `share`: a quarter of `memory`, clamped to between 16 MiB and 64 MiB.
 ///
-/// **What it does not count.** Descriptions of tables and revocations, which stay in memory for good. Without `disk-limit` the
-/// page file may grow as long as the disk has room, and its table with it: what it has now is counted then.
+/// **Not counted:** table descriptions and revocations, which stay in memory permanently. Without `disk-limit`, the
+/// page file and its page table can grow until the disk is full; the budget then uses their current size.
 struct MemoryBudget: Equatable {
   struct Part: Equatable {
     let name: String
@@ -29,18 +31,18 @@ struct MemoryBudget: Equatable {
 
   private static let programBytes: UInt64 = 40 << 20
   private static let shareRange: ClosedRange<UInt64> = 16 << 20...64 << 20
-  /// Of an entry of the page table, with its bits in the maps of the file's space.
+  /// The size of a page table entry, including its bits in the free space maps.
   private static let tableEntryBytes: UInt64 = 40
-  /// An entry of the log takes so many bytes on the disk, mostly many more.
+  /// The assumed size of a log entry on disk. Most entries take much more.
   private static let logEntryBytes: UInt64 = 1 << 10
   private static let logPlaceBytes: UInt64 = 20
-  /// Blocks that are being written, and parts of the log that are being read.
+  /// Buffers for log writes and reads in flight.
   private static let journalBytes: UInt64 = 12 << 20
-  /// Slots of requests, deadlines, page reads and writes in flight.
+  /// Request slots, deadlines, and page reads and writes in flight.
   private static let requestTableBytes: UInt64 = 16 << 20
-  /// What Raft may have on the way to one follower, twice.
+  /// Twice the bytes that Raft may have in flight to one follower.
   private static let raftMessageBytes: UInt64 = 8 << 20
-  /// A connection with TLS, HTTP/2 and its buffers, as it rests.
+  /// The size of an idle connection with its TLS and HTTP/2 state and buffers.
   static let connectionBytes: UInt64 = 128 << 10
 
   let memory: UInt64
@@ -48,7 +50,7 @@ struct MemoryBudget: Equatable {
   let share: UInt64
   private let disk: DiskBudget
   private let isDiskLimited: Bool
-  /// The other nodes.
+  /// The number of other nodes.
   var peers: UInt64
 
   init(_ configuration: Configuration) {
@@ -60,17 +62,17 @@ struct MemoryBudget: Equatable {
     peers = UInt64(max(1, configuration.peers.count) - 1)
   }
 
-  // MARK: - The bounds
+  // MARK: - Bounds
 
   var raftCacheBytes: UInt64 { share / 2 }
   var unappliedBytes: UInt64 { share }
   var logWaitingBytes: UInt64 { min(share, disk.logBytesMax / 16) }
   var requestBytes: UInt64 { share * 3 / 2 }
   var bodyBytes: UInt64 { share }
-  var answerBytes: UInt64 { share }
+  var responseBytes: UInt64 { share }
   var waitingBytes: UInt64 { share }
-  /// Of a link, and of what one turn collects for it: all answers of a turn have room beside Raft's messages.
-  var linkBytes: UInt64 { answerBytes + Self.raftMessageBytes }
+  /// The limit of a link's buffer and of one turn's output for it. All replies of a turn fit next to Raft's messages.
+  var linkBytes: UInt64 { responseBytes + Self.raftMessageBytes }
 
   func apply(to settings: inout NodeSettings) {
     settings.raft.cacheBytesMax = Int(raftCacheBytes)
@@ -78,7 +80,7 @@ struct MemoryBudget: Equatable {
     settings.limits.windowBytes = min(settings.limits.windowBytes, Int(logWaitingBytes / 4))
     settings.limits.recoveredBytesMax = Int(raftCacheBytes)
     settings.limits.requestBytesMax = Int(requestBytes)
-    settings.limits.answerBytesMax = Int(answerBytes)
+    settings.limits.answerBytesMax = Int(responseBytes)
     settings.limits.outboxBytesMax = Int(linkBytes)
   }
 
@@ -94,12 +96,12 @@ struct MemoryBudget: Equatable {
     limits.linkBytesMax = Int(linkBytes)
   }
 
-  // MARK: - The sum
+  // MARK: - Total
 
-  /// `pages`: those that the page table reaches now.
+  /// Returns the parts of the budget. `pages` is the current number of page table entries.
   func parts(pages: Int) -> [Part] {
     let tablePages = isDiskLimited ? UInt64(disk.pages) : UInt64(pages)
-    // What is applied and durable goes as soon as there is more than the cache holds.
+    // Entries that are applied and durable are evicted as soon as the cache is over its limit.
     let entries = max(raftCacheBytes, unappliedBytes + logWaitingBytes)
     return [
       Part(name: "program", bytes: Self.programBytes),
@@ -113,13 +115,13 @@ struct MemoryBudget: Equatable {
         bytes: bodyBytes + UInt64(EdgeLimits().smallBodyReserveBytes) + requestBytes
           + UInt64(NodeLimits().stagedBytesMax) + Self.requestTableBytes
       ),
-      Part(name: "answers", bytes: 2 * answerBytes + waitingBytes),
+      Part(name: "responses", bytes: 2 * responseBytes + waitingBytes),
       Part(name: "connections", bytes: connections * Self.connectionBytes),
       Part(name: "peers", bytes: peers * (Self.raftMessageBytes + linkBytes + UInt64(LinkFrame.payloadBytesMax))),
     ]
   }
 
-  /// For the log: the sum and its parts.
+  /// Returns the total and its parts as log fields.
   func metadata(pages: Int) -> Logger.Metadata {
     var fields: Logger.Metadata = ["bytes": "\(bytes(pages: pages))"]
     for part in parts(pages: pages) { fields[part.name] = "\(part.bytes)" }

@@ -2,16 +2,16 @@ import Glibc
 import Logging
 import Ring
 
-/// The program `filestored` behind its arguments. Returns the exit code: 0 done, 1 the node could not start or failed, 2 the
-/// settings are wrong.
+/// Runs `filestored` after its arguments have been parsed. Returns the exit code: 0 on success, 1 if the node could not
+/// start or failed, 2 if the configuration is invalid.
 package func runNode(config: String?, flags: [(Setting, String)], checkOnly: Bool) -> Int32 {
   Allocator.configure()
   let configuration: Configuration
-  do throws(ConfigurationRefusal) { configuration = try readConfiguration(config, flags) } catch {
-    complain(error.lines)
+  do throws(ConfigurationError) { configuration = try readConfiguration(config, flags) } catch {
+    printErrors(error.lines)
     return 2
   }
-  do throws(StartRefusal) {
+  do throws(StartupError) {
     if checkOnly {
       try Boot.check(configuration)
       print(configuration.text, terminator: "")
@@ -19,65 +19,66 @@ package func runNode(config: String?, flags: [(Setting, String)], checkOnly: Boo
     }
     try run(configuration)
   } catch {
-    // With its log on standard error the reason stands there already.
-    if checkOnly || configuration.log.file != nil { complain([error.description]) }
+    // If the log goes to standard error, the reason has already been printed there.
+    if checkOnly || configuration.log.file != nil { printErrors([error.description]) }
     return 1
   }
 }
 
 private func readConfiguration(
   _ file: String?, _ flags: [(Setting, String)]
-) throws(ConfigurationRefusal) -> Configuration {
+) throws(ConfigurationError) -> Configuration {
   var raw = RawSettings()
   let variables = environmentVariables()
   if let file { try raw.readFile(file) }
   raw.readEnvironment(variables)
   for (setting, text) in flags { raw.readFlag(setting, text) }
-  if file == nil, raw.values.isEmpty, raw.refusals.isEmpty {
-    throw ConfigurationRefusal("name a configuration file: filestored --config FILE (`fscluster init` writes one)")
+  if file == nil, raw.values.isEmpty, raw.errors.isEmpty {
+    throw ConfigurationError(
+      "no configuration given: run filestored --config FILE (`fscluster init` generates the file)")
   }
   return try Configuration(raw)
 }
 
-private func run(_ configuration: Configuration) throws(StartRefusal) -> Never {
+private func run(_ configuration: Configuration) throws(StartupError) -> Never {
   let log = try makeLog(configuration.log)
   let server: Server
-  do throws(StartRefusal) { server = try Boot.start(configuration, log: log) } catch {
-    log.error("does not start", metadata: ["reason": "\(error)"])
+  do throws(StartupError) { server = try Boot.start(configuration, log: log) } catch {
+    log.error("failed to start", metadata: ["reason": "\(error)"])
     throw error
   }
   let code = serve(server, configuration, log)
-  // The kernel may still use buffers of sockets that did not end in time: nothing is taken down before the process is.
+  // The kernel may still use the buffers of sockets that did not close in time, so nothing is freed before exit.
   withExtendedLifetime(server) { exit(code) }
 }
 
 private func serve(_ server: Server, _ configuration: Configuration, _ log: Logger) -> Int32 {
-  do throws(StartRefusal) { return try server.run() } catch {
-    log.error("does not start", metadata: ["reason": "\(error)"])
-    if configuration.log.file != nil { complain([error.description]) }
+  do throws(StartupError) { return try server.run() } catch {
+    log.error("failed to start", metadata: ["reason": "\(error)"])
+    if configuration.log.file != nil { printErrors([error.description]) }
     return 1
   }
 }
 
-private func makeLog(_ settings: Configuration.LogSettings) throws(StartRefusal) -> Logger {
+private func makeLog(_ settings: Configuration.LogSettings) throws(StartupError) -> Logger {
   var descriptor: Int32 = 2
   if let path = settings.file {
     do throws(SystemError) {
       let file = try File(path, [.create, .append])
       descriptor = dup(file.descriptor)
-    } catch { throw StartRefusal("log: \(error)") }
+    } catch { throw StartupError("log: \(error)") }
   }
   return Logger(label: "filestored") { _ in LineLog(descriptor: descriptor, level: settings.level.level) }
 }
 
-private func complain(_ lines: [String]) {
+private func printErrors(_ lines: [String]) {
   for line in lines {
     var text = "filestored: \(line)\n"
     text.withUTF8 { _ = write(2, $0.baseAddress, $0.count) }
   }
 }
 
-/// The environment of the process.
+/// Returns the environment of the process.
 private func environmentVariables() -> [(name: String, value: String)] {
   guard let text = try? readAll("/proc/self/environ") else { return [] }
   return text.split(separator: 0).compactMap { entry in
@@ -87,7 +88,7 @@ private func environmentVariables() -> [(name: String, value: String)] {
   }
 }
 
-/// A file of /proc, which has no size: read until nothing comes.
+/// Reads a file in /proc to its end. Such files do not report a size.
 private func readAll(_ path: String) throws(SystemError) -> [UInt8] {
   let file = try File(path, .read)
   var bytes: [UInt8] = []

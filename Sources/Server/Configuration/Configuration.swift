@@ -3,52 +3,52 @@ import Placement
 import Primitives
 import Ring
 
-/// The effective settings of one node: read, checked, complete.
+/// The effective settings of one node: parsed, validated and completed with defaults.
 package struct Configuration: Sendable {
   package var cluster = ""
   package var node = NodeID(0)
-  /// Where this node listens: HOST:PORT.
+  /// The address to listen on, as HOST:PORT.
   package var address = ""
   package var data = ""
-  /// Directory with `nodes.pem` and `clients.pem`.
+  /// The directory that contains `nodes.pem` and `clients.pem`.
   package var ca = ""
   package var certificate = ""
   package var key = ""
-  /// All nodes of the cluster with their addresses, this one included, in order of node.
+  /// All nodes of the cluster, including this one, sorted by node ID.
   package var peers: [Peer] = []
   package var cores = 1
   package var lanes = 1
   package var pin = false
-  /// Memory for pages, in bytes.
+  /// The size of the page cache, in bytes.
   package var memory: UInt64 = 256 << 20
-  /// Of clients and other nodes, at once.
+  /// The maximum number of concurrent connections from clients and peers.
   package var connections = 1024
   package var leases = true
-  /// Nodes of one zone may fail together, and so may the zones of a datacenter.
+  /// Failure domains. The nodes of a zone may fail together, and so may the zones of a datacenter.
   package var datacenter = "default"
   package var zone = "default"
-  /// It leads the shards that it has, rather than a node without this.
+  /// Whether this node is preferred as the leader of its shards over nodes without this setting.
   package var preferLeading = false
-  /// Shards are split, merged and spread by the cluster itself.
+  /// Whether the cluster splits, merges and rebalances shards automatically.
   package var balance = true
-  /// The replicas of a node that was silent for so long are made anew on others.
+  /// How long a node may be unreachable before its replicas are rebuilt on other nodes.
   package var deadAfter = PlacementSettings().deadAfter
-  /// How long the loop polls before it sleeps while clients work; zero: never.
+  /// How long the event loop polls before it sleeps while clients are active. Zero disables polling.
   package var busyPoll = Nanoseconds.microseconds(200)
-  /// How long versions of rows that were replaced or deleted can still be read; zero: not at all.
+  /// How long overwritten and deleted row versions remain readable. Zero disables the MVCC history.
   package var historyRetention = Nanoseconds.zero
-  /// Within this time everything on the disk is read again; zero: never.
+  /// The period in which all data on disk is scrubbed. Zero disables scrubbing.
   package var scrubEvery = Nanoseconds.seconds(168 * 3600)
-  /// Bytes a second of snapshots; the other rates of catching up follow it.
+  /// The rate limit for snapshots, in bytes per second. The other catch-up rates are derived from it.
   package var catchUpRate = NodeLimits().snapshotBytesPerSecond
   package var diskLimit: UInt64?
   package var encryptionKeyFile: String?
   package var faults = false
   package var insecure = false
-  /// How clients reach the addresses.
+  /// The URL scheme that clients use.
   package var scheme: String { insecure ? "http" : "https" }
   package var log = LogSettings()
-  /// Where each value came from, in the order of `Setting`.
+  /// The source of each setting's value.
   package private(set) var sources: [Setting: SettingSource] = [:]
 
   package struct Peer: Equatable, Sendable {
@@ -58,7 +58,7 @@ package struct Configuration: Sendable {
 
   package struct LogSettings: Equatable, Sendable {
     package var level = LogLevel.info
-    /// Nil: standard error.
+    /// The log file, or nil for standard error.
     package var file: String?
   }
 
@@ -72,40 +72,40 @@ package struct Configuration: Sendable {
   static let historyRetentionRange: ClosedRange<Nanoseconds> = .seconds(1) ... .seconds(168 * 3600)
   static let scrubEveryRange: ClosedRange<Nanoseconds> = .seconds(1) ... .seconds(8760 * 3600)
 
-  /// Checks everything that can be known without opening a file; all that is wrong is said at once.
-  package init(_ raw: RawSettings) throws(ConfigurationRefusal) {
-    var refusals = raw.refusals
+  /// Validates everything that can be checked without opening a file, and reports all errors together.
+  package init(_ raw: RawSettings) throws(ConfigurationError) {
+    var errors = raw.errors
     for setting in Setting.allCases {
       guard let given = raw[setting] else {
-        if Self.required.contains(setting) { refusals.append("`\(setting.rawValue)` is not set") }
+        if Self.required.contains(setting) { errors.append("`\(setting.rawValue)` is not set") }
         sources[setting] = .builtIn
         continue
       }
       sources[setting] = given.source
-      do throws(ValueRefusal) { try set(setting, given) } catch {
-        refusals.append("\(given.source): `\(setting.rawValue)`: \(error.reason)")
+      do throws(ValueError) { try set(setting, given) } catch {
+        errors.append("\(given.source): `\(setting.rawValue)`: \(error.reason)")
       }
     }
     if raw[.lanes] == nil { lanes = cores }
-    if refusals.isEmpty { refusals += contradictions() }
-    refusals += notBuiltYet()
-    guard refusals.isEmpty else { throw ConfigurationRefusal(refusals) }
+    if errors.isEmpty { errors += inconsistencies() }
+    errors += unsupportedSettings()
+    guard errors.isEmpty else { throw ConfigurationError(errors) }
   }
 
-  private mutating func set(_ setting: Setting, _ given: RawSetting) throws(ValueRefusal) {
+  private mutating func set(_ setting: Setting, _ given: RawSetting) throws(ValueError) {
     switch (setting, given.value) {
     case (.peers, .mapping(let fields)): peers = try parsePeers(fields.map { ($0.name, $0.text) })
     case (.peers, .text(let text)): peers = try parsePeers(text)
     case (.log, .mapping(let fields)): try setLog(fields, given.source)
-    case (_, .mapping): throw ValueRefusal("it takes one value")
+    case (_, .mapping): throw ValueError("expected a single value")
     case (_, .text(let text)):
-      guard !text.isEmpty else { throw ValueRefusal("it is empty") }
+      guard !text.isEmpty else { throw ValueError("the value is empty") }
       try set(
         setting, setting.isPath && text != "none" ? resolve(text, in: directory(of: given.source)) : text, given.source)
     }
   }
 
-  private mutating func set(_ setting: Setting, _ text: String, _ source: SettingSource) throws(ValueRefusal) {
+  private mutating func set(_ setting: Setting, _ text: String, _ source: SettingSource) throws(ValueError) {
     switch setting {
     case .cluster: cluster = try parseName(text)
     case .node: node = try parseNode(text)
@@ -144,156 +144,158 @@ package struct Configuration: Sendable {
   }
 }
 
-// Single values.
+// Parsing of individual values.
 extension Configuration {
-  private func parseName(_ text: String) throws(ValueRefusal) -> String {
-    guard ClusterName.isValid(text) else { throw ValueRefusal("`\(text)` is no name: \(ClusterName.rule)") }
+  private func parseName(_ text: String) throws(ValueError) -> String {
+    guard ClusterName.isValid(text) else { throw ValueError("`\(text)` is not a valid name: \(ClusterName.rule)") }
     return text
   }
 
-  private func parseNode(_ text: String) throws(ValueRefusal) -> NodeID {
-    guard let node = NodeID(name: text) else { throw ValueRefusal("`\(text)` is no node name: n1, n2, …") }
+  private func parseNode(_ text: String) throws(ValueError) -> NodeID {
+    guard let node = NodeID(name: text) else {
+      throw ValueError("`\(text)` is not a valid node name: expected n1, n2, …")
+    }
     return node
   }
 
-  private func parseAddress(_ text: String) throws(ValueRefusal) -> String {
+  private func parseAddress(_ text: String) throws(ValueError) -> String {
     guard SocketAddress.split(text) != nil else {
-      throw ValueRefusal("`\(text)` is no address: HOST:PORT, with an IPv6 address in brackets")
+      throw ValueError("`\(text)` is not a valid address: expected HOST:PORT, with an IPv6 address in brackets")
     }
     return text
   }
 
-  private func parseMemory(_ text: String) throws(ValueRefusal) -> UInt64 {
+  private func parseMemory(_ text: String) throws(ValueError) -> UInt64 {
     let bytes = try parseSize(text)
-    guard bytes >= Self.memoryMin else { throw ValueRefusal("at least \(formatSize(Self.memoryMin))") }
+    guard bytes >= Self.memoryMin else { throw ValueError("must be at least \(formatSize(Self.memoryMin))") }
     return bytes
   }
 
-  /// `off`, or microseconds, as the kernel's setting of this name has them: `50us`.
-  private func parseBusyPoll(_ text: String) throws(ValueRefusal) -> Nanoseconds {
+  /// Parses `off` or microseconds (`50us`), the unit of the kernel's setting with the same name.
+  private func parseBusyPoll(_ text: String) throws(ValueError) -> Nanoseconds {
     if text == "off" { return .zero }
     guard text.hasSuffix("us"), let time = UInt64(text.dropLast(2)), Self.busyPollRange.contains(time) else {
-      throw ValueRefusal("write `off`, or a time from 1us to 1000us")
+      throw ValueError("expected `off` or a duration from 1us to 1000us")
     }
     return .microseconds(time)
   }
 
-  /// `off`, or a time of at least a second.
-  private func parseRetention(_ text: String) throws(ValueRefusal) -> Nanoseconds {
+  /// Parses `off` or a duration of at least one second.
+  private func parseRetention(_ text: String) throws(ValueError) -> Nanoseconds {
     if text == "off" { return .zero }
     if let time = parseTime(text), Self.historyRetentionRange.contains(time) { return time }
-    throw ValueRefusal("write `off`, or a time from 1s to 168h, such as 30s, 5m or 2h")
+    throw ValueError("expected `off` or a duration from 1s to 168h, such as 30s, 5m or 2h")
   }
 
-  private func parseDeadTime(_ text: String) throws(ValueRefusal) -> Nanoseconds {
+  private func parseDeadTime(_ text: String) throws(ValueError) -> Nanoseconds {
     if let time = parseTime(text), Self.deadAfterRange.contains(time) { return time }
-    throw ValueRefusal("write a time from 5s to 168h, such as 90s, 5m or 2h")
+    throw ValueError("expected a duration from 5s to 168h, such as 90s, 5m or 2h")
   }
 
-  /// `off`, or a time of at least a second.
-  private func parseScrubTime(_ text: String) throws(ValueRefusal) -> Nanoseconds {
+  /// Parses `off` or a duration of at least one second.
+  private func parseScrubTime(_ text: String) throws(ValueError) -> Nanoseconds {
     if text == "off" { return .zero }
     if let time = parseTime(text), Self.scrubEveryRange.contains(time) { return time }
-    throw ValueRefusal("write `off`, or a time from 1s to 8760h, such as 24h or 168h")
+    throw ValueError("expected `off` or a duration from 1s to 8760h, such as 24h or 168h")
   }
 
-  /// A size in each second: `32MiB/s`.
-  private func parseRate(_ text: String) throws(ValueRefusal) -> UInt64 {
+  /// Parses a size per second, such as `32MiB/s`.
+  private func parseRate(_ text: String) throws(ValueError) -> UInt64 {
     if text.hasSuffix("/s"), let bytes = try? parseSize(String(text.dropLast(2))), Self.catchUpRateRange.contains(bytes)
     {
       return bytes
     }
-    throw ValueRefusal("write a rate from 1MiB/s to 16GiB/s, such as 200MiB/s")
+    throw ValueError("expected a rate from 1MiB/s to 16GiB/s, such as 200MiB/s")
   }
 
-  /// `n1=127.0.0.1:7101,n2=127.0.0.1:7102`, for the environment and flags.
-  private func parsePeers(_ text: String) throws(ValueRefusal) -> [Peer] {
+  /// Parses `n1=127.0.0.1:7101,n2=127.0.0.1:7102`, the form used in the environment and in flags.
+  private func parsePeers(_ text: String) throws(ValueError) -> [Peer] {
     var pairs: [(String, String)] = []
     for part in text.split(separator: ",", omittingEmptySubsequences: false) {
       guard let equals = part.firstIndex(of: "=") else {
-        throw ValueRefusal("write n1=HOST:PORT,n2=HOST:PORT,…, or in a file a mapping of nodes to addresses")
+        throw ValueError("expected n1=HOST:PORT,n2=HOST:PORT,… or, in a file, a mapping of nodes to addresses")
       }
       pairs.append((String(part[..<equals]), String(part[part.index(after: equals)...])))
     }
     return try parsePeers(pairs)
   }
 
-  private func parsePeers(_ pairs: [(String, String)]) throws(ValueRefusal) -> [Peer] {
+  private func parsePeers(_ pairs: [(String, String)]) throws(ValueError) -> [Peer] {
     var peers: [Peer] = []
     for (name, address) in pairs {
       let peer = Peer(node: try parseNode(name), address: try parseAddress(address))
-      guard !peers.contains(where: { $0.node == peer.node }) else { throw ValueRefusal("\(name) stands there twice") }
+      guard !peers.contains(where: { $0.node == peer.node }) else { throw ValueError("\(name) is listed twice") }
       guard !peers.contains(where: { $0.address == peer.address }) else {
-        throw ValueRefusal("two nodes have the address \(address)")
+        throw ValueError("two nodes have the address \(address)")
       }
       peers.append(peer)
     }
     return peers.sorted { $0.node < $1.node }
   }
 
-  private func parseLevel(_ text: String) throws(ValueRefusal) -> LogLevel {
+  private func parseLevel(_ text: String) throws(ValueError) -> LogLevel {
     guard let level = LogLevel(rawValue: text) else {
-      throw ValueRefusal("`\(text)` is no level: \(LogLevel.allCases.map(\.rawValue).joined(separator: ", "))")
+      throw ValueError("`\(text)` is not a log level: \(LogLevel.allCases.map(\.rawValue).joined(separator: ", "))")
     }
     return level
   }
 
-  /// `info`, or `info:FILE`.
-  private mutating func setLog(_ text: String) throws(ValueRefusal) {
+  /// Parses `info` or `info:FILE`.
+  private mutating func setLog(_ text: String) throws(ValueError) {
     let parts = text.split(separator: ":", maxSplits: 1, omittingEmptySubsequences: false)
     log.level = try parseLevel(String(parts[0]))
     guard parts.count > 1 else { return }
-    guard !parts[1].isEmpty else { throw ValueRefusal("no file stands behind `\(text)`") }
+    guard !parts[1].isEmpty else { throw ValueError("missing file name after `\(text)`") }
     log.file = String(parts[1])
   }
 
-  private mutating func setLog(_ fields: [RawValue.Field], _ source: SettingSource) throws(ValueRefusal) {
+  private mutating func setLog(_ fields: [RawValue.Field], _ source: SettingSource) throws(ValueError) {
     for field in fields {
       switch field.name {
       case "level": log.level = try parseLevel(field.text)
       case "file": log.file = resolve(field.text, in: directory(of: source))
-      default: throw ValueRefusal("line \(field.line): `log` has `level` and `file`, not `\(field.name)`")
+      default: throw ValueError("line \(field.line): unknown field `\(field.name)`; expected `level` or `file`")
       }
     }
   }
 }
 
-// What fits together, and what is not built.
+// Checks across settings, and printing.
 extension Configuration {
   private func place(_ setting: Setting) -> String { "\(sources[setting] ?? .builtIn): `\(setting.rawValue)`" }
 
-  private func contradictions() -> [String] {
+  private func inconsistencies() -> [String] {
     var found: [String] = []
     if !peers.contains(where: { $0.node == node }) {
-      found.append("\(place(.peers)): this node, \(node), is not among them")
+      found.append("\(place(.peers)): this node, \(node), is not listed")
     }
-    if let limit = diskLimit, let refusal = tooSmall(limit) { found.append(refusal) }
+    if let limit = diskLimit, let message = tooSmall(limit) { found.append(message) }
     for address in insecure ? [address] + peers.map(\.address) : [] where !isLoopback(address) {
-      found.append("\(place(.insecure)): plain text is for loopback addresses only, not for \(address)")
+      found.append("\(place(.insecure)): plaintext is allowed only on loopback addresses, not on \(address)")
     }
     return found
   }
 
   private func tooSmall(_ limit: UInt64) -> String? {
-    let least = DiskBudget.least(memory: memory)
-    if limit >= least { return nil }
-    return "\(place(.diskLimit)): with memory: \(formatSize(memory)) at least \(formatSize(least))"
+    let minimumLimit = DiskBudget.minimumLimit(memory: memory)
+    if limit >= minimumLimit { return nil }
+    return "\(place(.diskLimit)): must be at least \(formatSize(minimumLimit)) when `memory` is \(formatSize(memory))"
   }
 
   private func isLoopback(_ address: String) -> Bool {
-    do throws(SocketAddress.Refusal) { return try SocketAddress(address).isLoopback } catch { return false }
+    do throws(SocketAddress.ParseError) { return try SocketAddress(address).isLoopback } catch { return false }
   }
 
-  /// Settings whose part does not exist are refused by name rather than ignored.
-  private func notBuiltYet() -> [String] {
+  /// Returns errors for settings whose feature is not implemented, so that they are not silently ignored.
+  private func unsupportedSettings() -> [String] {
     var found: [Setting] = []
     if cores != 1 { found.append(.cores) }
     if lanes != 1 && sources[.lanes] != .builtIn { found.append(.lanes) }
     if pin { found.append(.pin) }
-    return found.map { "\(place($0)): not supported by this version; leave it out" }
+    return found.map { "\(place($0)): not supported by this version; remove it" }
   }
 
-  /// The effective settings as a configuration file, each with its source.
+  /// The effective settings in the format of a configuration file, each annotated with its source.
   package var text: String {
     var lines: [(String, SettingSource)] = []
     for setting in Setting.allCases { lines.append((text(of: setting), sources[setting] ?? .builtIn)) }

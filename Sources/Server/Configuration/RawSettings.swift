@@ -1,33 +1,33 @@
 import Ring
 import Yams
 
-/// What the three sources say, before anybody asks whether it makes sense. A later source wins, setting by setting.
+/// The unvalidated settings from the file, the environment and the flags. For each setting, the last source wins.
 package struct RawSettings: Sendable {
   package private(set) var values: [Setting: RawSetting] = [:]
-  package private(set) var refusals: [String] = []
+  package private(set) var errors: [String] = []
 
   package init() {}
 
   package subscript(setting: Setting) -> RawSetting? { values[setting] }
 
-  /// Reads the YAML file: one mapping of known settings.
-  package mutating func readFile(_ path: String) throws(ConfigurationRefusal) {
+  /// Reads the YAML file, which must be one mapping of known settings.
+  package mutating func readFile(_ path: String) throws(ConfigurationError) {
     let bytes: [UInt8]
     do throws(SystemError) { bytes = try FileSystem.read(path, limit: 1 << 20) } catch {
-      throw ConfigurationRefusal("\(error)")
+      throw ConfigurationError("\(error)")
     }
     guard let text = String(validating: bytes, as: UTF8.self) else {
-      throw ConfigurationRefusal("\(path): the file is not UTF-8")
+      throw ConfigurationError("\(path): the file is not UTF-8")
     }
     try readYAML(text, path: path)
   }
 
-  package mutating func readYAML(_ text: String, path: String) throws(ConfigurationRefusal) {
+  package mutating func readYAML(_ text: String, path: String) throws(ConfigurationError) {
     let root: Yams.Node?
-    do { root = try compose(yaml: text) } catch { throw ConfigurationRefusal(explain(error, path)) }
-    guard let root else { throw ConfigurationRefusal("\(path): the file is empty") }
+    do { root = try compose(yaml: text) } catch { throw ConfigurationError(explain(error, path)) }
+    guard let root else { throw ConfigurationError("\(path): the file is empty") }
     guard case .mapping(let mapping) = root else {
-      throw ConfigurationRefusal("\(path):\(line(of: root)): expected `setting: value` lines")
+      throw ConfigurationError("\(path):\(line(of: root)): expected `setting: value` lines")
     }
     for (key, value) in mapping { read(key, value, path) }
   }
@@ -36,48 +36,49 @@ package struct RawSettings: Sendable {
     let place = "\(path):\(line(of: key))"
     let name = key.scalar?.string ?? "?"
     guard let setting = Setting(rawValue: name) else {
-      refusals.append("\(place): there is no setting `\(name)`\(nearest(to: name))")
+      errors.append("\(place): unknown setting `\(name)`\(nearest(to: name))")
       return
     }
     switch value {
-    case .scalar(let scalar): keep(setting, .text(scalar.string), .file(path, line: line(of: key)))
-    case .mapping(let mapping): keepMapping(setting, mapping, path, place)
-    default: refusals.append("\(place): `\(name)` takes a value, not a list")
+    case .scalar(let scalar): store(setting, .text(scalar.string), .file(path, line: line(of: key)))
+    case .mapping(let mapping): storeMapping(setting, mapping, path, place)
+    default: errors.append("\(place): `\(name)` takes a value, not a list")
     }
   }
 
-  private mutating func keepMapping(_ setting: Setting, _ mapping: Yams.Node.Mapping, _ path: String, _ place: String) {
+  private mutating func storeMapping(_ setting: Setting, _ mapping: Yams.Node.Mapping, _ path: String, _ place: String)
+  {
     var fields: [RawValue.Field] = []
     for (key, value) in mapping {
       guard let name = key.scalar?.string, let text = value.scalar?.string else {
-        refusals.append("\(path):\(line(of: key)): `\(setting.rawValue)` holds `name: value` lines only")
+        errors.append("\(path):\(line(of: key)): `\(setting.rawValue)` must contain only `name: value` lines")
         return
       }
       fields.append(RawValue.Field(name: name, text: text, line: line(of: key)))
     }
     guard setting == .peers || setting == .log else {
-      refusals.append("\(place): `\(setting.rawValue)` takes one value")
+      errors.append("\(place): `\(setting.rawValue)` takes a single value")
       return
     }
-    keep(setting, .mapping(fields), .file(path, line: Int(place.split(separator: ":").last ?? "0") ?? 0))
+    store(setting, .mapping(fields), .file(path, line: Int(place.split(separator: ":").last ?? "0") ?? 0))
   }
 
-  /// Variables that begin with `FILESTORED_`; one that names no setting is refused.
+  /// Reads the variables that begin with `FILESTORED_`. A variable that matches no setting is an error.
   package mutating func readEnvironment(_ variables: [(name: String, value: String)]) {
     for (name, value) in variables where name.hasPrefix("FILESTORED_") {
       guard let setting = Setting.allCases.first(where: { $0.environmentName == name }) else {
-        refusals.append("environment \(name): there is no such setting")
+        errors.append("environment \(name): unknown setting")
         continue
       }
-      keep(setting, .text(value), .environment(name))
+      store(setting, .text(value), .environment(name))
     }
   }
 
   package mutating func readFlag(_ setting: Setting, _ text: String) {
-    keep(setting, .text(text), .flag(setting.flagName))
+    store(setting, .text(text), .flag(setting.flagName))
   }
 
-  private mutating func keep(_ setting: Setting, _ value: RawValue, _ source: SettingSource) {
+  private mutating func store(_ setting: Setting, _ value: RawValue, _ source: SettingSource) {
     values[setting] = RawSetting(value: value, source: source)
   }
 }
@@ -96,7 +97,7 @@ private func explain(_ error: any Error, _ path: String) -> String {
   }
 }
 
-/// ` (did you mean …?)` when a known name differs in at most two letters.
+/// Returns a "did you mean" suggestion if a known name is within an edit distance of two.
 private func nearest(to name: String) -> String {
   let candidates = Setting.allCases.map(\.rawValue).filter { editDistance($0, name) <= 2 }
   return candidates.first.map { "; did you mean `\($0)`?" } ?? ""

@@ -1,4 +1,4 @@
-/// The settings of a node, by the names that the file, the environment and the flags use.
+/// A node's settings, under the names used in the file, the environment and the flags.
 package enum Setting: String, CaseIterable, Sendable {
   case cluster, node, address, data, ca, certificate, key, peers, cores, lanes, pin, memory, connections, leases
   case busyPoll = "busy-poll"
@@ -20,7 +20,7 @@ package enum Setting: String, CaseIterable, Sendable {
 
   package var flagName: String { "--" + rawValue }
 
-  /// The value is a path; a relative one is relative to the file that holds it.
+  /// Whether the value is a path. A relative path is resolved against the file that contains it.
   var isPath: Bool {
     switch self {
     case .data, .ca, .certificate, .key, .encryptionKeyFile: true
@@ -29,7 +29,7 @@ package enum Setting: String, CaseIterable, Sendable {
   }
 }
 
-/// Where a value came from. Shown beside effective settings, and first in every refusal.
+/// Where a value came from. Shown next to the effective settings and at the start of every error.
 package enum SettingSource: Equatable, Sendable, CustomStringConvertible {
   case builtIn
   case file(String, line: Int)
@@ -46,10 +46,10 @@ package enum SettingSource: Equatable, Sendable, CustomStringConvertible {
   }
 }
 
-/// A value as it was written.
+/// An unparsed value.
 package enum RawValue: Equatable, Sendable {
   case text(String)
-  /// Keys in the order of the file.
+  /// The fields are in file order.
   case mapping([Field])
 
   package struct Field: Equatable, Sendable {
@@ -64,8 +64,8 @@ package struct RawSetting: Equatable, Sendable {
   package var source: SettingSource
 }
 
-/// Settings that cannot be used: one line each, each with its place. Nothing was changed.
-package struct ConfigurationRefusal: Error, Equatable, Sendable, CustomStringConvertible {
+/// An invalid configuration: one line per error, each with its location. Nothing was changed.
+package struct ConfigurationError: Error, Equatable, Sendable, CustomStringConvertible {
   package var lines: [String]
   package init(_ lines: [String]) { self.lines = lines }
   package init(_ line: String) { lines = [line] }

@@ -3,11 +3,12 @@ import Node
 import Primitives
 import Transport
 
-/// Who asks: a token or a client certificate, checked for every request.
+/// Authenticates every request by its token or client certificate.
 ///
-/// A token's signature costs 0.1 ms, so what was verified is kept: the last token of each connection beside it (compared byte
-/// for byte), and a bounded number in the process by their digests. Expiry and revocation are asked every time.
-/// Rejected tokens are cached separately, so that repeating one costs no signature check and a flood cannot evict valid ones.
+/// A signature check costs 0.1 ms, so verified tokens are cached: each connection holds its last token (compared byte
+/// for byte), and the process holds a bounded number by digest. Expiry and revocation are checked on every request.
+/// Rejected tokens are cached separately, so that repeating one costs no signature check and a flood cannot evict valid
+/// ones.
 package final class Authenticator {
   private let verifier: TokenVerifier
   private let node: Node
@@ -21,8 +22,8 @@ package final class Authenticator {
     self.node = node
   }
 
-  /// The last token of a connection, and what it said.
-  struct Remembered {
+  /// A connection's last valid token and its claims.
+  struct CachedToken {
     fileprivate var token: [UInt8] = []
     fileprivate var claims: TokenClaims?
     /// Set when a signature check was spent on an invalid token. The caller charges the connection and clears it.
@@ -30,35 +31,35 @@ package final class Authenticator {
     init() {}
   }
 
-  /// Nil: the request may go on. `now` in seconds since 1970.
-  func refusal(
-    _ header: UnsafeRawBufferPointer?, _ identity: PeerIdentity, _ remembered: inout Remembered, now: UInt64
+  /// Returns the error for a request, or nil if it may proceed. `now` is in seconds since 1970.
+  func rejection(
+    _ header: UnsafeRawBufferPointer?, _ identity: PeerIdentity, _ cachedToken: inout CachedToken, now: UInt64
   ) -> Problem? {
-    guard let header else { return refusal(of: identity, now: now) }
-    if let claims = remembered.claims, isSame(header, remembered.token) { return refusal(of: claims, now: now) }
+    guard let header else { return rejection(of: identity, now: now) }
+    if let claims = cachedToken.claims, isSame(header, cachedToken.token) { return rejection(of: claims, now: now) }
     guard let token = bearer(header) else {
-      return unauthenticated("`authorization` is not `Bearer` with a token.")
+      return unauthenticated("The `authorization` header must be `Bearer TOKEN`.")
     }
     do throws(TokenFailure) {
-      let claims = try claims(of: token, &remembered)
-      remembered.token = Array(header)
-      remembered.claims = claims
-      return refusal(of: claims, now: now)
+      let claims = try claims(of: token, &cachedToken)
+      cachedToken.token = Array(header)
+      cachedToken.claims = claims
+      return rejection(of: claims, now: now)
     } catch {
-      return unauthenticated("Not accepted: \(error). Get a new one by `fscluster token`.")
+      return unauthenticated("Invalid token: \(error). Get a new one with `fscluster token`.")
     }
   }
 
-  /// Who makes a request that was not refused.
-  func user(_ header: UnsafeRawBufferPointer?, _ identity: PeerIdentity, _ remembered: Remembered) -> String {
-    if header != nil, let claims = remembered.claims { return claims.user }
+  /// Returns the user of an authenticated request.
+  func user(_ header: UnsafeRawBufferPointer?, _ identity: PeerIdentity, _ cachedToken: CachedToken) -> String {
+    if header != nil, let claims = cachedToken.claims { return claims.user }
     if case .client(let name, _, _) = identity { return name }
     return "unknown"
   }
 
-  /// What the request's token says, if it is good and for joining.
-  func joinToken(_ problem: Problem, _ remembered: Remembered) -> TokenClaims? {
-    problem == .onlyForJoining ? remembered.claims : nil
+  /// Returns the claims of the request's token if it is a valid join token.
+  func joinToken(_ problem: Problem, _ cachedToken: CachedToken) -> TokenClaims? {
+    problem == .onlyForJoining ? cachedToken.claims : nil
   }
 
   private func isSame(_ a: UnsafeRawBufferPointer, _ b: [UInt8]) -> Bool {
@@ -73,7 +74,7 @@ package final class Authenticator {
     return UnsafeRawBufferPointer(rebasing: header[7...])
   }
 
-  private func claims(of token: UnsafeRawBufferPointer, _ remembered: inout Remembered) throws(TokenFailure)
+  private func claims(of token: UnsafeRawBufferPointer, _ cachedToken: inout CachedToken) throws(TokenFailure)
     -> TokenClaims
   {
     let digest = Entropy.digest(token)
@@ -87,25 +88,25 @@ package final class Authenticator {
       verified[digest] = claims
       return claims
     } catch {
-      remembered.hasFailedCheck = true
+      cachedToken.hasFailedCheck = true
       if rejected.count >= Self.verifiedMax { rejected.removeAll(keepingCapacity: true) }
       rejected[digest] = error
       throw error
     }
   }
 
-  private func refusal(of claims: TokenClaims, now: UInt64) -> Problem? {
-    if claims.expires <= now { return unauthenticated("The token has expired. Get a new one by `fscluster token`.") }
+  private func rejection(of claims: TokenClaims, now: UInt64) -> Problem? {
+    if claims.expires <= now { return unauthenticated("The token has expired. Get a new one with `fscluster token`.") }
     if node.isRevoked(.token, serial: claims.serial) { return unauthenticated("The token was revoked.") }
     return claims.joinAuthority == nil ? nil : .onlyForJoining
   }
 
-  private func refusal(of identity: PeerIdentity, now: UInt64) -> Problem? {
+  private func rejection(of identity: PeerIdentity, now: UInt64) -> Problem? {
     switch identity {
     case .none:
       return unauthenticated(
         "Send `authorization: Bearer TOKEN` (from `fscluster token`), or use a client certificate.")
-    case .node: return Problem(.forbidden, "A node's certificate is for peers only.")
+    case .node: return Problem(.forbidden, "A node certificate can only be used for peer connections.")
     case .client(_, let serial, let expires):
       if expires <= now { return unauthenticated("The client certificate has expired.") }
       if node.isRevoked(.certificate, serial: serial) { return unauthenticated("The client certificate was revoked.") }
@@ -118,5 +119,5 @@ package final class Authenticator {
 
 extension Problem {
   fileprivate static let onlyForJoining = Problem(
-    .forbidden, "This token lets a node join, and nothing else. Get another one by `fscluster token --user NAME`.")
+    .forbidden, "This token can only be used to join a node. Get a user token with `fscluster token --user NAME`.")
 }

@@ -5,42 +5,43 @@ import Transport
 
 import struct Tables.JoinRecord
 
-// `/v1/join`: all that a token for joining may ask for (Docs/API.md, section 8; Docs/Decisions/0030). Whether the token is used, and by
-// whom, is the node's to say; here is what needs files, the wall clock and OpenSSL.
+// `/v1/join`, the only endpoint that accepts a join token (Docs/API.md, section 8; Docs/Decisions/0030). The node
+// tracks whether a token has been used and by whom. This file does the parts that need files, the wall clock or
+// OpenSSL.
 
 extension Clients {
-  /// Nothing's safety rests on wall clocks, but tokens and certificates expire by them.
+  /// Safety never depends on wall clocks, but the expiry of tokens and certificates does.
   private static let clockSkewSecondsMax: UInt64 = 60
-  /// Nodes without a name get the next number: there has to be one.
+  /// The highest node name that can be requested. Unnamed nodes get the next number, so there must be one left.
   private static let nameMax = NodeID(9999)
 
-  /// False when the request is not one of a joining node: then `refusal` stands.
+  /// Serves a join request. Returns false if this is not one, in which case `rejection` applies.
   @inline(never)
   func serveJoin(
-    _ refusal: Problem, _ view: RequestView, _ handle: StreamHandle, _ connection: Connection,
+    _ rejection: Problem, _ view: RequestView, _ handle: StreamHandle, _ connection: Connection,
     _ session: ServerSession
   ) -> Bool {
     let (head, target) = (RequestHead(view), Target(view.path))
-    guard let token = authenticator.joinToken(refusal, connection.remembered), !CallFraming.isCall(view),
+    guard let token = authenticator.joinToken(rejection, connection.cachedToken), !CallFraming.isCall(view),
       (2...3).contains(target.count), target[0].equals("v1"), target[1].equals("join")
     else { return false }
     do throws(Problem) {
-      if let problem = Router.checkHeaders(head) ?? Router.refusesOrder(head, target) { throw problem }
+      if let problem = Router.checkHeaders(head) ?? Router.checkJSONCall(head, target) { throw problem }
       guard head.idempotencyKey == nil, head.read == nil else {
         throw Problem(
-          .invalidArgument, "`idempotency-key` and `fs-read` are for rows. Each step of joining may be repeated.")
+          .invalidArgument, "`idempotency-key` and `fs-read` apply only to rows. Every join step is safe to retry.")
       }
       func submit(_ step: JoinStep) {
         self.submit(.join(token: token.serial, step), head, view.startedAt, handle, connection, session)
       }
       switch (head.method, target.count == 3 ? target[2].text : "") {
       case (.post, ""): submit(try enrolment(head.body, host: token.joinHost))
-      case (.get, ""), (.head, ""): answer(describe(try standing(token)), to: handle, session)
-      case (.post, "certificate"): answer(try certify(try standing(token, proof: head.body)), to: handle, session)
+      case (.get, ""), (.head, ""): respond(describe(try standing(token)), to: handle, session)
+      case (.post, "certificate"): respond(try certify(try standing(token, proof: head.body)), to: handle, session)
       case (.post, "member"):
-        // A change for a node that does not run would stand in the way of all others.
+        // A membership change for a node that is not running would block all other changes.
         guard try standing(token, proof: head.body).isHeard else {
-          throw Problem(.conflict, "The node is not heard: start it, and see that the others reach it.")
+          throw Problem(.conflict, "The node is unreachable. Start it and check that the other nodes can reach it.")
         }
         submit(.enter)
       case (.post, "jobs"):
@@ -48,69 +49,72 @@ extension Clients {
         self.submit(.listJobs(.running), head, view.startedAt, handle, connection, session)
       default: return false
       }
-    } catch { answer(error, to: handle, session) }
+    } catch { respond(error, to: handle, session) }
     return true
   }
 
-  /// What would make a later step fail is refused here, while the token is still good.
+  /// Validates an enrollment. Anything that would fail a later step is rejected here, before the token is used up.
   private func enrolment(_ body: UnsafeRawBufferPointer, host allowed: String?) throws(Problem) -> JoinStep {
     let fields = try FlatObject(body, names: ["name", "address", "incarnation", "public_key", "version", "time"])
     func field<T>(_ name: String, _ meaning: String, _ read: (String) -> T?) throws(Problem) -> T {
       guard let text = fields[name], text.utf8.count <= JoinRecord.textBytesMax, let value = read(text) else {
-        throw Problem(.invalidArgument, "`\(name)` is \(meaning).")
+        throw Problem(.invalidArgument, "`\(name)` must be \(meaning).")
       }
       return value
     }
-    try checkFit(
-      version: try field("version", "that of the node's programs") { $0 },
-      time: try field("time", "that of the node's clock, in seconds since 1970") { UInt64($0) })
+    try checkVersionAndClock(
+      version: try field("version", "the node's software version") { $0 },
+      time: try field("time", "the node's current time, in seconds since 1970") { UInt64($0) })
     let name =
       fields["name"] == nil
       ? nil
       : try field("name", "one of n1 to \(Self.nameMax)") { NodeID(name: $0).flatMap { $0 <= Self.nameMax ? $0 : nil } }
-    let (address, host) = try field("address", "where the others reach the node: HOST:PORT") { text in
+    let (address, host) = try field("address", "the node's advertised address: HOST:PORT") { text in
       Self.host(of: text).map { (text, $0) }
     }
     try checkHost(host, of: address, allowed: allowed)
     let step = JoinStep.enrol(
       name: name,
-      incarnation: try field("incarnation", "that of the node's data: 16 hexadecimal digits") {
+      incarnation: try field("incarnation", "the incarnation of the node's data directory: 16 hexadecimal digits") {
         Incarnation(digits: $0)
       },
       address: address,
-      publicKey: try field("public_key", "of P-256, as DER in base64url") { KeyPair.isPublicKey($0) ? $0 : nil })
+      publicKey: try field("public_key", "a P-256 public key, as DER in base64url") {
+        KeyPair.isPublicKey($0) ? $0 : nil
+      })
     _ = try nodesAuthority()
     return step
   }
 
-  /// Clients take whoever has a certificate of a host for the node there. Every node's names the loopback addresses.
+  /// Checks that the joining node may have a certificate for `host`. Clients trust any holder of such a certificate as
+  /// the node on that host. The loopback addresses are exempt, because every node certificate includes them.
   private func checkHost(_ host: String, of address: String, allowed: String?) throws(Problem) {
     if let allowed {
       guard host == allowed.lowercased() else { throw Problem(.forbidden, "The token is for a node at \(allowed).") }
       return
     }
-    // The address itself may be this node's, which asks again; otherwise the leader refuses it.
+    // An identical address may be a retry by the same node. If it is not, the leader rejects it.
     guard !["127.0.0.1", "::1", "localhost"].contains(host),
       !node.nodeDirectory.addresses.contains(where: { $0.address == address }),
       let other = node.nodeDirectory.addresses.first(where: { Self.host(of: $0.address) == host })
     else { return }
     throw Problem(
-      .forbidden, "\(other.node) is at \(host) too: that takes a token of `fscluster token --join --host \(host)`.")
+      .forbidden, "\(other.node) also runs on \(host). Use a token from `fscluster token --join --host \(host)`.")
   }
 
-  private func checkFit(version: String, time: UInt64) throws(Problem) {
+  private func checkVersionAndClock(version: String, time: UInt64) throws(Problem) {
     guard version == node.settings.version else {
       throw Problem(
         .invalidArgument,
-        "The cluster runs version \(node.settings.version) and the node \(version.prefix(32)): install the cluster's there."
+        "The cluster runs version \(node.settings.version), but the node runs \(version.prefix(32)). Install the same version."
       )
     }
     let skew = max(time, wallSeconds) - min(time, wallSeconds)
     guard skew <= Self.clockSkewSecondsMax else {
       throw Problem(
         .invalidArgument,
-        "The node's clock is \(skew) s \(time > wallSeconds ? "ahead of" : "behind") that of \(node.settings.me.node): "
-          + "set it, since tokens and certificates expire by it.")
+        "The node's clock is \(skew) s \(time > wallSeconds ? "ahead of" : "behind") that of \(node.settings.me.node). "
+          + "Synchronize it, because the expiry of tokens and certificates depends on it.")
     }
   }
 
@@ -121,13 +125,14 @@ extension Clients {
     return isHost(host) && host.contains(":") == isBracketed ? host.lowercased() : nil
   }
 
-  /// The incarnation shows that who asks has used the token, and has not only seen it.
+  /// Returns the state of the join. The incarnation in `proof` shows that the caller is the one who used the token, not
+  /// someone who merely saw it.
   private func standing(_ token: TokenClaims, proof: UnsafeRawBufferPointer? = nil) throws(Problem) -> JoinStanding {
     guard let standing = node.joinStanding(token.serial) else { throw .notEnrolled }
     guard let proof else { return standing }
     let given = try FlatObject(proof, names: ["incarnation"])["incarnation"]
     guard given.flatMap({ Incarnation(digits: $0) }) == standing.record.incarnation else {
-      throw Problem(.forbidden, "`incarnation` is the one with which the token was used.")
+      throw Problem(.forbidden, "`incarnation` does not match the one that the token was used with.")
     }
     return standing
   }
@@ -147,7 +152,7 @@ extension Clients {
   private func certify(_ standing: JoinStanding) throws(Problem) -> Reply {
     let join = standing.record
     guard standing.member == nil else {
-      throw Problem(.forbidden, "\(join.node) is a member, and has its certificate.")
+      throw Problem(.forbidden, "\(join.node) is already a member and has a certificate.")
     }
     let authority = try nodesAuthority()
     var json = JSONObjectWriter()
@@ -157,21 +162,21 @@ extension Clients {
         hosts: Self.host(of: standing.address).map { [$0] } ?? [])
       json.add("certificate", String(decoding: certificate, as: UTF8.self))
       json.add("clients_authority", String(decoding: try FileSystem.read(authorities + "/clients.pem"), as: UTF8.self))
-    } catch { throw Problem(.internalError, "The certificate cannot be made: \(error).") }
-    say(.info, "a node that joins gets its certificate", ["peer": "\(join.node)", "token": "\(join.token)"])
+    } catch { throw Problem(.internalError, "Could not issue the certificate: \(error).") }
+    logThrottled(.info, "issued a certificate to a joining node", ["peer": "\(join.node)", "token": "\(join.token)"])
     return Reply(status: 200, body: json.finish())
   }
 
-  /// Read when it is needed, so that its key has to be there only while nodes join.
+  /// Loads the node CA on demand, so that its key needs to be present only while nodes join.
   private func nodesAuthority() throws(Problem) -> CertificateAuthority {
-    do throws(TLSRefusal) {
+    do throws(TLSError) {
       return try CertificateAuthority(
         certificate: .file(authorities + "/nodes.pem"), key: .file(authorities + "/nodes.key"))
     } catch {
       throw Problem(
         .forbidden,
-        "\(node.settings.me.node) cannot sign a certificate (\(error)): join by way of a node that has ca/nodes.key, or bring "
-          + "that there for the moment.")
+        "\(node.settings.me.node) cannot sign a certificate (\(error)). Join through a node that has ca/nodes.key, "
+          + "or copy the key to this node temporarily.")
     }
   }
 }

@@ -2,7 +2,7 @@ import Node
 import Primitives
 import Transport
 
-// From events of a connection to requests of the node, and back from its replies.
+// Converts connection events to requests for the node, and the node's replies to responses.
 
 extension Clients {
   func takeEvents(_ connection: Connection) {
@@ -20,7 +20,7 @@ extension Clients {
 
   private func opened(_ connection: Connection, _ kind: ApplicationProtocol) {
     if kind != .peer, hasTooManyClients {
-      refused()
+      recordRejectedConnection()
       return end(connection)
     }
     switch kind {
@@ -34,56 +34,57 @@ extension Clients {
 
   private func failed(_ connection: Connection, _ failure: ServerConnection.Failure) {
     if case .tls(let tls) = failure { counters.countHandshakeFailure(tls.cause) }
-    say(.warning, "a connection failed", ["reason": "\(failure)", "peer": connection.peer.map { "\($0)" } ?? "client"])
+    logThrottled(
+      .warning, "connection failed", ["reason": "\(failure)", "peer": connection.peer.map { "\($0)" } ?? "client"])
     markDirty(connection)
   }
 
   private func take(_ event: ServerSession.Event, _ connection: Connection, _ session: ServerSession) {
     switch event {
     case .request(let handle): requested(handle, connection, session)
-    case .refused(let handle, let reason): answer(refusal(reason), to: handle, session)
-    case .expectsContinue(let handle): answerExpectation(handle, connection, session)
+    case .rejected(let handle, let reason): respond(rejection(reason), to: handle, session)
+    case .expectsContinue(let handle): handleExpectContinue(handle, connection, session)
     case .closed(let handle, _):
       connection.streams[handle.rawValue] = nil
       connection.healthWatches.remove(handle)
-    case .part(let handle): called(handle, connection, session)
+    case .part(let handle): handleCall(handle, connection, session)
     case .drained(let handle):
       fetchMore(handle, connection, session)
       watchDrained(handle, connection)
     }
   }
 
-  private func refusal(_ reason: ServerSession.Refusal) -> Problem {
+  private func rejection(_ reason: ServerSession.RejectionReason) -> Problem {
     switch reason {
     case .headersTooLarge:
-      Problem(.tooLarge, "The headers of a request are at most \(limits.http.headerBytesMax) bytes.")
-    case .bodyTooLarge: Problem(.tooLarge, "A request is at most \(limits.http.bodyBytesMax) bytes.")
+      Problem(.tooLarge, "The request headers exceed the limit of \(limits.http.headerBytesMax) bytes.")
+    case .bodyTooLarge: Problem(.tooLarge, "The request body exceeds the limit of \(limits.http.bodyBytesMax) bytes.")
     case .overBudget: .overloaded("too many request bodies are being received")
     case .malformed(let error): Problem(.invalidArgument, "Malformed HTTP request: \(error).")
     }
   }
 
-  // MARK: - One request
+  // MARK: - Requests
 
   /// Handles `expect: 100-continue`: asks for the body, unless the headers alone show that the request will be rejected.
   @inline(never)
-  private func answerExpectation(_ handle: StreamHandle, _ connection: Connection, _ session: ServerSession) {
+  private func handleExpectContinue(_ handle: StreamHandle, _ connection: Connection, _ session: ServerSession) {
     guard let view = session.request(handle) else { return }
     guard !CallFraming.hasCallType(view), let (problem, allow) = rejectionByHeaders(view, connection) else {
       return session.sendContinue(handle)
     }
     session.declineBody(handle)
-    answer(problem, allow: allow, to: handle, session)
+    respond(problem, allow: allow, to: handle, session)
   }
 
   private func rejectionByHeaders(_ view: RequestView, _ connection: Connection) -> (Problem, allow: String?)? {
     let head = RequestHead(view)
     if Router.probe(head.target) == nil, let problem = identityProblem(view, connection) {
-      return authenticator.joinToken(problem, connection.remembered) == nil ? (problem, nil) : nil
+      return authenticator.joinToken(problem, connection.cachedToken) == nil ? (problem, nil) : nil
     }
     if let problem = Router.checkHeaders(head) { return (problem, nil) }
     // The router reads some bodies, so its status 400 may only mean that the body has not arrived yet.
-    if case .refused(let problem, let allow) = Router.route(head), problem.code.status != 400 {
+    if case .rejected(let problem, let allow) = Router.route(head), problem.code.status != 400 {
       return (problem, allow)
     }
     return overload(.write, connection).map { ($0, nil) }
@@ -92,21 +93,21 @@ extension Clients {
   private func requested(_ handle: StreamHandle, _ connection: Connection, _ session: ServerSession) {
     guard let view = session.request(handle) else { return }
     let head = RequestHead(view)
-    if head.method == .post, CallFraming.hasCallType(view) { return called(handle, connection, session) }
-    if Router.probe(head.target) == nil, !isIdentified(view, handle, connection, session) { return }
+    if head.method == .post, CallFraming.hasCallType(view) { return handleCall(handle, connection, session) }
+    if Router.probe(head.target) == nil, !authenticate(view, handle, connection, session) { return }
     dispatch(head, view, handle, connection, session)
   }
 
-  /// When it is not, that has been answered.
-  @inline(__always) func isIdentified(
+  /// Authenticates a request. If the result is false, the request has already been handled.
+  @inline(__always) func authenticate(
     _ view: RequestView, _ handle: StreamHandle, _ connection: Connection, _ session: ServerSession
   ) -> Bool {
     if let problem = identityProblem(view, connection) {
       if serveJoin(problem, view, handle, connection, session) { return false }
-      answer(problem, to: handle, session)
+      respond(problem, to: handle, session)
       return false
     }
-    connection.isKnown = true
+    connection.isAuthenticated = true
     return true
   }
 
@@ -116,45 +117,45 @@ extension Clients {
   ) {
     switch Router.route(head) {
     case .operation(.pinSnapshot(_, let milliseconds)):
-      let user = authenticator.user(view.header(.authorization), connection.transport.identity, connection.remembered)
+      let user = authenticator.user(view.header(.authorization), connection.transport.identity, connection.cachedToken)
       submit(
         .pinSnapshot(owner: user, milliseconds: milliseconds), head, view.startedAt, handle, connection, session)
     case .operation(.once(var key, let write)):
-      key.user = authenticator.user(view.header(.authorization), connection.transport.identity, connection.remembered)
+      key.user = authenticator.user(view.header(.authorization), connection.transport.identity, connection.cachedToken)
       submit(.once(key, write), head, view.startedAt, handle, connection, session)
     case .operation(let operation):
       submit(operation, head, view.startedAt, handle, connection, session)
     case .stream where !view.allowsStreaming, .watchShards where !view.allowsStreaming:
-      answer(.streamOverHTTP10, to: handle, session)
+      respond(.streamOverHTTP10, to: handle, session)
     case .stream(let query, let rowsMax, let snapshot):
-      if let problem = overload(.scan, connection) { return answer(problem, to: handle, session) }
+      if let problem = overload(.scan, connection) { return respond(problem, to: handle, session) }
       let timeout = Nanoseconds.milliseconds(Router.timeoutMilliseconds(head) ?? Router.timeoutDefault)
       connection.streams[handle.rawValue] = RowStream(
         query: query, rowsLeft: rowsMax, timeout: timeout, snapshot: snapshot, isDirect: head.route != nil)
       fetch(handle, connection, session)
     case .watchShards(let table): watchShards(of: table, head, handle, connection, session)
-    case .probe(let probe): answer(probe, to: handle, session)
+    case .probe(let probe): respond(probe, to: handle, session)
     case .openAPI: describeAPI(to: handle, connection, session)
-    case .faults(let order):
-      guard let faults else { return answer(.faultsAreOff, to: handle, session) }
-      faults.take(order)
-      say(.warning, "the node harms itself, for a test", order.fields)
-      answer(Reply(status: 204), to: handle, session)
-    case .refused(let problem, let allow): answer(problem, allow: allow, to: handle, session)
+    case .faults(let change):
+      guard let faults else { return respond(.faultsAreOff, to: handle, session) }
+      faults.apply(change)
+      logThrottled(.warning, "fault injection changed", change.fields)
+      respond(Reply(status: 204), to: handle, session)
+    case .rejected(let problem, let allow): respond(problem, allow: allow, to: handle, session)
     }
   }
 
   @inline(never)
   private func describeAPI(to handle: StreamHandle, _ connection: Connection, _ session: ServerSession) {
-    if let problem = overload(.read, connection) { return answer(problem, to: handle, session) }
-    answer(Reply(status: 200, body: Array(openAPIDescription.utf8)), to: handle, session)
+    if let problem = overload(.read, connection) { return respond(problem, to: handle, session) }
+    respond(Reply(status: 200, body: Array(openAPIDescription.utf8)), to: handle, session)
   }
 
   func identityProblem(_ view: RequestView, _ connection: Connection) -> Problem? {
-    let problem = authenticator.refusal(
-      view.header(.authorization), connection.transport.identity, &connection.remembered, now: wallSeconds)
-    if connection.remembered.hasFailedCheck {
-      connection.remembered.hasFailedCheck = false
+    let problem = authenticator.rejection(
+      view.header(.authorization), connection.transport.identity, &connection.cachedToken, now: wallSeconds)
+    if connection.cachedToken.hasFailedCheck {
+      connection.cachedToken.hasFailedCheck = false
       connection.transport.session?.throttle.charge(perSecond: limits.failedTokenChecksPerSecond, at: now)
     }
     return problem
@@ -166,7 +167,7 @@ extension Clients {
   ) {
     let kind = RequestKind(operation)
     if let problem = overload(kind, bytes: kind == .read ? 0 : operation.byteCount, connection) {
-      return answer(problem, to: handle, session)
+      return respond(problem, to: handle, session)
     }
     let milliseconds = Router.timeoutMilliseconds(head) ?? Router.timeoutDefault
     session.dropBody(handle)
@@ -174,13 +175,13 @@ extension Clients {
       PendingRequest(
         connection: connection.number, slot: Int32(connection.slot), kind: kind, isStream: false,
         isConditionalRead: kind == .read && head.ifNoneMatch != nil, stream: handle, startedAt: startedAt))
-    ask(
+    passToNode(
       Request(id: id, deadline: now + .milliseconds(milliseconds), operation: operation, isDirect: head.route != nil),
       kind, slot: connection.slot)
   }
 
   /// Passes a request that is in the pending table to the node, now or when admission control lets it run.
-  func ask(_ request: consuming Request, _ kind: RequestKind, slot: Int) {
+  func passToNode(_ request: consuming Request, _ kind: RequestKind, slot: Int) {
     if admission.submit(&request, kind, slot: slot) { inbox.put(.requested(request)) }
   }
 
@@ -213,7 +214,7 @@ extension Clients {
 
   package func reply(_ id: RequestID, _ reply: Reply) {
     guard admission.complete(id, responseBytesNeeded: reply.responseBytesNeeded) else { return }
-    guard let request = pending.remove(id) else { preconditionFailure("the node answers each request once") }
+    guard let request = pending.remove(id) else { preconditionFailure("the node replies to each request once") }
     counters.latencies[Int(request.kind.rawValue)].record(now - request.startedAt)
     respond(reply, to: request)
   }
@@ -223,54 +224,55 @@ extension Clients {
       !connection.isEnding, let session = connection.transport.session
     else { return }
     if request.isStream {
-      pageCame(reply, request.stream, connection, session)
+      handlePage(reply, request.stream, connection, session)
     } else if request.isConditionalRead {
-      answer(
+      respond(
         reply.evaluating(ifNoneMatch: session.request(request.stream)?.header(.ifNoneMatch)), to: request.stream,
         session)
-    } else if !connection.hasCalled || !answerCall(reply, request.stream, connection, session) {
-      answer(reply, to: request.stream, session)
+    } else if !connection.hasCalled || !respondToCall(reply, request.stream, connection, session) {
+      respond(reply, to: request.stream, session)
     }
     markDirty(connection)
   }
 
-  func answer(_ reply: Reply, to handle: StreamHandle, _ session: ServerSession) {
-    if let problem = reply.problem { return answer(problem, Provenance(reply), to: handle, session) }
-    counters.answers[Int(reply.status) / 100] += 1
-    answers.send(reply, to: handle, of: session)
+  func respond(_ reply: Reply, to handle: StreamHandle, _ session: ServerSession) {
+    if let problem = reply.problem { return respond(problem, Provenance(reply), to: handle, session) }
+    counters.responses[Int(reply.status) / 100] += 1
+    responder.send(reply, to: handle, of: session)
   }
 
-  func answer(
+  func respond(
     _ problem: Problem, _ provenance: Provenance = Provenance(), allow: String? = nil, to handle: StreamHandle,
     _ session: ServerSession
   ) {
-    counters.answers[Int(problem.code.status) / 100] += 1
+    counters.responses[Int(problem.code.status) / 100] += 1
     if problem.code == .overloaded { counters.overloaded += 1 }
-    let id = answers.send(problem, provenance, allow: allow, to: handle, of: session)
+    let id = responder.send(problem, provenance, allow: allow, to: handle, of: session)
     if problem.code == .internalError {
-      say(.error, "a request failed inside the server", ["request_id": "\(id)", "detail": "\(problem.detail)"])
+      logThrottled(
+        .error, "request failed with an internal error", ["request_id": "\(id)", "detail": "\(problem.detail)"])
     }
   }
 
   // MARK: - Probes
 
   var endOfService: Problem? {
-    if let failure = node.failure { return Problem(.notReady, "The node serves no more: \(failure.text).") }
+    if let failure = node.failure { return Problem(.notReady, "The node has failed: \(failure.text).") }
     return isDraining ? Problem(.draining, "The node is stopping.") : nil
   }
 
   var readiness: Problem? {
-    endOfService ?? (node.isReady ? nil : Problem(.notReady, "The node knows no leader."))
+    endOfService ?? (node.isReady ? nil : Problem(.notReady, "The node does not know of a leader."))
   }
 
-  private func answer(_ probe: Probe, to handle: StreamHandle, _ session: ServerSession) {
+  private func respond(_ probe: Probe, to handle: StreamHandle, _ session: ServerSession) {
     counters.probes += 1
     switch probe {
-    case .alive: answers.sendText(200, Array("ok\n".utf8), to: handle, of: session)
+    case .alive: responder.sendText(200, Array("ok\n".utf8), to: handle, of: session)
     case .ready:
-      if let problem = readiness { return answer(problem, to: handle, session) }
-      answers.sendText(200, Array("ready\n".utf8), to: handle, of: session)
-    case .metrics: answers.sendText(200, metrics(), to: handle, of: session)
+      if let problem = readiness { return respond(problem, to: handle, session) }
+      responder.sendText(200, Array("ready\n".utf8), to: handle, of: session)
+    case .metrics: responder.sendText(200, metrics(), to: handle, of: session)
     }
   }
 }

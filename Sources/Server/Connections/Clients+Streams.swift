@@ -2,8 +2,9 @@ import Node
 import Primitives
 import Transport
 
-// Scans as streams of lines: a page is asked of the node when the client has taken most of the one before. So a stream holds
-// one page at a time, has no total deadline, and ends when its client stops reading for as long as its timeout.
+// Streaming scans. The next page is requested from the node when the client has read most of the previous one. A stream
+// therefore buffers one page at a time and has no overall deadline. It ends if its client stops reading for the
+// duration of its timeout.
 
 extension Clients {
   func fetch(_ handle: StreamHandle, _ connection: Connection, _ session: ServerSession) {
@@ -15,45 +16,45 @@ extension Clients {
       PendingRequest(
         connection: connection.number, slot: Int32(connection.slot), kind: .scan, isStream: true, stream: handle,
         startedAt: now))
-    ask(
+    passToNode(
       Request(
         id: id, deadline: now + stream.timeout, operation: stream.nextRead,
         isDirect: stream.isDirect && !stream.hasBegun), .scan, slot: connection.slot)
   }
 
-  /// The client has read most of what was there.
+  /// Fetches the next page after the client has read most of the buffered data.
   func fetchMore(_ handle: StreamHandle, _ connection: Connection, _ session: ServerSession) {
     if connection.streams[handle.rawValue] != nil { fetch(handle, connection, session) }
   }
 
-  func pageCame(_ reply: Reply, _ handle: StreamHandle, _ connection: Connection, _ session: ServerSession) {
+  func handlePage(_ reply: Reply, _ handle: StreamHandle, _ connection: Connection, _ session: ServerSession) {
     guard var stream = connection.streams[handle.rawValue] else { return }
     stream.isFetching = false
-    if let problem = reply.problem { return breakOff(stream, problem, handle, connection, session) }
+    if let problem = reply.problem { return failStream(stream, problem, handle, connection, session) }
     var body = reply.body
     do throws(Problem) {
       if let call = stream.call { body = try page(reply, of: call) }
-    } catch { return breakOff(stream, error, handle, connection, session) }
+    } catch { return failStream(stream, error, handle, connection, session) }
     if !stream.hasBegun {
       stream.hasBegun = true
-      counters.answers[2] += 1
+      counters.responses[2] += 1
       if stream.call == nil {
-        answers.beginLines(handle, snapshot: reply.snapshot, of: session)
+        responder.beginLines(handle, snapshot: reply.snapshot, of: session)
       } else {
-        answers.beginCall(reply, handle, of: session)
+        responder.beginCall(reply, handle, of: session)
       }
     }
     if session.request(handle)?.method == .head {
       connection.streams[handle.rawValue] = nil
-      return answers.endLines(cursor: nil, of: handle, in: session)
+      return responder.endLines(cursor: nil, of: handle, in: session)
     }
     if let left = stream.rowsLeft { stream.rowsLeft = left - min(left, lines(in: reply.body)) }
     let waiting = body.withUnsafeBytes { session.write(handle, $0) }
     stream.query.cursor = reply.cursor
     guard let cursor = reply.cursor, stream.rowsLeft != 0 else {
       connection.streams[handle.rawValue] = nil
-      if stream.call != nil { return answers.endCall(handle, of: session) }
-      return answers.endLines(cursor: reply.cursor, of: handle, in: session)
+      if stream.call != nil { return responder.endCall(handle, of: session) }
+      return responder.endLines(cursor: reply.cursor, of: handle, in: session)
     }
     stream.query.cursor = cursor
     stream.fullSince = now
@@ -61,20 +62,20 @@ extension Clients {
     if let waiting, waiting < limits.http.streamLowBytes { fetch(handle, connection, session) }
   }
 
-  private func breakOff(
+  private func failStream(
     _ stream: RowStream, _ problem: Problem, _ handle: StreamHandle, _ connection: Connection,
     _ session: ServerSession
   ) {
     connection.streams[handle.rawValue] = nil
-    guard stream.hasBegun, stream.call == nil else { return answer(problem, to: handle, session) }
-    counters.answers[Int(problem.code.status) / 100] += 1
+    guard stream.hasBegun, stream.call == nil else { return respond(problem, to: handle, session) }
+    counters.responses[Int(problem.code.status) / 100] += 1
     abortLines(problem, cursor: stream.query.cursor, handle, session)
   }
 
   /// Aborts a scan or a watch that has begun. Most clients show only a transport error, so the cause is also logged.
   func abortLines(_ problem: Problem, cursor: [UInt8]?, _ handle: StreamHandle, _ session: ServerSession) {
-    let id = answers.abortLines(problem, cursor: cursor, of: handle, in: session)
-    say(
+    let id = responder.abortLines(problem, cursor: cursor, of: handle, in: session)
+    logThrottled(
       problem.code == .internalError ? .error : .info, "aborted a stream",
       ["request_id": "\(id)", "code": "\(problem.code.name)", "detail": "\(problem.detail)"])
   }

@@ -3,28 +3,31 @@ import Primitives
 import Tables
 import Transport
 
-// `GET /v1/shards?watch=true`. Each line is the whole list as this node knows it, so nothing is queued for a client that reads slowly:
-// it gets the newest one when it has taken the last. No other node is asked, so a watch goes on without a leader of the catalog.
+// The open watches of `GET /v1/shards?watch=true`.
+//
+// Each line is the complete shard list as this node knows it, so nothing is queued for a slow client: it gets the
+// latest list once it has read the previous one. No other node is involved, so a watch continues while the catalog has
+// no leader.
 
 struct ShardWatches {
-  /// Changes within this time make one line: when a node dies, thousands of leaders change.
+  /// Changes within this interval are coalesced into one line. When a node fails, thousands of leaders may change.
   static let interval = Nanoseconds.milliseconds(100)
 
   var all: [ShardWatch] = []
-  var lookAt = Instant.never
+  var nextCheck = Instant.never
 }
 
 final class ShardWatch {
   let connection: Connection
   let handle: StreamHandle
   let table: String?
-  /// After so long an empty line says that the node is there.
+  /// After this much silence, an empty line is sent as a keepalive.
   let silenceMax: Nanoseconds
   var wroteAt = Instant.zero
-  /// `Node.routesGeneration` when it was last looked at, and the hash of its last line.
+  /// `Node.routesGeneration` at the last check, and the hash of the last line sent.
   var generation: UInt64 = 0
   var lineHash: UInt64 = 0
-  /// Its client has enough to read.
+  /// Whether the stream's buffer is full.
   var isFull = false
 
   init(_ connection: Connection, _ handle: StreamHandle, table: String?, timeout: Nanoseconds) {
@@ -34,22 +37,22 @@ final class ShardWatch {
 }
 
 extension Clients {
-  /// By table: made once for all who watch it.
+  /// Rendered lines by table, shared by all watches of that table.
   private typealias Lines = [Name?: (bytes: [UInt8], hash: UInt64)]
 
   func watchShards(
     of table: String?, _ head: RequestHead, _ handle: StreamHandle, _ connection: Connection,
     _ session: ServerSession
   ) {
-    if let problem = endOfService { return answer(problem, to: handle, session) }
+    if let problem = endOfService { return respond(problem, to: handle, session) }
     guard watches.all.count < limits.watchesMax else {
-      return answer(.overloaded("too many watches are open"), to: handle, session)
+      return respond(.overloaded("too many watches are open"), to: handle, session)
     }
     let timeout = Nanoseconds.milliseconds(Router.timeoutMilliseconds(head) ?? Router.timeoutDefault)
-    counters.answers[2] += 1
-    answers.beginLines(handle, snapshot: nil, of: session)
+    counters.responses[2] += 1
+    responder.beginLines(handle, snapshot: nil, of: session)
     watches.all.append(ShardWatch(connection, handle, table: table, timeout: timeout))
-    if watches.lookAt == .never { watches.lookAt = now }
+    if watches.nextCheck == .never { watches.nextCheck = now }
   }
 
   func watchDrained(_ handle: StreamHandle, _ connection: Connection) {
@@ -59,10 +62,10 @@ extension Clients {
   func serveWatches() {
     var lines = Lines()
     watches.all = watches.all.filter { serve($0, &lines) }
-    watches.lookAt = watches.all.isEmpty ? .never : now + ShardWatches.interval
+    watches.nextCheck = watches.all.isEmpty ? .never : now + ShardWatches.interval
   }
 
-  /// False when it has ended.
+  /// Sends the watch's next line if one is due. Returns false if the watch has ended.
   private func serve(_ watch: ShardWatch, _ lines: inout Lines) -> Bool {
     let connection = watch.connection
     guard !connection.isEnding, let session = connection.transport.session, let view = session.request(watch.handle)
@@ -85,7 +88,7 @@ extension Clients {
     return true
   }
 
-  /// Nil when what has changed is nothing to this watch.
+  /// Returns the next line, or nil if no change affects this watch and no keepalive is due.
   private func nextLine(of watch: ShardWatch, _ lines: inout Lines) -> [UInt8]? {
     let newline = [UInt8(ascii: "\n")]
     if watch.generation != node.routesGeneration {

@@ -5,21 +5,22 @@ import Primitives
 import Ring
 import Transport
 
-/// All accepted connections of a thread: taken in, fed, answered, ended.
+/// Manages all accepted connections of a thread, from accept to close.
 ///
-///     accept ─► handshake ─► HTTP: requests ─► authenticate ─► route ─► node … reply ─► answer
-///                        └─► another node: hello, then payloads to the inbox
+///     accept ─► handshake ─► HTTP: requests ─► authenticate ─► route ─► node … reply ─► response
+///                        └─► peer: hello, then payloads to the inbox
 ///
-/// **Invariants.** A connection has at most one receive and one send in flight; its slot is free again only when both have
-/// completed. A request is answered once, or its stream has gone. Everything is bounded by `EdgeLimits`: who does not read
-/// his answers is not read from; who does not finish a handshake, a request or a read in time is cut off.
+/// **Invariants.** A connection has at most one receive and one send in flight, and its slot is reused only after both
+/// have completed. Each request gets exactly one response, unless its stream has closed. `EdgeLimits` bounds
+/// everything: a client that does not read its responses is not read from, and a client that does not finish a
+/// handshake, a request or a read in time is disconnected.
 package final class Clients {
   let ring: Ring
   let node: Node
   let inbox: Inbox
   let log: Logger
   let limits: EdgeLimits
-  let answers: Answers
+  let responder: Responder
   let authenticator: Authenticator
   let arrivals: PeerArrivals
   private let context: TLSContext?
@@ -35,31 +36,31 @@ package final class Clients {
   var inflater = MessageInflater()
   var watches = ShardWatches()
   let admission: AdmissionController
-  /// What connections hold of memory, when that was last looked at.
+  /// The memory used by all connections, as of the last sweep.
   private(set) var heldBytes = 0
   var counters = EdgeCounters()
   private var throttle = LogThrottle()
   private var nextSweep = Instant.zero
   private var listener: ListenerBox?
   private(set) var isDraining = false
-  /// Until the next sweep no connection is taken in.
+  /// If true, no connection is accepted until the next sweep.
   private var isAcceptPaused = false
-  /// Nil but with the setting `faults`.
+  /// Nil unless the setting `faults` is on.
   var faults: InjectedFaults? {
     didSet { faults?.isPeer = { [weak self] slot in self?.connections[slot]?.peer != nil } }
   }
-  /// The directory of the setting `ca`.
+  /// The directory given by the setting `ca`.
   var authorities = ""
-  /// Answers `/metrics`; set by the server.
+  /// Renders `/metrics`. Set by the server.
   var metrics: () -> [UInt8] = { [] }
-  /// Of this turn.
+  /// The time of the current turn.
   var now = Instant.zero
-  /// Seconds since 1970, of this turn.
+  /// The wall-clock time of the current turn, in seconds since 1970.
   var wallSeconds: UInt64 = 0
 
   package init(
     ring: Ring, node: Node, inbox: Inbox, log: Logger, limits: EdgeLimits, context: TLSContext?,
-    scratch: TransportScratch, answers: Answers, authenticator: Authenticator, arrivals: PeerArrivals
+    scratch: TransportScratch, responder: Responder, authenticator: Authenticator, arrivals: PeerArrivals
   ) {
     self.ring = ring
     self.node = node
@@ -68,7 +69,7 @@ package final class Clients {
     self.limits = limits
     self.context = context
     self.scratch = scratch
-    self.answers = answers
+    self.responder = responder
     self.authenticator = authenticator
     self.arrivals = arrivals
     bodies = BodyBudget(limitBytes: limits.bodyBytesMax, reserveBytes: limits.smallBodyReserveBytes)
@@ -79,7 +80,7 @@ package final class Clients {
 
   package func beginTurn(_ now: Instant) {
     self.now = now
-    answers.generation = node.generation
+    responder.generation = node.generation
     wallSeconds = wallTime() / 1_000_000_000
     if let faults { wallSeconds = faults.wallSeconds(wallSeconds) }
   }
@@ -91,7 +92,7 @@ package final class Clients {
     ring.accept(on: listener.listener.descriptor, token: Token(.accept).rawValue)
   }
 
-  /// No new connections; those that are there are told to go elsewhere.
+  /// Stops accepting connections and notifies the open ones that the node is shutting down.
   func drain() {
     isDraining = true
     serveWatches()
@@ -120,24 +121,24 @@ package final class Clients {
   private func acceptFailed(_ code: Int32) {
     guard code != ECANCELED, code != ECONNABORTED, code != EINTR else { return }
     counters.acceptFailures += 1
-    // There is no descriptor or memory, and there will be none at once.
+    // Descriptors or memory are exhausted, so an immediate retry would fail too.
     isAcceptPaused = true
-    say(.warning, "a connection could not be accepted", ["reason": "\(systemText(code))"])
+    logThrottled(.warning, "could not accept a connection", ["reason": "\(systemText(code))"])
   }
 
-  /// So many more are taken in until it is known what they are: other nodes come in whatever clients there are.
+  /// Connections accepted beyond the limit until their protocol is known, so that clients cannot lock out peers.
   private static let connectionsUnknownMax = 64
 
-  /// A client, one more than are allowed.
+  /// Whether the number of client connections exceeds the limit.
   var hasTooManyClients: Bool { count - arrivals.count > limits.connectionsMax }
 
   private func take(_ descriptor: Int32) {
     counters.accepted += 1
-    if count >= limits.connectionsMax { dropStranger() }
+    if count >= limits.connectionsMax { dropUnauthenticated() }
     guard count < limits.connectionsMax + Self.connectionsUnknownMax, heldBytes <= limits.connectionBytesMax,
       !isDraining
     else {
-      refused()
+      recordRejectedConnection()
       return ring.close(descriptor)
     }
     let slot = freeSlots.popLast() ?? connections.count
@@ -153,23 +154,23 @@ package final class Clients {
     socket.receive()
   }
 
-  /// Whoever has shown no identity yet makes room for who may have one: the oldest goes.
-  private func dropStranger() {
-    let strangers = connections.compactMap { $0 }.filter { !$0.isKnown && !$0.isEnding && $0.peer == nil }
-    guard let oldest = strangers.min(by: { $0.acceptedAt < $1.acceptedAt }), now - oldest.acceptedAt > .seconds(1)
+  /// Closes the oldest unauthenticated connection, to free a slot for one that may authenticate.
+  private func dropUnauthenticated() {
+    let candidates = connections.compactMap { $0 }.filter { !$0.isAuthenticated && !$0.isEnding && $0.peer == nil }
+    guard let oldest = candidates.min(by: { $0.acceptedAt < $1.acceptedAt }), now - oldest.acceptedAt > .seconds(1)
     else {
       return
     }
     end(oldest)
   }
 
-  func refused() {
-    counters.refused += 1
+  func recordRejectedConnection() {
+    counters.rejected += 1
     let limit = "\(limits.connectionsMax) connections, \(limits.connectionBytesMax) bytes"
-    say(.warning, "a connection was refused: there are as many as allowed", ["limit": "\(limit)"])
+    logThrottled(.warning, "rejected a connection: connection limit reached", ["limit": "\(limit)"])
   }
 
-  // MARK: - Bytes
+  // MARK: - I/O
 
   package func received(_ slot: Int, _ result: Int32) {
     guard let connection = connections[slot] else { preconditionFailure("a receive in flight has its connection") }
@@ -182,17 +183,17 @@ package final class Clients {
     }
     counters.bytesReceived += UInt64(bytes.count)
     connection.lastReceived = now
-    connection.isSpare = false
+    connection.hasReleasedBuffers = false
     connection.transport.receive(bytes, at: now)
     takeEvents(connection)
     markDirty(connection)
     receiveMore(connection)
   }
 
-  /// Reads on, unless so many answers wait that the client should first take them, or the connection is throttled.
+  /// Submits the next receive, unless the client has too many unread responses or the connection is throttled.
   private func receiveMore(_ connection: Connection) {
     guard !connection.isEnding, !connection.socket.isReceiving else { return }
-    // While nothing is being sent the client has closed its window: what opens it again has to be read.
+    // If no send is in flight, the client has closed its flow control window, and its window update must be read.
     connection.isPaused =
       connection.socket.isSending && connection.waitingBytes > limits.admission.connectionBufferedBytesMax
       || connection.transport.http1?.isBacklogFull == true
@@ -214,7 +215,7 @@ package final class Clients {
     markDirty(connection)
   }
 
-  /// What the socket does not take at once, and what is produced after it took all, goes by the ring.
+  /// Tries a direct send. Whatever the socket does not accept, or is produced afterwards, goes through the ring.
   private func send(_ bytes: UnsafeRawBufferPointer, _ connection: Connection) {
     let taken = connection.socket.sendNow(bytes)
     counters.bytesSent += UInt64(taken)
@@ -232,7 +233,7 @@ package final class Clients {
     dirty.append(connection)
   }
 
-  /// Sends what the turn produced, everybody's at once.
+  /// Sends this turn's output on all connections.
   package func flush() {
     var index = 0
     while index < dirty.count {
@@ -269,7 +270,7 @@ package final class Clients {
     connection.transport.http2?.isDrained == true && !connection.socket.isSending
   }
 
-  /// For the socket, or for the client to open its window.
+  /// Updates the count of bytes that wait for the socket or for the client's flow control window.
   func countWaiting(_ connection: Connection) {
     guard !connection.isEnding else { return }
     var waiting = connection.transport.session?.waitingBytes ?? 0
@@ -278,7 +279,7 @@ package final class Clients {
     connection.waitingBytes = waiting
   }
 
-  // MARK: - The end
+  // MARK: - Closing
 
   /// Closes a connection whose output has all been sent, or lingers first if the client may still be sending.
   private func close(_ connection: Connection) {
@@ -290,7 +291,7 @@ package final class Clients {
     receiveMore(connection)
   }
 
-  /// Begins or goes on ending a connection; its slot is free once the kernel uses nothing of it any more.
+  /// Starts or continues closing a connection. Its slot is freed once no operation is in flight.
   func end(_ connection: Connection) {
     if !connection.isEnding {
       connection.isEnding = true
@@ -305,7 +306,7 @@ package final class Clients {
     freeSlots.append(connection.slot)
   }
 
-  /// Says goodbye to everybody.
+  /// Closes all connections gracefully.
   func finishAll() {
     for case let connection? in connections where !connection.isEnding {
       connection.transport.finish()
@@ -317,12 +318,12 @@ package final class Clients {
   // MARK: - Deadlines
 
   package var nextDeadline: Instant {
-    count == 0 && !isAcceptPaused ? .never : min(nextSweep, watches.lookAt, wakeUps.next, admission.nextDeadline)
+    count == 0 && !isAcceptPaused ? .never : min(nextSweep, watches.nextCheck, wakeUps.next, admission.nextDeadline)
   }
 
-  /// Serves watches when they are due. Once a second: cuts off whoever takes longer than is allowed.
+  /// Serves watches, wake-ups and queued reads that are due. Once a second, closes connections that have timed out.
   package func sweep() {
-    if now >= watches.lookAt { serveWatches() }
+    if now >= watches.nextCheck { serveWatches() }
     if now >= wakeUps.next { wakeUps.takeDue(at: now).forEach(wake) }
     if now >= admission.nextDeadline { expireQueuedReads() }
     guard now >= nextSweep else { return }
@@ -330,12 +331,12 @@ package final class Clients {
     throttle.refill()
     if isAcceptPaused, !isDraining { acceptMore() }
     for case let connection? in connections where !connection.isEnding { check(connection) }
-    cutOffGreedy()
+    closeSlowReaders()
     measureHeld()
   }
 
   /// While unread responses fill their buffer, no large read can start. Closes the connections that hardly read, largest first.
-  private func cutOffGreedy() {
+  private func closeSlowReaders() {
     var slow: [Connection] = []
     for case let connection? in connections where !connection.isEnding && connection.peer == nil {
       let sent = connection.transport.session?.bodyBytesSent ?? 0
@@ -349,25 +350,25 @@ package final class Clients {
     guard admission.isBufferFull else { return }
     for connection in slow.sorted(by: { $0.waitingBytes > $1.waitingBytes }) where admission.isBufferFull {
       counters.stalled += 1
-      say(.warning, "a connection was cut off: its client does not read, and others need the room")
+      logThrottled(.warning, "closed a connection: the client reads too slowly and the response buffer is full")
       end(connection)
     }
   }
 
-  /// Connections that rest give back memory; what all of them hold then is known until the next sweep.
+  /// Releases the spare buffers of idle connections and updates `heldBytes`.
   private func measureHeld() {
     heldBytes = 0
     for case let connection? in connections {
-      let rests = connection.openStreams == 0 && !connection.socket.isSending
-      if rests, !connection.isSpare, now - connection.lastReceived > .seconds(1) {
+      let isIdle = connection.openStreams == 0 && !connection.socket.isSending
+      if isIdle, !connection.hasReleasedBuffers, now - connection.lastReceived > .seconds(1) {
         connection.transport.releaseSpare()
-        connection.isSpare = true
+        connection.hasReleasedBuffers = true
       }
       heldBytes += Self.connectionBytes + connection.socket.heldBytes + connection.transport.heldBytes
     }
   }
 
-  /// TLS, HTTP/2 and tables of one connection, about.
+  /// The approximate size of one connection's TLS and HTTP/2 state and tables.
   private static let connectionBytes = 64 << 10
 
   private func check(_ connection: Connection) {
@@ -377,12 +378,12 @@ package final class Clients {
     }
     if !connection.isOpened, now - connection.acceptedAt > limits.handshakeTime {
       counters.handshakesTimedOut += 1
-      say(.info, "a connection did not say in time what it wants")
+      logThrottled(.info, "closed a connection: handshake timed out")
       return end(connection)
     }
     if connection.socket.isSending && now - connection.sendingSince > limits.stalledTime || isWindowClosed(connection) {
       counters.stalled += 1
-      say(.info, "a connection was cut off: its client does not read")
+      logThrottled(.info, "closed a connection: the client stopped reading")
       return end(connection)
     }
     if connection.peer != nil {
@@ -398,7 +399,8 @@ package final class Clients {
     }
   }
 
-  /// Answers wait, and for too long the client has let nothing of them come. What is being sent, and streams of rows, have their own time.
+  /// Returns whether buffered responses have been blocked by flow control for too long. Sends in flight and row streams
+  /// have their own timeouts.
   private func isWindowClosed(_ connection: Connection) -> Bool {
     guard let session = connection.transport.session else { return false }
     let isOtherwiseWatched = connection.socket.isSending || !connection.streams.isEmpty
@@ -411,8 +413,8 @@ package final class Clients {
   private func checkStreams(_ connection: Connection, _ session: ServerSession) {
     let limit = limits.uploadTime
     if now.nanoseconds > limit.rawValue {
-      let moment = Instant(nanoseconds: now.nanoseconds - limit.rawValue)
-      counters.uploadsTimedOut += UInt64(session.expireIncomplete(startedBefore: moment))
+      let cutoff = Instant(nanoseconds: now.nanoseconds - limit.rawValue)
+      counters.uploadsTimedOut += UInt64(session.expireIncomplete(startedBefore: cutoff))
     }
     for (name, stream) in connection.streams where stream.fullSince != .zero && now - stream.fullSince > stream.timeout
     {
@@ -422,19 +424,19 @@ package final class Clients {
     markDirty(connection)
   }
 
-  /// Writes a line about clients, of which there may be many: some a second.
-  func say(_ level: Logger.Level, _ text: Logger.Message, _ fields: Logger.Metadata = [:]) {
+  /// Logs a message about clients. Rate-limited, because there may be many.
+  func logThrottled(_ level: Logger.Level, _ text: Logger.Message, _ fields: Logger.Metadata = [:]) {
     guard throttle.take() else { return }
     var fields = fields
-    if throttle.suppressed > 0 { fields["lines_left_out"] = "\(throttle.takeSuppressed())" }
+    if throttle.suppressed > 0 { fields["suppressed_lines"] = "\(throttle.takeSuppressed())" }
     log.log(level: level, text, metadata: fields)
   }
 }
 
-/// What `/metrics` tells of connections.
+/// Connection statistics for `/metrics`.
 struct EdgeCounters {
   var accepted: UInt64 = 0
-  var refused: UInt64 = 0
+  var rejected: UInt64 = 0
   var acceptFailures: UInt64 = 0
   var bytesReceived: UInt64 = 0
   var bytesSent: UInt64 = 0
@@ -444,11 +446,11 @@ struct EdgeCounters {
   var throttled: UInt64 = 0
   var probes: UInt64 = 0
   var overloaded: UInt64 = 0
-  /// By cause, in the order of `TLSFailure.Cause.allCases`.
+  /// Indexed by cause, in the order of `TLSFailure.Cause.allCases`.
   var handshakeFailures = [UInt64](repeating: 0, count: TLSFailure.Cause.allCases.count)
-  /// By hundreds of the status: 2xx at index 2.
-  var answers = InlineArray<6, UInt64>(repeating: 0)
-  /// By `RequestKind`.
+  /// Indexed by status class: 2xx is at index 2.
+  var responses = InlineArray<6, UInt64>(repeating: 0)
+  /// Indexed by `RequestKind`.
   var latencies = [Histogram](repeating: Histogram(), count: RequestKind.allCases.count)
 
   mutating func countHandshakeFailure(_ cause: TLSFailure.Cause) {
@@ -457,7 +459,7 @@ struct EdgeCounters {
   }
 }
 
-/// So many lines a second; counts those that are left out.
+/// Limits the number of log lines per second and counts the suppressed ones.
 struct LogThrottle {
   private var left = 20
   private(set) var suppressed = 0
@@ -476,7 +478,7 @@ struct LogThrottle {
   }
 }
 
-/// A listener that several parts hold.
+/// A shared reference to a listener.
 final class ListenerBox {
   let listener: Listener
   init(_ address: SocketAddress) throws(SystemError) { listener = try Listener(address) }

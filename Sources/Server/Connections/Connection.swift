@@ -2,50 +2,50 @@ import Node
 import Primitives
 import Transport
 
-/// One accepted connection: a client's or another node's.
+/// An accepted connection from a client or a peer.
 final class Connection {
   let slot: Int
-  /// Never used again in this process: a reply that comes too late finds another number here.
+  /// Unique within the process, so that a late reply cannot reach the slot's next connection.
   let number: UInt64
   let transport: ServerConnection
   let socket: SocketPump
   let acceptedAt: Instant
   var isOpened = false
-  /// A request of it had an identity.
-  var isKnown = false
+  /// Whether any request on this connection has been authenticated.
+  var isAuthenticated = false
   var lastReceived: Instant
-  /// When the last send was submitted; only while one is in flight.
+  /// When the last send was submitted. Meaningful only while a send is in flight.
   var sendingSince: Instant = .zero
-  var remembered = Authenticator.Remembered()
-  /// Bytes of answers that wait here, as counted in the sum of all.
+  var cachedToken = Authenticator.CachedToken()
+  /// The buffered response bytes, as last reported to admission control.
   var waitingBytes = 0
-  /// Of answers, bytes that had left when that was last looked at, and when there were more than before.
+  /// The response bytes sent as of the last check, and when that count last increased.
   var bodyBytesSeen: UInt64 = 0
   var bodyMovedAt: Instant
-  /// The same at the last sweep, and how many sweeps in a row it has taken little of what waits.
+  /// The response bytes sent as of the last sweep, and the number of consecutive sweeps with little progress.
   var bodyBytesSwept: UInt64 = 0
   var slowSweeps = 0
   var isDirty = false
-  /// Not read from until answers have left, pipelined requests are served, or its throttle allows it.
+  /// Reading is paused until responses have been sent, pipelined requests are served, or the throttle allows it.
   var isPaused = false
   var isEnding = false
   /// Since when input is only discarded, after the last HTTP/1.x response. Nil before that.
   var lingersSince: Instant?
   /// The time of its entry in `WakeUps`.
   var wakesAt = Instant.never
-  /// It rests, and has given back what it does not need meanwhile.
-  var isSpare = false
-  /// Streams of rows by their stream's handle. Few.
+  /// Whether the connection is idle and has released its spare buffers.
+  var hasReleasedBuffers = false
+  /// The open row streams, by stream handle. There are usually few.
   var streams: [UInt64: RowStream] = [:]
-  /// Calls of gRPC that wait for the node, likewise; and whether there ever was one, which is cheaper to ask.
+  /// The gRPC calls that wait for the node, by stream handle. `hasCalled` avoids the lookup if there never was one.
   var calls: [UInt64: Call] = [:]
   var hasCalled = false
   var healthWatches = HealthWatches()
 
-  // Another node's.
+  // State of peer connections.
   var peer: NodeID?
-  /// It is none of ours: what else it says is not heard.
-  var isRefused = false
+  /// Whether the peer was rejected. Its further frames are ignored.
+  var isRejected = false
   var peerReader = LinkReader()
 
   init(slot: Int, number: UInt64, transport: ServerConnection, socket: SocketPump, now: Instant) {
@@ -61,28 +61,29 @@ final class Connection {
   var openStreams: Int { transport.session?.openStreams ?? 0 }
 }
 
-/// A scan whose pages are fetched as its client takes them.
+/// A scan whose pages are fetched as its client reads them.
 struct RowStream {
   var query: ScanQuery
-  /// Rows still to send; nil: all.
+  /// The number of rows left to send, or nil if unlimited.
   var rowsLeft: UInt64?
   var timeout: Nanoseconds
   var hasBegun = false
-  /// A page was asked of the node.
+  /// Whether a page request is in progress.
   var isFetching = false
-  /// Since when the client has had enough to read.
+  /// Since when the stream has been waiting for its client to read.
   var fullSince: Instant = .zero
 
   static let pageRows: UInt64 = 1000
 
-  /// Nil: each page shows its own present.
+  /// The read timestamp. If nil, each page reads the latest version.
   var snapshot: Timestamp?
-  /// Its first page is not forwarded. The others are: a stream does not break off because another node leads.
+  /// If true, the first page is not forwarded. Later pages always are, so that a leader change does not abort the
+  /// stream.
   var isDirect = false
-  /// With it, the pages are messages of gRPC.
+  /// If set, pages are sent as gRPC messages.
   var call: Call?
 
-  /// The read of the next page.
+  /// The operation that reads the next page.
   var nextRead: Operation {
     let read = Operation.scan(nextPage)
     return snapshot.map { .snapshot($0, read) } ?? read
@@ -96,19 +97,19 @@ struct RowStream {
   }
 }
 
-/// A request that the node has and that somebody waits for.
+/// A client request that waits for the node's reply.
 struct PendingRequest {
   var connection: UInt64
   var slot: Int32
   var kind: RequestKind
   var isStream: Bool
-  /// A read of one row with `if-none-match`.
+  /// Whether this is a single-row read with `if-none-match`.
   var isConditionalRead = false
   var stream: StreamHandle
   var startedAt: Instant
 }
 
-/// What latencies are kept apart by.
+/// The request classes that have separate latency histograms.
 enum RequestKind: UInt8, CaseIterable {
   case read, write, scan, batch, other
 
@@ -122,7 +123,7 @@ enum RequestKind: UInt8, CaseIterable {
     }
   }
 
-  /// A get, a scan or a lookup.
+  /// Whether this is a get, a scan or a lookup.
   var isRead: Bool { self == .read || self == .scan }
 
   init(_ operation: Operation) {
@@ -138,7 +139,7 @@ enum RequestKind: UInt8, CaseIterable {
   }
 }
 
-/// The requests of all connections that wait for the node; a request's id names its slot and how often that was used.
+/// The pending requests of all connections. A request ID consists of a slot and that slot's generation.
 struct PendingTable {
   private var slots: ContiguousArray<PendingRequest> = []
   private var generations: ContiguousArray<UInt32> = []

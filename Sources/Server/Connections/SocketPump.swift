@@ -1,9 +1,9 @@
 import Ring
 
-/// A socket's operations in flight, and its orderly end: cancel them, let every one complete, close.
+/// Tracks a socket's operations in flight and closes it safely: cancel them, wait for all completions, then close.
 ///
-/// At most one receive and one send are in flight. The receive buffer belongs to the kernel while `isReceiving`. What is
-/// to be sent is first offered by `sendNow`: most sockets take it, and no completion has to be awaited.
+/// At most one receive and one send are in flight. The kernel owns the receive buffer while `isReceiving` is true.
+/// Callers try `sendNow` first, because most sockets accept the data immediately and no completion is needed.
 final class SocketPump {
   let descriptor: Int32
   private let ring: Ring
@@ -16,7 +16,7 @@ final class SocketPump {
   private var buffer: UnsafeMutableRawBufferPointer
   private let bufferBytesMin: Int
   private let bufferBytesMax: Int
-  /// The last receive filled the buffer: the next one gets a larger one. After a small one it gets a small one again.
+  /// The buffer grows after a receive that filled it, and shrinks after a small receive.
   private var wasFull = false
   private var wasSmall = false
 
@@ -31,11 +31,11 @@ final class SocketPump {
   }
 
   deinit {
-    precondition(isQuiet, "the kernel uses nothing of a socket that is forgotten")
+    precondition(isQuiet, "a socket is released only when no operation is in flight")
     buffer.deallocate()
   }
 
-  /// No operation is in flight.
+  /// Whether no operation is in flight.
   var isQuiet: Bool { !isReceiving && !isSending && !isConnecting }
 
   func receive() {
@@ -51,10 +51,10 @@ final class SocketPump {
     buffer = .allocate(byteCount: count, alignment: 16)
   }
 
-  /// Of memory.
+  /// The size of the receive buffer.
   var heldBytes: Int { buffer.count }
 
-  /// The bytes that came; valid until the next `receive`. Empty: the end, or an error.
+  /// Returns the received bytes, which are valid until the next `receive`. Empty at end of stream or on error.
   func received(_ result: Int32) -> UnsafeRawBufferPointer {
     isReceiving = false
     guard result > 0, !isClosing else { return UnsafeRawBufferPointer(start: nil, count: 0) }
@@ -63,9 +63,9 @@ final class SocketPump {
     return UnsafeRawBufferPointer(rebasing: UnsafeRawBufferPointer(buffer)[..<Int(result)])
   }
 
-  /// How many bytes the socket took at once.
+  /// Sends without blocking and returns the number of bytes that the socket accepted.
   func sendNow(_ bytes: UnsafeRawBufferPointer) -> Int {
-    precondition(!isSending, "bytes leave in order")
+    precondition(!isSending, "bytes are sent in order")
     return ring.sendNow(descriptor, bytes)
   }
 
@@ -77,12 +77,13 @@ final class SocketPump {
 
   func sent() { isSending = false }
 
-  /// Ends what is in flight; it completes soon. True when nothing is, and the socket is closed.
+  /// Cancels the operations in flight, which complete soon after. Returns true if there are none and the socket has
+  /// been closed.
   func close() -> Bool {
     if !isClosing {
       isClosing = true
-      // No `ring.shutdown`: the kernel runs it on a worker that looks the descriptor up late. By then it may be closed
-      // and belong to the next connection.
+      // Do not use `ring.shutdown`. The kernel runs it on a worker that resolves the descriptor late, when it may
+      // already have been closed and reused for another connection.
       if !isQuiet { ring.cancelAll(on: descriptor) }
     }
     guard isQuiet else { return false }

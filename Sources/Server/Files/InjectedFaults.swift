@@ -3,61 +3,62 @@ import Logging
 import Primitives
 import Ring
 
-/// What `PUT /v1/faults` asks for; what it does not name stays as it is.
-package struct FaultOrder: Equatable {
+/// The body of `PUT /v1/faults`. Faults that are nil are left unchanged.
+package struct FaultChange: Equatable {
   var diskDelay: Nanoseconds?
   var isDiskBroken: Bool?
   var isDiskFull: Bool?
   var networkDelay: Nanoseconds?
-  var deafTo: [NodeID]?
-  /// In seconds, below zero when it is behind.
+  var dropFrom: [NodeID]?
+  /// The wall clock offset in seconds. Negative if the clock is behind.
   var clockAhead: Int64?
 
-  /// For the log.
+  /// The request as log fields.
   var fields: Logger.Metadata {
     var fields: Logger.Metadata = [:]
     if let diskDelay { fields["disk_delay"] = "\(diskDelay.wholeMilliseconds)ms" }
     if let isDiskBroken { fields["disk_error"] = isDiskBroken ? "on" : "off" }
     if let isDiskFull { fields["disk_full"] = isDiskFull ? "on" : "off" }
     if let networkDelay { fields["network_delay"] = "\(networkDelay.wholeMilliseconds)ms" }
-    if let deafTo { fields["deaf_to"] = "\(deafTo)" }
+    if let dropFrom { fields["drop_from"] = "\(dropFrom)" }
     if let clockAhead { fields["clock_ahead"] = "\(clockAhead)s" }
     return fields
   }
 }
 
-/// Harms this node's disk, network and wall clock, for tests. Only with the setting `faults: on`.
+/// Injects disk, network and wall clock faults for tests. Exists only with the setting `faults: on`.
 final class InjectedFaults: FaultLayer {
-  /// By so much each write and flush, of the log and of pages, completes later than it did.
+  /// The delay added to each write and sync of the log and the page file.
   private(set) var diskDelay = Nanoseconds.zero
-  /// Each of them fails with EIO.
+  /// If true, each write and sync fails with EIO.
   private var isDiskBroken = false
-  /// No file grows (ENOSPC); what files have can be written, as on a real full disk.
+  /// If true, growing a file fails with ENOSPC. Allocated space stays writable, as on a real full disk.
   private var isDiskFull = false
-  /// By so much each receive from another node completes later. What arrives meanwhile waits for the next one: up to twice as long.
+  /// The delay added to each receive from a peer. Data that arrives meanwhile waits for the next receive, so it is
+  /// delayed by up to twice as much.
   private var networkDelay = Nanoseconds.zero
-  private var deafTo: [NodeID] = []
+  private var dropFrom: [NodeID] = []
   private var clockAhead: Int64 = 0
-  /// How often something was harmed: by this a test knows that its fault was met.
+  /// The number of faults injected, which lets a test confirm that its fault took effect.
   private(set) var injected: UInt64 = 0
-  /// Whether another node speaks on the connection in this slot.
+  /// Returns whether the connection in a slot belongs to a peer.
   var isPeer: (_ slot: Int) -> Bool = { _ in false }
 
-  func take(_ order: FaultOrder) {
-    diskDelay = order.diskDelay ?? diskDelay
-    isDiskBroken = order.isDiskBroken ?? isDiskBroken
-    isDiskFull = order.isDiskFull ?? isDiskFull
-    networkDelay = order.networkDelay ?? networkDelay
-    deafTo = order.deafTo ?? deafTo
-    clockAhead = order.clockAhead ?? clockAhead
+  func apply(_ change: FaultChange) {
+    diskDelay = change.diskDelay ?? diskDelay
+    isDiskBroken = change.isDiskBroken ?? isDiskBroken
+    isDiskFull = change.isDiskFull ?? isDiskFull
+    networkDelay = change.networkDelay ?? networkDelay
+    dropFrom = change.dropFrom ?? dropFrom
+    clockAhead = change.clockAhead ?? clockAhead
   }
 
-  /// Seconds since 1970, as the node believes.
+  /// Applies the clock offset to a time in seconds since 1970.
   func wallSeconds(_ seconds: UInt64) -> UInt64 { UInt64(clamping: Int64(clamping: seconds) + clockAhead) }
 
-  /// Whether a greeting, ping or payload that just came from this node is lost. Nobody tells the sender.
+  /// Returns whether to silently drop a hello, ping or payload from `peer`.
   func drops(from peer: NodeID) -> Bool {
-    guard deafTo.contains(peer) else { return false }
+    guard dropFrom.contains(peer) else { return false }
     injected += 1
     return true
   }

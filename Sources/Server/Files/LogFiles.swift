@@ -5,13 +5,13 @@ import Primitives
 import Ring
 import Sealing
 
-/// The log's segments on disk: performs the journal's writes, reads and preparations through the ring.
+/// Performs the journal's writes, reads and segment preparations through the ring.
 ///
-/// Segment n is the file `n.log` with eight digits. Blocks are written past the page cache, each durable when its write
-/// completes (O_DIRECT, O_DSYNC), several at a time. A segment appears under its name when it is complete
-/// (`SegmentPreparation` below): after a crash a half-made one is a `.new` file, which the next start removes.
+/// Segment n is the file `n.log`, padded to eight digits. Blocks bypass the kernel's page cache, and each is durable
+/// when its write completes (O_DIRECT, O_DSYNC). Several writes may be in flight. A segment gets its final name only
+/// when it is complete (`SegmentMaker`); a crash leaves a `.new` file, which the next start removes.
 ///
-/// With a sealer blocks are encrypted into a buffer of their own and decrypted in the buffer that they come into.
+/// With a sealer, blocks are encrypted into a separate buffer and decrypted in place.
 package final class LogFiles {
   private let directory: String
   private let directoryHandle: OpenFile
@@ -22,7 +22,7 @@ package final class LogFiles {
   private var preparation: SegmentMaker?
   private let ring: Ring
   private let sealer: Sealer?
-  /// Of one block each, for encrypted ones.
+  /// Reusable buffers for encrypted blocks, one block each.
   private var freeBuffers: [IOBuffer] = []
 
   private struct Write {
@@ -39,12 +39,12 @@ package final class LogFiles {
     var transfer: Transfer
   }
 
-  /// What a completion means for the node.
+  /// The result of a completion.
   enum Outcome {
-    /// Nothing yet.
-    case goesOn
+    /// The operation is still in progress.
+    case inProgress
     case event(JournalEvent)
-    /// Valid until the next call.
+    /// The bytes of a completed read, valid until the next call.
     case bytes(ReadID, IOBuffer, count: Int)
   }
 
@@ -55,7 +55,7 @@ package final class LogFiles {
     directoryHandle = try OpenFile(directory, .directory)
   }
 
-  /// How long durable writes took.
+  /// The latencies of durable writes.
   private(set) var writeTimes = Histogram()
 
   package static func name(of file: UInt32) -> String {
@@ -63,7 +63,7 @@ package final class LogFiles {
     return String(repeating: "0", count: max(0, 8 - digits.count)) + digits + ".log"
   }
 
-  /// The number in a segment's name; nil for any other name.
+  /// Returns the number in a segment's file name, or nil for any other name.
   static func number(in name: String) -> UInt32? {
     guard name.hasSuffix(".log"), let number = UInt32(name.dropLast(4)), Self.name(of: number) == name else {
       return nil
@@ -80,22 +80,23 @@ package final class LogFiles {
     return open
   }
 
-  // MARK: - Orders
+  // MARK: - Requests
 
-  /// `bytes` stay where they are until the write is reported. An error at once is reported like one of the device.
-  func write(_ order: JournalWrite, _ bytes: UnsafeRawBufferPointer, at now: Instant) -> JournalEvent? {
+  /// Submits a write. `bytes` must stay valid until it completes. An immediate error is returned as the same event as a
+  /// device error.
+  func write(_ request: JournalWrite, _ bytes: UnsafeRawBufferPointer, at now: Instant) -> JournalEvent? {
     do throws(SystemError) {
-      let file = try segment(order.file)
+      let file = try segment(request.file)
       let buffer = sealed(bytes)
       let written = buffer.map { UnsafeRawBufferPointer(rebasing: $0.memory.readOnly[..<bytes.count]) } ?? bytes
-      let transfer = Transfer(writing: written, to: file.descriptor, at: order.offset)
-      let slot = writes.insert(Write(id: order.id, buffer: buffer, startedAt: now, transfer: transfer))
+      let transfer = Transfer(writing: written, to: file.descriptor, at: request.offset)
+      let slot = writes.insert(Write(id: request.id, buffer: buffer, startedAt: now, transfer: transfer))
       transfer.submit(to: ring, token: Token(.logWrite, slot).rawValue)
       return nil
-    } catch { return .writeFailed(order.id, errno: error.code) }
+    } catch { return .writeFailed(request.id, errno: error.code) }
   }
 
-  /// A buffer with the block encrypted; nil when it is to be plain.
+  /// Returns a buffer with the encrypted block, or nil if encryption is off.
   private func sealed(_ block: UnsafeRawBufferPointer) -> IOBuffer? {
     guard let sealer, sealer.isSealing else { return nil }
     let buffer = freeBuffers.popLast() ?? IOBuffer(count: JournalFormat.blockBytesMax)
@@ -103,42 +104,42 @@ package final class LogFiles {
     return buffer
   }
 
-  func read(_ order: JournalRead) -> JournalEvent? {
+  func read(_ request: JournalRead) -> JournalEvent? {
     do throws(SystemError) {
-      let file = try segment(order.file)
-      let buffer = IOBuffer(count: order.count)
-      let transfer = Transfer(reading: buffer.memory.bytes, from: file.descriptor, at: order.offset)
-      let slot = reads.insert(Read(id: order.id, buffer: buffer, count: order.count, transfer: transfer))
+      let file = try segment(request.file)
+      let buffer = IOBuffer(count: request.count)
+      let transfer = Transfer(reading: buffer.memory.bytes, from: file.descriptor, at: request.offset)
+      let slot = reads.insert(Read(id: request.id, buffer: buffer, count: request.count, transfer: transfer))
       transfer.submit(to: ring, token: Token(.logRead, slot).rawValue)
       return nil
-    } catch { return .readFailed(order.id, errno: error.code) }
+    } catch { return .readFailed(request.id, errno: error.code) }
   }
 
-  /// The error if the file cannot be opened.
-  func scrub(_ order: LogScrubRead) -> Int32? {
+  /// Submits a scrub read. Returns the errno if the file cannot be opened.
+  func scrub(_ request: LogScrubRead) -> Int32? {
     do throws(SystemError) {
-      scrubs.start(.log(order), try segment(order.file), at: order.offset, count: order.count, ring)
+      scrubs.start(.log(request), try segment(request.file), at: request.offset, count: request.count, ring)
       return nil
     } catch { return error.code }
   }
 
-  /// One at a time: the journal orders the next after this was reported.
-  func prepare(_ order: SegmentPreparation) -> JournalEvent? {
+  /// Starts preparing a segment. The journal requests the next one only after this one has completed.
+  func prepare(_ request: SegmentPreparation) -> JournalEvent? {
     precondition(preparation == nil, "one segment is prepared at a time")
     do throws(SystemError) {
-      if !order.isFresh {
-        _ = try segment(order.file)
-        return .segmentReady(file: order.file)
+      if !request.isFresh {
+        _ = try segment(request.file)
+        return .segmentReady(file: request.file)
       }
-      segments[order.file] = nil
-      let maker = try SegmentMaker(order, path: path(order.file), directory: directoryHandle.descriptor)
+      segments[request.file] = nil
+      let maker = try SegmentMaker(request, path: path(request.file), directory: directoryHandle.descriptor)
       preparation = maker
       maker.submit(to: ring)
       return nil
-    } catch { return .segmentFailed(file: order.file, errno: error.code) }
+    } catch { return .segmentFailed(file: request.file, errno: error.code) }
   }
 
-  /// Gives a free segment back to the system.
+  /// Deletes a free segment.
   func remove(_ file: UInt32) throws(SystemError) {
     segments[file] = nil
     try FileSystem.remove(path(file))
@@ -149,10 +150,10 @@ package final class LogFiles {
   func writeCompleted(_ slot: Int, _ result: Int32, at now: Instant) -> Outcome {
     guard var write = writes[slot] else { preconditionFailure("a log write in flight completed") }
     switch write.transfer.advance(result) {
-    case .goesOn:
+    case .inProgress:
       writes[slot] = write
       write.transfer.submit(to: ring, token: Token(.logWrite, slot).rawValue)
-      return .goesOn
+      return .inProgress
     case .complete:
       writes.remove(slot)
       if let buffer = write.buffer { freeBuffers.append(buffer) }
@@ -167,10 +168,10 @@ package final class LogFiles {
   func readCompleted(_ slot: Int, _ result: Int32) -> Outcome {
     guard var read = reads[slot] else { preconditionFailure("a log read in flight completed") }
     switch read.transfer.advance(result) {
-    case .goesOn:
+    case .inProgress:
       reads[slot] = read
       read.transfer.submit(to: ring, token: Token(.logRead, slot).rawValue)
-      return .goesOn
+      return .inProgress
     case .complete:
       reads.remove(slot)
       if let sealer { openBlocks(in: read.buffer.memory.bytes) { sealer.openInPlace(.block, $0) } }
@@ -192,16 +193,16 @@ package final class LogFiles {
   func preparationCompleted(_ result: Int32) -> Outcome {
     guard let maker = preparation else { preconditionFailure("a segment is being prepared") }
     switch maker.advance(result, ring) {
-    case .goesOn: return .goesOn
+    case .inProgress: return .inProgress
     case .complete:
       preparation = nil
-      // A read that was under way may have opened the file that stood here before.
-      segments[maker.order.file] = nil
-      return .event(.segmentReady(file: maker.order.file))
+      // A concurrent read may have opened the previous file with this name.
+      segments[maker.request.file] = nil
+      return .event(.segmentReady(file: maker.request.file))
     case .failed(let errno):
       preparation = nil
       maker.discard()
-      return .event(.segmentFailed(file: maker.order.file, errno: errno))
+      return .event(.segmentFailed(file: maker.request.file, errno: errno))
     }
   }
 

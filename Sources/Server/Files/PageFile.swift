@@ -6,15 +6,15 @@ import Ring
 import Sealing
 import Store
 
-/// The page file on disk: performs the store's page reads and the orders of its checkpoints through the ring.
+/// Performs the store's page reads and checkpoint I/O through the ring.
 ///
-/// Pages go past the page cache (O_DIRECT). Page writes of a checkpoint are made durable together by one fdatasync; a
-/// superblock is written through a second descriptor with O_DSYNC, durable when its write completes.
+/// Pages bypass the kernel's page cache (O_DIRECT). One fdatasync makes all page writes of a checkpoint durable.
+/// Superblocks are written through a second descriptor with O_DSYNC, so they are durable when the write completes.
 ///
-/// Pages are read into frames that the store lends, and stay there: none is copied.
+/// Pages are read directly into frames borrowed from the store and are never copied.
 ///
-/// With a sealer pages are encrypted on their way into a buffer, since a frame is read by others while it is written, and
-/// decrypted in the frame that they come into. The superblocks stay plain.
+/// With a sealer, pages are encrypted into a separate buffer, because a frame has other readers while it is being
+/// written. They are decrypted in place. Superblocks are not encrypted.
 final class PageFile {
   private let file: OpenFile
   private let durable: OpenFile
@@ -22,20 +22,20 @@ final class PageFile {
   private let sealer: Sealer?
   private var reads = SlotTable<Read>()
   private var scrubs = ScrubReads(.pageScrub)
-  /// Orders that wait until fewer reads are in flight: each read has a frame.
+  /// Reads that wait for a free frame.
   private var waitingReads: Deque<PageRead> = []
   private var freeFrames: [LentFrame]
-  /// Reads in flight at most, and frames that the store lends.
+  /// The maximum number of reads in flight, which is also the number of borrowed frames.
   static let readsMax = 256
   private var writes = SlotTable<Write>()
   private var superblock: Write?
   private var freeBuffers: [IOBuffer] = []
-  /// Of the file: all of it has its place on the disk.
+  /// The size of the file. All of it is allocated on disk.
   private(set) var byteCount: UInt64
   private var growing: UInt64 = 0
 
   private struct Read {
-    let order: PageRead
+    let request: PageRead
     let frame: LentFrame
     var transfer: Transfer
   }
@@ -48,14 +48,14 @@ final class PageFile {
   }
 
   enum Outcome {
-    case goesOn
+    case inProgress
     case event(CheckpointEvent)
-    /// Give the frame that is lent afterwards back by `recycle`.
+    /// A page was read. Afterwards, pass the frame that the store lends in exchange to `recycle`.
     case page(PageRead, LentFrame)
     case readFailed(PageRead, errno: Int32)
   }
 
-  /// `frames` are `readsMax` of the store's.
+  /// `frames` must be `readsMax` frames borrowed from the store.
   init(path: String, ring: Ring, sealer: Sealer?, frames: [LentFrame]) throws(SystemError) {
     freeFrames = frames
     file = try OpenFile(path, [.read, .write, .direct])
@@ -68,18 +68,18 @@ final class PageFile {
   private(set) var pagesRead: UInt64 = 0
   private(set) var pagesWritten: UInt64 = 0
 
-  // MARK: - Orders
+  // MARK: - Requests
 
-  func read(_ order: PageRead) {
-    guard let frame = freeFrames.popLast() else { return waitingReads.append(order) }
-    let transfer = Transfer(reading: frame.bytes, from: file.descriptor, at: order.fileOffset)
-    let slot = reads.insert(Read(order: order, frame: frame, transfer: transfer))
+  func read(_ request: PageRead) {
+    guard let frame = freeFrames.popLast() else { return waitingReads.append(request) }
+    let transfer = Transfer(reading: frame.bytes, from: file.descriptor, at: request.fileOffset)
+    let slot = reads.insert(Read(request: request, frame: frame, transfer: transfer))
     transfer.submit(to: ring, token: Token(.pageRead, slot).rawValue)
   }
 
-  /// The page as it is on the disk, whatever is in memory.
-  func scrub(_ order: PageScrubRead) {
-    scrubs.start(.page(order), file, at: order.fileOffset, count: order.count, ring)
+  /// Reads a page from disk, even if it is cached.
+  func scrub(_ request: PageScrubRead) {
+    scrubs.start(.page(request), file, at: request.fileOffset, count: request.count, ring)
   }
 
   func write(_ page: PageID, _ bytes: UnsafeRawBufferPointer, at offset: UInt64) {
@@ -89,7 +89,7 @@ final class PageFile {
     transfer.submit(to: ring, token: Token(.pageWrite, slot).rawValue)
   }
 
-  /// A buffer with the page encrypted; nil when it is to be plain.
+  /// Returns a buffer with the encrypted page, or nil if encryption is off.
   private func sealed(_ page: UnsafeRawBufferPointer) -> IOBuffer? {
     guard let sealer, sealer.isSealing else { return nil }
     let buffer = freeBuffers.popLast() ?? IOBuffer(count: page.count)
@@ -103,7 +103,7 @@ final class PageFile {
     transfer.submit(to: ring, token: Token(.superblockWrite).rawValue)
   }
 
-  /// The file grows; its new blocks are reserved, so that writing them cannot fail for want of space.
+  /// Grows the file and allocates its new blocks, so that writing them cannot fail with ENOSPC.
   func grow(to bytes: UInt64) {
     growing = bytes
     ring.allocate(file.descriptor, from: 0, count: bytes, token: Token(.pageGrow).rawValue)
@@ -116,34 +116,34 @@ final class PageFile {
   func readCompleted(_ slot: Int, _ result: Int32) -> Outcome {
     guard var read = reads[slot] else { preconditionFailure("a page read in flight completed") }
     switch read.transfer.advance(result) {
-    case .goesOn:
+    case .inProgress:
       reads[slot] = read
       read.transfer.submit(to: ring, token: Token(.pageRead, slot).rawValue)
-      return .goesOn
+      return .inProgress
     case .complete:
       reads.remove(slot)
       pagesRead += 1
       sealer?.openInPlace(.page, read.frame.bytes)
-      return .page(read.order, read.frame)
+      return .page(read.request, read.frame)
     case .failed(let errno):
       reads.remove(slot)
       recycle(read.frame)
-      return .readFailed(read.order, errno: errno)
+      return .readFailed(read.request, errno: errno)
     }
   }
 
   func scrubCompleted(_ slot: Int, _ result: Int32) -> ScrubReads.Outcome {
     let outcome = scrubs.completed(slot, result, ring)
-    if case .bytes(.page(let order), let buffer) = outcome, !order.isSuperblock {
+    if case .bytes(.page(let request), let buffer) = outcome, !request.isSuperblock {
       sealer?.openInPlace(.page, buffer.memory.bytes)
     }
     return outcome
   }
 
-  /// The next read that waits takes it.
+  /// Makes a frame available and starts the next waiting read.
   func recycle(_ frame: LentFrame) {
     freeFrames.append(frame)
-    if let order = waitingReads.popFirst() { read(order) }
+    if let request = waitingReads.popFirst() { read(request) }
   }
 
   private func recycle(_ buffer: IOBuffer) {
@@ -153,10 +153,10 @@ final class PageFile {
   func writeCompleted(_ slot: Int, _ result: Int32) -> Outcome {
     guard var write = writes[slot] else { preconditionFailure("a page write in flight completed") }
     switch write.transfer.advance(result) {
-    case .goesOn:
+    case .inProgress:
       writes[slot] = write
       write.transfer.submit(to: ring, token: Token(.pageWrite, slot).rawValue)
-      return .goesOn
+      return .inProgress
     case .complete:
       writes.remove(slot)
       if let buffer = write.buffer { recycle(buffer) }
@@ -171,10 +171,10 @@ final class PageFile {
   func superblockCompleted(_ result: Int32) -> Outcome {
     guard var write = superblock else { preconditionFailure("a superblock write in flight completed") }
     switch write.transfer.advance(result) {
-    case .goesOn:
+    case .inProgress:
       superblock = write
       write.transfer.submit(to: ring, token: Token(.superblockWrite).rawValue)
-      return .goesOn
+      return .inProgress
     case .complete:
       superblock = nil
       return .event(.superblockWritten)
@@ -184,19 +184,19 @@ final class PageFile {
     }
   }
 
-  /// What a disk without room gave in part is given back: others wait for it, too.
+  /// Completes a `grow`. After a failure, any partial allocation is released, because others need that space too.
   func growCompleted(_ result: Int32) -> Outcome {
     guard result < 0 else {
       byteCount = max(byteCount, growing)
       return .event(.grown)
     }
     do throws(SystemError) { try file.file.resize(byteCount) } catch {
-      // The next attempt finds it there.
+      // The next attempt reuses the allocated space.
     }
     return .event(.failed(.grow, errno: -result))
   }
 
-  /// Gives the end of the file back to the disk.
+  /// Truncates the file.
   func shrink(to bytes: UInt64) throws(SystemError) {
     try file.file.resize(bytes)
     byteCount = bytes

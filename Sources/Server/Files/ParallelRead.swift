@@ -3,20 +3,20 @@ import Journal
 import Primitives
 import Ring
 
-/// One large read at a time, as several that the disk performs together. For the start, when nothing else uses a ring.
+/// Performs one large read at a time as several concurrent reads. Used at startup, when nothing else uses a ring.
 ///
-/// The memory belongs to the kernel until `finish` has returned.
+/// The kernel owns the target memory until `finish` returns.
 final class ParallelRead {
-  /// A disk answers four reads of so much in hardly more time than one.
+  /// A disk completes four reads of this size almost as fast as one.
   private static let partBytes = 1 << 20
   private static let partsMax = 16
 
   private let ring: Ring
   private var parts: [Transfer] = []
-  /// The file stays open as long as it is read.
+  /// Keeps the file open during the read.
   private var file: OpenFile?
 
-  init() throws(RingRefusal) { ring = try Ring(entries: Self.partsMax) }
+  init() throws(RingError) { ring = try Ring(entries: Self.partsMax) }
 
   func begin(_ file: OpenFile, at offset: UInt64, into target: UnsafeMutableRawBufferPointer) {
     precondition(parts.isEmpty, "one read at a time")
@@ -31,14 +31,14 @@ final class ParallelRead {
     ring.submit()
   }
 
-  /// Waits until all parts have ended, also when one has failed.
+  /// Waits for all parts to complete, even if one has failed.
   func finish() throws(JournalReadError) {
     var (open, failure) = (parts.count, Int32(0))
     while open > 0 {
       for completion in ring.wait(until: nil) {
         let part = Int(completion.token)
         switch parts[part].advance(completion.result) {
-        case .goesOn:
+        case .inProgress:
           parts[part].submit(to: ring, token: completion.token)
           continue
         case .complete: break

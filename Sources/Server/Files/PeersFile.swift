@@ -1,7 +1,7 @@
 import Node
 import Ring
 
-/// The file `peers` (`PeerMemory`), written through the ring: a slow disk holds up no turn.
+/// Writes the `peers` file (`PeerMemory`) through the ring, so that a slow disk does not block the event loop.
 final class PeersFile {
   private let path: String
   private var file: OpenFile?
@@ -11,7 +11,7 @@ final class PeersFile {
 
   init(path: String, ring: Ring) { (self.path, self.ring) = (path, ring) }
 
-  /// Made when it is first needed, with all the room that it will ever need: a node starts without it on a full disk.
+  /// Opens the file, creating it at its full size on first use. A node on a full disk can therefore start without it.
   private func opened() throws(SystemError) -> OpenFile {
     if let file { return file }
     if !FileSystem.exists(path) {
@@ -22,20 +22,20 @@ final class PeersFile {
     return opened
   }
 
-  func write(_ order: PeerMemory.Write) -> Transfer.Outcome {
+  func write(_ request: PeerMemory.Write) -> Transfer.Outcome {
     precondition(transfer == nil, "one write at a time")
     let file: OpenFile
     do throws(SystemError) { file = try opened() } catch { return .failed(errno: error.code) }
-    buffer.memory.bytes.copyBytes(from: order.bytes)
-    let bytes = UnsafeRawBufferPointer(rebasing: buffer.memory.readOnly[..<order.bytes.count])
-    transfer = Transfer(writing: bytes, to: file.descriptor, at: order.offset)
+    buffer.memory.bytes.copyBytes(from: request.bytes)
+    let bytes = UnsafeRawBufferPointer(rebasing: buffer.memory.readOnly[..<request.bytes.count])
+    transfer = Transfer(writing: bytes, to: file.descriptor, at: request.offset)
     transfer?.submit(to: ring, token: Token(.peersWrite).rawValue)
-    return .goesOn
+    return .inProgress
   }
 
   func writeCompleted(_ result: Int32) -> Transfer.Outcome {
     guard let outcome = transfer?.advance(result) else { preconditionFailure("a write in flight completed") }
-    if outcome == .goesOn { transfer?.submit(to: ring, token: Token(.peersWrite).rawValue) } else { transfer = nil }
+    if outcome == .inProgress { transfer?.submit(to: ring, token: Token(.peersWrite).rawValue) } else { transfer = nil }
     return outcome
   }
 }

@@ -2,16 +2,16 @@ import Glibc
 import Journal
 import Ring
 
-/// Makes one fresh segment without keeping the loop waiting:
+/// Creates a new log segment without blocking the event loop:
 ///
-///     n.log.new ─► reserve ─► zeros, 256 KiB at a time ─► fdatasync ─► n.log ─► fsync of the directory
+///     n.log.new ─► allocate ─► zeros, 256 KiB at a time ─► fdatasync ─► n.log ─► fsync of the directory
 ///
-/// Zeros are written because a reserved extent is converted at its first write, which would make each durable log write a
-/// change of metadata as well. One chunk is in flight, so that log writes get their turn at the disk.
+/// The zeros are needed because the file system converts an allocated extent on its first write, which would add a
+/// metadata update to each durable log write. Only one chunk is in flight, so that log writes are not starved.
 final class SegmentMaker {
   private enum Step { case reserving, filling, flushing, naming }
 
-  let order: SegmentPreparation
+  let request: SegmentPreparation
   private let path: String
   private let directory: Int32
   private let file: OpenFile
@@ -21,8 +21,8 @@ final class SegmentMaker {
   private let zeros: IOBuffer
   private static let chunkBytes = 256 << 10
 
-  init(_ order: SegmentPreparation, path: String, directory: Int32) throws(SystemError) {
-    self.order = order
+  init(_ request: SegmentPreparation, path: String, directory: Int32) throws(SystemError) {
+    self.request = request
     self.path = path
     self.directory = directory
     zeros = IOBuffer(count: SegmentMaker.chunkBytes)
@@ -32,38 +32,38 @@ final class SegmentMaker {
 
   private var token: UInt64 { Token(.segment).rawValue }
 
-  /// The operation of the present step.
+  /// Submits the operation of the current step.
   func submit(to ring: Ring) {
     switch step {
-    case .reserving: ring.allocate(file.descriptor, from: 0, count: order.bytes, token: token)
+    case .reserving: ring.allocate(file.descriptor, from: 0, count: request.bytes, token: token)
     case .filling: fill.submit(to: ring, token: token)
     case .flushing: ring.synchronize(file.descriptor, metadata: true, token: token)
     case .naming: ring.synchronize(directory, metadata: true, token: token)
     }
   }
 
-  /// Takes in a result and submits what comes next.
+  /// Handles a completion and submits the next operation.
   func advance(_ result: Int32, _ ring: Ring) -> Transfer.Outcome {
     let outcome = step == .filling ? fill.advance(result) : simple(result)
     switch outcome {
     case .failed: return outcome
-    case .goesOn: submit(to: ring)
+    case .inProgress: submit(to: ring)
     case .complete:
       if let failure = next() { return failure }
       if step == .naming, isNamed { return .complete }
       submit(to: ring)
     }
-    return .goesOn
+    return .inProgress
   }
 
   private func simple(_ result: Int32) -> Transfer.Outcome {
-    if result == -EINTR || result == -EAGAIN { return .goesOn }
+    if result == -EINTR || result == -EAGAIN { return .inProgress }
     return result < 0 ? .failed(errno: -result) : .complete
   }
 
   private var isNamed = false
 
-  /// To the next step; a failure when the name could not be given.
+  /// Moves to the next step. Returns a failure if the file could not be renamed.
   private func next() -> Transfer.Outcome? {
     switch step {
     case .reserving:
@@ -71,7 +71,7 @@ final class SegmentMaker {
       startChunk()
     case .filling:
       filled += UInt64(fill.bytes.count)
-      if filled < order.bytes { startChunk() } else { step = .flushing }
+      if filled < request.bytes { startChunk() } else { step = .flushing }
     case .flushing:
       do throws(SystemError) { try FileSystem.rename(path + ".new", to: path) } catch {
         return .failed(errno: error.code)
@@ -83,15 +83,15 @@ final class SegmentMaker {
   }
 
   private func startChunk() {
-    let count = Int(min(UInt64(SegmentMaker.chunkBytes), order.bytes - filled))
+    let count = Int(min(UInt64(SegmentMaker.chunkBytes), request.bytes - filled))
     let part = UnsafeRawBufferPointer(rebasing: zeros.memory.readOnly[..<count])
     fill = Transfer(writing: part, to: file.descriptor, at: filled)
   }
 
-  /// Gives the space back after a failure.
+  /// Removes the incomplete file after a failure.
   func discard() {
     do throws(SystemError) { try FileSystem.remove(path + ".new") } catch {
-      // It is removed at the next start.
+      // The next start removes the file.
     }
   }
 }

@@ -1,14 +1,15 @@
-/// What a completion belongs to. The ring gives back the 64 bits that went with the operation: 8 of kind, 56 of index into
-/// the table of that kind. A slot of a table is used again only after its operation has completed, so an index needs no
-/// generation.
+/// The kind of operation that a completion belongs to.
+///
+/// The ring returns the 64-bit token that was submitted with the operation: 8 bits of kind and 56 bits of index into
+/// that kind's table. A slot is reused only after its operation has completed, so an index needs no generation.
 package enum TokenKind: UInt8 {
   case accept = 1
   case signal
-  /// Index: slot of the connection.
+  /// The index is the connection's slot.
   case receive, send
-  /// Index: place of the link.
+  /// The index is the link's slot.
   case connect, linkReceive, linkSend
-  /// Index: slot of the log's or page file's own table.
+  /// The index is a slot in a table of `LogFiles` or `PageFile`.
   case logWrite, logRead, segment
   case pageRead, pageWrite, superblockWrite, pageGrow, pageSync
   case pageScrub, logScrub
@@ -24,13 +25,13 @@ package struct Token {
   package static func index(of rawValue: UInt64) -> Int { Int(rawValue & 0x00FF_FFFF_FFFF_FFFF) }
 }
 
-/// A table whose indices name what is in flight; free ones are used again, last first.
+/// A table of operations in flight, addressed by index. The most recently freed slot is reused first.
 struct SlotTable<Value> {
   private var slots: [Value?] = []
   private var free: [Int] = []
   private(set) var count = 0
 
-  /// Where the next value will stand.
+  /// The index that the next `insert` will return.
   var nextIndex: Int { free.last ?? slots.count }
 
   mutating func insert(_ value: Value) -> Int {
@@ -57,7 +58,7 @@ struct SlotTable<Value> {
     return value
   }
 
-  /// In the order of slots.
+  /// Visits the values in slot order.
   func forEach(_ body: (Int, Value) -> Void) {
     for (index, slot) in slots.enumerated() {
       if let slot { body(index, slot) }

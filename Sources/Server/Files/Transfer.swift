@@ -2,8 +2,8 @@ import Glibc
 import Node
 import Ring
 
-/// Bytes on their way between memory and a file: goes on where a short count stopped, until all are there or the device says
-/// no. An interrupted call is repeated; nothing else is.
+/// A file read or write that resumes after short counts until it is complete or fails. Only interrupted calls are
+/// retried.
 struct Transfer {
   enum Direction { case read, write }
 
@@ -20,7 +20,8 @@ struct Transfer {
     self.bytes = bytes
   }
 
-  /// The bytes are not changed; the kernel's interface has one type for both.
+  /// The bytes are not modified. They are stored as mutable because the kernel interface uses one type for both
+  /// directions.
   init(writing bytes: UnsafeRawBufferPointer, to descriptor: Int32, at offset: UInt64) {
     direction = .write
     self.descriptor = descriptor
@@ -38,36 +39,36 @@ struct Transfer {
 
   enum Outcome: Equatable {
     case complete
-    /// Submit again.
-    case goesOn
+    /// The transfer must be submitted again.
+    case inProgress
     case failed(errno: Int32)
   }
 
-  /// Takes in a completion's result.
+  /// Handles the result of a completion.
   mutating func advance(_ result: Int32) -> Outcome {
-    if result == -EINTR || result == -EAGAIN { return .goesOn }
+    if result == -EINTR || result == -EAGAIN { return .inProgress }
     if result < 0 { return .failed(errno: -result) }
-    // A write of nothing: the disk is full. A read of nothing: the file ends before it should.
+    // A zero-length write means that the disk is full. A zero-length read means that the file is too short.
     if result == 0 { return .failed(errno: direction == .write ? ENOSPC : EIO) }
     done += Int(result)
-    return done < bytes.count ? .goesOn : .complete
+    return done < bytes.count ? .inProgress : .complete
   }
 }
 
-/// Memory for one read, alive as long as the operation.
+/// An aligned buffer that lives as long as its I/O operation.
 final class IOBuffer {
   let memory: AlignedBuffer
   init(count: Int) { memory = AlignedBuffer(count: count) }
 }
 
-/// An open file that several may hold.
+/// A shared reference to an open file.
 final class OpenFile {
   let file: File
   init(_ path: String, _ options: File.Options) throws(SystemError) { file = try File(path, options) }
   var descriptor: Int32 { file.descriptor }
 }
 
-/// Scrubbing reads under way, of one of the files.
+/// The scrub reads in flight for the log or the page file.
 struct ScrubReads {
   private struct Item {
     let read: ScrubRead
@@ -77,8 +78,8 @@ struct ScrubReads {
   }
 
   enum Outcome {
-    case goesOn
-    /// The buffer may be used again after use.
+    case inProgress
+    /// The buffer may be reused afterwards.
     case bytes(ScrubRead, IOBuffer)
     case failed(ScrubRead, errno: Int32)
   }
@@ -98,10 +99,10 @@ struct ScrubReads {
   mutating func completed(_ slot: Int, _ result: Int32, _ ring: Ring) -> Outcome {
     guard var item = items[slot] else { preconditionFailure("a scrubbing read in flight completed") }
     switch item.transfer.advance(result) {
-    case .goesOn:
+    case .inProgress:
       items[slot] = item
       item.transfer.submit(to: ring, token: Token(kind, slot).rawValue)
-      return .goesOn
+      return .inProgress
     case .complete:
       items.remove(slot)
       return .bytes(item.read, item.buffer)

@@ -4,16 +4,16 @@ import Tables
 
 import struct Node.Reply
 
-/// A gRPC call that waits for the node, and how the node's reply becomes its message.
+/// A gRPC call that waits for the node. Converts the node's reply to the response message.
 struct Call {
   let method: CallMethod
-  /// By `grpc-timeout`.
+  /// The deadline from `grpc-timeout`.
   var deadline: Instant?
   var table = ""
-  /// Which table had that name at this node when the call came.
+  /// The table that had this name on this node when the call arrived.
   var tableID: TableID?
   var types = RowTypes()
-  /// What it waits for is the description of its table.
+  /// Whether the call is waiting for its table's description.
   var awaitsTypes = false
 
   func message(_ reply: Reply) throws(Problem) -> ProtoWriter {

@@ -2,8 +2,8 @@ import Node
 import Primitives
 import Transport
 
-/// gRPC on HTTP/2 (grpc/grpc, doc/PROTOCOL-HTTP2.md). A message is a byte that says whether it is compressed, its length in four
-/// bytes, big-endian, and then itself.
+/// gRPC framing on HTTP/2 (grpc/grpc, doc/PROTOCOL-HTTP2.md). Each message is prefixed with a one-byte compression flag
+/// and a four-byte big-endian length.
 enum CallFraming {
   static let prefixBytes = 5
 
@@ -24,10 +24,11 @@ enum CallFraming {
 
   static func check(contentType type: UnsafeRawBufferPointer?) throws(Problem) {
     guard let type, type.starts(with: "application/grpc+"), !type.starts(with: "application/grpc+proto") else { return }
-    throw Problem(.unsupportedType, "Messages are protobuf: send `application/grpc`, not `\(type.text)`.")
+    throw Problem(
+      .unsupportedType, "Only protobuf messages are supported. Send `application/grpc`, not `\(type.text)`.")
   }
 
-  /// The message with which the bytes begin; nil when not all of it is there.
+  /// Returns the first message in `body`, or nil if it is incomplete.
   static func first(in body: UnsafeRawBufferPointer) throws(Problem) -> Frame? {
     guard body.count >= prefixBytes else { return nil }
     guard body[0] <= 1 else { throw .malformed("its first byte is neither 0 nor 1") }
@@ -38,7 +39,7 @@ enum CallFraming {
 
   static func only(in body: UnsafeRawBufferPointer) throws(Problem) -> Frame {
     guard let message = try first(in: body), prefixBytes + message.bytes.count == body.count else {
-      throw .malformed("this method takes one whole message")
+      throw .malformed("this method takes exactly one complete message")
     }
     return message
   }
@@ -51,12 +52,12 @@ enum CallFraming {
     return out.bytes
   }
 
-  /// The time that `grpc-timeout` leaves the node: a tenth less, 100 ms at most, so that the client still listens when it is told
-  /// whether its write was executed. At most a year.
+  /// Returns the time that `grpc-timeout` allows the node, capped at a year. A tenth, at most 100 ms, is subtracted so
+  /// that the client is still waiting when it learns whether its write was executed.
   static func time(timeout text: UnsafeRawBufferPointer) throws(Problem) -> Nanoseconds {
     guard text.count <= 9, let unit = text.last.flatMap({ units[Unicode.Scalar($0)] }),
       let count = UnsafeRawBufferPointer(rebasing: text.dropLast()).decimal
-    else { throw Problem(.invalidArgument, "`grpc-timeout` is up to 8 digits and one of H, M, S, m, u, n.") }
+    else { throw Problem(.invalidArgument, "`grpc-timeout` must be up to 8 digits followed by H, M, S, m, u or n.") }
     let time = min(count, yearNanoseconds / unit) * unit
     return Nanoseconds(time - min(time / 10, 100_000_000))
   }
@@ -67,7 +68,7 @@ enum CallFraming {
   ]
 }
 
-/// With `%XX` for each byte that is not plain: by default, for all but letters, digits and `-._~+:`.
+/// Percent-encodes each byte that is not plain. By default, letters, digits and `-._~+:` are plain.
 func percentEncoded(_ bytes: some Sequence<UInt8>, isPlain: (UInt8) -> Bool = isPlainInPath) -> String {
   func digit(_ value: UInt8) -> UInt8 { value + (value < 10 ? 48 : 55) }
   var out: [UInt8] = []

@@ -1,6 +1,6 @@
 import Node
 
-/// The methods of Docs/filestore.proto that are built, by their paths.
+/// The implemented methods of Docs/filestore.proto, by path.
 enum CallMethod: String, CaseIterable {
   case get = "/filestore.v1.Rows/Get"
   case put = "/filestore.v1.Rows/Put"
@@ -30,7 +30,7 @@ enum CallMethod: String, CaseIterable {
     self = method
   }
 
-  /// The highest number of a field of its request.
+  /// The highest field number in the method's request.
   var knownFields: Int {
     switch self {
     case .listTables, .status, .nodes, .jobs, .events: 0
@@ -44,7 +44,7 @@ enum CallMethod: String, CaseIterable {
     }
   }
 
-  /// Field 1 of its request names a table, whose types are needed.
+  /// Whether field 1 of the request names a table whose column types are needed.
   var isAboutRows: Bool { readsRows || self == .put || self == .update || self == .delete || self == .batch }
 
   var readsRows: Bool { self == .get || self == .lookup || self == .scan }

@@ -1,6 +1,6 @@
 import Node
 
-/// The status codes of gRPC that are answered.
+/// The gRPC status codes that the server returns.
 enum CallStatus: UInt64 {
   case ok = 0
   case unknown = 2
@@ -8,7 +8,7 @@ enum CallStatus: UInt64 {
   case failedPrecondition, aborted, outOfRange, unimplemented, `internal`, unavailable
   case unauthenticated = 16
 
-  /// Clients and proxies repeat what is `unavailable`, so that is never said of what may have been executed.
+  /// Clients and proxies retry `unavailable`, so it is never used for a request that may have been executed.
   init(_ problem: Problem) {
     self =
       switch problem.code.status {

@@ -23,7 +23,7 @@ struct HealthWatches {
 
   mutating func remove(_ handle: StreamHandle) { sent[handle] = nil }
 
-  /// Records the node's status and returns the streams that have to be told. A watch of an unknown service never changes.
+  /// Records the node's status and returns the streams to notify. A watch of an unknown service never changes.
   mutating func update(to status: ServingStatus) -> [StreamHandle] {
     let stale = sent.filter { $0.value != status && $0.value != .serviceUnknown }.map(\.key)
     for handle in stale { sent[handle] = status }

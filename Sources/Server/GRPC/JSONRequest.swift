@@ -2,12 +2,12 @@ import Node
 import Tables
 import Transport
 
-/// The request of the JSON API that a call stands for. Numbers of fields are those of Docs/filestore.proto.
+/// The JSON API request that is equivalent to a gRPC call. Field numbers refer to Docs/filestore.proto.
 struct JSONRequest {
-  /// What a request over HTTP/2 can have, and so what other nodes take when it is forwarded.
+  /// The limits of an HTTP/2 request, which other nodes also enforce on forwarded requests.
   static let targetBytesMax = HTTPLimits().headerBytesMax
   static let bodyBytesMax = HTTPLimits().bodyBytesMax
-  /// Of a batch, or of the answer to a lookup: they are translated in one turn, which everybody else waits for.
+  /// The limit on values in a batch or a lookup response. They are translated in one turn, which blocks all other work.
   static let valuesMax = 50_000
 
   private(set) var method = HTTPMethod.get
@@ -42,12 +42,12 @@ struct JSONRequest {
     case .drain: post("/v1/nodes/\(URLText.encoded(try message.string(1)))/drain", [])
     }
     guard target.utf8.count <= Self.targetBytesMax else {
-      throw Problem(.tooLarge, "Keys, columns and cursor have at most \(Self.targetBytesMax) bytes, percent-encoded.")
+      throw Problem(.tooLarge, "Keys, columns and cursor exceed \(Self.targetBytesMax) bytes when percent-encoded.")
     }
     guard body.count <= Self.bodyBytesMax else { throw Self.tooLarge }
   }
 
-  /// Calls `use` with the head of this request: the metadata of the call, but for what the message says.
+  /// Calls `use` with the head of this request: the call's metadata, overridden by the contents of the message.
   func withHead(metadata: RequestHead, milliseconds: UInt64, _ use: (RequestHead) -> Void) {
     let etag = if case .ifMatch(let version) = condition { "\"\(version.rawValue)\"" } else { "*" }
     let texts = [target, etag, String(milliseconds), "application/x-ndjson"]
@@ -65,13 +65,14 @@ struct JSONRequest {
     }
   }
 
-  /// Adds a piece of a body to its size. JSON may be six times as long as its message: that is refused before it is all there.
-  static func count(_ piece: [UInt8], in bytes: inout Int) throws(Problem) {
-    bytes += piece.count
+  /// Adds a chunk to a body's running size. JSON can be six times as large as its message, so the limit is checked
+  /// while the body is built.
+  static func count(_ chunk: [UInt8], in bytes: inout Int) throws(Problem) {
+    bytes += chunk.count
     guard bytes <= bodyBytesMax else { throw tooLarge }
   }
 
-  private static let tooLarge = Problem(.tooLarge, "A request is at most \(bodyBytesMax) bytes, written as JSON.")
+  private static let tooLarge = Problem(.tooLarge, "The request exceeds \(bodyBytesMax) bytes when encoded as JSON.")
 
   private mutating func post(_ path: String, _ json: [UInt8]) { (method, target, body) = (.post, path, json) }
 
@@ -130,7 +131,7 @@ struct JSONRequest {
       let key = try message.message(field, known: 1)
       if key.has(1) { parameters += parameter(name, json: try types.json(key: key)) }
     }
-    // A query has 18 digits at most, and no table that many rows.
+    // A query number has at most 18 digits, and no table has that many rows.
     if case let limit = try message.unsigned(6), limit > 0 { parameters.append("limit=\(min(limit, 1 << 59))") }
     if try message.bool(7) { parameters.append("order=desc") }
     return parameters
@@ -138,7 +139,7 @@ struct JSONRequest {
 
   // MARK: - Bodies
 
-  /// The messages of field 2, each as JSON. A problem names its position.
+  /// Converts each message in field 2 to JSON. An error includes the message's position.
   private static func list(
     _ message: ProtoMessage, known: Int, _ json: (ProtoMessage) throws(Problem) -> [UInt8]
   ) throws(Problem) -> [[UInt8]] {
@@ -156,7 +157,7 @@ struct JSONRequest {
 
   private static func check(values: Int) throws(Problem) {
     guard values <= valuesMax else {
-      throw Problem(.tooLarge, "A call is about \(valuesMax) values at most, rows times columns: split it.")
+      throw Problem(.tooLarge, "The call exceeds the limit of \(valuesMax) values (rows times columns). Split it.")
     }
   }
 
@@ -186,7 +187,9 @@ struct JSONRequest {
   private static func operation(_ message: ProtoMessage, _ table: String, _ types: RowTypes) throws(Problem) -> [UInt8]
   {
     let kind = try message.unsigned(1)
-    guard (1...4).contains(kind) else { throw Problem(.invalidArgument, "`kind` is PUT, UPDATE, DELETE or CHECK.") }
+    guard (1...4).contains(kind) else {
+      throw Problem(.invalidArgument, "`kind` must be PUT, UPDATE, DELETE or CHECK.")
+    }
     var json = JSONObjectWriter()
     json.add("op", ["put", "patch", "delete", "check"][Int(kind) - 1])
     json.add("table", table)
@@ -213,7 +216,7 @@ struct JSONRequest {
   private static func column(_ message: ProtoMessage) throws(Problem) -> [UInt8] {
     let name = try message.string(1)
     guard let type = ColumnType(rawValue: UInt8(clamping: try message.unsigned(2))) else {
-      throw Problem(.invalidArgument, "Column \(name) needs a type that this version knows.")
+      throw Problem(.invalidArgument, "Column \(name) has a missing or unknown type.")
     }
     var json = JSONObjectWriter()
     json.add("name", name)

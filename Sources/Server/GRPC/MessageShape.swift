@@ -1,12 +1,12 @@
 import Tables
 
-/// How a JSON object of the node becomes a message of Docs/filestore.proto: its members in the order of their fields, from 1. An array
-/// is a repeated field; what is null or not named is left out.
+/// Maps a JSON object from the node to a message of Docs/filestore.proto. Members are listed in field order, starting
+/// at field 1. An array becomes a repeated field. Null and unlisted members are omitted.
 struct MessageShape: ExpressibleByDictionaryLiteral, Sendable {
   enum Field: Sendable {
     case string, unsigned, bool
     case message(MessageShape)
-    /// Of a column: its type, and a value of that.
+    /// A column's type, and a value of that type.
     case columnType, value
   }
 

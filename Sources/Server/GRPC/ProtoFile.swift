@@ -2,14 +2,15 @@ import Node
 import Tables
 import Transport
 
-/// A compiled .proto (google.protobuf.FileDescriptorProto) and the names that it defines. None of them imports another.
+/// A compiled .proto file (google.protobuf.FileDescriptorProto) and the symbols that it defines. No file imports
+/// another.
 struct ProtoFile: Sendable {
   let descriptor: [UInt8]
   private(set) var name = ""
   private(set) var services: [String] = []
   private(set) var symbols: Set<String> = []
 
-  /// The kinds of descriptors that have a name, and in which fields they hold others.
+  /// The kinds of named descriptors, and the fields that contain their children.
   private enum Kind {
     case file, message, service, leaf
 

@@ -1,8 +1,8 @@
 import Node
 import Primitives
 
-/// The fields of one protobuf message (protobuf.dev/programming-guides/encoding). Borrows its bytes. Messages inside it are read
-/// when they are asked for, so that no input decides how deep it goes.
+/// The fields of one protobuf message (protobuf.dev/programming-guides/encoding). Borrows its bytes. Nested messages
+/// are parsed on demand, so that input cannot control the recursion depth.
 struct ProtoMessage {
   enum Payload {
     case varint(UInt64)
@@ -11,20 +11,20 @@ struct ProtoMessage {
     case fixed32(UInt32)
   }
 
-  /// More than a lookup has keys and columns.
+  /// Larger than the maximum number of keys and columns in a lookup.
   static let fieldsMax = 16_384
 
   private var fields: [(number: Int, payload: Payload)] = []
 
-  /// One without fields.
+  /// Creates an empty message.
   init() {}
 
-  /// Fields with a number above `known` are refused.
+  /// Parses a message. Field numbers above `known` are rejected.
   init(_ bytes: UnsafeRawBufferPointer, known: Int = .max) throws(Problem) {
     var reader = ByteReader(bytes)
     while !reader.isAtEnd {
       guard fields.count < Self.fieldsMax else {
-        throw Problem(.tooLarge, "A message has at most \(Self.fieldsMax) fields: split it.")
+        throw Problem(.tooLarge, "The message exceeds the limit of \(Self.fieldsMax) fields. Split it.")
       }
       do throws(DecodeError) { fields.append(try Self.field(&reader)) } catch { throw .malformed(error.message) }
     }
@@ -33,21 +33,21 @@ struct ProtoMessage {
 
   private static func field(_ reader: inout ByteReader) throws(DecodeError) -> (Int, Payload) {
     let tag = try reader.readVarint()
-    guard tag >= 8, tag <= UInt32.max else { throw .invalid("a field's number out of range") }
+    guard tag >= 8, tag <= UInt32.max else { throw .invalid("field number out of range") }
     let number = Int(tag >> 3)
     switch tag & 7 {
     case 0: return (number, .varint(try reader.readVarint()))
     case 1: return (number, .fixed64(try reader.read()))
     case 2: return (number, .sized(try reader.readSized(limit: .max)))
     case 5: return (number, .fixed32(try reader.read()))
-    default: throw .invalid("a wire type that proto3 does not have")
+    default: throw .invalid("unsupported wire type")
     }
   }
 
-  /// Which field of a oneof is set: the last one counts.
+  /// Returns which field of a oneof is set. The last one wins.
   func which(_ numbers: ClosedRange<Int>) -> Int? { fields.last { numbers.contains($0.number) }?.number }
 
-  /// Of a message that is one oneof, all that counts.
+  /// The message reduced to its last field, for messages that consist of a single oneof.
   var onlyLast: ProtoMessage {
     var message = ProtoMessage()
     message.fields = fields.last.map { [$0] } ?? []
@@ -65,7 +65,7 @@ struct ProtoMessage {
 
   func bool(_ number: Int) throws(Problem) -> Bool { try unsigned(number) != 0 }
 
-  /// A sint64.
+  /// Returns a sint64 field.
   func signed(_ number: Int) throws(Problem) -> Int64 {
     let zigzag = try unsigned(number)
     return Int64(zigzag >> 1) ^ -Int64(zigzag & 1)
@@ -76,7 +76,7 @@ struct ProtoMessage {
     return Double(bitPattern: bits)
   }
 
-  /// Of a repeated field of messages, strings or bytes.
+  /// Returns the elements of a repeated message, string or bytes field.
   func all(_ number: Int) throws(Problem) -> [UnsafeRawBufferPointer] {
     var all: [UnsafeRawBufferPointer] = []
     for field in fields where field.number == number {
@@ -94,29 +94,29 @@ struct ProtoMessage {
     try strings(number, bytesMax: bytesMax).last ?? ""
   }
 
-  /// Most strings are names, and short.
+  /// Returns the elements of a repeated string field. The default limit is small because most strings are names.
   func strings(_ number: Int, bytesMax: Int = 256) throws(Problem) -> [String] {
     try all(number).map { (bytes) throws(Problem) in
-      guard bytes.count <= bytesMax else { throw Problem(.tooLarge, "Field \(number) has at most \(bytesMax) bytes.") }
+      guard bytes.count <= bytesMax else { throw Problem(.tooLarge, "Field \(number) exceeds \(bytesMax) bytes.") }
       guard let text = String(validating: bytes, as: UTF8.self) else { throw .malformed("a string is not UTF-8") }
       return text
     }
   }
 
-  /// Empty when it is not there. One that comes in several pieces is refused, not merged.
+  /// Returns a nested message, or an empty one if it is absent. Multiple occurrences are rejected, not merged.
   func message(_ number: Int, known: Int = .max) throws(Problem) -> ProtoMessage {
-    let pieces = try all(number)
-    guard pieces.count <= 1 else { throw .malformed("field \(number) stands there twice") }
-    return pieces.isEmpty ? ProtoMessage() : try ProtoMessage(pieces[0], known: known)
+    let occurrences = try all(number)
+    guard occurrences.count <= 1 else { throw .malformed("field \(number) appears twice") }
+    return occurrences.isEmpty ? ProtoMessage() : try ProtoMessage(occurrences[0], known: known)
   }
 }
 
 extension Problem {
   static func malformed(_ what: String) -> Problem {
-    Problem(.invalidArgument, "The message is not what filestore.proto describes: \(what).")
+    Problem(.invalidArgument, "The message does not match filestore.proto: \(what).")
   }
 
-  static func unknownField(_ number: Int) -> Problem { .malformed("this version knows no field \(number) there") }
+  static func unknownField(_ number: Int) -> Problem { .malformed("unknown field \(number)") }
 
-  fileprivate static func wireType(_ number: Int) -> Problem { .malformed("field \(number) has another wire type") }
+  fileprivate static func wireType(_ number: Int) -> Problem { .malformed("field \(number) has the wrong wire type") }
 }

@@ -1,6 +1,6 @@
 import Primitives
 
-/// Writes a protobuf message. Each field that is added is written, also one with the default value.
+/// Writes a protobuf message. Every added field is written, even if it has the default value.
 struct ProtoWriter {
   private var out = ByteWriter()
 
@@ -17,7 +17,7 @@ struct ProtoWriter {
 
   mutating func add(_ number: Int, bool value: Bool) { add(number, unsigned: value ? 1 : 0) }
 
-  /// A sint64.
+  /// Adds a sint64 field.
   mutating func add(_ number: Int, signed value: Int64) {
     add(number, unsigned: UInt64(bitPattern: (value << 1) ^ (value >> 63)))
   }

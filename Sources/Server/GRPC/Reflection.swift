@@ -3,31 +3,31 @@ import Node
 /// Server reflection: grpc.reflection.v1 and v1alpha, which have the same messages.
 enum Reflection {
   static let pathPrefix = Array("/grpc.reflection.".utf8)
-  /// An answer repeats its question.
-  static let questionBytesMax = 4096
+  /// The limit is small because a response echoes its request.
+  static let requestBytesMax = 4096
 
-  static func isAsked(_ path: UnsafeRawBufferPointer) -> Bool {
+  static func matches(_ path: UnsafeRawBufferPointer) -> Bool {
     path.equals("/grpc.reflection.v1.ServerReflection/ServerReflectionInfo")
       || path.equals("/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo")
   }
 
-  /// A ServerReflectionResponse for a ServerReflectionRequest.
-  static func answer(_ bytes: UnsafeRawBufferPointer) throws(Problem) -> ProtoWriter {
-    guard bytes.count <= questionBytesMax else {
-      throw Problem(.tooLarge, "A request of reflection has at most \(questionBytesMax) bytes.")
+  /// Returns the ServerReflectionResponse for a ServerReflectionRequest.
+  static func response(_ bytes: UnsafeRawBufferPointer) throws(Problem) -> ProtoWriter {
+    guard bytes.count <= requestBytesMax else {
+      throw Problem(.tooLarge, "The reflection request exceeds \(requestBytesMax) bytes.")
     }
-    let question = try ProtoMessage(bytes)
-    var answer = ProtoWriter()
-    answer.add(1, try question.string(1))
-    answer.add(2, bytes: Array(bytes))
-    let (field, content) = try found(question) ?? (7, notFound)
-    answer.add(field, content)
-    return answer
+    let request = try ProtoMessage(bytes)
+    var response = ProtoWriter()
+    response.add(1, try request.string(1))
+    response.add(2, bytes: Array(bytes))
+    let (field, content) = try found(request) ?? (7, notFound)
+    response.add(field, content)
+    return response
   }
 
-  private static func found(_ question: ProtoMessage) throws(Problem) -> (field: Int, ProtoWriter)? {
-    guard let kind = question.which(3...7) else { throw Problem(.invalidArgument, "The request asks nothing.") }
-    let name = String(decoding: try question.bytes(kind), as: UTF8.self)
+  private static func found(_ request: ProtoMessage) throws(Problem) -> (field: Int, ProtoWriter)? {
+    guard let kind = request.which(3...7) else { throw Problem(.invalidArgument, "The request is empty.") }
+    let name = String(decoding: try request.bytes(kind), as: UTF8.self)
     let defining = ProtoFile.all.first { $0.symbols.contains(name) }
     switch kind {
     case 3: return ProtoFile.all.first { $0.name == name }.map(described)

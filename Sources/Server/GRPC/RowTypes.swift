@@ -2,13 +2,13 @@ import Node
 import Tables
 import Transport
 
-/// The types of a table's columns, by which the messages `Value`, `Key` and `Row` become JSON and come from it. The number of a field
-/// of `Value` is the raw value of its `ColumnType`.
+/// A table's column types, used to convert the messages `Value`, `Key` and `Row` to and from JSON. Each field number of
+/// `Value` is the raw value of its `ColumnType`.
 struct RowTypes: Equatable {
   private var columns: [Name: ColumnType] = [:]
   private var key: [Name] = []
 
-  /// For calls that are about no rows.
+  /// Creates an empty instance, for calls that involve no rows.
   init() {}
 
   init(_ table: TableDescription) {
@@ -16,7 +16,7 @@ struct RowTypes: Equatable {
     key = table.primaryKey.compactMap { table.index(ofColumn: $0) }.map { Name(table.columns[$0].name) }
   }
 
-  /// Of a description as the node answers it.
+  /// Reads the types from the node's JSON description of a table.
   init(described table: JSONPart) {
     for column in table["columns"]?.elements ?? [] {
       columns[Name(column["name"]?.string ?? "")] = column["type"]?.string.flatMap(ColumnType.init(name:))
@@ -28,7 +28,8 @@ struct RowTypes: Equatable {
 
   // MARK: - Requests
 
-  /// Members are sorted: a map has no order, and a write that is repeated with its idempotency key has to be the same bytes.
+  /// Returns a row as JSON. Members are sorted, because maps are unordered and a write that is retried with its
+  /// idempotency key must have identical bytes.
   func json(row: ProtoMessage) throws(Problem) -> [UInt8] {
     var values: [Name: ProtoMessage] = [:]
     for bytes in try row.all(1) {
@@ -44,7 +45,7 @@ struct RowTypes: Equatable {
     return json.finish()
   }
 
-  /// As it stands in a body.
+  /// Returns a key in the JSON form used in request bodies.
   func json(key message: ProtoMessage) throws(Problem) -> [UInt8] {
     let values = try components(message).map(\.json)
     return key.count == 1 ? values[0] : [UInt8(ascii: "[")] + values.joined(separator: ",".utf8) + "]".utf8
@@ -66,11 +67,11 @@ struct RowTypes: Equatable {
     let values = try message.all(1)
     guard !values.isEmpty, values.count <= key.count else {
       let names = key.map(\.text).joined(separator: ", ")
-      throw Problem(.invalidKey, "A key has the values of \(names); \(values.count) were given.")
+      throw Problem(.invalidKey, "The key columns are \(names), but \(values.count) values were given.")
     }
-    // Roughly: the node knows how long it is when encoded.
+    // This check is approximate. The node checks the exact encoded length.
     guard values.reduce(0, { $0 + $1.count }) <= JSONRequest.targetBytesMax else {
-      throw Problem(.tooLarge, "A key has at most \(TableLimits.keyBytesMax) bytes: shorten it.")
+      throw Problem(.tooLarge, "The key exceeds the limit of \(TableLimits.keyBytesMax) bytes.")
     }
     return try zip(key, values).map { (name, bytes) throws(Problem) in
       let (value, type) = (try ProtoMessage(bytes, known: 9), try type(of: name))
@@ -86,12 +87,12 @@ struct RowTypes: Equatable {
     return type
   }
 
-  /// Always exactly one JSON value. Whether a decimal or a uuid is well formed is the node's to say.
+  /// Returns exactly one JSON value. The node validates the syntax of decimals and UUIDs.
   static func json(_ message: ProtoMessage, _ type: ColumnType, column: String) throws(Problem) -> [UInt8] {
     guard let field = message.which(1...9) else { return Array("null".utf8) }
     guard field == type.rawValue else { throw Problem(.typeMismatch, "Column \(column) takes a \(type.name)_value.") }
     guard let value = try value(message, type) else {
-      throw Problem(.typeMismatch, "The value of column \(column) is no valid \(type.name), or out of its range.")
+      throw Problem(.typeMismatch, "The value of column \(column) is not a valid \(type.name) or is out of range.")
     }
     var json: [UInt8] = []
     value.appendJSON(to: &json)
@@ -107,19 +108,19 @@ struct RowTypes: Equatable {
       let number = try message.double(field)
       return number.isFinite ? .float64(number) : nil
     case .timestamp:
-      let moment = Moment(microseconds: try message.signed(field))
-      return moment.isPrintable ? .timestamp(moment) : nil
+      let time = DateTime(microseconds: try message.signed(field))
+      return time.isPrintable ? .timestamp(time) : nil
     case .json: return JSONPart(try message.bytes(field)).value(.json)
     case .decimal, .text, .uuid, .bytes:
       let bytes = try message.bytes(field)
       guard bytes.count <= TableLimits.rowBytesMax else {
-        throw Problem(.tooLarge, "A row has at most \(TableLimits.rowBytesMax) bytes.")
+        throw Problem(.tooLarge, "The row exceeds the limit of \(TableLimits.rowBytesMax) bytes.")
       }
       return type == .bytes ? .bytes(Array(bytes)) : .string(try message.string(field, bytesMax: .max))
     }
   }
 
-  // MARK: - Answers
+  // MARK: - Responses
 
   func message(row: JSONPart) throws(Problem) -> ProtoWriter {
     var message = ProtoWriter()
@@ -133,7 +134,7 @@ struct RowTypes: Equatable {
     return message
   }
 
-  /// Nil when it is not of the type.
+  /// Returns a `Value` message, or nil if the JSON does not have the given type.
   static func message(_ json: JSONPart, _ type: ColumnType) -> ProtoWriter? {
     guard let value = json.isNull ? .null : json.value(type) else { return nil }
     let field = Int(type.rawValue)
@@ -143,7 +144,7 @@ struct RowTypes: Equatable {
     case .bool(let value): message.add(field, bool: value)
     case .int64(let value): message.add(field, signed: value)
     case .float64(let value): message.add(field, double: value)
-    case .timestamp(let moment): message.add(field, signed: moment.microseconds)
+    case .timestamp(let time): message.add(field, signed: time.microseconds)
     case .text(let bytes), .bytes(let bytes), .json(let bytes): message.add(field, bytes: bytes)
     case .decimal, .uuid: message.add(field, json.string ?? "")
     }
@@ -151,7 +152,7 @@ struct RowTypes: Equatable {
   }
 }
 
-/// Those of the last tables that were called: thousands of calls that wait share one.
+/// A cache of the column types of recently used tables, so that thousands of pending calls share one copy.
 struct RecentRowTypes {
   private static let countMax = 256
   private var known: [TableID: (schema: UInt32, types: RowTypes)] = [:]
@@ -166,5 +167,5 @@ struct RecentRowTypes {
 }
 
 extension Problem {
-  static let tableReplaced = Problem(.conflict, "The table was dropped or replaced while it was read. Ask again.")
+  static let tableReplaced = Problem(.conflict, "The table was dropped or replaced during the read. Retry.")
 }

@@ -32,7 +32,7 @@ enum EntityTagList {
     self = .tags(tags)
   }
 
-  /// Whether the client already has the row with this version, so that the answer is 304.
+  /// Returns whether the client already has this version of the row, so that the response is 304.
   func matches(_ version: Timestamp) -> Bool {
     guard case .tags(let tags) = self else { return true }
     let digits = String(version.rawValue).utf8

@@ -1,7 +1,7 @@
 import Node
 
-/// A JSON object of strings, as the administrative calls take it: `{"kind":"token","serial":"12"}`. Every name must be known
-/// and stand there once. Rows are not read by this.
+/// A JSON object with string values, as used by administrative calls: `{"kind":"token","serial":"12"}`. Unknown and
+/// duplicate names are rejected. Not used for rows.
 struct FlatObject {
   private var fields: [(name: String, value: String)] = []
 
@@ -18,9 +18,9 @@ struct FlatObject {
       let name = try reader.string()
       guard names.contains(name) else {
         throw Problem(
-          .invalidArgument, "There is no field `\(name)`; this call takes \(names.joined(separator: ", ")).")
+          .invalidArgument, "Unknown field `\(name)`; this call takes \(names.joined(separator: ", ")).")
       }
-      guard self[name] == nil else { throw Problem(.invalidArgument, "The field `\(name)` stands there twice.") }
+      guard self[name] == nil else { throw Problem(.invalidArgument, "The field `\(name)` appears twice.") }
       try reader.expect(":")
       fields.append((name, try reader.string()))
     } while reader.takes(",")
@@ -44,21 +44,21 @@ struct FlatObject {
     }
 
     mutating func expect(_ character: Unicode.Scalar) throws(Problem) {
-      guard takes(character) else { throw invalid("`\(character)` is missing") }
+      guard takes(character) else { throw invalid("expected `\(character)`") }
     }
 
     mutating func expectEnd() throws(Problem) {
       skipSpace()
-      guard at == bytes.count else { throw invalid("something stands behind the object") }
+      guard at == bytes.count else { throw invalid("unexpected data after the object") }
     }
 
     func invalid(_ what: String) -> Problem {
-      Problem(.invalidJSON, "The body is an object of strings; at byte \(at): \(what).")
+      Problem(.invalidJSON, "The body must be a JSON object with string values; at byte \(at): \(what).")
     }
 
-    /// Texts without escapes but `\"` and `\\`: names and serials need no more.
+    /// Reads a string. Only the escapes `\"` and `\\` are supported, which is enough for names and serials.
     mutating func string() throws(Problem) -> String {
-      guard takes("\"") else { throw invalid("a string in quotes is missing") }
+      guard takes("\"") else { throw invalid("expected a quoted string") }
       var text: [UInt8] = []
       while at < bytes.count, bytes[at] != UInt8(ascii: "\"") {
         var byte = bytes[at]
@@ -68,12 +68,12 @@ struct FlatObject {
           at += 1
           byte = bytes[at]
         } else if byte < 0x20 || byte == UInt8(ascii: "\\") {
-          throw invalid("a character that is not expected in a string")
+          throw invalid("unexpected character in a string")
         }
         text.append(byte)
         at += 1
       }
-      guard at < bytes.count else { throw invalid("a string does not end") }
+      guard at < bytes.count else { throw invalid("unterminated string") }
       at += 1
       guard let result = String(validating: text, as: UTF8.self) else { throw invalid("not UTF-8") }
       return result

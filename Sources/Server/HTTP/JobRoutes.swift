@@ -1,15 +1,15 @@
 import Node
 import Primitives
 
-/// Steering shards and nodes, and looking at the jobs that do it.
+/// Routes for shard and node admin commands, and for the jobs that execute them.
 enum JobRoutes {
-  /// `POST /v1/shards/{id}/{leader,split,merge,move}`; nil for another path.
+  /// `POST /v1/shards/{id}/{leader,split,merge,move}`. Returns nil for any other path.
   static func shard(_ head: RequestHead, _ target: Target) -> Route? {
     let verb = target[3].text
     guard let names = ["leader": ["to"], "split": ["at"], "merge": [], "move": ["from", "to"]][verb] else { return nil }
     return posted(head, target, names) { (fields) throws(Problem) in
       guard let number = target[2].decimal, number > 0, number < 1 << 32 else {
-        throw Problem(.notFound, "There is no shard `\(target[2].text)`: GET /v1/shards lists them.")
+        throw Problem(.notFound, "There is no shard `\(target[2].text)`. GET /v1/shards lists all shards.")
       }
       let shard = ShardID(number)
       switch verb {
@@ -20,7 +20,7 @@ enum JobRoutes {
       default:
         guard let key = fields?["at"], key.utf8.count <= 4096 else {
           throw Problem(
-            .invalidArgument, "`at` is the first key of the new shard, written as in a path: {\"at\":\"m\"}.")
+            .invalidArgument, "`at` must be the first key of the new shard, in path form: {\"at\":\"m\"}.")
         }
         return .job(.split(shard, at: key))
       }
@@ -36,26 +36,26 @@ enum JobRoutes {
   static func job(_ head: RequestHead, _ target: Target) -> Route {
     guard [.get, .head, .delete].contains(head.method) else { return Router.notAllowed("GET, HEAD, DELETE") }
     guard let id = target[2].decimal else {
-      return .refused(Problem(.jobNotFound, "There is no job `\(target[2].text)`: GET /v1/jobs lists them."))
+      return .rejected(Problem(.jobNotFound, "There is no job `\(target[2].text)`. GET /v1/jobs lists running jobs."))
     }
-    return Router.asked(head, target, head.method == .delete ? .job(.cancel(job: id)) : .listJobs(.one(id)))
+    return Router.bodiless(head, target, head.method == .delete ? .job(.cancel(job: id)) : .listJobs(.one(id)))
   }
 
-  /// A call without fields needs no body.
+  /// Routes a POST. The body is optional if the call has no fields.
   private static func posted(
     _ head: RequestHead, _ target: Target, _ names: [String], _ operation: (FlatObject?) throws(Problem) -> Operation
   ) -> Route {
     guard head.method == .post else { return Router.notAllowed("POST") }
     do throws(Problem) {
-      if names.isEmpty, head.body.isEmpty { return Router.asked(head, target, try operation(nil)) }
-      if let problem = Router.refusesOrder(head, target) { return .refused(problem) }
+      if names.isEmpty, head.body.isEmpty { return Router.bodiless(head, target, try operation(nil)) }
+      if let problem = Router.checkJSONCall(head, target) { return .rejected(problem) }
       return .operation(try operation(try FlatObject(head.body, names: names)))
-    } catch { return .refused(error) }
+    } catch { return .rejected(error) }
   }
 
   private static func node(_ name: String?, _ place: String) throws(Problem) -> NodeID {
     guard let name, let node = NodeID(name: name) else {
-      throw Problem(.invalidArgument, "\(place) names a node, such as n2.")
+      throw Problem(.invalidArgument, "\(place) must name a node, such as n2.")
     }
     return node
   }

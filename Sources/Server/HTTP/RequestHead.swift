@@ -1,11 +1,11 @@
 import Transport
 
-/// What the router looks at: a request's parts as bytes, borrowed for the time of routing.
+/// The parts of a request that the router needs, borrowed for the duration of routing.
 ///
-/// Made from a `RequestView`; tests make it from literals.
+/// The server builds it from a `RequestView`; tests build it from literals.
 package struct RequestHead {
   package var method = HTTPMethod.get
-  /// With the query, percent-encoded as sent.
+  /// The path and query, percent-encoded as sent.
   package var target = UnsafeRawBufferPointer(start: nil, count: 0)
   package var body = UnsafeRawBufferPointer(start: nil, count: 0)
   package var contentType: UnsafeRawBufferPointer?
@@ -19,7 +19,7 @@ package struct RequestHead {
   package var idempotencyKey: UnsafeRawBufferPointer?
   package var sequence: UnsafeRawBufferPointer?
   package var unknownHeader: UnsafeRawBufferPointer?
-  /// A header with a meaning that came twice.
+  /// A known header that appeared more than once.
   package var repeated: KnownHeader?
 
   package init() {}
@@ -44,7 +44,7 @@ package struct RequestHead {
 }
 
 extension UnsafeRawBufferPointer {
-  /// Byte for byte the same as `text`.
+  /// Returns whether the bytes equal `text`.
   func equals(_ text: StaticString) -> Bool {
     count == text.utf8CodeUnitCount && starts(with: text)
   }
@@ -55,7 +55,7 @@ extension UnsafeRawBufferPointer {
     return true
   }
 
-  /// `text` in any case, anywhere in a header's value.
+  /// Returns whether the bytes contain `text`, ignoring case.
   func containsIgnoringCase(_ text: StaticString) -> Bool {
     let size = text.utf8CodeUnitCount
     guard count >= size else { return false }
@@ -69,10 +69,10 @@ extension UnsafeRawBufferPointer {
 
   private func lowercased(_ byte: UInt8) -> UInt8 { byte >= 0x41 && byte <= 0x5A ? byte | 0x20 : byte }
 
-  /// For messages: what is not UTF-8 is shown by its replacement, what is long is cut.
+  /// The bytes as text for error messages: truncated, and with invalid UTF-8 replaced.
   var text: String { String(decoding: prefix(128), as: UTF8.self) }
 
-  /// Decimal digits only, at most 18 of them.
+  /// The value of 1 to 18 decimal digits, or nil for anything else.
   var decimal: UInt64? {
     guard count > 0, count <= 18 else { return nil }
     var value: UInt64 = 0

@@ -3,38 +3,38 @@ import Primitives
 import Tables
 import Transport
 
-// Headers: read strictly. What is known and not built is refused as such, what is not known as wrong.
+// Strict header parsing. Planned but unimplemented headers are rejected as not supported, unknown ones as invalid.
 
 extension Router {
-  /// Deadline of a request that names none, and the longest, in milliseconds.
+  /// The default and the maximum request timeout, in milliseconds.
   package static let timeoutDefault: UInt64 = 10_000
   package static let timeoutMax: UInt64 = 120_000
 
-  /// Refuses what no call of this version takes.
+  /// Returns an error for headers that are invalid on every call.
   static func checkHeaders(_ head: RequestHead) -> Problem? {
     if let name = head.unknownHeader {
-      return Problem(.invalidArgument, "There is no header `\(name.text)`. Leave it out.")
+      return Problem(.invalidArgument, "Unknown header `\(name.text)`. Remove it.")
     }
     if let name = head.repeated, isMeaningful(name) {
-      return Problem(.invalidArgument, "The header `\(name.name)` came twice. Send it once.")
+      return Problem(.invalidArgument, "The header `\(name.name)` appears twice. Send it once.")
     }
     if let route = head.route, !route.equals("direct") {
-      return Problem(.invalidArgument, "`fs-route` is `direct`, not `\(route.text)`. Without it any node answers.")
+      return Problem(.invalidArgument, "`fs-route` must be `direct`, not `\(route.text)`. Omit it to allow forwarding.")
     }
     if head.transaction != nil { return notSupported("fs-transaction") }
     if head.sequence != nil, head.idempotencyKey == nil {
-      return Problem(.invalidArgument, "`fs-sequence` counts the uses of an `idempotency-key`: send both.")
+      return Problem(.invalidArgument, "`fs-sequence` requires an `idempotency-key`.")
     }
     if let read = head.read, !read.equals("linearizable"), !read.equals("follower") {
       guard snapshot(read) != nil else {
         return Problem(
           .invalidArgument,
-          "`fs-read` is `linearizable`, `follower` or `snapshot=N` with the number that an answer's `fs-snapshot` or `etag` "
-            + "has, not `\(read.text)`.")
+          "`fs-read` must be `linearizable`, `follower` or `snapshot=N`, where N is the `fs-snapshot` or `etag` of "
+            + "a response, not `\(read.text)`.")
       }
     }
     if head.timeout != nil, timeoutMilliseconds(head) == nil {
-      return Problem(.invalidArgument, "`fs-timeout-ms` is a number of milliseconds from 1 to \(timeoutMax).")
+      return Problem(.invalidArgument, "`fs-timeout-ms` must be a number of milliseconds from 1 to \(timeoutMax).")
     }
     return nil
   }
@@ -56,54 +56,54 @@ extension Router {
     return version
   }
 
-  /// The same write, to take effect once. Its user is for the caller to fill in.
+  /// Adds an idempotency key to a write. The caller fills in the key's user.
   static func once(_ key: UnsafeRawBufferPointer, _ head: RequestHead, _ route: Route) -> Route {
-    if case .refused = route { return route }
+    if case .rejected = route { return route }
     guard case .operation(let write) = route, write.isWriteOfRows else {
-      return .refused(
-        Problem(.invalidArgument, "`idempotency-key` belongs to PUT, PATCH and DELETE of a row, and to batches."))
+      return .rejected(
+        Problem(.invalidArgument, "`idempotency-key` applies only to batches and to PUT, PATCH and DELETE of a row."))
     }
     guard (1...IdempotencyKey.bytesMax).contains(key.count), key.allSatisfy({ (0x21...0x7E).contains($0) }) else {
-      return .refused(
+      return .rejected(
         Problem(
           .invalidArgument,
-          "`idempotency-key` has 1 to \(IdempotencyKey.bytesMax) visible characters of ASCII: a UUID, for one."))
+          "`idempotency-key` must be 1 to \(IdempotencyKey.bytesMax) visible ASCII characters, such as a UUID."))
     }
     let sequence = head.sequence?.decimal ?? 0
     guard head.sequence == nil || sequence > 0 else {
-      return .refused(Problem(.invalidArgument, "`fs-sequence` is a number from 1 on, of at most 18 digits."))
+      return .rejected(Problem(.invalidArgument, "`fs-sequence` must be a positive integer of at most 18 digits."))
     }
     return .operation(.once(IdempotencyKey(user: "", key: Array(key), sequence: sequence), write))
   }
 
-  /// The same read, by whoever is asked.
-  static func byFollower(_ route: Route) -> Route {
+  /// Converts a read to a follower read.
+  static func asFollowerRead(_ route: Route) -> Route {
     switch route {
     case .operation(let operation) where operation.hasSnapshots: return .operation(.follower(operation))
-    case .refused: return route
+    case .rejected: return route
     default:
-      return .refused(
-        Problem(.invalidArgument, "`fs-read: follower` belongs to reads of rows: get, scan (no stream) and lookup."))
+      return .rejected(
+        Problem(.invalidArgument, "`fs-read: follower` applies only to gets, lookups and non-streaming scans."))
     }
   }
 
-  /// The same read of the past.
+  /// Converts a read to a snapshot read.
   static func atSnapshot(_ read: UnsafeRawBufferPointer, _ route: Route) -> Route {
     guard let snapshot = snapshot(read) else { return route }
     switch route {
     case .operation(let operation) where operation.hasSnapshots: return .operation(.snapshot(snapshot, operation))
     case .stream(let query, let rowsMax, _): return .stream(query, rowsMax: rowsMax, snapshot: snapshot)
-    case .refused: return route
+    case .rejected: return route
     default:
-      return .refused(Problem(.invalidArgument, "`fs-read: snapshot` belongs to reads of rows: get, scan and lookup."))
+      return .rejected(Problem(.invalidArgument, "`fs-read: snapshot` applies only to gets, lookups and scans."))
     }
   }
 
   private static func notSupported(_ header: String) -> Problem {
-    Problem(.notSupported, "`\(header)` is not supported by this version. Leave it out.")
+    Problem(.notSupported, "`\(header)` is not supported by this version. Remove it.")
   }
 
-  /// The request's deadline; nil when the header is no number in the range.
+  /// Returns the request's timeout, or nil if the header is not a number in the allowed range.
   package static func timeoutMilliseconds(_ head: RequestHead) -> UInt64? {
     guard let text = head.timeout else { return timeoutDefault }
     guard let value = text.decimal, value >= 1, value <= timeoutMax else { return nil }
@@ -125,11 +125,11 @@ extension Router {
     }
   }
 
-  /// A tag that is no number is no row's version: it matches nothing, as version 0 does.
+  /// Parses an etag. A non-numeric tag becomes version 0, which matches no row.
   private static func version(_ tag: UnsafeRawBufferPointer) throws(Problem) -> Timestamp {
     let quote = UInt8(ascii: "\"")
     guard tag.count >= 2, tag[0] == quote, tag[tag.count - 1] == quote else {
-      throw Problem(.invalidArgument, "`if-match` takes one etag with its quotes, as an answer's `etag` has it.")
+      throw Problem(.invalidArgument, "`if-match` takes one quoted etag, as returned in the `etag` header.")
     }
     let inner = UnsafeRawBufferPointer(rebasing: tag[1..<tag.count - 1])
     guard !inner.contains(quote) else {
@@ -162,8 +162,8 @@ extension Router {
     head.body.count == 0 ? nil : Problem(.invalidArgument, "\(head.method.name) takes no body.")
   }
 
-  /// JSON without a type or with curl's own for `-d` is taken too. A browser's form cannot pass for it: it would
-  /// percent-encode the braces.
+  /// Returns an error unless the content type is JSON. A missing type and curl's default for `-d` are also accepted. A
+  /// browser form cannot pass as JSON, because it would percent-encode the braces.
   static func notJSON(_ head: RequestHead) -> Problem? {
     guard let type = head.contentType else { return nil }
     var end = 0

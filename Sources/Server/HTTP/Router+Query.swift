@@ -5,7 +5,7 @@ import Tables
 
 extension Router {
   static func noQuery(_ target: Target) -> Problem? {
-    target.hasQuery ? Problem(.invalidArgument, "This call takes no parameters behind `?`.") : nil
+    target.hasQuery ? Problem(.invalidArgument, "This call takes no query parameters.") : nil
   }
 
   /// The `columns` of `GET …/rows/{key}`, as `ScanQuery.columns` holds them.
@@ -52,7 +52,7 @@ extension Router {
     throw problem
   }
 
-  /// The one table whose shards are asked for (nil: all), and whether their changes are.
+  /// Returns the table whose shards are requested (nil for all tables), and whether to watch for changes.
   static func shardsQuery(_ target: Target) throws(Problem) -> (table: String?, watches: Bool) {
     var query: (table: String?, watches: Bool) = (nil, false)
     try eachParameter(target) { (name, value) throws(Problem) in
@@ -60,7 +60,7 @@ extension Router {
       case "table": query.table = try text(value)
       case "watch":
         guard let watches = ["": true, "true": true, "false": false][try text(value)] else {
-          throw Problem(.invalidArgument, "`watch` is `true` or `false`.")
+          throw Problem(.invalidArgument, "`watch` must be `true` or `false`.")
         }
         query.watches = watches
       default: throw unknownParameter(name, "table and watch")
@@ -101,11 +101,11 @@ extension Router {
     return query
   }
 
-  /// Rows of a whole stream; nil: all.
+  /// Returns the row limit of a whole stream, or nil if it is unlimited.
   static func streamLimit(_ query: ScanQuery) throws(Problem) -> UInt64? {
     guard let text = query.limit else { return nil }
     guard let rows = text.withUnsafeBytes({ $0.decimal }), rows > 0 else {
-      throw Problem(.invalidArgument, "`limit` is a number of rows, at least 1.")
+      throw Problem(.invalidArgument, "`limit` must be a positive number of rows.")
     }
     return rows
   }
@@ -133,7 +133,7 @@ extension Router {
 
   private static func unknownParameter(_ name: String, _ known: String) -> Problem {
     let shown = String(decoding: name.utf8.prefix(128), as: UTF8.self)
-    return Problem(.invalidArgument, "There is no parameter `\(shown)`; this call takes \(known).")
+    return Problem(.invalidArgument, "Unknown parameter `\(shown)`; this call takes \(known).")
   }
 
   // MARK: - Values

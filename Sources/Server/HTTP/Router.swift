@@ -3,29 +3,29 @@ import Primitives
 import Tables
 import Transport
 
-/// Where a request goes.
+/// The result of routing a request.
 package enum Route: Equatable {
   case operation(Operation)
-  /// A scan whose rows are streamed as lines, all of them or at most so many.
+  /// A scan that streams its rows as lines, up to `rowsMax` if that is set.
   case stream(ScanQuery, rowsMax: UInt64?, snapshot: Timestamp? = nil)
-  /// The shards of a table, or of all, as lines: one now and one at each change.
+  /// A stream of shard lists for one table or all tables: one line now and one after each change.
   case watchShards(table: String?)
   case probe(Probe)
-  /// The description of this API.
+  /// The OpenAPI description.
   case openAPI
-  /// From now on the node harms itself.
-  case faults(FaultOrder)
-  /// Refused before the node heard of it; `allow` accompanies 405.
-  case refused(Problem, allow: String? = nil)
+  /// A change to the injected faults.
+  case faults(FaultChange)
+  /// The request was rejected before it reached the node. `allow` accompanies status 405.
+  case rejected(Problem, allow: String? = nil)
 }
 
-/// Paths that need no identity.
+/// The endpoints that need no authentication.
 package enum Probe: Equatable, Sendable { case alive, ready, metrics }
 
-/// Method, path, query and headers to an operation. Knows the shape of the API and nothing of databases: whether a table
-/// exists or a key is well formed is the node's to say.
+/// Maps a request's method, path, query and headers to an operation. The router knows only the shape of the API. The
+/// node checks whether a table exists or a key is valid.
 package enum Router {
-  /// What may be asked without an identity; nil for everything else.
+  /// Returns the probe that `target` names, or nil if the target requires authentication.
   package static func probe(_ target: UnsafeRawBufferPointer) -> Probe? {
     var path = target
     if let mark = target.firstIndex(of: UInt8(ascii: "?")) { path = UnsafeRawBufferPointer(rebasing: target[..<mark]) }
@@ -36,42 +36,42 @@ package enum Router {
   }
 
   package static func route(_ head: RequestHead) -> Route {
-    if let problem = checkHeaders(head) { return .refused(problem) }
+    if let problem = checkHeaders(head) { return .rejected(problem) }
     if let probe = probe(head.target) {
       return head.method == .get || head.method == .head ? .probe(probe) : notAllowed("GET, HEAD")
     }
     let target = Target(head.target)
     guard target.isWellFormed, target.count >= 2, target[0].equals("v1") else { return unknownPath(head) }
-    guard let key = head.idempotencyKey else { return placeWithRead(head, target) }
-    return once(key, head, placeWithRead(head, target))
+    guard let key = head.idempotencyKey else { return routeWithReadMode(head, target) }
+    return once(key, head, routeWithReadMode(head, target))
   }
 
-  @inline(__always) private static func placeWithRead(_ head: RequestHead, _ target: Target) -> Route {
-    guard let read = head.read, !read.equals("linearizable") else { return place(head, target) }
-    return read.equals("follower") ? byFollower(place(head, target)) : atSnapshot(read, place(head, target))
+  @inline(__always) private static func routeWithReadMode(_ head: RequestHead, _ target: Target) -> Route {
+    guard let read = head.read, !read.equals("linearizable") else { return routePath(head, target) }
+    return read.equals("follower") ? asFollowerRead(routePath(head, target)) : atSnapshot(read, routePath(head, target))
   }
 
-  private static func place(_ head: RequestHead, _ target: Target) -> Route {
+  private static func routePath(_ head: RequestHead, _ target: Target) -> Route {
     let collection = target[1]
     if collection.equals("tables") { return tables(head, target) }
     if collection.equals("snapshots") { return SnapshotRoutes.route(head, target) }
     if collection.equals("join") {
-      return .refused(Problem(.forbidden, "This path takes only a token that `fscluster token --join` has made."))
+      return .rejected(Problem(.forbidden, "This path requires a token from `fscluster token --join`."))
     }
     guard target.count == 2 else { return deepPath(head, target) }
     if collection.equals("lookup") { return posted(head, target) { .lookup(body: $0) } }
     if collection.equals("batch") { return posted(head, target) { .batch(body: $0) } }
     if collection.equals("revocations") { return revocation(head, target) }
-    if collection.equals("cluster") { return asked(head, target, .clusterStatus) }
-    if collection.equals("nodes") { return asked(head, target, .nodesStatus) }
+    if collection.equals("cluster") { return bodiless(head, target, .clusterStatus) }
+    if collection.equals("nodes") { return bodiless(head, target, .nodesStatus) }
     if collection.equals("shards") { return shards(head, target) }
-    if collection.equals("jobs") { return asked(head, target, .listJobs(.running)) }
-    if collection.equals("events") { return asked(head, target, .listJobs(.ended)) }
+    if collection.equals("jobs") { return bodiless(head, target, .listJobs(.running)) }
+    if collection.equals("events") { return bodiless(head, target, .listJobs(.ended)) }
     if collection.equals("members") { return MemberRoutes.changed(head, target) }
     if collection.equals("recovery") { return MemberRoutes.recovery(head, target) }
     if collection.equals("faults") { return FaultRoutes.route(head, target) }
     if collection.equals("openapi.json") { return openAPI(head, target) }
-    return isPlanned(collection) ? notBuilt("This path") : unknownPath(head)
+    return isPlanned(collection) ? notImplemented("This path") : unknownPath(head)
   }
 
   // MARK: - /v1/tables
@@ -84,48 +84,48 @@ package enum Router {
     case 5 where target[3].equals("rows"): return rowInPath(head, target)
     case 4 where target[3].equals("row"): return rowInQuery(head, target)
     case 6... where target[3].equals("rows"):
-      return .refused(
-        Problem(.notFound, "A key is one segment of the path: write `/` in a key as %2F, or use …/row?key=JSON."))
+      return .rejected(
+        Problem(.notFound, "A key must be one path segment. Encode `/` in a key as %2F, or use …/row?key=JSON."))
     default: return unknownPath(head)
     }
   }
 
   private static func allTables(_ head: RequestHead, _ target: Target) -> Route {
     switch head.method {
-    case .get, .head: return asked(head, target, .listTables)
+    case .get, .head: return bodiless(head, target, .listTables)
     case .post: return posted(head, target) { .createTable(body: $0) }
     default: return notAllowed("GET, HEAD, POST")
     }
   }
 
   private static func oneTable(_ head: RequestHead, _ target: Target) -> Route {
-    guard let name = decodedText(target[2]) else { return .refused(.badEncoding) }
+    guard let name = decodedText(target[2]) else { return .rejected(.badEncoding) }
     switch head.method {
-    case .get, .head: return asked(head, target, .describeTable(name))
+    case .get, .head: return bodiless(head, target, .describeTable(name))
     case .delete:
-      if let problem = noBody(head) ?? noCondition(head) { return .refused(problem) }
-      do throws(Problem) { try checkConfirmation(target, table: name) } catch { return .refused(error) }
+      if let problem = noBody(head) ?? noCondition(head) { return .rejected(problem) }
+      do throws(Problem) { try checkConfirmation(target, table: name) } catch { return .rejected(error) }
       return .operation(.dropTable(name))
-    case .patch: return notBuilt("Changing a table")
+    case .patch: return notImplemented("Changing a table")
     default: return notAllowed("GET, HEAD, DELETE, PATCH")
     }
   }
 
   private static func rows(_ head: RequestHead, _ target: Target) -> Route {
     guard head.method == .get || head.method == .head else { return notAllowed("GET, HEAD") }
-    guard let name = decodedText(target[2]) else { return .refused(.badEncoding) }
-    if let problem = noBody(head) ?? noCondition(head) { return .refused(problem) }
+    guard let name = decodedText(target[2]) else { return .rejected(.badEncoding) }
+    if let problem = noBody(head) ?? noCondition(head) { return .rejected(problem) }
     do throws(Problem) {
       let query = try scanQuery(target, table: name)
-      let asksForLines = head.accept?.containsIgnoringCase("application/x-ndjson") ?? false
-      return asksForLines ? .stream(query, rowsMax: try streamLimit(query)) : .operation(.scan(query))
-    } catch { return .refused(error) }
+      let wantsLines = head.accept?.containsIgnoringCase("application/x-ndjson") ?? false
+      return wantsLines ? .stream(query, rowsMax: try streamLimit(query)) : .operation(.scan(query))
+    } catch { return .rejected(error) }
   }
 
   /// `/v1/tables/{table}/rows/{key}`
   private static func rowInPath(_ head: RequestHead, _ target: Target) -> Route {
-    guard let table = decodedText(target[2]) else { return .refused(.badEncoding) }
-    guard !URLText.isEmptyOrDotSegment(target[4]) else { return .refused(.keyNotInPath) }
+    guard let table = decodedText(target[2]) else { return .rejected(.badEncoding) }
+    guard !URLText.isEmptyOrDotSegment(target[4]) else { return .rejected(.keyNotInPath) }
     let path = RowPath(table: table, key: Array(target[4]))
     do throws(Problem) {
       switch head.method {
@@ -135,19 +135,19 @@ package enum Router {
         return try writeRow(head, path)
       default: return notAllowed(rowMethods)
       }
-    } catch { return .refused(error) }
+    } catch { return .rejected(error) }
   }
 
   /// `/v1/tables/{table}/row?key=JSON`
   @inline(never) private static func rowInQuery(_ head: RequestHead, _ target: Target) -> Route {
     let isRead = head.method == .get || head.method == .head
     guard isRead || [.put, .patch, .delete].contains(head.method) else { return notAllowed(rowMethods) }
-    guard let table = decodedText(target[2]) else { return .refused(.badEncoding) }
+    guard let table = decodedText(target[2]) else { return .rejected(.badEncoding) }
     do throws(Problem) {
       let (key, columns) = try rowQuery(target, takesColumns: isRead)
       let path = RowPath(table: table, key: key)
       return isRead ? try readRow(head, path, columns: columns) : try writeRow(head, path)
-    } catch { return .refused(error) }
+    } catch { return .rejected(error) }
   }
 
   private static let rowMethods = "GET, HEAD, PUT, PATCH, DELETE"
@@ -158,7 +158,7 @@ package enum Router {
     return .operation(.get(path, columns: columns))
   }
 
-  /// The method is PUT, PATCH or DELETE.
+  /// Routes a PUT, PATCH or DELETE of a row.
   @inline(__always) private static func writeRow(_ head: RequestHead, _ path: RowPath) throws(Problem) -> Route {
     if let problem = head.method == .delete ? noBody(head) : notJSON(head) { throw problem }
     let condition = try condition(head)
@@ -171,7 +171,7 @@ package enum Router {
 
   // MARK: - The rest of /v1
 
-  /// Paths of three segments and more that are not about tables.
+  /// Routes paths with three or more segments outside `/v1/tables`.
   private static func deepPath(_ head: RequestHead, _ target: Target) -> Route {
     if target[1].equals("shards"), target.count == 4, let route = JobRoutes.shard(head, target) { return route }
     if target[1].equals("nodes"), target.count == 4, target[3].equals("drain") { return JobRoutes.drain(head, target) }
@@ -180,24 +180,24 @@ package enum Router {
     if target[1].equals("members"), target.count == 3, target[2].equals("change") {
       return MemberRoutes.cancelled(head, target)
     }
-    return isPlanned(target[1]) ? notBuilt("This path") : unknownPath(head)
+    return isPlanned(target[1]) ? notImplemented("This path") : unknownPath(head)
   }
 
-  /// Parts of the API whose time has not come.
+  /// Returns whether a part of the API is planned but not implemented.
   private static func isPlanned(_ collection: UnsafeRawBufferPointer) -> Bool {
     collection.equals("transactions") || collection.equals("sql")
   }
 
-  static func asked(_ head: RequestHead, _ target: Target, _ operation: Operation) -> Route {
+  static func bodiless(_ head: RequestHead, _ target: Target, _ operation: Operation) -> Route {
     let isDelete = operation.isWrite
     guard isDelete || head.method == .get || head.method == .head else { return notAllowed("GET, HEAD") }
-    if let problem = noBody(head) ?? noQuery(target) ?? noCondition(head) { return .refused(problem) }
+    if let problem = noBody(head) ?? noQuery(target) ?? noCondition(head) { return .rejected(problem) }
     return .operation(operation)
   }
 
   private static func openAPI(_ head: RequestHead, _ target: Target) -> Route {
     guard head.method == .get || head.method == .head else { return notAllowed("GET, HEAD") }
-    if let problem = noBody(head) ?? noQuery(target) ?? noCondition(head) { return .refused(problem) }
+    if let problem = noBody(head) ?? noQuery(target) ?? noCondition(head) { return .rejected(problem) }
     return .openAPI
   }
 
@@ -205,52 +205,52 @@ package enum Router {
     _ head: RequestHead, _ target: Target, _ operation: ([UInt8]) -> Operation
   ) -> Route {
     guard head.method == .post else { return notAllowed("POST") }
-    if let problem = refusesOrder(head, target) { return .refused(problem) }
+    if let problem = checkJSONCall(head, target) { return .rejected(problem) }
     return .operation(operation(Array(head.body)))
   }
 
-  /// What has a body, and neither a query nor a condition.
-  static func refusesOrder(_ head: RequestHead, _ target: Target) -> Problem? {
+  /// Validates a call that takes a JSON body but no query and no condition.
+  static func checkJSONCall(_ head: RequestHead, _ target: Target) -> Problem? {
     notJSON(head) ?? noQuery(target) ?? noCondition(head)
   }
 
   private static func revocation(_ head: RequestHead, _ target: Target) -> Route {
     guard head.method == .post else { return notAllowed("POST") }
-    if let problem = refusesOrder(head, target) { return .refused(problem) }
+    if let problem = checkJSONCall(head, target) { return .rejected(problem) }
     do throws(Problem) {
       let fields = try FlatObject(head.body, names: ["kind", "serial"])
       let kind: Revocation.Kind
       switch fields["kind"] {
       case "token": kind = .token
       case "certificate": kind = .certificate
-      default: throw Problem(.invalidArgument, "`kind` is `token` or `certificate`.")
+      default: throw Problem(.invalidArgument, "`kind` must be `token` or `certificate`.")
       }
       guard let serial = fields["serial"], !serial.isEmpty, serial.utf8.count <= 128 else {
-        throw Problem(.invalidArgument, "`serial` is the serial of what is revoked, 1 to 128 bytes.")
+        throw Problem(.invalidArgument, "`serial` must be the serial of the token or certificate, 1 to 128 bytes.")
       }
       return .operation(.revoke(kind: kind, serial: serial))
-    } catch { return .refused(error) }
+    } catch { return .rejected(error) }
   }
 
   private static func shards(_ head: RequestHead, _ target: Target) -> Route {
     guard head.method == .get || head.method == .head else { return notAllowed("GET, HEAD") }
-    if let problem = noBody(head) ?? noCondition(head) { return .refused(problem) }
+    if let problem = noBody(head) ?? noCondition(head) { return .rejected(problem) }
     do throws(Problem) {
       let (table, watches) = try shardsQuery(target)
       return watches && head.method == .get ? .watchShards(table: table) : .operation(.listShards(table: table))
-    } catch { return .refused(error) }
+    } catch { return .rejected(error) }
   }
 
   private static func unknownPath(_ head: RequestHead) -> Route {
-    .refused(Problem(.notFound, "There is no path `\(head.target.text)`. All paths begin with /v1/."))
+    .rejected(Problem(.notFound, "Unknown path `\(head.target.text)`. All paths begin with /v1/."))
   }
 
-  private static func notBuilt(_ what: String) -> Route {
-    .refused(Problem(.notSupported, "\(what) is not supported by this version."))
+  private static func notImplemented(_ what: String) -> Route {
+    .rejected(Problem(.notSupported, "\(what) is not supported by this version."))
   }
 
   static func notAllowed(_ methods: String) -> Route {
-    .refused(Problem(.methodNotAllowed, "This path takes \(methods)."), allow: methods)
+    .rejected(Problem(.methodNotAllowed, "This path takes \(methods)."), allow: methods)
   }
 }
 

@@ -1,9 +1,10 @@
-// A request's target taken apart: segments of the path, pairs of the query, percent-decoding. Form decoding is in Router+Query.swift.
+// Splitting of a request target into path segments and query parameters, and percent-decoding. Form decoding is in
+// Router+Query.swift.
 
 /// The path and the query of a target, not decoded. Borrows the target's bytes.
 struct Target {
   private(set) var segments = InlineArray<6, Range<Int>>(repeating: 0..<0)
-  /// More than six: no path of ours.
+  /// The number of segments. Only six are stored, because no valid path has more.
   private(set) var count = 0
   let bytes: UnsafeRawBufferPointer
   let query: Range<Int>
@@ -55,7 +56,7 @@ struct Target {
   var hasQuery: Bool { !query.isEmpty }
 }
 
-/// The bytes that `%XX` and plain characters stand for; nil when a `%` is not followed by two hex digits.
+/// Decodes `%XX` escapes. Returns nil if a `%` is not followed by two hexadecimal digits.
 func percentDecoded(_ bytes: UnsafeRawBufferPointer) -> [UInt8]? {
   var decoded: [UInt8] = []
   decoded.reserveCapacity(bytes.count)
@@ -82,7 +83,7 @@ private func hexDigit(_ byte: UInt8) -> UInt8? {
   }
 }
 
-/// Percent-decoded UTF-8; nil when it is neither.
+/// Decodes percent-encoded UTF-8. Returns nil if either encoding is invalid.
 func decodedText(_ bytes: UnsafeRawBufferPointer) -> String? {
   var isPlain = true
   for byte in bytes where byte == UInt8(ascii: "%") || byte >= 0x80 { isPlain = false }

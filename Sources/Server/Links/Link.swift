@@ -5,18 +5,17 @@ import Primitives
 import Ring
 import Transport
 
-/// The link that this node opened to another one: payloads go out on it. Opened again whenever it breaks.
+/// An outgoing connection to a peer, which carries this node's payloads. It reconnects whenever it breaks.
 ///
 ///     waiting ─► connecting ─► greeting (TLS, hello both ways) ─► open
 ///        ▲            └────────────┴──── any failure ──────────────┘
-///        └── after 20 ms, doubled up to 500 ms ── closing ── for good: its node was removed, or is elsewhere ─► closed
+///        └── after 20 ms, doubled up to 500 ms ── closing ── the peer was removed or changed its address ─► closed
 ///
-/// A link is dead when nothing came for `silenceMax` though it was pinged once a second: it is closed, and so the node
-/// learns of it.
+/// The link pings once a second. If nothing arrives for `silenceMax`, the link is closed and the node is notified.
 final class Link {
   static let silenceMax = Nanoseconds.seconds(3)
   private static let pingInterval = Nanoseconds.seconds(1)
-  /// So long a ping waits for a turn that comes anyway.
+  /// How long a ping may be delayed so that it can share a turn with other work.
   private static let pingSlack = Nanoseconds.milliseconds(100)
   private static let openTime = Nanoseconds.seconds(3)
   private static let backoffMin = Nanoseconds.milliseconds(20)
@@ -29,14 +28,14 @@ final class Link {
     case open(PeerConnection)
     /// The kernel still uses the socket's buffers.
     case closing
-    /// For good: nothing of it is in the kernel's hands, and it is not opened again.
+    /// Closed permanently, with no operation in flight.
     case closed
   }
 
   let peer: NodeID
-  /// Its place, which the tokens of its operations name.
+  /// The link's slot, which is stored in the tokens of its operations.
   let index: Int
-  /// Its address as the directory has it.
+  /// The peer's address as it appears in the node directory.
   let target: String
   private let address: SocketAddress
   private let ring: Ring
@@ -45,14 +44,14 @@ final class Link {
   private let settings: LinkSettings
   private(set) var state = State.waiting
   private var socket: SocketPump?
-  /// What the socket sends from, as long as it does.
+  /// Keeps the send buffer's owner alive while a send is in flight.
   private var sender: PeerConnection?
   private var retryAt = Instant.zero
   private var backoff = Link.backoffMin
   private var since = Instant.zero
   private var lastReceived = Instant.zero
   private var lastPing = Instant.zero
-  private var isComplaining = false
+  private var hasLoggedFailure = false
   private var isLeaving = false
   private(set) var opens: UInt64 = 0
   private(set) var dropped: UInt64 = 0
@@ -82,7 +81,7 @@ final class Link {
     return false
   }
 
-  // MARK: - Time
+  // MARK: - Timers
 
   var nextDeadline: Instant {
     switch state {
@@ -101,9 +100,9 @@ final class Link {
     guard now >= nextDeadline || isPingDue(now) else { return }
     switch state {
     case .waiting: dial(now)
-    case .connecting, .greeting: fail("it does not answer", now)
+    case .connecting, .greeting: fail("connection attempt timed out", now)
     case .open(let connection):
-      if now >= lastReceived + Self.silenceMax { return fail("it has been silent for too long", now) }
+      if now >= lastReceived + Self.silenceMax { return fail("ping timed out", now) }
       lastPing = now
       [LinkFrame.Kind.ping.rawValue].withUnsafeBytes { connection.sendFrame($0) }
     case .closing, .closed: break
@@ -145,7 +144,7 @@ final class Link {
       case .opened: settings.hello.encoded(to: peer).withUnsafeBytes { connection.sendFrame($0) }
       case .frames: takeFrames(connection, now)
       case .failed(let failure): return fail("\(failure)", now)
-      case .ended: return fail("it ended the connection", now)
+      case .ended: return fail("connection closed by peer", now)
       }
     }
   }
@@ -156,7 +155,7 @@ final class Link {
       case (.generation, .greeting) where frame.count == 2: inbox.put(.leftBehind(by: peer, Generation(frame[1])))
       case (.hello, .greeting): greeted(LinkFrame.body(of: frame), connection, now)
       case (.pong, .open): break
-      default: return fail("it sent a frame out of its place", now)
+      default: return fail("unexpected frame", now)
       }
     }
   }
@@ -165,21 +164,21 @@ final class Link {
     do throws(DecodeError) {
       let theirs = try Hello(decoding: body)
       guard theirs.cluster == settings.hello.cluster, theirs.node == peer, theirs.to == settings.hello.node else {
-        return fail("there is \(theirs.node) of the cluster \(hexadecimal(theirs.cluster))", now)
+        return fail("the address belongs to \(theirs.node) of cluster \(hexadecimal(theirs.cluster))", now)
       }
       state = .open(connection)
       opens += 1
       backoff = Self.backoffMin
-      isComplaining = false
+      hasLoggedFailure = false
       lastPing = now
       log.info("connected to a peer", metadata: ["peer": "\(peer)", "boot": "\(theirs.boot)"])
       inbox.put(.linkOpened(peer))
     } catch { fail(error.message, now) }
   }
 
-  // MARK: - Bytes
+  // MARK: - I/O
 
-  /// Gives a payload to the link. Dropped when the link is not open or too much waits, as a network may do.
+  /// Queues a payload. Like a network, the link may drop it: when the link is not open or its buffer is full.
   func send(_ payload: [UInt8]) {
     guard case .open(let connection) = state else { return }
     guard connection.outputBytes + payload.count <= settings.bytesMax else {
@@ -204,7 +203,7 @@ final class Link {
     guard let socket else { preconditionFailure("a receive in flight has its socket") }
     let bytes = socket.received(result)
     guard let connection = current else { return settle(now) }
-    guard bytes.count > 0 else { return fail(result < 0 ? systemText(-result) : "it ended the connection", now) }
+    guard bytes.count > 0 else { return fail(result < 0 ? systemText(-result) : "connection closed by peer", now) }
     lastReceived = now
     connection.receive(bytes)
     takeEvents(connection, now)
@@ -215,11 +214,11 @@ final class Link {
     guard let socket else { preconditionFailure("a send in flight has its socket") }
     socket.sent()
     guard let connection = current else { return settle(now) }
-    guard result > 0 else { return fail(result < 0 ? systemText(-result) : "it ended the connection", now) }
+    guard result > 0 else { return fail(result < 0 ? systemText(-result) : "connection closed by peer", now) }
     if let rest = connection.didSend(Int(result)) { socket.send(rest) }
   }
 
-  /// Sends what the turn produced.
+  /// Sends this turn's output.
   func flush() {
     guard let connection = current, let socket, !socket.isSending, let bytes = connection.takeOutput() else { return }
     guard let rest = connection.didSend(socket.sendNow(bytes)) ?? connection.takeOutput() else { return }
@@ -234,17 +233,17 @@ final class Link {
     }
   }
 
-  // MARK: - The end
+  // MARK: - Closing
 
   private func fail(_ reason: String, _ now: Instant) {
     if case .closing = state { return }
     if isOpen {
       log.warning("lost the connection to a peer", metadata: ["peer": "\(peer)", "reason": "\(reason)"])
       inbox.put(.linkClosed(peer))
-    } else if !isComplaining {
-      isComplaining = true
+    } else if !hasLoggedFailure {
+      hasLoggedFailure = true
       log.warning(
-        "a peer cannot be reached; trying again until it can",
+        "cannot reach a peer; retrying",
         metadata: ["peer": "\(peer)", "address": "\(address)", "reason": "\(reason)"])
     }
     state = .closing
@@ -253,7 +252,7 @@ final class Link {
     settle(now)
   }
 
-  /// Waits until the kernel uses nothing of the old socket; then it may be opened anew, or is closed.
+  /// Releases the old socket once no operation is in flight. The link then waits to reconnect or is closed.
   private func settle(_ now: Instant) {
     guard case .closing = state else { return }
     if let socket, !socket.close() { return }
@@ -262,9 +261,9 @@ final class Link {
     state = isLeaving ? .closed : .waiting
   }
 
-  /// Closes it for good. What waits on it still leaves, as far as the socket takes it at once.
+  /// Closes the link permanently. Buffered output is sent as far as the socket accepts it immediately.
   func close(_ reason: String, _ now: Instant) {
-    log.info("closes the link to a peer", metadata: ["peer": "\(peer)", "reason": "\(reason)"])
+    log.info("closing the link to a peer", metadata: ["peer": "\(peer)", "reason": "\(reason)"])
     isLeaving = true
     finish()
     if isOpen { inbox.put(.linkClosed(peer)) }
@@ -272,7 +271,7 @@ final class Link {
     settle(now)
   }
 
-  /// Says goodbye.
+  /// Shuts the connection down gracefully.
   func finish() {
     guard let connection = current else { return }
     connection.finish()
@@ -280,7 +279,7 @@ final class Link {
   }
 }
 
-/// What all links of a node share.
+/// The state that all links of a node share.
 final class LinkSettings {
   let context: TLSContext?
   let scratch: TransportScratch
@@ -297,7 +296,7 @@ final class LinkSettings {
     self.bytesMax = bytesMax
   }
 
-  /// The frame of a kind and its body, valid inside `use`.
+  /// Calls `use` with a frame of the given kind and body. The frame is valid only during the call.
   func framed(_ kind: LinkFrame.Kind, _ body: UnsafeRawBufferPointer, _ use: (UnsafeRawBufferPointer) -> Void) {
     frame.removeAll()
     frame.append([kind.rawValue])

@@ -1,22 +1,22 @@
 import Primitives
 
-/// What nodes say on a link below the node's own payloads. Each frame of Transport begins with a kind:
+/// The link protocol that carries the node's payloads. Each Transport frame begins with a kind:
 ///
-///     1  hello      who speaks; the first frame in both directions
-///     2  payload    one payload of the node, whole
-///     3  part       a piece of a payload that more pieces follow (a payload may be larger than a frame)
-///     4  last part  the end of one
-///     5  ping       the dialling side asks whether the other one is there
-///     6  pong       it is
-///     7  generation the last word to a node that is no peer, of a cluster that was recovered
+///     1  hello       identifies the sender; the first frame in both directions
+///     2  payload     one complete payload
+///     3  part        a fragment of a payload that is larger than a frame; more follow
+///     4  last part   the final fragment of a payload
+///     5  ping        a liveness check from the dialing side
+///     6  pong        the reply to a ping
+///     7  generation  sent by a recovered cluster to a node that it rejects, just before closing
 ///
-/// Pings make a silent link different from a dead one. Payloads go from the side that dialled to the one that accepted only.
+/// Pings distinguish an idle link from a dead one. Payloads flow only from the dialing side to the accepting side.
 enum LinkFrame {
   enum Kind: UInt8 { case hello = 1, payload, part, lastPart, ping, pong, generation }
 
-  /// Payload bytes of one frame.
+  /// The maximum payload bytes in one frame.
   static let partBytes = 1 << 20
-  /// The largest payload that is put together again.
+  /// The maximum size of a reassembled payload.
   static let payloadBytesMax = 20 << 20
 
   static func kind(of frame: UnsafeRawBufferPointer) -> Kind? { frame.first.flatMap(Kind.init) }
@@ -26,16 +26,16 @@ enum LinkFrame {
   }
 }
 
-/// Who opens or accepts a link, and whom it takes the other side for.
+/// The first frame on a link. It identifies the sender and the intended receiver.
 ///
-///     offset  size  field (behind the kind)
+///     offset  size  field (after the kind)
 ///          0     2  version of the peer protocol, 5
 ///          2    16  cluster id
-///         18     4  the speaker's node
-///         22     4  the node it means to speak to
-///         26     8  incarnation of the speaker's data directory
-///         34     8  boot number of the speaker's start
-///         42     8  nonce of that start
+///         18     4  the sender's node
+///         22     4  the intended receiver's node
+///         26     8  incarnation of the sender's data directory
+///         34     8  the sender's boot number
+///         42     8  nonce of that boot
 package struct Hello: Equatable {
   static let version: UInt16 = 5
 
@@ -59,11 +59,11 @@ package struct Hello: Equatable {
     return writer.bytes
   }
 
-  /// Later versions may append; what this one knows stands first.
+  /// Decodes a hello. Trailing bytes are ignored, so that later versions can append fields.
   init(decoding body: UnsafeRawBufferPointer) throws(DecodeError) {
     var reader = ByteReader(body)
     let version: UInt16 = try reader.read()
-    guard version == Self.version else { throw .invalid("peer protocol version \(version), this is \(Self.version)") }
+    guard version == Self.version else { throw .invalid("peer protocol version \(version), expected \(Self.version)") }
     cluster = Array(try reader.readBytes(16))
     node = NodeID(try reader.read())
     to = NodeID(try reader.read())
@@ -82,18 +82,18 @@ package struct Hello: Equatable {
   }
 }
 
-/// Puts the payloads of one link's frames together.
+/// Reassembles payloads from the frames of one link.
 struct LinkReader {
   private var parts: [UInt8] = []
 
-  /// The payload that the frame completes, if it does.
+  /// Returns the payload that this frame completes, if any.
   mutating func take(_ kind: LinkFrame.Kind, _ body: UnsafeRawBufferPointer) throws(DecodeError) -> [UInt8]? {
     switch kind {
     case .payload:
-      guard parts.isEmpty else { throw .invalid("a payload inside another one") }
+      guard parts.isEmpty else { throw .invalid("new payload before the previous one was complete") }
       return Array(body)
     case .part, .lastPart:
-      guard parts.count + body.count <= LinkFrame.payloadBytesMax else { throw .invalid("a payload over its limit") }
+      guard parts.count + body.count <= LinkFrame.payloadBytesMax else { throw .invalid("payload too large") }
       parts.append(contentsOf: body)
       guard kind == .lastPart else { return nil }
       defer { parts = [] }

@@ -3,30 +3,30 @@ import Node
 import Primitives
 import Ring
 
-/// The links that this node opens: one to each other node of the directory, which changes while the node runs.
+/// This node's outgoing links: one to each other node in the node directory, which can change at run time.
 ///
-/// A link is found by its node, and by the place that its operations' tokens name. The place of one that is closed for good
-/// is used again only when the kernel uses nothing of its socket any more.
+/// A link is looked up by node, or by the slot in its operations' tokens. The slot of a permanently closed link is
+/// reused only when its socket has no operation in flight.
 final class LinkTable {
-  private static let lookupAgainMin = Nanoseconds.seconds(1)
-  private static let lookupAgainMax = Nanoseconds.seconds(300)
+  private static let lookupBackoffMin = Nanoseconds.seconds(1)
+  private static let lookupBackoffMax = Nanoseconds.seconds(300)
 
   private let me: NodeID
   private let ring: Ring
   private let inbox: Inbox
   private let log: Logger
   private let settings: LinkSettings
-  /// In order of node.
+  /// The links, sorted by node.
   private(set) var all: [Link] = []
   private var byNode: [NodeID: Link] = [:]
-  private(set) var places = SlotTable<Link>()
-  /// Closed for good, but for what the kernel still has in hand.
+  private(set) var slots = SlotTable<Link>()
+  /// Permanently closed links that still have operations in flight.
   private var leaving: [Link] = []
-  /// What the directory says; nodes without a link are those whose address is not known yet.
+  /// The peers in the directory. A peer has no link until its address has been resolved.
   private var wanted: [(node: NodeID, address: String)] = []
   private var lookupAt = Instant.never
-  private var lookupAgainAfter = LinkTable.lookupAgainMin
-  /// Of the directory that was followed last.
+  private var lookupBackoff = LinkTable.lookupBackoffMin
+  /// The generation of the directory that was last applied.
   private(set) var generation: UInt64 = 0
 
   init(me: NodeID, ring: Ring, inbox: Inbox, log: Logger, settings: LinkSettings) {
@@ -40,12 +40,12 @@ final class LinkTable {
   func link(to node: NodeID) -> Link? { byNode[node] }
 
   /// The link that an operation in flight belongs to.
-  func link(at place: Int) -> Link {
-    guard let link = places[place] else { preconditionFailure("a link keeps its place while operations are in flight") }
+  func link(at slot: Int) -> Link {
+    guard let link = slots[slot] else { preconditionFailure("a link keeps its slot while operations are in flight") }
     return link
   }
 
-  // MARK: - Time
+  // MARK: - Timers
 
   var nextDeadline: Instant {
     var earliest = lookupAt
@@ -55,28 +55,28 @@ final class LinkTable {
 
   func tick(_ now: Instant) {
     for link in all { link.tick(now) }
-    if !leaving.isEmpty { forgetClosed() }
-    if now >= lookupAt { openMissing(now, isNews: false) }
+    if !leaving.isEmpty { removeClosed() }
+    if now >= lookupAt { openMissing(now, logsFailures: false) }
   }
 
-  /// Sends what the turn produced.
+  /// Sends this turn's output.
   func flush() { for link in all { link.flush() } }
 
-  /// The process stops.
+  /// Shuts all links down gracefully when the process stops.
   func finish() { for link in all { link.finish() } }
 
-  // MARK: - The directory
+  // MARK: - Node directory
 
-  /// Links are opened to nodes that are new, closed to those that are gone, and both where an address is another one.
+  /// Opens links to new nodes, closes links to removed nodes, and reopens links whose address has changed.
   func follow(_ directory: NodeDirectory, _ now: Instant) {
     generation = directory.generation
     wanted = directory.addresses.filter { $0.node != me }
     for link in all where !wanted.contains(where: { $0.node == link.peer && $0.address == link.target }) {
       let isGone = !wanted.contains { $0.node == link.peer }
-      close(link, isGone ? "it was removed from the cluster" : "it has another address", now)
+      close(link, isGone ? "the peer was removed from the cluster" : "the peer's address changed", now)
     }
-    lookupAgainAfter = Self.lookupAgainMin
-    openMissing(now, isNews: true)
+    lookupBackoff = Self.lookupBackoffMin
+    openMissing(now, logsFailures: true)
   }
 
   private func close(_ link: Link, _ reason: String, _ now: Instant) {
@@ -86,36 +86,36 @@ final class LinkTable {
     link.close(reason, now)
   }
 
-  /// An address that names a host is looked up by the system's resolver, and the loop waits for it: at once for what is numeric
-  /// or stands in /etc/hosts, otherwise as long as the resolver takes. It happens only when the directory changes, and ever more
-  /// rarely for names that are not found.
-  private func openMissing(_ now: Instant, isNews: Bool) {
+  /// Opens the missing links. Host names go to the system resolver, which blocks the event loop; numeric addresses and
+  /// entries in /etc/hosts resolve immediately. Lookups happen only when the directory changes, and with exponential
+  /// backoff for names that fail to resolve.
+  private func openMissing(_ now: Instant, logsFailures: Bool) {
     lookupAt = .never
     for (node, address) in wanted where byNode[node] == nil {
-      do throws(SocketAddress.Refusal) { open(node, address, try SocketAddress(address)) } catch {
-        if isNews {
+      do throws(SocketAddress.ParseError) { open(node, address, try SocketAddress(address)) } catch {
+        if logsFailures {
           log.warning(
-            "a peer's address is not found; looking again until it is",
+            "cannot resolve a peer's address; retrying",
             metadata: ["peer": "\(node)", "address": "\(address)", "reason": "\(error.reason)"])
         }
-        // That may have taken long.
-        lookupAt = ring.now() + lookupAgainAfter
+        // Read the clock again, because the lookup may have been slow.
+        lookupAt = ring.now() + lookupBackoff
       }
     }
-    lookupAgainAfter = min(Nanoseconds(lookupAgainAfter.rawValue * 2), Self.lookupAgainMax)
+    lookupBackoff = min(Nanoseconds(lookupBackoff.rawValue * 2), Self.lookupBackoffMax)
   }
 
   private func open(_ node: NodeID, _ target: String, _ address: SocketAddress) {
     let link = Link(
-      node, index: places.nextIndex, target: target, address: address, ring: ring, inbox: inbox, log: log,
+      node, index: slots.nextIndex, target: target, address: address, ring: ring, inbox: inbox, log: log,
       settings: settings)
-    _ = places.insert(link)
+    _ = slots.insert(link)
     byNode[node] = link
     all.insert(link, at: all.firstIndex { $0.peer > node } ?? all.count)
   }
 
-  private func forgetClosed() {
-    for link in leaving where link.isClosed { places.remove(link.index) }
+  private func removeClosed() {
+    for link in leaving where link.isClosed { slots.remove(link.index) }
     leaving.removeAll(where: \.isClosed)
   }
 }

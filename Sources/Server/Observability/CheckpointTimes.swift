@@ -1,17 +1,17 @@
 import Primitives
 
-/// When checkpoints began and ended, and how long their beginnings kept the loop from everything else.
+/// Checkpoint timing: start and end times, and how long starting a checkpoint blocked the event loop.
 struct CheckpointTimes {
-  /// Of the turns of the loop in which one began.
+  /// The durations of the turns in which a checkpoint started.
   private(set) var turns = Histogram()
-  /// From beginning to end.
+  /// The durations of whole checkpoints.
   private(set) var durations = Histogram()
-  /// The newest one's.
+  /// When the latest checkpoint started.
   private(set) var begunAt: Instant?
-  /// That of the newest one that has ended.
+  /// When a checkpoint last finished.
   private(set) var finishedAt: Instant?
 
-  /// In a turn that began at `now` and has lasted until `end`.
+  /// Records that a checkpoint started in a turn that lasted from `now` until `end`.
   mutating func began(at now: Instant, until end: Instant) {
     turns.record(end - now)
     begunAt = now

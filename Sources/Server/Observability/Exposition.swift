@@ -1,6 +1,6 @@
 import Primitives
 
-/// Prometheus' text format, version 0.0.4: written line by line, base units, names with the prefix `filestore_`.
+/// Writes the Prometheus text format, version 0.0.4. Values are in base units, and names get the prefix `filestore_`.
 package struct Exposition {
   package private(set) var bytes: [UInt8] = []
 
@@ -12,7 +12,7 @@ package struct Exposition {
     append("# HELP filestore_\(name) \(help)\n# TYPE filestore_\(name) \(kind)\n")
   }
 
-  /// A number that only grows; the name ends in `_total`.
+  /// Writes a counter. Its name should end in `_total`.
   package mutating func counter(_ name: String, _ help: String, _ value: UInt64) {
     head(name, "counter", help)
     append("filestore_\(name) \(value)\n")
@@ -33,7 +33,7 @@ package struct Exposition {
     for (label, value) in labels { append("filestore_\(name){\(label)} \(value)\n") }
   }
 
-  /// Seconds, from a value in nanoseconds.
+  /// Writes a value given in nanoseconds as seconds.
   package mutating func seconds(_ name: String, _ help: String, kind: String = "counter", nanoseconds: UInt64) {
     head(name, kind, help)
     append("filestore_\(name) \(Self.seconds(nanoseconds))\n")
@@ -51,7 +51,7 @@ package struct Exposition {
     }
   }
 
-  /// `0.0015` for 1 500 000, without rounding.
+  /// Formats nanoseconds as seconds without rounding: `0.0015` for 1 500 000.
   static func seconds(_ nanoseconds: UInt64) -> String {
     let fraction = String(1_000_000_000 + nanoseconds % 1_000_000_000).dropFirst()
     var digits = fraction[...]

@@ -1,13 +1,13 @@
 import Primitives
 
-/// Durations in buckets that grow by the square root of two: log-linear with two steps an octave, from 1 µs to about 64 s.
-/// Every bucket is off by at most 41 %, which is what a graph can show; recording costs a few instructions.
+/// A log-linear histogram of durations, with two buckets per power of two from 1 µs to about 64 s. The error is at most
+/// 41 %, which is enough for a graph, and recording costs a few instructions.
 package struct Histogram: Sendable {
-  /// Upper bounds in nanoseconds: 1 µs, 1.5 µs, 2 µs, 3 µs, 4 µs, …
+  /// The buckets' upper bounds are 1 µs, 1.5 µs, 2 µs, 3 µs, 4 µs, …
   package static let bucketCount = 53
   private var counts = InlineArray<53, UInt64>(repeating: 0)
   package private(set) var count: UInt64 = 0
-  /// Nanoseconds.
+  /// The sum of all durations, in nanoseconds.
   package private(set) var sum: UInt64 = 0
 
   package init() {}
@@ -33,7 +33,7 @@ package struct Histogram: Sendable {
     if bucket < Self.bucketCount { counts[bucket] += 1 }
   }
 
-  /// How many are at or below the bound of each bucket, in order.
+  /// Calls `body` with each bucket's upper bound and cumulative count, in order.
   package func forEachCumulative(_ body: (_ bound: UInt64, _ count: UInt64) -> Void) {
     var total: UInt64 = 0
     for bucket in 0..<Self.bucketCount {

@@ -1,19 +1,20 @@
 import Glibc
 import Logging
 
-/// Writes one line for each event:
+/// A log handler that writes one line per event:
 ///
 ///     2026-01-31T12:00:00.123Z info  became leader shard=1 term=7
 ///
-/// A value with spaces or quotes is quoted. A line is written by one call, so that lines of several processes to one file do
-/// not mix. The file is opened in append mode; when it cannot be written to any more, lines are lost and nothing else.
+/// Values with spaces or quotes are quoted. Each line is written with one system call, so that lines from several
+/// processes do not interleave. The file is opened in append mode. If a write fails, the line is lost and nothing else
+/// is affected.
 package struct LineLog: LogHandler {
   package var logLevel: Logger.Level
   package var metadata = Logger.Metadata()
   package var metadataProvider: Logger.MetadataProvider?
   private let descriptor: Int32
 
-  /// `descriptor` stays open as long as the process runs.
+  /// `descriptor` must stay open for the lifetime of the process.
   package init(descriptor: Int32, level: Logger.Level) {
     self.descriptor = descriptor
     logLevel = level
@@ -39,7 +40,7 @@ package struct LineLog: LogHandler {
   }
 }
 
-/// The line without its end. Fields in the order of their names.
+/// Formats a log line without its newline. Fields are sorted by name.
 func lineOf(_ level: Logger.Level, _ message: String, _ fields: Logger.Metadata, wallClock: timespec) -> String {
   var line =
     "\(timeText(wallClock)) \(padded(level.rawValue)) \(message.map { $0.isNewline ? " " : String($0) }.joined())"

@@ -1,12 +1,12 @@
 import Glibc
 import Ring
 
-/// What this process uses, from /proc. Read when somebody asks for metrics.
+/// The resource usage of this process, read from /proc when metrics are requested.
 struct ProcessUsage {
-  /// Bytes.
+  /// Memory sizes in bytes.
   var residentBytes: UInt64 = 0
   var virtualBytes: UInt64 = 0
-  /// Nanoseconds of processor time, user and system.
+  /// User and system CPU time.
   var cpuNanoseconds: UInt64 = 0
   var openDescriptors: UInt64 = 0
   var descriptorsMax: UInt64 = 0
@@ -19,7 +19,7 @@ struct ProcessUsage {
     do throws(SystemError) { openDescriptors = UInt64(max(0, try FileSystem.list("/proc/self/fd").count - 1)) } catch {}
   }
 
-  /// Bytes.
+  /// Returns the resident memory size.
   static func residentBytes() -> UInt64 {
     var usage = ProcessUsage(memoryOnly: ())
     usage.readMemory()
@@ -43,7 +43,7 @@ struct ProcessUsage {
     }
   }
 
-  /// Files of /proc have no size: read until nothing comes.
+  /// Returns the whitespace-separated fields of a small file in /proc.
   private static func fields(_ path: String) throws(SystemError) -> [Substring] {
     let file = try File(path, .read)
     var bytes = [UInt8](repeating: 0, count: 4096)

@@ -1,10 +1,11 @@
 import Primitives
 import Store
 
-// The catalog from the tree, at start. What commands have changed step by step must equal what is read here.
+// Loads the catalog from the tree at startup. The result must equal the catalog that applying commands built
+// incrementally.
 
 func loadCatalog(_ shard: ShardID, _ store: Store) throws(PageMissing) -> Catalog {
-  // Each page that is missing makes all of this begin again: nothing is parsed before everything is there.
+  // Every missing page restarts this function, so parse nothing until all rows have been read.
   var stored: [(table: Table, key: [UInt8], value: [UInt8])] = []
   for table in SystemTables.all {
     try forEachRow(table, shard, store) { stored.append((table, $0, $1)) }
@@ -18,7 +19,7 @@ func loadCatalog(_ shard: ShardID, _ store: Store) throws(PageMissing) -> Catalo
   return catalog
 }
 
-/// Calls `body` with every row's key and value, as the tree has them.
+/// Calls `body` with the stored key and value of every row of `table`.
 private func forEachRow(
   _ table: Table, _ shard: ShardID, _ store: Store, _ body: ([UInt8], [UInt8]) -> Void
 ) throws(PageMissing) {
@@ -34,14 +35,14 @@ private func forEachRow(
 }
 
 extension Catalog {
-  /// Takes over one row of a system table.
+  /// Adds one row of a system table to the catalog.
   fileprivate mutating func take(_ table: Table, _ key: [Value], _ row: [Value]) {
     switch table.id {
     case SystemTables.tables.id:
       guard case .bytes(let definition) = row[3], case let table = Table(described(definition), like: allTables.last),
-        let home = TableHome(table: table.id, columns: row[4...])
+        let placement = InitialPlacement(table: table.id, columns: row[4...])
       else { break }
-      return add(table, home)
+      return add(table, placement)
     case SystemTables.settings.id:
       guard case .text(let name) = key[0], case .json(let value) = row[0] else { break }
       return set(name, value)
@@ -65,19 +66,19 @@ extension Catalog {
       let isToken = kind.elementsEqual(Revocation.Kind.token.name.utf8)
       return add(Revocation(isToken ? .token : .certificate, String(decoding: serial, as: UTF8.self)))
     }
-    preconditionFailure("system tables have the types that the program fixed")
+    preconditionFailure("system table rows must match their compiled-in types")
   }
 
   private func described(_ definition: [UInt8]) -> TableDescription {
     do throws(DecodeError) {
       return try decode(definition) { (reader) throws(DecodeError) in try TableDescription(from: &reader) }
-    } catch { preconditionFailure("a table's definition was encoded by us: \(error.message)") }
+    } catch { preconditionFailure("a stored table definition must be decodable: \(error.message)") }
   }
 
   private mutating func set(_ name: [UInt8], _ value: [UInt8]) {
     var id: TableID {
       guard let id = UInt32(String(decoding: value, as: UTF8.self)) else {
-        preconditionFailure("a table's id is a number")
+        preconditionFailure("a stored table id must be a number")
       }
       return TableID(id)
     }

@@ -1,41 +1,42 @@
 import Primitives
 import Store
 
-// Commands that change the system tables, and the catalog with them.
+// Commands that change the system tables and the in-memory catalog.
 
 extension ShardMachine {
   func createTable(
     _ reader: inout ByteReader, _ version: Timestamp, _ store: Store
   ) throws(PrepareFailure) -> Reply {
-    guard catalog.isOfSystem, let founders = founders(&reader), var description = description(&reader), reader.isAtEnd,
+    guard catalog.isSystemCatalog, let initialVoters = initialVoters(&reader), var description = description(&reader),
+      reader.isAtEnd,
       !Name(description.name).isReserved, description.schema == 1
     else { return .malformed }
     if catalog.table(named: description.name) != nil { return .tableExists }
-    if catalog.isNameLeaving(Array(description.name.utf8)) { return .tableLeaving }
-    guard catalog.homes.count < TableLimits.tablesMax else { return .tooManyTables }
+    if catalog.isDroppingTable(Array(description.name.utf8)) { return .tableDropping }
+    guard catalog.placements.count < TableLimits.tablesMax else { return .tooManyTables }
     description.id = catalog.nextTable
     let table = Table(description, like: catalog.allTables.last)
-    let home = TableHome(table: table.id, founders: founders)
-    guard try stagePut(table, home, version, store) else { return .malformed }
-    try stageNextNumber(version, store)
-    room.staging.catalogChanges.append(.added(table, home))
+    let placement = InitialPlacement(table: table.id, initialVoters: initialVoters)
+    guard try stagePut(table, placement, version, store) else { return .malformed }
+    try stageNextTableID(version, store)
+    buffers.staging.catalogChanges.append(.added(table, placement))
     return .tableCreated(description)
   }
 
-  /// `catalog.nextTable` is taken.
-  func stageNextNumber(_ version: Timestamp, _ store: Store) throws(PrepareFailure) {
+  /// Marks `catalog.nextTable` as allocated.
+  func stageNextTableID(_ version: Timestamp, _ store: Store) throws(PrepareFailure) {
     let next = Array(String(catalog.nextTable.rawValue + 1).utf8)
     try stagePut(SystemTables.settings, [.string(SystemTables.nextTableSetting)], [.json(next)], version, store)
     let generation = Generation(of: version)
-    guard generation > .zero, !catalog.hasGivenIDs(in: generation) else { return }
+    guard generation > .zero, !catalog.hasAllocatedIDs(in: generation) else { return }
     let (name, first) = ("\(SystemTables.firstTableSetting)\(generation)", String(catalog.nextTable.rawValue))
     try stagePut(SystemTables.settings, [.string(name)], [.json(Array(first.utf8))], version, store)
-    room.staging.catalogChanges.append(.firstTableSet(catalog.nextTable, generation))
+    buffers.staging.catalogChanges.append(.firstTableSet(catalog.nextTable, generation))
   }
 
-  /// False when its description is too long.
+  /// Stages the table's row in `fs_tables`. Returns false if its description is too long.
   private func stagePut(
-    _ table: Table, _ home: TableHome, _ version: Timestamp, _ store: Store
+    _ table: Table, _ placement: InitialPlacement, _ version: Timestamp, _ store: Store
   ) throws(PrepareFailure) -> Bool {
     var json: [UInt8] = []
     table.description.appendJSON(to: &json)
@@ -43,52 +44,55 @@ extension ShardMachine {
     let row: [Value] = [
       .int64(Int64(table.id.rawValue)), .int64(Int64(table.schema)), .json(json), .bytes(table.description.encoded()),
     ]
-    try stagePut(SystemTables.tables, [.text(table.nameBytes)], row + home.columns, version, store)
+    try stagePut(SystemTables.tables, [.text(table.nameBytes)], row + placement.columns, version, store)
     return true
   }
 
-  private func founders(_ reader: inout ByteReader) -> [TableHome.Founder]? {
-    do throws(DecodeError) { return try TableHome.founders(from: &reader) } catch { return nil }
+  private func initialVoters(_ reader: inout ByteReader) -> [InitialPlacement.InitialVoter]? {
+    do throws(DecodeError) { return try InitialPlacement.initialVoters(from: &reader) } catch { return nil }
   }
 
   private func description(_ reader: inout ByteReader) -> TableDescription? {
     do throws(DecodeError) { return try TableDescription(from: &reader) } catch { return nil }
   }
 
-  /// Nobody finds the table by its name any more. Its shard is to be closed, and then it goes (`removeTable`).
+  /// Starts dropping a table, so that its name no longer resolves. Its shards are then closed and removed
+  /// (`removeTable`).
   func dropTable(
     _ reader: inout ByteReader, _ version: Timestamp, _ store: Store
   ) throws(PrepareFailure) -> Reply {
     guard let number = number(&reader, as: UInt32.self), reader.isAtEnd else { return .malformed }
     let id = TableID(number)
-    guard let table = catalog.table(id), var home = catalog.home(id), !home.isLeaving else { return .tableNotFound }
-    home.isLeaving = true
-    guard try stagePut(table, home, version, store) else { return .malformed }
-    room.staging.catalogChanges.append(.leaving(id))
+    guard let table = catalog.table(id), var placement = catalog.placement(id), !placement.isDropping else {
+      return .tableNotFound
+    }
+    placement.isDropping = true
+    guard try stagePut(table, placement, version, store) else { return .malformed }
+    buffers.staging.catalogChanges.append(.dropping(id))
     return .tableDropped(id)
   }
 
-  /// A shard of a dropped table takes no commands any more, and can go. The first one goes last, and the table with it.
+  /// Removes a closed shard of a dropped table. The first shard is removed last, together with the table.
   func removeTable(
     _ reader: inout ByteReader, _ version: Timestamp, _ store: Store
   ) throws(PrepareFailure) -> Reply {
     guard let number = number(&reader, as: UInt32.self), reader.isAtEnd else { return .malformed }
     let id = TableID(number)
     guard let record = catalog.shard(id.shard), let table = catalog.table(record.table),
-      catalog.leaving.contains(table.id),
+      catalog.dropping.contains(table.id),
       !record.isFirst || !catalog.isSplit(id)
     else { return .tableNotFound }
     try stageRemoval(of: record, version, store)
     guard record.isFirst else { return .tableRemoved(id) }
     try stageDelete(SystemTables.tables, [.text(table.nameBytes)], version, store)
-    room.staging.catalogChanges.append(.removed(id))
+    buffers.staging.catalogChanges.append(.removed(id))
     return .tableRemoved(id)
   }
 
-  /// In a table's own shard: nothing is found there from here on.
+  /// Closes a user shard. Later commands and reads find no table in it.
   func close(_ reader: ByteReader) -> Reply {
-    guard !catalog.isOfSystem, reader.isAtEnd else { return .malformed }
-    for table in catalog.allTables { room.staging.catalogChanges.append(.removed(table.id)) }
+    guard !catalog.isSystemCatalog, reader.isAtEnd else { return .malformed }
+    for table in catalog.allTables { buffers.staging.catalogChanges.append(.removed(table.id)) }
     return .closed
   }
 
@@ -99,14 +103,14 @@ extension ShardMachine {
     try stagePut(
       SystemTables.revoked, [.string(revocation.kind.name), .string(revocation.serial)],
       [expires.map { .timestamp($0) } ?? .null], version, store)
-    room.staging.catalogChanges.append(.revoked(revocation))
+    buffers.staging.catalogChanges.append(.revoked(revocation))
     return .revoked
   }
 
-  private func revocation(_ reader: inout ByteReader) -> (Revocation, Moment?)? {
+  private func revocation(_ reader: inout ByteReader) -> (Revocation, DateTime?)? {
     do throws(DecodeError) {
       guard let kind = Revocation.Kind(rawValue: try reader.read()) else { return nil }
-      let expires = Moment(microseconds: try reader.read())
+      let expires = DateTime(microseconds: try reader.read())
       let serial = try reader.readText(limit: TableLimits.serialBytesMax)
       guard !serial.isEmpty else { return nil }
       if expires.microseconds == .min { return (Revocation(kind, serial), nil) }
@@ -120,7 +124,7 @@ extension ShardMachine {
     guard let record = nodeRecord(&reader), reader.isAtEnd else { return .malformed }
     guard catalog.node(record.node) != nil || catalog.nodes.count < TableLimits.nodesMax else { return .tooManyNodes }
     try stagePut(SystemTables.nodes, record.key, record.row, version, store)
-    room.staging.catalogChanges.append(.nodeSet(record))
+    buffers.staging.catalogChanges.append(.nodeSet(record))
     return .nodeSet
   }
 
@@ -136,10 +140,11 @@ extension ShardMachine {
     let stateKey = StateKey.rowPrefix(table.id) + table.key(key)
     try stateKey.withBytes { (stateKey) throws(PrepareFailure) in
       let found = try find(stateKey, store)
-      let (previous, kept) = displace(found, version)
-      let start = room.staging.beginValue(version, previous: previous)
-      table.row(row).withBytes { room.staging.appendValue($0) }
-      try room.staging.put(stateKey, valueStart: start, old: found?.hash, keeping: kept, shard: shard, store: store)
+      let (previous, retained) = displace(found, version)
+      let start = buffers.staging.beginValue(version, previous: previous)
+      table.row(row).withBytes { buffers.staging.appendValue($0) }
+      try buffers.staging.put(
+        stateKey, valueStart: start, old: found?.hash, retaining: retained, shard: shard, store: store)
     }
   }
 
@@ -148,7 +153,7 @@ extension ShardMachine {
   ) throws(PrepareFailure) {
     let stateKey = StateKey.rowPrefix(table.id) + table.key(key)
     try stateKey.withBytes { (stateKey) throws(PrepareFailure) in
-      guard let found = try find(stateKey, store) else { preconditionFailure("the catalog is what the tree says") }
+      guard let found = try find(stateKey, store) else { preconditionFailure("the catalog must match the tree") }
       try delete(stateKey, found, version, store)
     }
   }

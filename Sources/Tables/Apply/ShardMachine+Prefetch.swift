@@ -2,17 +2,17 @@ import Primitives
 import Store
 
 extension ShardMachine {
-  /// Pages that applying `command` will miss, as far as can be seen now: for each operation the first one. Load them all,
-  /// ask again, until there are none; called when a command is appended, so that it finds its pages when it is committed.
-  /// At most `limit`, each once.
+  /// Returns the first non-resident page on the path of each operation in `command`: at most `limit` pages, without
+  /// duplicates. The caller loads them and calls again until none are missing. This runs when a command is appended, so
+  /// that its pages are in memory by the time it commits.
   package func missingPages(
     for command: UnsafeRawBufferPointer, store: Store, limit: Int = 64
   ) -> [PageMissing] {
     if Self.runsPart(command) { return missingPages(ofPart: command[2], store, limit) }
-    let once = OnceView(command)
-    var reader = ByteReader(once?.write ?? command)
+    let idempotent = IdempotentWriteView(command)
+    var reader = ByteReader(idempotent?.write ?? command)
     var result: [PageMissing] = []
-    if let page = once?.recordKey.withBytes({ missing($0, store) }) { result.append(page) }
+    if let page = idempotent?.recordKey.withBytes({ missing($0, store) }) { result.append(page) }
     do throws(DecodeError) {
       let format: UInt8 = try reader.read()
       let kind: UInt8 = try reader.read()
@@ -25,7 +25,8 @@ extension ShardMachine {
     return result
   }
 
-  /// Whether the command checks or writes a part of a staged batch. Its rows cannot be looked for before that is staged.
+  /// Whether the command checks or writes a part of a staged batch. Its rows cannot be prefetched until that part is
+  /// staged.
   package static func runsPart(_ command: UnsafeRawBufferPointer) -> Bool {
     command.count > 2 && (command[1] == CommandKind.checkPart.rawValue || command[1] == CommandKind.writePart.rawValue)
   }
@@ -48,17 +49,18 @@ extension ShardMachine {
     return result
   }
 
-  /// Of the next operation.
+  /// Reads the next operation and adds its first missing page to `pages`.
   private func addMissing(_ reader: inout ByteReader, _ store: Store, to pages: inout [PageMissing]) throws(DecodeError)
   {
     let key = try OperationView(from: &reader).stateKey
-    guard key.count <= StateKey.bytesMax else { throw .invalid("a key over its limit") }
+    guard key.count <= StateKey.bytesMax else { throw .invalid("a key that exceeds the size limit") }
     if let page = missing(key, store), !pages.contains(page) { pages.append(page) }
   }
 
-  /// Bytes of the rows that the patches of `command` find. One that cannot be looked up at once counts as the longest.
+  /// Returns the total size in bytes of the rows that `command` patches. A row whose page is not in memory counts as
+  /// the maximum row size.
   package func patchedBytes(of command: UnsafeRawBufferPointer, store: Store) -> Int {
-    var reader = ByteReader(OnceView(command)?.write ?? command)
+    var reader = ByteReader(IdempotentWriteView(command)?.write ?? command)
     var bytes = 0
     do throws(DecodeError) {
       _ = try reader.read(UInt8.self)
@@ -76,10 +78,10 @@ extension ShardMachine {
     do throws(PageMissing) { return try store.valueCountToWrite(shard, key) } catch { return TableLimits.rowBytesMax }
   }
 
-  /// The row that a command of one operation writes to, for `Store.prefetchLeaves`. Batches are left alone: they walk from row
-  /// to row by themselves.
-  package static func keyAhead(_ command: UnsafeRawBufferPointer) -> KeyAhead? {
-    OperationView(single: command).map { KeyAhead(key: $0.stateKey, recordCount: command.count) }
+  /// Returns the key that a single-operation command writes, for `Store.prefetchLeaves`. Batches are not prefetched,
+  /// because they move from row to row by themselves.
+  package static func keyAhead(_ command: UnsafeRawBufferPointer) -> PrefetchKey? {
+    OperationView(single: command).map { PrefetchKey(key: $0.stateKey, recordCount: command.count) }
   }
 
   private func missing(_ key: UnsafeRawBufferPointer, _ store: Store) -> PageMissing? {

@@ -1,16 +1,18 @@
 import Primitives
 import Store
 
-// Commands on a tree that was put together of ranges of several moments (Docs/Decisions/0024). What a command found in a range that is
-// ahead of it is gone, so its outcome is inferred from what it left there. That may be wrong: the caller compares the state hash.
+// Replays commands on a tree assembled from key ranges that were copied at different timestamps (Docs/Decisions/0024).
+// If a range is ahead of a command, the state that the command originally saw is gone, so its outcome is inferred from
+// the current contents. The inference can be wrong, so the caller verifies the state hash.
 
-/// What a machine knows that applies commands to such a tree.
+/// The extra state that a machine needs to replay commands on such a tree.
 package final class Replay {
-  /// These state keys are as the next command has left them, or a later one. An empty end is open.
+  /// The key ranges that already reflect the next command or a later one. An empty end is unbounded.
   package var keysAhead: [(start: [UInt8], end: [UInt8])] = []
-  /// Some of them may lack the rest of the command's entry: a staged batch is checked there before it is written.
+  /// Whether some of those ranges may lack the rest of the command's log entry. A staged batch is checked before it is
+  /// written, within one entry.
   package var isAheadWithinEntry = false
-  /// Of slots whose records are ahead: the write with the greatest number so far.
+  /// The write with the highest sequence number so far, for each slot whose record is ahead.
   fileprivate var slots: [[UInt8]: (sequence: UInt64, version: Timestamp)] = [:]
 
   package init() {}
@@ -23,7 +25,8 @@ package final class Replay {
 }
 
 extension ShardMachine {
-  /// A row that is ahead is left alone. The operation held, unless the row has not been written since before it.
+  /// Infers the outcome for a row that is ahead, without changing the row. The operation counts as successful unless
+  /// the row's last write is older than the operation.
   @inline(never) func outcomeIfAhead(
     _ view: OperationView, _ version: Timestamp, _ store: Store
   ) throws(PrepareFailure) -> RowOutcome? {
@@ -34,9 +37,9 @@ extension ShardMachine {
     return view.kind == .check ? nil : .conditionFailed(current: found.version)
   }
 
-  /// The record is that of this very write, or of a later one in its slot.
-  func onceAgain(
-    _ view: OnceView, _ version: Timestamp, recordedAs record: IdempotencyRecord, _ store: Store
+  /// Replays an idempotent write whose record belongs to this write or to a later write in the same slot.
+  func replayIdempotentWrite(
+    _ view: IdempotentWriteView, _ version: Timestamp, recordedAs record: IdempotencyRecord, _ store: Store
   ) throws(PrepareFailure) -> Reply {
     if record.version == version {
       if case .batchFailed = record.reply { return record.reply }
@@ -49,7 +52,8 @@ extension ShardMachine {
     return try decide(view.write, version, store)
   }
 
-  /// Makes a row, or what is kept for idempotency keys, what it is at another replica; nil: that has none. Anything else is passed over.
+  /// Sets a row or an idempotency entry to the value that another replica has; nil deletes it. Other kinds of entry are
+  /// ignored.
   package func adopt(key: [UInt8], value: [UInt8]?, store: Store) throws(PrepareFailure) {
     guard !key.isEmpty else { return }
     try staged(store) { () throws(PrepareFailure) in
@@ -65,10 +69,10 @@ extension ShardMachine {
   private func adoptRow(_ key: [UInt8], _ value: [UInt8]?, old: UInt64?, _ store: Store) throws(PrepareFailure) {
     try key.withBytes { (key) throws(PrepareFailure) in
       if let value {
-        let start = room.staging.appendNote { $0.append(contentsOf: value) }
-        try room.staging.put(key, valueStart: start, old: old, shard: shard, store: store)
+        let start = buffers.staging.appendRawValue { $0.append(contentsOf: value) }
+        try buffers.staging.put(key, valueStart: start, old: old, shard: shard, store: store)
       } else if let old {
-        try room.staging.delete(key, old: old, shard: shard, store: store)
+        try buffers.staging.delete(key, old: old, shard: shard, store: store)
       }
     }
   }

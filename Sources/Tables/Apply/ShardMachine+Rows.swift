@@ -1,7 +1,7 @@
 import Primitives
 import Store
 
-// Operations on rows, one or many.
+// Single-row operations and batches.
 
 extension ShardMachine {
   func operation(
@@ -17,7 +17,7 @@ extension ShardMachine {
     guard let count = number(&reader, as: UInt16.self) else { return .malformed }
     var outcomes: [RowOutcome] = []
     outcomes.reserveCapacity(Int(count))
-    room.staging.isBatch = true
+    buffers.staging.isBatch = true
     for index in 0..<Int(count) {
       guard let view = operationView(&reader) else { return abandoned(.malformed) }
       let outcome = try stageInBatch(view, version, store)
@@ -33,7 +33,7 @@ extension ShardMachine {
   }
 
   private func abandoned(_ reply: Reply) -> Reply {
-    room.staging.abandon(totals.history)
+    buffers.staging.abandon(totals.history)
     return reply
   }
 
@@ -47,7 +47,7 @@ extension ShardMachine {
 
   // MARK: One operation
 
-  /// Decides one operation and stages what it changes.
+  /// Evaluates one operation and stages its changes.
   private func stage(
     _ view: OperationView, _ version: Timestamp, _ store: Store
   ) throws(PrepareFailure) -> RowOutcome {
@@ -56,7 +56,7 @@ extension ShardMachine {
     guard table.schema == view.schema else { return .schemaChanged }
     guard table.isValidKey(view.key) else { return .malformed }
     if isReplaying, let outcome = try outcomeIfAhead(view, version, store) { return outcome }
-    if room.staging.isBatch, try !isWithinBatch(view, store) { return .batchTooLarge }
+    if buffers.staging.isBatch, try !isWithinBatch(view, store) { return .batchTooLarge }
     let found = try find(view.stateKey, store)
     switch view.condition {
     case .none: break
@@ -76,25 +76,26 @@ extension ShardMachine {
     }
   }
 
-  /// Before the old row is loaded: its leaf knows how long it is.
+  /// Checks the batch's size limit before the old row is loaded, using the length stored in the leaf.
   private func isWithinBatch(_ view: OperationView, _ store: Store) throws(PrepareFailure) -> Bool {
-    if room.staging.step(view.stateKey) == nil {
-      do throws(PageMissing) { room.staging.rowBytes += try store.valueCountToWrite(shard, view.stateKey) } catch {
+    if buffers.staging.step(view.stateKey) == nil {
+      do throws(PageMissing) { buffers.staging.rowBytes += try store.valueCountToWrite(shard, view.stateKey) } catch {
         throw .missing(error)
       }
     }
-    return room.staging.rowBytes <= TableLimits.partRowBytesMax
+    return buffers.staging.rowBytes <= TableLimits.partRowBytesMax
   }
 
   private func put(
     _ view: OperationView, _ table: Table, _ found: Found?, _ version: Timestamp, _ store: Store
   ) throws(PrepareFailure) -> RowOutcome {
     guard RowView(view.body, table).isValid() else { return .malformed }
-    let (previous, kept) = displace(found, version)
-    let start = room.staging.beginValue(version, previous: previous)
-    room.staging.appendValue(view.body)
-    room.staging.rowBytes += view.body.count
-    try room.staging.put(view.stateKey, valueStart: start, old: found?.hash, keeping: kept, shard: shard, store: store)
+    let (previous, retained) = displace(found, version)
+    let start = buffers.staging.beginValue(version, previous: previous)
+    buffers.staging.appendValue(view.body)
+    buffers.staging.rowBytes += view.body.count
+    try buffers.staging.put(
+      view.stateKey, valueStart: start, old: found?.hash, retaining: retained, shard: shard, store: store)
     return found == nil ? .created(version) : .replaced(version)
   }
 
@@ -102,55 +103,56 @@ extension ShardMachine {
     _ view: OperationView, _ table: Table, _ found: Found?, _ version: Timestamp, _ store: Store
   ) throws(PrepareFailure) -> RowOutcome {
     guard let found else { return .rowNotFound }
-    let (previous, kept) = displace(found, version)
-    let start = room.staging.beginValue(version, previous: previous)
+    let (previous, retained) = displace(found, version)
+    let start = buffers.staging.beginValue(version, previous: previous)
     let count: Int?
     switch found.stored {
     case .tree(let stored): count = appendPatched(view.body, table, StoredValue.row(stored))
     case .staged(let range):
-      let copy = Array(room.staging.bytes[range])
+      let copy = Array(buffers.staging.bytes[range])
       count = copy.withBytes { appendPatched(view.body, table, StoredValue.row($0)) }
     }
     guard let count else { return .malformed }
     guard count <= TableLimits.rowBytesMax else { return .rowTooLarge(UInt64(count)) }
-    room.staging.rowBytes += count
-    try room.staging.put(view.stateKey, valueStart: start, old: found.hash, keeping: kept, shard: shard, store: store)
+    buffers.staging.rowBytes += count
+    try buffers.staging.put(
+      view.stateKey, valueStart: start, old: found.hash, retaining: retained, shard: shard, store: store)
     return .patched(version)
   }
 
-  /// Appends `row` with the changes of `patch`; returns its length, nil when the patch is none.
+  /// Appends `row` with `patch` applied. Returns the new length, or nil if the patch is malformed.
   private func appendPatched(
     _ patch: UnsafeRawBufferPointer, _ table: Table, _ row: UnsafeRawBufferPointer
   ) -> Int? {
     let nothing = UnsafeRawBufferPointer(start: nil, count: 0)
-    room.staging.builder.begin(RowView(row, table))
+    buffers.staging.builder.begin(RowView(row, table))
     let isPatch = PatchFormat.forEach(patch, table) { plan, part in
-      room.staging.builder.set(plan, nullOffset: table.nullOffset, to: part, input: patch, scratch: nothing)
+      buffers.staging.builder.set(plan, nullOffset: table.nullOffset, to: part, input: patch, scratch: nothing)
     }
-    return isPatch ? room.staging.appendBuiltRow(input: patch, kept: row) : nil
+    return isPatch ? buffers.staging.appendBuiltRow(input: patch, base: row) : nil
   }
 
-  // MARK: Finding
+  // MARK: Row lookup
 
-  /// A row as this command sees it.
+  /// A row as the current command sees it.
   struct Found {
     enum Place {
-      /// Valid until the next call of the store.
+      /// Valid until the next call to the store.
       case tree(UnsafeRawBufferPointer)
-      /// In `staging.bytes`: put by this command.
+      /// A range of `staging.bytes`, written earlier by the same command.
       case staged(Range<Int>)
     }
 
     var version: Timestamp
-    /// Leads to the version before.
+    /// The link to the previous version.
     var previous: UInt16
-    /// What the entry adds to the state hash.
+    /// The entry's contribution to the state hash.
     var hash: UInt64
     var stored: Place
   }
 
   func find(_ stateKey: UnsafeRawBufferPointer, _ store: Store) throws(PrepareFailure) -> Found? {
-    if let step = room.staging.step(stateKey) { return staged(step) }
+    if let step = buffers.staging.step(stateKey) { return staged(step) }
     let value: UnsafeRawBufferPointer?
     do throws(PageMissing) { value = try store.getToWrite(shard, stateKey) } catch { throw .missing(error) }
     guard let value else { return nil }
@@ -161,7 +163,7 @@ extension ShardMachine {
 
   private func staged(_ step: Staging.Step) -> Found? {
     guard let range = step.value, let hash = step.newHash else { return nil }
-    return room.staging.bytes.withBytes {
+    return buffers.staging.bytes.withBytes {
       let value = $0.part(range.lowerBound, range.count)
       return Found(
         version: StoredValue.version(value), previous: StoredValue.previous(value), hash: hash, stored: .staged(range))

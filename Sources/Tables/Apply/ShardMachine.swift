@@ -1,38 +1,40 @@
 import Primitives
 import Store
 
-/// What a shard does with the commands of its log: the deterministic state machine over its tree.
+/// A shard's deterministic state machine, which applies the commands in the log to the tree.
 ///
-/// One command is applied in two passes. Pass one decodes it, finds the rows, decides, builds the new values and lets the
-/// store prepare every change (*staging*). It throws when a page is missing or the store has no room; then nothing has
-/// changed and the command is to be applied again. Pass two (*commit*) changes the tree, the totals and the catalog; it
-/// cannot fail. A refusal stages nothing.
+/// A command is applied in two passes. The first pass (*staging*) decodes the command, finds the rows, evaluates
+/// conditions, builds the new values and has the store prepare every change. It throws if a page is missing or the
+/// store is out of space. Nothing has changed at that point, and the caller retries the command. The second pass
+/// (*commit*) updates the tree, the totals and the catalog, and cannot fail. A rejected command stages nothing.
 ///
-/// Operations of a batch are staged one after the other and see what those before them have staged. A put of one row mostly needs
-/// neither staging nor preparing, and does without (`putAtOnce`).
+/// The operations of a batch are staged in order, and each sees the changes of those before it. Most single-row puts
+/// skip staging and preparation (`putInPlace`).
 package final class ShardMachine {
   package let shard: ShardID
-  /// The shard's tables, as the commands applied so far have left them.
+  /// The shard's tables as of the last applied command.
   @exclusivity(unchecked) package private(set) var catalog: Catalog
   @exclusivity(unchecked) package private(set) var totals: ShardTotals
   @exclusivity(unchecked) package private(set) var span = ShardSpan()
-  /// Rises with every command that has changed the tree.
+  /// Incremented by every command that changes the tree.
   @exclusivity(unchecked) package private(set) var changes: UInt64 = 0
-  /// Set where parts of the tree may be ahead of the commands.
+  /// Non-nil while parts of the tree may be ahead of the commands being applied.
   @exclusivity(unchecked) package var replay: Replay?
   var isReplaying: Bool { replay != nil }
-  let room: StagingRoom
-  @exclusivity(unchecked) var usual: UsualTable?
+  let buffers: StagingBuffers
+  @exclusivity(unchecked) var cached: CachedTable?
 
-  /// Of the system's shard. `totals` as they were kept with the applied position. Call `restore` before anything else.
+  /// Creates the system shard's machine. `totals` are those saved with the applied index. Call `restore` before any
+  /// other method.
   package init(shard: ShardID, totals: ShardTotals = ShardTotals()) {
     self.shard = shard
     self.totals = totals
     catalog = Catalog()
-    room = StagingRoom()
+    buffers = StagingBuffers()
   }
 
-  /// Of a table's shard; nil: it was closed. It never applies a command while `neighbour` does: they share what that needs.
+  /// Creates a user shard's machine; a nil `table` means that the shard is closed. The machine shares its staging
+  /// buffers with `neighbour`, so the two must never apply commands at the same time.
   package init(
     _ table: Table?, shard: ShardID, totals: ShardTotals = ShardTotals(), span: ShardSpan = ShardSpan(),
     beside neighbour: ShardMachine? = nil
@@ -41,52 +43,54 @@ package final class ShardMachine {
     self.shard = shard
     self.totals = totals
     catalog = Catalog(only: table)
-    room = neighbour?.room ?? StagingRoom()
+    buffers = neighbour?.buffers ?? StagingBuffers()
   }
 
-  /// Gives back memory that the next command would use again.
-  package func rest() { if !room.staging.isNew { room.staging = Staging() } }
+  /// Frees the staging buffers, which the next command would otherwise reuse.
+  package func releaseBuffers() { if !buffers.staging.isNew { buffers.staging = Staging() } }
 
-  /// Asks the processor for the table of the last command. Changes nothing.
+  /// Prefetches the table of the last command into the CPU cache.
   package func prefetchTable() {
     catalog.prefetchParts()
-    // It may be gone: only its address is used.
-    if let usual { prefetch(usual.table.toOpaque(), bytes: 192) }
+    // The table may have been freed, so use only its address.
+    if let cached { prefetch(cached.table.toOpaque(), bytes: 192) }
   }
 
-  /// A table's shard that takes no commands any more.
+  /// Whether this is a user shard that no longer accepts commands.
   package var isClosed: Bool { catalog.hasNoTables }
 
-  /// Reads the catalog of the system's shard from the tree. Throws until its pages are there; call it again then.
+  /// Loads the system shard's catalog from the tree. Throws if a page is missing; load the page and retry.
   package func restore(_ store: Store) throws(PageMissing) { try restore(store, from: shard) }
 
-  /// The same from the tree of another shard, which is to take the place of this one's.
+  /// Loads the catalog from the tree of `source`, which is about to replace this shard's tree.
   package func restore(_ store: Store, from source: ShardID) throws(PageMissing) {
-    if catalog.isOfSystem { catalog = try loadCatalog(source, store) }
+    if catalog.isSystemCatalog { catalog = try loadCatalog(source, store) }
   }
 
-  /// Applies one command. `version` is the command's own, above all before.
+  /// Applies one command. `version` is the command's timestamp and must exceed all earlier ones. `ahead` is where
+  /// prefetching found the row's leaf.
   ///
-  /// Throws when a page is missing or the store has no room: nothing has changed, nothing is pinned, apply it again later.
-  /// `ahead` is where the leaf of its row was seen.
+  /// Throws if a page is missing or the store is out of space. In that case nothing has changed, no page is pinned, and
+  /// the caller retries later.
   package func apply(
-    _ command: UnsafeRawBufferPointer, version: Timestamp, store: Store, ahead: LeafAhead = .none
+    _ command: UnsafeRawBufferPointer, version: Timestamp, store: Store, ahead: LeafHint = .none
   ) throws(PrepareFailure) -> Reply {
-    precondition(version > .zero, "version 0 stands for no row")
-    if !span.isPristine, isOfAnotherShard(command) { return .wrongShard }
-    if !isReplaying, let reply = try putAtOnce(command, version, store, ahead) { return reply }
+    precondition(version > .zero, "version 0 is reserved for a missing row")
+    if !span.isPristine, belongsToAnotherShard(command) { return .wrongShard }
+    if !isReplaying, let reply = try putInPlace(command, version, store, ahead) { return reply }
     return try staged(store) { () throws(PrepareFailure) in try decide(command, version, store) }
   }
 
-  /// By its first row, which has the record of its outcome.
-  package func isOfAnotherShard(_ command: UnsafeRawBufferPointer) -> Bool {
+  /// Whether the command's first row lies outside this shard. The first row decides, because the idempotency record is
+  /// stored with it.
+  package func belongsToAnotherShard(_ command: UnsafeRawBufferPointer) -> Bool {
     #if PLANTED_BUGS
       if PlantedBug.spanIgnored.isPlanted { return false }
     #endif
-    return OperationView(first: OnceView(command)?.write ?? command).map { !span.holds($0.key) } ?? false
+    return OperationView(first: IdempotentWriteView(command)?.write ?? command).map { !span.holds($0.key) } ?? false
   }
 
-  /// A split has taken rows out of the tree.
+  /// Updates the span and totals after a split has moved rows out of the tree.
   func shrink(to rest: ShardSpan, without rows: UInt64, hash: UInt64) {
     span = rest
     totals.rows -= rows
@@ -94,9 +98,9 @@ package final class ShardMachine {
     changes += 1
   }
 
-  /// Both passes; `body` is the first.
+  /// Runs both passes, with `body` as the staging pass.
   @inline(__always) func staged<T>(_ store: Store, _ body: () throws(PrepareFailure) -> T) throws(PrepareFailure) -> T {
-    room.staging.begin(totals)
+    buffers.staging.begin(totals)
     do throws(PrepareFailure) {
       let reply = try body()
       commit(store)
@@ -122,12 +126,12 @@ package final class ShardMachine {
     case .createTable: return try createTable(&reader, version, store)
     case .dropTable: return try dropTable(&reader, version, store)
     case .removeTable: return try removeTable(&reader, version, store)
-    case .once:
-      guard let view = OnceView(command) else { return .malformed }
-      return try once(view, version, store)
+    case .idempotent:
+      guard let view = IdempotentWriteView(command) else { return .malformed }
+      return try idempotent(view, version, store)
     case .expire: return try expire(&reader, store)
     case .job: return try setJob(&reader, version, store)
-    case .reshape: return try reshape(&reader, store)
+    case .splitOrMerge: return try splitOrMerge(&reader, store)
     case .close: return close(reader)
     case .hold: return hold(&reader, version)
     case .revoke: return try revoke(&reader, version, store)
@@ -148,33 +152,33 @@ package final class ShardMachine {
     } catch { return nil }
   }
 
-  /// A row was put, in place of another or not.
+  /// Updates the totals after a put. `old` is nil for a new row.
   func count(old: UInt64?, new: UInt64) {
     totals.stateHash &+= new
     if let old { totals.stateHash &-= old } else { totals.rows += 1 }
     changes += 1
   }
 
-  // MARK: Pass two
+  // MARK: Commit
 
   private func commit(_ store: Store) {
-    room.staging.carryOut(shard, store, &totals)
-    if !room.staging.steps.isEmpty { changes += 1 }
-    if room.staging.isStoreTouched { store.endWrite() }
-    for change in room.staging.catalogChanges {
+    buffers.staging.applyChanges(shard, store, &totals)
+    if !buffers.staging.steps.isEmpty { changes += 1 }
+    if buffers.staging.isStoreTouched { store.endWrite() }
+    for change in buffers.staging.catalogChanges {
       if case .spanSet(let next) = change { span = next } else { catalog.take(change) }
     }
   }
 }
 
 extension Staging {
-  /// Mutating although it changes nothing of this: what a class holds is copied for each call that does not say so, array by
-  /// array.
-  fileprivate mutating func carryOut(_ shard: ShardID, _ store: Store, _ totals: inout ShardTotals) {
+  /// Applies the staged changes. This method is `mutating` only for speed: a non-mutating call on a struct stored in a
+  /// class copies the struct, array by array.
+  fileprivate mutating func applyChanges(_ shard: ShardID, _ store: Store, _ totals: inout ShardTotals) {
     steps.withUnsafeBufferPointer { steps in
       bytes.withBytes { bytes in
         for step in steps {
-          Staging.carryOut(step, bytes, shard, store)
+          Staging.applyChanges(step, bytes, shard, store)
           totals.count(step)
         }
       }
@@ -187,18 +191,18 @@ extension Staging {
         totals.stateHash &-= range.hash
       }
     }
-    totals.stateHash &+= keptHash
+    totals.stateHash &+= retainedHash
     (totals.history, totals.idempotency) = (history, idempotency)
   }
 
-  private static func carryOut(_ step: Step, _ bytes: UnsafeRawBufferPointer, _ shard: ShardID, _ store: Store) {
+  private static func applyChanges(_ step: Step, _ bytes: UnsafeRawBufferPointer, _ shard: ShardID, _ store: Store) {
     let key = bytes.part(step.key.lowerBound, step.key.count)
     let value = step.value.map { bytes.part($0.lowerBound, $0.count) }
-    let kept = step.kept.map { bytes.part($0.lowerBound, $0.count) }
-    switch (value, kept) {
+    let retained = step.retained.map { bytes.part($0.lowerBound, $0.count) }
+    switch (value, retained) {
     case (.some(let value), nil): store.put(shard, key, value)
-    case (.some(let value), .some(let kept)): store.put(shard, key, value, keepingOldAs: kept)
-    case (nil, .some(let kept)): store.delete(shard, key, keepingOldAs: kept)
+    case (.some(let value), .some(let retained)): store.put(shard, key, value, retainingOldAs: retained)
+    case (nil, .some(let retained)): store.delete(shard, key, retainingOldAs: retained)
     case (nil, nil):
       let existed = store.delete(shard, key)
       precondition(existed, "only rows that exist are deleted")
@@ -219,8 +223,8 @@ extension ShardTotals {
 extension Catalog {
   fileprivate mutating func take(_ change: Staging.CatalogChange) {
     switch change {
-    case .added(let table, let home): add(table, home)
-    case .leaving(let id): leave(id)
+    case .added(let table, let placement): add(table, placement)
+    case .dropping(let id): markDropping(id)
     case .removed(let id): remove(id)
     case .revoked(let revocation): add(revocation)
     case .nodeSet(let record): set(record)

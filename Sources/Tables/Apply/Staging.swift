@@ -1,38 +1,38 @@
 import Primitives
 import Store
 
-/// What pass one has decided: changes in order, their keys and values, and what they do to the catalog. Kept and used
-/// again for every command, so that its arrays keep their capacity.
+/// The result of the staging pass: the tree changes in order, their keys and values, and the catalog changes. One
+/// instance is reused for every command, so that its arrays keep their capacity.
 struct Staging {
-  /// One change of the tree. Ranges stand in `bytes`.
+  /// One change to the tree. The ranges index into `bytes`.
   struct Step {
     var key: Range<Int>
     /// The value to put; nil to delete.
     var value: Range<Int>?
-    /// The key under which what was there before is kept.
-    var kept: Range<Int>?
-    /// Of a row, and not of its history.
+    /// The history key under which the old value is retained.
+    var retained: Range<Int>?
+    /// Whether the entry is a row, as opposed to history or other metadata.
     var isRow: Bool
-    /// What the entry adds to the state hash before and after; nil when it is not there.
+    /// The entry's contribution to the state hash before and after the step; nil if the entry does not exist.
     var oldHash: UInt64?
     var newHash: UInt64?
-    /// The step before with the same hash of its key; -1 for none.
+    /// The index of the previous step with the same key hash, or -1.
     var previous: Int
   }
 
-  /// A range of keys that goes at once; carried out behind all steps.
+  /// A key range that is deleted as a whole, after all steps.
   struct DroppedRange {
     var from: Range<Int>
     var to: Range<Int>
     var rows: UInt64
     var bytes: UInt64
-    /// What its entries add to the state hash.
+    /// The range's contribution to the state hash.
     var hash: UInt64
   }
 
   enum CatalogChange {
-    case added(Table, TableHome)
-    case leaving(TableID)
+    case added(Table, InitialPlacement)
+    case dropping(TableID)
     case removed(TableID)
     case revoked(Revocation)
     case nodeSet(NodeRecord)
@@ -44,7 +44,7 @@ struct Staging {
     indirect case jobSet(Job)
     case jobRemoved(UInt64)
     case firstTableSet(TableID, Generation)
-    /// In a table's shard.
+    /// Occurs only in user shards.
     case spanSet(ShardSpan)
   }
 
@@ -52,32 +52,32 @@ struct Staging {
   private(set) var ranges: [DroppedRange] = []
   private(set) var bytes: [UInt8] = []
   var catalogChanges: [CatalogChange] = []
-  /// The history's totals as the command leaves them.
+  /// The MVCC history totals after the command.
   var history = HistoryTotals()
   var idempotency = IdempotencyTotals()
-  /// More of the history is due to be dropped.
+  /// Whether more history is due for garbage collection.
   var isHistoryUnfinished = false
-  /// The ordinal of the next version that this command keeps, and what those before add to the state hash.
-  var keptCount: UInt16 = 0
-  private(set) var keptHash: UInt64 = 0
-  /// Something was prepared, whether or not it stays staged.
+  /// The ordinal of the next version that this command retains, and the state hash contribution of the earlier ones.
+  var retainedCount: UInt16 = 0
+  private(set) var retainedHash: UInt64 = 0
+  /// Whether the store has prepared anything, even if the step was abandoned later.
   private(set) var isStoreTouched = false
-  /// Whether many steps are to come that look for each other: then `latest` is kept.
+  /// Whether to expect many steps that look each other up. If true, `latest` is maintained.
   var isBatch = false
-  /// Of a batch: bytes of the rows that it has found and made.
+  /// The total size of the rows that a batch has read and written.
   var rowBytes = 0
-  /// The last step by the hash of its key. Only looked up, never iterated.
+  /// The index of the last step for each key hash. Never iterated.
   private var latest: [UInt64: Int] = [:]
   var builder = RowBuilder()
 
-  /// Its arrays hold no memory.
+  /// Whether the arrays have allocated no memory.
   var isNew: Bool { steps.capacity + bytes.capacity + catalogChanges.capacity == 0 }
 
   mutating func begin(_ totals: ShardTotals) {
     (history, idempotency) = (totals.history, totals.idempotency)
     isHistoryUnfinished = false
-    keptCount = 0
-    keptHash = 0
+    retainedCount = 0
+    retainedHash = 0
     steps.removeAll(keepingCapacity: true)
     if !ranges.isEmpty { ranges.removeAll(keepingCapacity: true) }
     bytes.removeAll(keepingCapacity: true)
@@ -88,17 +88,17 @@ struct Staging {
     rowBytes = 0
   }
 
-  /// Takes back all steps: the batch failed.
+  /// Discards all steps after a batch has failed.
   mutating func abandon(_ history: HistoryTotals) {
     self.history = history
-    keptHash = 0
+    retainedHash = 0
     steps.removeAll(keepingCapacity: true)
     latest.removeAll(keepingCapacity: true)
     ranges.removeAll(keepingCapacity: true)
     catalogChanges.removeAll(keepingCapacity: true)
   }
 
-  /// The newest step for a key. Mutating for the reason of `carryOut`.
+  /// Returns the latest step for a key. It is `mutating` for the same reason as `applyChanges`.
   mutating func step(_ key: UnsafeRawBufferPointer) -> Step? {
     guard !steps.isEmpty else { return nil }
     var index = isBatch ? latest[stableHash(key)] ?? -1 : steps.count - 1
@@ -110,7 +110,7 @@ struct Staging {
     return nil
   }
 
-  /// Appends bytes of a value under construction; returns where they start.
+  /// Appends the header of a stored value and returns its offset.
   mutating func beginValue(_ version: Timestamp, previous: UInt16) -> Int {
     let start = bytes.count
     bytes.appendLittleEndian(version.rawValue)
@@ -118,8 +118,8 @@ struct Staging {
     return start
   }
 
-  /// Appends a value that is no row; returns where it starts.
-  mutating func appendNote(_ append: (inout [UInt8]) -> Void) -> Int {
+  /// Appends a value without adding a header and returns its offset.
+  mutating func appendRawValue(_ append: (inout [UInt8]) -> Void) -> Int {
     let start = bytes.count
     append(&bytes)
     return start
@@ -127,36 +127,41 @@ struct Staging {
 
   mutating func appendValue(_ part: UnsafeRawBufferPointer) { bytes.append(contentsOf: part) }
 
-  /// Appends the row that `builder` holds; returns its length.
-  mutating func appendBuiltRow(input: UnsafeRawBufferPointer, kept: UnsafeRawBufferPointer) -> Int {
-    builder.append(input: input, scratch: UnsafeRawBufferPointer(start: nil, count: 0), kept: kept, to: &bytes)
+  /// Appends the row in `builder` and returns its length.
+  mutating func appendBuiltRow(input: UnsafeRawBufferPointer, base: UnsafeRawBufferPointer) -> Int {
+    builder.append(input: input, scratch: UnsafeRawBufferPointer(start: nil, count: 0), base: base, to: &bytes)
   }
 
-  /// Lets the store prepare a put of what was appended since `valueStart`, and notes it. What is no row may belong to a
-  /// deletion, and has its room.
+  /// Prepares and stages a put of the bytes appended since `valueStart`. A non-row entry may be part of a deletion, so
+  /// it can use the space reserved for deletions.
   mutating func put(
-    _ key: UnsafeRawBufferPointer, valueStart: Int, old: UInt64?, keeping kept: KeptVersion? = nil, isRow: Bool = true,
+    _ key: UnsafeRawBufferPointer, valueStart: Int, old: UInt64?, retaining retained: RetainedVersion? = nil,
+    isRow: Bool = true,
     shard: ShardID, store: Store
   ) throws(PrepareFailure) {
     let value = valueStart..<bytes.count
     isStoreTouched = true
     try store.prepareWrite(shard, key, valueCount: value.count, forDelete: !isRow)
-    let keptKey = try prepare(kept, forDelete: false, shard, store)
+    let retainedKey = try prepare(retained, forDelete: false, shard, store)
     let hash = bytes.withBytes { entryHash(key: key, value: $0.part(value.lowerBound, value.count)) }
-    add(key, Step(key: 0..<0, value: value, kept: keptKey, isRow: isRow, oldHash: old, newHash: hash, previous: -1))
+    add(
+      key,
+      Step(key: 0..<0, value: value, retained: retainedKey, isRow: isRow, oldHash: old, newHash: hash, previous: -1))
   }
 
   mutating func delete(
-    _ key: UnsafeRawBufferPointer, old: UInt64, keeping kept: KeptVersion? = nil, isRow: Bool = true, shard: ShardID,
+    _ key: UnsafeRawBufferPointer, old: UInt64, retaining retained: RetainedVersion? = nil, isRow: Bool = true,
+    shard: ShardID,
     store: Store
   ) throws(PrepareFailure) {
     isStoreTouched = true
     try store.prepareDelete(shard, key)
-    let keptKey = try prepare(kept, forDelete: true, shard, store)
-    add(key, Step(key: 0..<0, value: nil, kept: keptKey, isRow: isRow, oldHash: old, newHash: nil, previous: -1))
+    let retainedKey = try prepare(retained, forDelete: true, shard, store)
+    add(
+      key, Step(key: 0..<0, value: nil, retained: retainedKey, isRow: isRow, oldHash: old, newHash: nil, previous: -1))
   }
 
-  /// Drops all entries at or behind `from` and before `to`, none of which is a row: `chunk` says how much that is.
+  /// Stages the deletion of all entries in `from..<to`, none of which may be a row. `chunk` gives their totals.
   mutating func dropRange(
     from: [UInt8], to: [UInt8], _ chunk: HistoryChunk, shard: ShardID, store: Store
   ) throws(PrepareFailure) {
@@ -185,43 +190,44 @@ struct Staging {
     steps.append(step)
   }
 
-  // MARK: Keeping
+  // MARK: Retaining versions
 
-  /// The place in the history for a version that `version` replaces or deletes, and its share of the totals.
-  mutating func keep(_ stored: UnsafeRawBufferPointer, until version: Timestamp) -> KeptVersion {
-    let ordinal = keptCount
+  /// Allocates the history key for a value that `version` replaces or deletes, and computes its share of the totals.
+  mutating func retain(_ stored: UnsafeRawBufferPointer, until version: Timestamp) -> RetainedVersion {
+    let ordinal = retainedCount
     precondition(ordinal < StoredValue.noPrevious, "a command has fewer operations than there are ordinals")
-    keptCount += 1
+    retainedCount += 1
     let start = bytes.count
-    HistoryKey.appendKept(version, ordinal, to: &bytes)
+    HistoryKey.appendRetained(version, ordinal, to: &bytes)
     let key = start..<bytes.count
     let hash = bytes.withBytes { entryHash(key: $0.part(key.lowerBound, key.count), value: stored) }
-    return KeptVersion(ordinal: ordinal, key: key, hash: hash, bytes: key.count + stored.count)
+    return RetainedVersion(ordinal: ordinal, key: key, hash: hash, bytes: key.count + stored.count)
   }
 
   private mutating func prepare(
-    _ kept: KeptVersion?, forDelete: Bool, _ shard: ShardID, _ store: Store
+    _ retained: RetainedVersion?, forDelete: Bool, _ shard: ShardID, _ store: Store
   ) throws(PrepareFailure) -> Range<Int>? {
-    guard let kept else { return nil }
+    guard let retained else { return nil }
     try bytes.withBytes { (all) throws(PrepareFailure) in
-      try store.prepareKeep(shard, as: all.part(kept.key.lowerBound, kept.key.count), forDelete: forDelete)
+      try store.prepareRetain(shard, as: all.part(retained.key.lowerBound, retained.key.count), forDelete: forDelete)
     }
-    history.count(kept.hash, bytes: kept.bytes)
-    keptHash &+= kept.hash
-    return kept.key
+    history.count(retained.hash, bytes: retained.bytes)
+    retainedHash &+= retained.hash
+    return retained.key
   }
 }
 
-/// Where the machines of one thread stage their commands, each in its turn: thousands of shards need no room of their own. They name it
-/// (`room.staging`): an accessor that yields it would copy it, and the compiler (6.3.1) reads the copy after it was freed.
-final class StagingRoom {
+/// The staging buffers shared by all machines on one thread, so that thousands of shards do not each need their own.
+/// Callers write `buffers.staging` directly: a yielding accessor would copy the value, and Swift 6.3.1 reads that copy
+/// after freeing it.
+final class StagingBuffers {
   @exclusivity(unchecked) var staging = Staging()
 }
 
-/// A version on its way into the history.
-struct KeptVersion {
+/// A row version that is being moved into the MVCC history.
+struct RetainedVersion {
   var ordinal: UInt16
-  /// In `Staging.bytes`.
+  /// A range of `Staging.bytes`.
   var key: Range<Int>
   var hash: UInt64
   var bytes: Int

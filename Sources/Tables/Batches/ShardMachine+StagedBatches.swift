@@ -1,17 +1,17 @@
 import Primitives
 import Store
 
-// The commands of a staged batch. Each does no more than a batch in one command does.
+// The commands of a staged batch. None of them does more work than a batch that fits in one command.
 
 extension ShardMachine {
   func stagePart(_ reader: inout ByteReader, _ version: Timestamp, _ store: Store) throws(PrepareFailure) -> Reply {
-    guard let part = number(&reader, as: UInt8.self), let keep = number(&reader, as: UInt32.self),
+    guard let part = number(&reader, as: UInt8.self), let ttl = number(&reader, as: UInt32.self),
       reader.remaining >= 10, let rest = try? reader.readBytes(reader.remaining)
     else { return .malformed }
     guard !isClosed else { return .batchFailed(operation: 0, .tableNotFound) }
     var new = Entry(key: StagedKey.part(part), value: [])
     new.value.reserveCapacity(StagedKey.fingerprintOffset + rest.count)
-    new.value.appendLittleEndian(totals.idempotency.clock + UInt64(keep))
+    new.value.appendLittleEndian(totals.idempotency.clock + UInt64(ttl))
     new.value.appendLittleEndian(version.rawValue)
     new.value.append(contentsOf: rest)
     try rememberUntilExpired(new, inPlaceOf: try entry(new.key, store), store)
@@ -29,7 +29,7 @@ extension ShardMachine {
       staged.value.withBytes({ $0.littleEndian(StagedKey.fingerprintOffset) }) == fingerprint
     {
       verdict.add(try run(staged, concluding, store))
-      room.staging.abandon(totals.history)
+      buffers.staging.abandon(totals.history)
       verdict.done += 1
     } else {
       verdict.reply = .notStaged
@@ -38,7 +38,7 @@ extension ShardMachine {
     return .partApplied
   }
 
-  /// What follows its kind is for `OnceView` and `isOfAnotherShard`.
+  /// Concludes the batch. The command's payload is read only by `IdempotentWriteView` and `belongsToAnotherShard`.
   func concludeBatch(_ version: Timestamp, _ store: Store) throws(PrepareFailure) -> Reply {
     guard let (old, verdict) = try verdict(store), verdict.awaits(Int(verdict.parts), version, parts: verdict.parts)
     else { return .notStaged }
@@ -56,8 +56,11 @@ extension ShardMachine {
     let (old, staged) = (try verdict(store), try entry(StagedKey.part(part), store))
     var verdict = old?.verdict
     if let staged, let due = verdict, due.awaits(Int(parts) + 1 + Int(part), version, parts: parts) {
-      // They hold as they did, unless the tree is one that is being put together: its hash will tell.
-      if try run(staged, due.version, store).last?.outcome.isSuccess == false { room.staging.abandon(totals.history) }
+      // The operations succeed, as they did in the check, unless the tree is being reassembled. In that case the state
+      // hash reveals any difference.
+      if try run(staged, due.version, store).last?.outcome.isSuccess == false {
+        buffers.staging.abandon(totals.history)
+      }
       verdict?.done += 1
     }
     if let staged { try forgetWithExpiry(staged, store) }
@@ -70,11 +73,11 @@ extension ShardMachine {
     return .partApplied
   }
 
-  /// Stages the operations of a part, through the first that fails.
+  /// Stages the operations of a part, up to and including the first failure.
   private func run(_ part: Entry, _ version: Timestamp, _ store: Store) throws(PrepareFailure) -> [(
     position: Int, outcome: RowOutcome
   )] {
-    room.staging.isBatch = true
+    buffers.staging.isBatch = true
     return try part.value.withBytes { (value) throws(PrepareFailure) in
       var reader = ByteReader(value, offset: StagedKey.countOffset)
       var outcomes: [(position: Int, outcome: RowOutcome)] = []
@@ -83,8 +86,8 @@ extension ShardMachine {
         guard let position = number(&reader, as: UInt16.self), position < TableLimits.batchOperationsMax,
           position > outcomes.last?.position ?? -1, let view = operationView(&reader)
         else { return [(0, .malformed)] }
-        // Parts share their version: what they keep for the history is told apart by this.
-        room.staging.keptCount = position
+        // All parts share one version, so the position keeps their history keys distinct.
+        buffers.staging.retainedCount = position
         outcomes.append((Int(position), try stageInBatch(view, version, store)))
         guard outcomes[outcomes.count - 1].outcome.isSuccess else { break }
       }
@@ -95,7 +98,7 @@ extension ShardMachine {
   private func verdict(_ store: Store) throws(PrepareFailure) -> (entry: Entry, verdict: BatchVerdict)? {
     guard let entry = try entry(StagedKey.verdict, store) else { return nil }
     guard let verdict = entry.value.withBytes({ BatchVerdict($0) }) else {
-      preconditionFailure("a verdict is what its key says")
+      preconditionFailure("the verdict key must hold a valid verdict")
     }
     return (entry, verdict)
   }

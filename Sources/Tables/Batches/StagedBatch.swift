@@ -1,44 +1,50 @@
 import Primitives
 
-// A batch that is too large for one command is cut into parts (Docs/Decisions/0032). Each goes into the tree by an entry of its own, where
-// no reader looks. One last entry, which is committed whole or not at all, then holds
+// A batch that is too large for one command is divided into parts (Docs/Decisions/0032). Each part has its own log
+// entry and is stored in the tree under a key that readers never see. A final log entry, which commits atomically,
+// contains:
 //
-//     check 0 … check n-1     run a part's operations, change no row, and add their outcomes to the verdict
-//     conclude                answers with the verdict; its version is that of all rows
-//     write 0 … write n-1     run them again, for good if all of them held, and remove the part
+//     check 0 … check n-1     run a part's operations without changing rows, and add the outcomes to the verdict
+//     conclude                replies with the verdict; its version becomes the version of all written rows
+//     write 0 … write n-1     run the operations again, write them if all succeeded, and remove the part
 //
-// All operations on one row are in one part, so no part depends on another. A shard has one place for parts: its leader stages one batch
-// at a time. What a leader has left there expires as idempotency records do, and is counted with them.
+// All operations on one row are in the same part, so parts are independent. A shard has one staging area, so its leader
+// stages one batch at a time. Parts that a leader leaves behind expire like idempotency records and count toward the
+// same totals.
 //
 //     state key   value, little-endian
-//     33          the verdict: version 8 | parts 1 | commands that have done their share 2 | reply
-//     33 | part   until 8 | version 8 | fingerprint 8 | count 2 | of each operation: position in the batch 2, the operation
+//     33          the verdict: version 8 | parts 1 | commands completed 2 | reply
+//     33 | part   until 8 | version 8 | fingerprint 8 | count 2 | per operation: position in the batch 2, operation
 
-/// A batch in parts, on the leader. `CommandWriter` makes its commands.
+/// The leader's view of a batch that is divided into parts. `CommandWriter` builds its commands.
 package struct StagedBatch: Sendable {
-  /// What it would be in one piece, with what makes it take effect once in front: so many bytes, none without an idempotency key.
+  /// The undivided command. Its first `idempotencyHeaderBytes` bytes are the idempotency header, which is empty without
+  /// an idempotency key.
   let command: [UInt8]
-  let onceBytes: Int
-  /// Where the operations stand in it.
+  let idempotencyHeaderBytes: Int
+  /// The byte range of each operation in `command`.
   let operations: [Range<Int>]
-  /// Of each the positions of its operations, rising.
+  /// The positions of each part's operations, in ascending order.
   let parts: [[UInt16]]
   let fingerprint: UInt64
-  /// Of its first operation, by which its shard and the record of its outcome are found.
+  /// The key of the first operation, which determines the shard and the idempotency record.
   let firstKey: [UInt8]
   let hasDeletes: Bool
 
   package var partCount: Int { parts.count }
   package var byteCount: Int { command.count }
 
+  /// Divides a batch into parts.
+  ///
   /// - Parameters:
-  ///   - command: a batch that `CommandWriter` has made, with or without an idempotency key.
-  ///   - partOperations: a part has no more, unless they are of one row.
-  /// - Throws: `tooLarge` when the operations on one row do not fit into a part.
-  init(_ command: [UInt8], hasDeletes: Bool, partOperations: Int) throws(Refusal) {
+  ///   - command: A batch built by `CommandWriter`, with or without an idempotency key.
+  ///   - partOperations: The maximum number of operations in a part, unless they all affect one row.
+  /// - Throws: `tooLarge` if the operations on one row do not fit in a part.
+  init(_ command: [UInt8], hasDeletes: Bool, partOperations: Int) throws(Rejection) {
     (self.command, self.hasDeletes) = (command, hasDeletes)
-    (onceBytes, operations, parts, fingerprint, firstKey) = try command.withBytes { (command) throws(Refusal) in
-      let start = OnceView(command) == nil ? 0 : OnceView.headerBytes
+    (idempotencyHeaderBytes, operations, parts, fingerprint, firstKey) = try command.withBytes {
+      (command) throws(Rejection) in
+      let start = IdempotentWriteView(command) == nil ? 0 : IdempotentWriteView.headerBytes
       let all = Self.operations(of: command, from: start + 4)
       return (
         start, all.map(\.bytes), try Self.parts(of: all, partOperations), stableHash(command.rest(start)),
@@ -47,7 +53,7 @@ package struct StagedBatch: Sendable {
     }
   }
 
-  private static func parts(of all: [Operation], _ partOperations: Int) throws(Refusal) -> [[UInt16]] {
+  private static func parts(of all: [Operation], _ partOperations: Int) throws(Rejection) -> [[UInt16]] {
     let rows = try rows(of: all)
     var (parts, partOfRow, filled) = ([[UInt16]](), [Int](), Row(count: partOperations))
     for row in rows.sizes {
@@ -58,14 +64,14 @@ package struct StagedBatch: Sendable {
       (filled.count, filled.bytes) = (filled.count + row.count, filled.bytes + row.bytes)
       partOfRow.append(parts.count - 1)
     }
-    precondition(parts.count <= UInt8.max, "the limits of a batch leave it few parts")
+    precondition(parts.count <= UInt8.max, "the batch limits must keep the part count within one byte")
     for (position, row) in rows.ofOperation.enumerated() { parts[partOfRow[row]].append(UInt16(position)) }
     return parts
   }
 
   private typealias Operation = (key: UnsafeRawBufferPointer, bytes: Range<Int>)
 
-  /// The operations on a row; or on several whose keys have the same hash, which does no harm.
+  /// The operations on one row. Rows whose key hashes collide are grouped together, which is harmless.
   private struct Row {
     var count = 0
     var bytes = 0
@@ -76,14 +82,16 @@ package struct StagedBatch: Sendable {
     var all: [Operation] = []
     while !reader.isAtEnd {
       let start = reader.offset
-      guard let view = try? OperationView(from: &reader) else { preconditionFailure("a batch of our own making") }
+      guard let view = try? OperationView(from: &reader) else {
+        preconditionFailure("a locally encoded batch must be valid")
+      }
       all.append((view.stateKey, start..<reader.offset))
     }
     return all
   }
 
-  /// In the order of their first operations.
-  private static func rows(of all: [Operation]) throws(Refusal) -> (
+  /// Groups the operations by row, in order of each row's first operation.
+  private static func rows(of all: [Operation]) throws(Rejection) -> (
     sizes: [Row], ofOperation: [Int]
   ) {
     var (sizes, ofOperation) = ([Row](), [Int]())
@@ -99,10 +107,11 @@ package struct StagedBatch: Sendable {
       sizes[row].bytes += operation.bytes.count
       ofOperation.append(row)
       guard sizes[row].count <= TableLimits.partOperationsMax, sizes[row].bytes <= TableLimits.commandBytesMax else {
-        throw Refusal(
+        throw Rejection(
           .tooLarge,
-          "A batch has at most \(TableLimits.partOperationsMax) operations on one row, of \(TableLimits.partBytesMax) bytes together: "
-            + "leave out those that later ones undo.", operation: position,
+          "A batch has at most \(TableLimits.partOperationsMax) operations on one row, "
+            + "totalling \(TableLimits.partBytesMax) bytes: remove operations that later ones overwrite.",
+          operation: position,
           limit: sizes[row].count > TableLimits.partOperationsMax
             ? TableLimits.partOperationsMax : TableLimits.partBytesMax)
       }
@@ -111,11 +120,11 @@ package struct StagedBatch: Sendable {
   }
 }
 
-/// Where a batch stands in the tree.
+/// The state keys of a staged batch.
 enum StagedKey {
   static let kind: UInt8 = 0x33
   static let verdict = [kind]
-  /// Of a part's value: where its fingerprint stands, and where its count does.
+  /// The offsets of the fingerprint and the count in a part's value.
   static let fingerprintOffset = 16
   static let countOffset = 24
 
@@ -127,17 +136,19 @@ enum StagedKey {
   }
 }
 
-/// What the commands of a staged batch's last entry hand on to each other. It is in the tree, since a checkpoint may begin between them.
+/// The state shared by the commands in a staged batch's final entry. It is stored in the tree because a checkpoint may
+/// begin between two of them.
 struct BatchVerdict {
-  /// Of the command that concludes.
+  /// The version of the conclude command.
   var version: Timestamp
-  /// `.batch`, with `.malformed` for operations that are not checked yet, or what has failed first.
+  /// Either `.batch`, with `.malformed` for operations not yet checked, or the first failure.
   var reply: Reply
   var parts: UInt8
-  /// Of the entry's commands. A conclusion that refuses is not counted, so nothing is written.
+  /// The number of the entry's commands that have completed. A conclusion that rejects the batch is not counted, so
+  /// nothing is written.
   var done: UInt16 = 0
 
-  /// Whether the command with this place in the entry and this version is the next one: none can have come in between.
+  /// Whether the command with this position in the entry and this version is next, with no other command in between.
   func awaits(_ place: Int, _ own: Timestamp, parts: UInt8) -> Bool {
     parts == self.parts && place == done && own.rawValue &+ UInt64(parts) == version.rawValue &+ UInt64(place)
   }
@@ -151,7 +162,7 @@ struct BatchVerdict {
     return writer.bytes
   }
 
-  /// Adds the outcomes of a part, which end with its first failure.
+  /// Adds a part's outcomes, which end at its first failure.
   mutating func add(_ outcomes: [(position: Int, outcome: RowOutcome)]) {
     if let (position, outcome) = outcomes.last, !outcome.isSuccess {
       if case .batchFailed(let earlier, _) = reply, earlier < position { return }
@@ -168,7 +179,7 @@ struct BatchVerdict {
 }
 
 extension BatchVerdict {
-  /// Nil when the bytes are none.
+  /// Decodes a verdict. Returns nil if the bytes are malformed.
   init?(_ value: UnsafeRawBufferPointer) {
     var reader = ByteReader(value)
     do throws(DecodeError) {

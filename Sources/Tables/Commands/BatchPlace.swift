@@ -1,17 +1,17 @@
 import Primitives
 
-/// One operation of a batch, as an error names it.
+/// Identifies one operation of a batch in an error message.
 package struct BatchPlace: Equatable, Sendable {
   package var kind: OperationKind
   package var table: String
-  /// As a path would give it; nil when it is no key of the table, or the table is not there.
+  /// The key in path form; nil if the key is invalid or the table does not exist.
   package var key: [UInt8]?
 }
 
 extension Catalog {
-  /// The operation at `position` of the body of `POST /v1/batch`; nil when the body cannot be read so far.
+  /// Returns the operation at `position` in a `POST /v1/batch` body, or nil if the body cannot be parsed that far.
   package func place(_ position: Int, inBatch json: UnsafeRawBufferPointer) -> BatchPlace? {
-    do throws(Refusal) {
+    do throws(Rejection) {
       var scanner = JSONScanner(json)
       var reader = BatchReader()
       try reader.open(&scanner)
@@ -24,7 +24,7 @@ extension Catalog {
 
   private func path(_ json: UnsafeRawBufferPointer, in name: String) -> [UInt8]? {
     guard let table = table(named: name) else { return nil }
-    do throws(Refusal) {
+    do throws(Rejection) {
       var key: [UInt8] = []
       try table.appendKey(json: json, to: &key)
       var path: [UInt8] = []

@@ -1,16 +1,16 @@
 import Primitives
 
-/// One operation of a batch as the request names it.
+/// One operation of a batch, as written in the request.
 struct BatchRequest {
   var kind: OperationKind
   var table: String
-  /// Where the key's JSON stands in the request.
+  /// The byte range of the key's JSON in the request.
   var key: Range<Int>
   var row: Range<Int>?
   var condition: Condition
 }
 
-/// Walks over the operations of `{"operations":[…]}`. Keys and rows are passed lightly: they are scanned in full when
+/// Iterates over the operations in `{"operations":[…]}`. Keys and rows are only delimited here; they are validated when
 /// they are encoded.
 struct BatchReader {
   private var first = true
@@ -24,7 +24,7 @@ struct BatchReader {
     case ifMatch = "if_match"
     case ifNoneMatch = "if_none_match"
 
-    /// By the name's bytes: no text is made of what nearly every operation has.
+    /// Matches the raw bytes of the name, which avoids creating a string for each member.
     init?(_ name: UnsafeRawBufferPointer) {
       let candidate: Member? =
         switch name.count {
@@ -40,38 +40,38 @@ struct BatchReader {
     }
   }
 
-  /// Passes all up to the first operation.
-  func open(_ scanner: inout JSONScanner) throws(Refusal) {
+  /// Advances to the first operation.
+  func open(_ scanner: inout JSONScanner) throws(Rejection) {
     let name: String
-    do throws(JSONFault) {
+    do throws(JSONError) {
       guard scanner.take(UInt8(ascii: "{")) else { throw scanner.fault(.notObject) }
       name = scanner.text(try scanner.string())
       try scanner.expect(UInt8(ascii: ":"))
-    } catch { throw error.refusal }
+    } catch { throw error.rejection }
     guard name == "operations" else {
-      throw Refusal(.invalidArgument, "A batch has the one member operations, not \"\(name)\".")
+      throw Rejection(.invalidArgument, "Unknown batch member \"\(name)\": the only member is operations.")
     }
-    guard scanner.take(UInt8(ascii: "[")) else { throw scanner.fault(.notArray).refusal }
+    guard scanner.take(UInt8(ascii: "[")) else { throw scanner.fault(.notArray).rejection }
   }
 
-  /// The next operation; nil behind the last one, which must end the request.
-  mutating func next(_ scanner: inout JSONScanner) throws(Refusal) -> BatchRequest? {
-    do throws(JSONFault) {
+  /// Returns the next operation, or nil after the last one, which must end the request.
+  mutating func next(_ scanner: inout JSONScanner) throws(Rejection) -> BatchRequest? {
+    do throws(JSONError) {
       guard try scanner.another(first: &first, close: UInt8(ascii: "]")) else {
         try scanner.expect(UInt8(ascii: "}"))
         try scanner.expectEnd()
         return nil
       }
-    } catch { throw error.refusal }
+    } catch { throw error.rejection }
     defer { count += 1 }
-    do throws(Refusal) { return try operation(&scanner) } catch { throw error.of(operation: count) }
+    do throws(Rejection) { return try operation(&scanner) } catch { throw error.of(operation: count) }
   }
 
-  private func operation(_ scanner: inout JSONScanner) throws(Refusal) -> BatchRequest {
+  private func operation(_ scanner: inout JSONScanner) throws(Rejection) -> BatchRequest {
     var fields = Fields()
     var first = true
     guard scanner.take(UInt8(ascii: "{")) else {
-      throw Refusal(.invalidArgument, "An operation is an object with op, table and key.")
+      throw Rejection(.invalidArgument, "An operation must be an object with op, table and key.")
     }
     while let member = try member(&scanner, &first) {
       try take(member, &scanner, &fields)
@@ -79,27 +79,27 @@ struct BatchReader {
     return try fields.request()
   }
 
-  private func member(_ scanner: inout JSONScanner, _ first: inout Bool) throws(Refusal) -> Member? {
+  private func member(_ scanner: inout JSONScanner, _ first: inout Bool) throws(Rejection) -> Member? {
     let name: JSONString
-    do throws(JSONFault) {
+    do throws(JSONError) {
       guard try scanner.another(first: &first, close: UInt8(ascii: "}")) else { return nil }
       name = try scanner.string()
       try scanner.expect(UInt8(ascii: ":"))
-    } catch { throw error.refusal }
+    } catch { throw error.rejection }
     if !name.hasEscapes, let member = Member(scanner.slice(name)) { return member }
     let text = scanner.text(name)
     guard let member = Member(rawValue: text) else {
-      throw Refusal(
-        .invalidArgument, "An operation has no member \"\(text)\": use op, table, key, row, if_match and if_none_match."
+      throw Rejection(
+        .invalidArgument, "Unknown operation member \"\(text)\": use op, table, key, row, if_match and if_none_match."
       )
     }
     return member
   }
 
-  private func take(_ member: Member, _ scanner: inout JSONScanner, _ fields: inout Fields) throws(Refusal) {
+  private func take(_ member: Member, _ scanner: inout JSONScanner, _ fields: inout Fields) throws(Rejection) {
     let start = scanner.offset
     let part: Range<Int>
-    do throws(JSONFault) { part = try scanner.skipLightly() } catch { throw error.refusal }
+    do throws(JSONError) { part = try scanner.skipValue() } catch { throw error.rejection }
     let isNew =
       switch member {
       case .op: fields.op.set(part)
@@ -109,7 +109,7 @@ struct BatchReader {
       case .ifMatch: fields.ifMatch.set(part)
       case .ifNoneMatch: fields.ifNoneMatch.set(part)
       }
-    guard isNew else { throw JSONFault(kind: .duplicateName, offset: start).refusal }
+    guard isNew else { throw JSONError(kind: .duplicateName, offset: start).rejection }
     switch member {
     case .op, .table, .ifMatch, .ifNoneMatch:
       let bytes = scanner.bytes.part(part.lowerBound, part.count)
@@ -121,7 +121,7 @@ struct BatchReader {
 }
 
 extension Optional {
-  /// Sets what was nil; false when it was not.
+  /// Sets the value if it is nil. Returns false if it was already set.
   fileprivate mutating func set(_ value: Wrapped) -> Bool {
     if self != nil { return false }
     self = value
@@ -129,7 +129,7 @@ extension Optional {
   }
 }
 
-/// What an operation's members say, before it is known whether they fit together.
+/// The members of one operation, before they are checked against each other.
 private struct Fields {
   var op: Range<Int>?
   var table: Range<Int>?
@@ -143,7 +143,8 @@ private struct Fields {
   private var version: Timestamp?
   private var mustBeAbsent = false
 
-  /// Takes `op` and `table` where they are strings without escapes; false for all else, which is parsed.
+  /// Handles `op` and `table` if they are strings without escapes. Returns false for anything else, which the caller
+  /// parses in full.
   mutating func takePlain(_ member: BatchReader.Member, _ value: UnsafeRawBufferPointer) -> Bool {
     guard value.count >= 2, value[0] == UInt8(ascii: "\""), !value.contains(UInt8(ascii: "\\")) else { return false }
     let text = value.part(1, value.count - 2)
@@ -164,37 +165,38 @@ private struct Fields {
     ("put", .put), ("patch", .patch), ("delete", .delete), ("check", .check),
   ]
 
-  mutating func take(_ member: String, _ value: JSONValue) throws(Refusal) {
+  mutating func take(_ member: String, _ value: JSONValue) throws(Rejection) {
     switch (member, value) {
     case ("op", .string("put")): kind = .put
     case ("op", .string("patch")): kind = .patch
     case ("op", .string("delete")): kind = .delete
     case ("op", .string("check")): kind = .check
-    case ("op", _): throw Refusal(.invalidArgument, "op is \"put\", \"patch\", \"delete\" or \"check\".")
+    case ("op", _): throw Rejection(.invalidArgument, "op must be \"put\", \"patch\", \"delete\" or \"check\".")
     case ("table", .string(let name)): tableName = name
-    case ("table", _): throw Refusal(.invalidArgument, "table is the name of a table, as a string.")
+    case ("table", _): throw Rejection(.invalidArgument, "table must be a string with the name of a table.")
     case ("if_match", .string(let etag)):
       version = withText(etag) { Condition.version(etag: $0) }
-      if version == nil { throw Refusal(.invalidArgument, "if_match is an etag as an answer gave it.") }
-    case ("if_match", _): throw Refusal(.invalidArgument, "if_match is an etag as an answer gave it, as a string.")
+      if version == nil { throw Rejection(.invalidArgument, "if_match must be an etag from an earlier response.") }
+    case ("if_match", _):
+      throw Rejection(.invalidArgument, "if_match must be a string with an etag from an earlier response.")
     case ("if_none_match", .bool(let value)): mustBeAbsent = value
-    default: throw Refusal(.invalidArgument, "if_none_match is true or false.")
+    default: throw Rejection(.invalidArgument, "if_none_match must be true or false.")
     }
   }
 
-  func request() throws(Refusal) -> BatchRequest {
-    guard let kind else { throw Refusal(.invalidArgument, "The operation has no op: add it.") }
-    guard let tableName else { throw Refusal(.invalidArgument, "The operation has no table: add it.") }
-    guard let key else { throw Refusal(.invalidArgument, "The operation has no key: add it.", table: tableName) }
+  func request() throws(Rejection) -> BatchRequest {
+    guard let kind else { throw Rejection(.invalidArgument, "The operation has no op: add it.") }
+    guard let tableName else { throw Rejection(.invalidArgument, "The operation has no table: add it.") }
+    guard let key else { throw Rejection(.invalidArgument, "The operation has no key: add it.", table: tableName) }
     let needsRow = kind == .put || kind == .patch
     guard needsRow == (row != nil) else {
-      throw Refusal(
+      throw Rejection(
         .invalidArgument,
-        needsRow ? "The operation has no row: add it." : "Only put and patch have a row: leave it out.",
+        needsRow ? "The operation has no row: add it." : "Only put and patch take a row: remove it.",
         table: tableName)
     }
     guard version == nil || !mustBeAbsent else {
-      throw Refusal(.invalidArgument, "if_match and if_none_match exclude each other: give one.", table: tableName)
+      throw Rejection(.invalidArgument, "Specify either if_match or if_none_match, not both.", table: tableName)
     }
     let condition: Condition = mustBeAbsent ? .ifNoneMatch : version.map { .ifMatch($0) } ?? .none
     return BatchRequest(kind: kind, table: tableName, key: key, row: row, condition: condition)

@@ -1,45 +1,47 @@
 import Primitives
 
-// A command: what stands in the log, and all that `apply` reads besides the shard's state.
+// The command format. Commands are stored in the log, and are the only input to `apply` besides the shard's state.
 //
 //     format     1        1
-//     kind       1        1 operation, 2 batch, 3 create table, 4 drop table, 5 remove table, 6 revoke, 7 advance, 8 set node,
-//                         9 pin, 10 release, 11 close, 12 hold, 13 once, 14 expire, 15 job, 16 reshape, 17 join,
-//                         18 stage part, 19 check part, 20 conclude batch, 21 write part, 22 renew
+//     kind       1        1 operation, 2 batch, 3 create table, 4 drop table, 5 remove table, 6 revoke, 7 advance,
+//                         8 set node, 9 pin, 10 release, 11 close, 12 hold, 13 idempotent, 14 expire, 15 job,
+//                         16 split or merge, 17 join, 18 stage part, 19 check part, 20 conclude batch,
+//                         21 write part, 22 renew
 //
 //     operation:          one operation
-//     batch:     2, …     count, so many operations
-//     create:    …        founders (count 1, of each node 4 and incarnation 8), table description, id 0
+//     batch:     2, …     count, operations
+//     create:    …        initial voters (count 1, then node 4 and incarnation 8 each), table description with id 0
 //     drop:      4        table id
 //     remove:    4        table id
-//     advance:   4, 4, 8  milliseconds that have passed, milliseconds that older versions are kept (0: not at all), the oldest
-//                         moment that is pinned elsewhere (0: none)
-//     revoke:    1, 8, …  kind, microseconds since 1970 when it expires anyway (least int64: never), sized serial
+//     advance:   4, 4, 8  elapsed milliseconds, history retention in milliseconds (0: none), oldest timestamp
+//                         pinned in the system shard (0: none)
+//     revoke:    1, 8, …  kind, expiry in microseconds since 1970 (minimum int64: never), sized serial
 //     set node:  4, 8, 1, …  node, incarnation, state (1 member, 2 removed), sized address
-//     pin:       4, …     milliseconds that this moment is kept, sized owner
-//     release:   8        the pinned moment
+//     pin:       4, …     lifetime of the pin in milliseconds, sized owner
+//     release:   8        the pinned snapshot
 //     renew:     8, 4     the pinned snapshot, milliseconds from now until it expires
 //     close:              nothing
-//     hold:      4        milliseconds that all versions are kept from here on
-//     once:      16, 8, 4, 8, …  name, sequence, milliseconds that the outcome is kept, bytes that all records may have; a whole
-//                         command of the kind operation, batch or conclude batch
-//     expire:    4        milliseconds that have passed
-//     job:       8, …     its id, 0 to begin one; its row of `fs_jobs`, sized
-//     reshape:   …        a `Reshape`
-//     join:      …        as set node; then the token's serial and the public key, both sized
-//     stage:     1, 4, 8, 2, …  part, milliseconds that it is kept, the batch's fingerprint, count; of each operation its position
-//                         (2) and the operation
-//     check:     1, 1, 2, 8  part, parts, operations of the batch, its fingerprint
-//     conclude:  2, …, 8  operations of the batch, a check of its first row, its fingerprint
-//     write:     1, 1     part, parts
+//     hold:      4        milliseconds from now during which all versions are retained
+//     idempotent: 16, 8, 4, 8, …  name, sequence, lifetime of the record in milliseconds, byte limit for all
+//                         records; a complete operation, batch or conclude batch command
+//     expire:    4        elapsed milliseconds
+//     job:       8, …     job id (0 starts a new job), sized row of `fs_jobs`
+//     split or merge: …   a `SplitMergeCommand`
+//     join:      …        as for set node, then the token's serial and the public key, both sized
+//     stage:     1, 4, 8, 2, …  part, lifetime in milliseconds, batch fingerprint, count; per operation, its
+//                         position (2) and the operation
+//     check:     1, 1, 2, 8  part, part count, operation count, batch fingerprint
+//     conclude:  2, …, 8  operation count, a check of the first row, batch fingerprint
+//     write:     1, 1     part, part count
 //
-//     an operation:
+// An operation:
+//
 //     op         1        1 put, 2 patch, 3 delete, 4 check
 //     condition  1        0 none, 1 if-match, 2 if-none-match
 //     schema     4        the schema version that it was encoded for
 //     version    8        only with if-match
 //     key        2, n     length, state key (kind 20, table id, key)
-//     body       4, n     length, row (put) or patch (patch), nothing for the others
+//     body       4, n     length, row (put) or patch (patch); empty otherwise
 
 package enum CommandFormat {
   static let version: UInt8 = 1
@@ -58,10 +60,10 @@ enum CommandKind: UInt8 {
   case release = 10
   case close = 11
   case hold = 12
-  case once = 13
+  case idempotent = 13
   case expire = 14
   case job = 15
-  case reshape = 16
+  case splitOrMerge = 16
   case join = 17
   case stagePart = 18
   case checkPart = 19
@@ -77,7 +79,7 @@ package enum OperationKind: UInt8, Sendable, CaseIterable {
   case check = 4
 }
 
-/// What must hold of a row for an operation to take place. Decided when the command is applied.
+/// A precondition on the row that an operation affects. It is evaluated when the command is applied.
 package enum Condition: Hashable, Sendable {
   case none
   /// The row exists with this version.
@@ -85,7 +87,7 @@ package enum Condition: Hashable, Sendable {
   /// The row does not exist.
   case ifNoneMatch
 
-  /// Reads an etag: the version in digits, with or without quotes. Nil for anything else.
+  /// Parses an etag, which is a decimal version with or without quotes. Returns nil for any other input.
   package static func version(etag: UnsafeRawBufferPointer) -> Timestamp? {
     var text = etag
     if text.count >= 2, text[0] == UInt8(ascii: "\""), text[text.count - 1] == UInt8(ascii: "\"") {
@@ -104,7 +106,7 @@ package enum Condition: Hashable, Sendable {
   }
 }
 
-/// One operation as it stands in a command. Valid as long as the command's bytes.
+/// A view of one operation in a command. It borrows the command's bytes.
 struct OperationView {
   var kind: OperationKind
   var condition: Condition
@@ -128,14 +130,16 @@ struct OperationView {
     }
     let keyCount: UInt16 = try reader.read()
     stateKey = try reader.readBytes(Int(keyCount))
-    guard keyCount >= StateKey.rowPrefixBytes, stateKey[0] == StateKey.rowKind else { throw .invalid("no row's key") }
+    guard keyCount >= StateKey.rowPrefixBytes, stateKey[0] == StateKey.rowKind else {
+      throw .invalid("an invalid row key")
+    }
     let bodyCount: UInt32 = try reader.read()
     body = try reader.readBytes(Int(bodyCount))
   }
 }
 
 extension OperationView {
-  /// The first operation of a command that holds one or many; nil otherwise.
+  /// Reads the first operation of a single-row or batch command. Returns nil for other commands.
   init?(first command: UnsafeRawBufferPointer) {
     guard command.count > 4, let kind = CommandKind(rawValue: command[1]),
       kind == .operation || kind == .batch || kind == .concludeBatch
@@ -144,7 +148,7 @@ extension OperationView {
     do throws(DecodeError) { try self.init(from: &reader) } catch { return nil }
   }
 
-  /// The operation of a command that holds one; nil when it holds anything else, or cannot be read.
+  /// Reads the operation of a single-row command. Returns nil for other commands and for malformed ones.
   init?(single command: UnsafeRawBufferPointer) {
     guard command.count > 2, command[0] == CommandFormat.version, command[1] == CommandKind.operation.rawValue else {
       return nil
@@ -155,7 +159,7 @@ extension OperationView {
   }
 }
 
-/// Appends an operation but for its body, whose length is to be put where the result says.
+/// Appends the header of an operation. The caller appends the key and the body.
 func appendOperation(
   _ kind: OperationKind, _ condition: Condition, schema: UInt32, to out: inout [UInt8]
 ) {

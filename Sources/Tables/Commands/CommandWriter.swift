@@ -1,79 +1,81 @@
 import Primitives
 
-/// Makes commands from requests. One command at a time stands in `bytes`; keep the writer and use it again.
+/// Encodes requests as commands. `bytes` holds one command at a time, and the writer is meant to be reused.
 ///
-/// Every method but `makeOnce` starts a new command; when it throws, `bytes` holds no command.
+/// Every method except `makeIdempotent` starts a new command. After a method throws, `bytes` is not a valid command.
 package struct CommandWriter {
   package private(set) var bytes: [UInt8] = []
   private var encoder = RowEncoder()
-  /// Of the command in `bytes`: operations on rows, and whether there is one that takes something in.
+  /// The number of row operations in the current command. `addsData` is true if the command can add data.
   private var operations = 0
-  package private(set) var takesIn = false
-  /// The bytes do not say how much there will be: a patch makes a row of what is there.
+  package private(set) var addsData = false
+  /// Whether the command has patches. Their resulting size depends on the existing rows, not only on `bytes`.
   package private(set) var hasPatches = false
 
-  /// What the store may ask for to keep its outcome; and what has to stay free for `expire`, since with a key even a delete takes room.
+  /// The pages that the store may reserve for the idempotency record, plus those that must stay free for `expire`. With
+  /// an idempotency key, even a delete takes space.
   private var recordPages = 0
-  private static let pagesOfRecordMax = 20 + pagesOfOwnMax
+  private static let recordPagesMax = 20 + internalCommandPagesMax
   private var isBatch = false
   private var hasDeletes = false
 
   package init() {}
 
-  // MARK: Room
+  // MARK: Space estimates
 
-  /// Pages that the store may ask for to prepare the command. It takes far fewer in the end: a copy of each leaf, and what
-  /// its rows fill; but it asks for the worst case, in which each row splits every level of the tree. Where older versions are kept,
-  /// a row that goes leaves its last one and two notes of that behind.
-  package func pagesMax(keepingHistory: Bool) -> Int {
-    let perRow = keepingHistory ? (takesIn && !hasDeletes ? 12 : 20) : (takesIn ? 8 : 3)
+  /// Returns the maximum number of pages that the store may reserve to prepare the command. The store normally uses far
+  /// fewer (a copy of each leaf, plus the row data), but it reserves for the worst case, in which every row splits
+  /// every level of the tree. If history is retained, a deleted row also leaves its last version and two tombstones.
+  package func pagesMax(retainingHistory: Bool) -> Int {
+    let perRow = retainingHistory ? (addsData && !hasDeletes ? 12 : 20) : (addsData ? 8 : 3)
     return 16 + recordPages + operations * perRow + bytes.count / 8192
   }
-  /// The same of the cluster's own commands, whose rows are neighbours.
-  package static let pagesOfOwnMax = 96
+  /// The same bound for the cluster's internal commands, whose rows are adjacent.
+  package static let internalCommandPagesMax = 96
 
   // MARK: One row
 
-  /// `path`: the key's path segment, percent-encoded. `json`: the body.
+  /// Encodes a put. `path` is the key's percent-encoded path segment, and `json` is the request body.
   package mutating func put(
     _ table: Table, path: UnsafeRawBufferPointer, json: UnsafeRawBufferPointer, condition: Condition = .none
-  ) throws(Refusal) {
+  ) throws(Rejection) {
     try single(.put, table, path, json, condition)
   }
 
   package mutating func patch(
     _ table: Table, path: UnsafeRawBufferPointer, json: UnsafeRawBufferPointer, condition: Condition = .none
-  ) throws(Refusal) {
+  ) throws(Rejection) {
     try single(.patch, table, path, json, condition)
   }
 
   package mutating func delete(
     _ table: Table, path: UnsafeRawBufferPointer, condition: Condition = .none
-  ) throws(Refusal) {
+  ) throws(Rejection) {
     try single(.delete, table, path, UnsafeRawBufferPointer(start: nil, count: 0), condition)
   }
 
   private mutating func single(
     _ kind: OperationKind, _ table: Table, _ path: UnsafeRawBufferPointer, _ json: UnsafeRawBufferPointer,
     _ condition: Condition
-  ) throws(Refusal) {
+  ) throws(Rejection) {
     begin(.operation)
-    let key = try operation(kind, table, condition) { (out) throws(Refusal) in try table.appendKey(path: path, to: &out)
+    let key = try operation(kind, table, condition) { (out) throws(Rejection) in
+      try table.appendKey(path: path, to: &out)
     }
     try body(kind, table, json, 0..<json.count, key)
   }
 
-  /// Appends an operation up to its key, which `appendKey` appends; returns where the key stands.
+  /// Appends an operation's header and then its key, which `appendKey` writes. Returns the key's byte range.
   private mutating func operation(
     _ kind: OperationKind, _ table: Table, _ condition: Condition,
-    _ appendKey: (inout [UInt8]) throws(Refusal) -> Void
-  ) throws(Refusal) -> Range<Int> {
+    _ appendKey: (inout [UInt8]) throws(Rejection) -> Void
+  ) throws(Rejection) -> Range<Int> {
     guard !table.id.isSystem else {
-      throw Refusal(
-        .forbidden, "Table \(table.name) belongs to the system and is changed by the cluster only.", table: table.name)
+      throw Rejection(
+        .forbidden, "Table \(table.name) is a system table and is read-only.", table: table.name)
     }
     operations += 1
-    if kind == .put || kind == .patch { takesIn = true }
+    if kind == .put || kind == .patch { addsData = true }
     if kind == .patch { hasPatches = true }
     if kind == .delete { hasDeletes = true }
     appendOperation(kind, condition, schema: table.schema, to: &bytes)
@@ -87,7 +89,7 @@ package struct CommandWriter {
 
   private mutating func body(
     _ kind: OperationKind, _ table: Table, _ json: UnsafeRawBufferPointer, _ part: Range<Int>, _ key: Range<Int>
-  ) throws(Refusal) {
+  ) throws(Rejection) {
     let start = bytes.count
     bytes.appendLittleEndian(UInt32(0))
     switch kind {
@@ -100,8 +102,8 @@ package struct CommandWriter {
 
   // MARK: Batches
 
-  /// The body of `POST /v1/batch`: `{"operations":[…]}`. A refusal names the operation.
-  package mutating func batch(json: UnsafeRawBufferPointer, catalog: Catalog) throws(Refusal) {
+  /// Encodes the body of `POST /v1/batch`, `{"operations":[…]}`. A rejection identifies the failing operation.
+  package mutating func batch(json: UnsafeRawBufferPointer, catalog: Catalog) throws(Rejection) {
     begin(.batch)
     if json.count > TableLimits.partBytesMax { bytes.reserveCapacity(json.count) }
     let countOffset = bytes.count
@@ -113,38 +115,38 @@ package struct CommandWriter {
     var table: Table?
     while let request = try reader.next(&scanner) {
       guard count < TableLimits.batchOperationsMax else {
-        throw Refusal(
+        throw Rejection(
           .tooLarge, "A batch has at most \(TableLimits.batchOperationsMax) operations: split it.",
           limit: TableLimits.batchOperationsMax)
       }
-      do throws(Refusal) {
+      do throws(Rejection) {
         table = try append(request, json, catalog, last: table)
       } catch { throw error.of(operation: count) }
       guard bytes.count <= TableLimits.batchBytesMax else {
-        throw Refusal(
+        throw Rejection(
           .tooLarge, "The batch is over \(TableLimits.batchBytesMax) bytes when encoded: split it.", operation: count,
           limit: TableLimits.batchBytesMax)
       }
       count += 1
     }
-    guard count > 0 else { throw Refusal(.invalidArgument, "The batch has no operations: give at least one.") }
+    guard count > 0 else { throw Rejection(.invalidArgument, "The batch has no operations: give at least one.") }
     bytes.patch(UInt16(count), at: countOffset)
   }
 
-  /// Returns the operation's table: mostly that of the next one, too.
+  /// Appends one operation and returns its table, which the next operation usually shares.
   private mutating func append(
     _ request: BatchRequest, _ json: UnsafeRawBufferPointer, _ catalog: Catalog, last: Table?
-  ) throws(Refusal) -> Table {
+  ) throws(Rejection) -> Table {
     let table: Table
     if let last, Name(last.name) == Name(request.table) {
       table = last
     } else {
-      table = try withText(request.table) { (name) throws(Refusal) in try catalog.find(name) }
+      table = try withText(request.table) { (name) throws(Rejection) in try catalog.find(name) }
     }
     var scanner = JSONScanner(json, from: request.key.lowerBound, count: request.key.count)
-    let key = try operation(request.kind, table, request.condition) { (out) throws(Refusal) in
+    let key = try operation(request.kind, table, request.condition) { (out) throws(Rejection) in
       try table.appendKey(&scanner, to: &out)
-      do throws(JSONFault) { try scanner.expectEnd() } catch { throw error.refusal.of(table: table.name) }
+      do throws(JSONError) { try scanner.expectEnd() } catch { throw error.rejection.of(table: table.name) }
     }
     try body(request.kind, table, json, request.row ?? 0..<0, key)
     return table
@@ -152,32 +154,33 @@ package struct CommandWriter {
 
   // MARK: Staged batches
 
-  /// What stands in `bytes` is a batch of more operations or bytes than a command may have.
+  /// Whether `bytes` is a batch with more operations or bytes than one command allows.
   package func needsStaging(partOperations: Int) -> Bool {
     isBatch && (operations > partOperations || bytes.count > TableLimits.partBytesMax)
   }
 
-  /// Such a batch, in parts; `bytes` gives its memory back.
-  package mutating func takeBatch(partOperations: Int) throws(Refusal) -> StagedBatch {
+  /// Returns the current batch divided into parts, and frees `bytes`.
+  package mutating func takeBatch(partOperations: Int) throws(Rejection) -> StagedBatch {
     defer { bytes = [] }
     return try StagedBatch(bytes, hasDeletes: hasDeletes, partOperations: partOperations)
   }
 
-  /// Puts a part into the tree, for at least so many milliseconds of `expire` commands.
-  package mutating func stage(part: Int, of batch: StagedBatch, keepMilliseconds: UInt32) {
+  /// Stores a part in the tree for at least `ttlMilliseconds`, as counted by `expire` commands.
+  package mutating func stage(part: Int, of batch: StagedBatch, ttlMilliseconds: UInt32) {
     begin(.stagePart)
     bytes.append(UInt8(part))
-    bytes.appendLittleEndian(keepMilliseconds)
+    bytes.appendLittleEndian(ttlMilliseconds)
     bytes.appendLittleEndian(batch.fingerprint)
     bytes.appendLittleEndian(UInt16(batch.parts[part].count))
     for position in batch.parts[part] {
       bytes.appendLittleEndian(position)
       bytes.append(contentsOf: batch.command[batch.operations[Int(position)]])
     }
-    (takesIn, operations) = (true, 2)
+    (addsData, operations) = (true, 2)
   }
 
-  /// For the last entry, which has a check of each part, the conclusion and a write of each part, one behind the other.
+  /// Encodes the check of one part. The final entry contains a check of each part, the conclusion, and a write of each
+  /// part, in that order.
   package mutating func check(part: Int, of batch: StagedBatch) {
     begin(.checkPart)
     bytes += [UInt8(part), UInt8(batch.parts.count)]
@@ -185,7 +188,8 @@ package struct CommandWriter {
     bytes.appendLittleEndian(batch.fingerprint)
   }
 
-  /// Its reply is that of the batch. `pagesMax` is that of the largest command of its entry.
+  /// Encodes the conclusion, whose reply is the batch's reply. Afterwards `pagesMax` covers the largest command in the
+  /// entry.
   package mutating func conclude(_ batch: StagedBatch) {
     begin(.concludeBatch)
     bytes.appendLittleEndian(UInt16(batch.operations.count))
@@ -194,8 +198,8 @@ package struct CommandWriter {
     bytes += batch.firstKey
     bytes.appendLittleEndian(UInt32(0))
     bytes.appendLittleEndian(batch.fingerprint)
-    bytes.insert(contentsOf: batch.command[..<batch.onceBytes], at: 0)
-    (takesIn, operations, recordPages) = (true, batch.parts.map(\.count).max() ?? 0, Self.pagesOfRecordMax)
+    bytes.insert(contentsOf: batch.command[..<batch.idempotencyHeaderBytes], at: 0)
+    (addsData, operations, recordPages) = (true, batch.parts.map(\.count).max() ?? 0, Self.recordPagesMax)
     hasDeletes = batch.hasDeletes
   }
 
@@ -204,22 +208,23 @@ package struct CommandWriter {
     bytes += [UInt8(part), UInt8(batch.parts.count)]
   }
 
-  // MARK: Exactly once
+  // MARK: Idempotency
 
-  /// The operation or batch in `bytes` is to take effect once. Its outcome is kept for so many milliseconds; it is refused while the
-  /// shard's records have `bytesMax`.
-  package mutating func makeOnce(_ key: IdempotencyKey, keepMilliseconds: UInt32, bytesMax: UInt64) {
-    var header = [CommandFormat.version, CommandKind.once.rawValue]
-    header.reserveCapacity(OnceView.headerBytes)
+  /// Makes the current operation or batch take effect at most once. Its outcome is recorded for `ttlMilliseconds`. The
+  /// command is rejected while the shard's records occupy `bytesMax` bytes or more.
+  package mutating func makeIdempotent(_ key: IdempotencyKey, ttlMilliseconds: UInt32, bytesMax: UInt64) {
+    var header = [CommandFormat.version, CommandKind.idempotent.rawValue]
+    header.reserveCapacity(IdempotentWriteView.headerBytes)
     key.appendName(to: &header)
     header.appendLittleEndian(key.sequence)
-    header.appendLittleEndian(keepMilliseconds)
+    header.appendLittleEndian(ttlMilliseconds)
     header.appendLittleEndian(bytesMax)
     bytes.insert(contentsOf: header, at: 0)
-    recordPages = Self.pagesOfRecordMax
+    recordPages = Self.recordPagesMax
   }
 
-  /// So many milliseconds have passed: outcomes that were kept long enough go. To be repeated while the reply says that more is due.
+  /// Advances the idempotency clock by `elapsed` milliseconds and removes expired records. Propose it again while the
+  /// reply reports more work.
   package mutating func expire(elapsed: UInt32) {
     begin(.expire)
     bytes.appendLittleEndian(elapsed)
@@ -227,11 +232,13 @@ package struct CommandWriter {
 
   // MARK: The catalog
 
-  /// - Parameter founders: the replicas that the table's shard begins with.
-  package mutating func createTable(_ description: TableDescription, founders: [TableHome.Founder]) {
-    precondition((1...TableLimits.foundersMax).contains(founders.count), "a shard has replicas")
+  /// Creates a table whose first shard starts with the replicas in `initialVoters`.
+  package mutating func createTable(_ description: TableDescription, initialVoters: [InitialPlacement.InitialVoter]) {
+    precondition(
+      (1...TableLimits.initialVotersMax).contains(initialVoters.count),
+      "the number of initial voters must be within its limits")
     begin(.createTable)
-    TableHome.append(founders, to: &bytes)
+    InitialPlacement.append(initialVoters, to: &bytes)
     bytes.append(contentsOf: description.encoded())
   }
 
@@ -240,13 +247,13 @@ package struct CommandWriter {
     bytes.appendLittleEndian(id.rawValue)
   }
 
-  /// The shard with this number is closed, since its table was dropped.
+  /// Removes the shard with this number, which was closed because its table was dropped.
   package mutating func removeTable(_ id: TableID) {
     begin(.removeTable)
     bytes.appendLittleEndian(id.rawValue)
   }
 
-  /// Begins a job without an id; otherwise sets its state and reason.
+  /// Starts the job if it has no id. Otherwise updates its state and reason.
   package mutating func set(_ job: Job) {
     begin(.job)
     var writer = ByteWriter()
@@ -255,28 +262,29 @@ package struct CommandWriter {
     bytes += writer.bytes
   }
 
-  package mutating func reshape(_ order: Reshape) {
-    begin(.reshape)
+  package mutating func splitOrMerge(_ splitMerge: SplitMergeCommand) {
+    begin(.splitOrMerge)
     var writer = ByteWriter()
-    order.encode(into: &writer)
+    splitMerge.encode(into: &writer)
     bytes += writer.bytes
-    switch order.step {
+    switch splitMerge.step {
     case .fence: break
-    case .split, .freeze: takesIn = true
-    // A record comes with its expiry.
-    case .absorb(let piece): (takesIn, operations) = (true, 2 * ((try? MergePiece(piece))?.entries.count ?? 0))
+    case .split, .freeze: addsData = true
+    // Each idempotency record also needs an expiry entry.
+    case .absorb(let chunk): (addsData, operations) = (true, 2 * ((try? MergeChunk(chunk))?.entries.count ?? 0))
     }
   }
 
-  /// For a table's shard: it takes no commands any more.
+  /// Closes a user shard, which then accepts no more commands.
   package mutating func close() { begin(.close) }
 
-  /// `expires`: when the token or certificate ends anyway.
-  package mutating func revoke(_ revocation: Revocation, expires: Moment? = nil) throws(Refusal) {
+  /// Revokes a token or certificate. `expires` is its original expiry time.
+  package mutating func revoke(_ revocation: Revocation, expires: DateTime? = nil) throws(Rejection) {
     let serial = Array(revocation.serial.utf8)
     guard !serial.isEmpty, serial.count <= TableLimits.serialBytesMax else {
-      throw Refusal(
-        .invalidArgument, "A serial has 1 to \(TableLimits.serialBytesMax) bytes.", limit: TableLimits.serialBytesMax)
+      throw Rejection(
+        .invalidArgument, "A serial must have 1 to \(TableLimits.serialBytesMax) bytes.",
+        limit: TableLimits.serialBytesMax)
     }
     begin(.revoke)
     bytes.append(revocation.kind.rawValue)
@@ -286,22 +294,24 @@ package struct CommandWriter {
     bytes.append(contentsOf: writer.bytes)
   }
 
-  /// Records a node, in the place of what was recorded of its number.
-  package mutating func setNode(_ record: NodeRecord) throws(Refusal) {
-    guard record.node.rawValue > 0 else { throw Refusal(.invalidArgument, "A node's number is 1 or more.") }
+  /// Records a node, replacing any earlier record with the same number.
+  package mutating func setNode(_ record: NodeRecord) throws(Rejection) {
+    guard record.node.rawValue > 0 else { throw Rejection(.invalidArgument, "A node number must be 1 or more.") }
     guard record.hasAddress else {
-      throw Refusal(
-        .invalidArgument, "A node's address has 1 to \(TableLimits.addressBytesMax) printable characters: HOST:PORT.",
+      throw Rejection(
+        .invalidArgument,
+        "A node address must have 1 to \(TableLimits.addressBytesMax) printable characters: HOST:PORT.",
         limit: TableLimits.addressBytesMax)
     }
     begin(.setNode)
     record.append(to: &bytes)
   }
 
-  /// Records a node that never was, and that it has used its token.
-  package mutating func join(_ join: JoinRecord, at address: String) throws(Refusal) {
+  /// Records a new node and marks its join token as used.
+  package mutating func join(_ join: JoinRecord, at address: String) throws(Rejection) {
     guard join.isWellFormed else {
-      throw Refusal(.invalidArgument, "A token's serial and a public key have 1 to \(JoinRecord.textBytesMax) bytes.")
+      throw Rejection(
+        .invalidArgument, "A token serial and a public key must have 1 to \(JoinRecord.textBytesMax) bytes.")
     }
     try setNode(NodeRecord(node: join.node, incarnation: join.incarnation, address: address))
     bytes[1] = CommandKind.join.rawValue
@@ -311,8 +321,9 @@ package struct CommandWriter {
     bytes += writer.bytes
   }
 
-  /// Moves the shard's clock on, and drops older versions that are older than `retention`, a bounded step at a time: to be
-  /// repeated while the reply says that more is due. Both in milliseconds. `pinned` is the oldest moment that the system's shard keeps.
+  /// Advances the shard's clock by `elapsed` and garbage-collects versions older than `retention`, both in
+  /// milliseconds. Each command does a bounded amount of work, so propose it again while the reply reports more.
+  /// `pinned` is the oldest snapshot pinned in the system shard.
   package mutating func advance(elapsed: UInt32, retention: UInt32, pinned: Timestamp? = nil) {
     begin(.advance)
     bytes.appendLittleEndian(elapsed)
@@ -320,22 +331,22 @@ package struct CommandWriter {
     bytes.appendLittleEndian(pinned?.rawValue ?? 0)
   }
 
-  /// Keeps what is replaced from here on: a moment is about to be pinned. Zero: nobody's holds last any longer.
+  /// Retains replaced versions from now on, because a snapshot is about to be pinned. Zero cancels all holds.
   package mutating func hold(milliseconds: UInt32) {
-    precondition(milliseconds <= TableLimits.holdMillisecondsMax, "a hold within its limit")
+    precondition(milliseconds <= TableLimits.holdMillisecondsMax, "a hold must not exceed its limit")
     begin(.hold)
     bytes.appendLittleEndian(milliseconds)
   }
 
-  /// Keeps the moment at which it is applied for `milliseconds`, whatever older versions are kept otherwise.
-  package mutating func pin(owner: String, milliseconds: UInt32) throws(Refusal) {
+  /// Pins the command's own timestamp for `milliseconds`, regardless of the history retention setting.
+  package mutating func pin(owner: String, milliseconds: UInt32) throws(Rejection) {
     guard SnapshotPin.isOwner(owner) else {
-      throw Refusal(
-        .invalidArgument, "Who keeps a snapshot has a name of 1 to \(TableLimits.pinOwnerBytesMax) bytes.",
+      throw Rejection(
+        .invalidArgument, "A snapshot owner's name must have 1 to \(TableLimits.pinOwnerBytesMax) bytes.",
         limit: TableLimits.pinOwnerBytesMax)
     }
     guard (1...TableLimits.pinMillisecondsMax).contains(milliseconds) else {
-      throw Refusal(.invalidArgument, "A snapshot is kept for 1 second to 168 hours.")
+      throw Rejection(.invalidArgument, "A snapshot can be pinned for 1 second to 168 hours.")
     }
     begin(.pin)
     bytes.appendLittleEndian(milliseconds)
@@ -349,10 +360,11 @@ package struct CommandWriter {
     bytes.appendLittleEndian(snapshot.rawValue)
   }
 
-  /// Makes a pinned snapshot expire `milliseconds` after the command is applied. Throws `invalid-argument` beyond 168 hours.
-  package mutating func renew(_ snapshot: Timestamp, milliseconds: UInt32) throws(Refusal) {
+  /// Makes a pinned snapshot expire `milliseconds` after the command is applied. Throws `invalid-argument` beyond 168
+  /// hours.
+  package mutating func renew(_ snapshot: Timestamp, milliseconds: UInt32) throws(Rejection) {
     guard (1...TableLimits.pinMillisecondsMax).contains(milliseconds) else {
-      throw Refusal(.invalidArgument, "A snapshot is kept for 1 second to 168 hours.")
+      throw Rejection(.invalidArgument, "A snapshot can be pinned for 1 second to 168 hours.")
     }
     begin(.renew)
     bytes.appendLittleEndian(snapshot.rawValue)
@@ -364,7 +376,7 @@ package struct CommandWriter {
     bytes.append(CommandFormat.version)
     bytes.append(kind.rawValue)
     (operations, recordPages) = (0, 0)
-    takesIn = kind == .createTable || kind == .pin
+    addsData = kind == .createTable || kind == .pin
     (hasPatches, hasDeletes, isBatch) = (false, false, kind == .batch)
   }
 }

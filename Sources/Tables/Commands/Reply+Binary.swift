@@ -41,7 +41,7 @@ extension RowOutcome {
     }
   }
 
-  /// Version 0 stands for none: no command has it.
+  /// Maps version 0, which no command has, to nil.
   private static func optional(_ version: UInt64) -> Timestamp? { version == 0 ? nil : Timestamp(version) }
 }
 
@@ -96,7 +96,7 @@ extension Reply {
     case .released: writer.write(16 as UInt8)
     case .pinNotFound: writer.write(17 as UInt8)
     case .tooManyPins: writer.write(18 as UInt8)
-    case .tableLeaving: writer.write(19 as UInt8)
+    case .tableDropping: writer.write(19 as UInt8)
     case .closed: writer.write(20 as UInt8)
     case .held: writer.write(21 as UInt8)
     case .replayed(let first):
@@ -107,11 +107,11 @@ extension Reply {
     case .tooManyKeys: writer.write(25 as UInt8)
     case .expired(let isFinished): writer.write(UInt8(isFinished ? 26 : 27))
     case .wrongShard: writer.write(28 as UInt8)
-    case .reshaped: writer.write(29 as UInt8)
-    case .cutWanted: writer.write(30 as UInt8)
+    case .splitMergeApplied: writer.write(29 as UInt8)
+    case .splitPending: writer.write(30 as UInt8)
     case .jobSet(let id): writer.write(31 as UInt8, id)
-    case .jobRefused: writer.write(32 as UInt8)
-    case .joinRefused: writer.write(33 as UInt8)
+    case .jobRejected: writer.write(32 as UInt8)
+    case .joinRejected: writer.write(33 as UInt8)
     case .partStaged: writer.write(34 as UInt8)
     case .partApplied: writer.write(35 as UInt8)
     case .notStaged: writer.write(36 as UInt8)
@@ -126,7 +126,7 @@ extension Reply {
 
   package init(from reader: inout ByteReader, isReplayed: Bool = false) throws(DecodeError) {
     let version: UInt8 = try reader.read()
-    guard version == Reply.formatVersion else { throw .invalid("a reply of another format") }
+    guard version == Reply.formatVersion else { throw .invalid("an unsupported reply format") }
     let tag: UInt8 = try reader.read()
     switch tag {
     case 1: self = .row(try RowOutcome(from: &reader))
@@ -155,7 +155,7 @@ extension Reply {
     case 16: self = .released
     case 17: self = .pinNotFound
     case 18: self = .tooManyPins
-    case 19: self = .tableLeaving
+    case 19: self = .tableDropping
     case 20: self = .closed
     case 21: self = .held
     case 22 where !isReplayed: self = .replayed(try Reply(from: &reader, isReplayed: true))
@@ -164,11 +164,11 @@ extension Reply {
     case 25: self = .tooManyKeys
     case 26, 27: self = .expired(isFinished: tag == 26)
     case 28: self = .wrongShard
-    case 29: self = .reshaped
-    case 30: self = .cutWanted
+    case 29: self = .splitMergeApplied
+    case 30: self = .splitPending
     case 31: self = .jobSet(try reader.read())
-    case 32: self = .jobRefused
-    case 33: self = .joinRefused
+    case 32: self = .jobRejected
+    case 33: self = .joinRejected
     case 34: self = .partStaged
     case 35: self = .partApplied
     case 36: self = .notStaged
@@ -185,7 +185,7 @@ extension Reply {
 
   private static func count(_ reader: inout ByteReader) throws(DecodeError) -> Int {
     let count = try reader.readVarint()
-    guard count <= UInt64(UInt16.max) else { throw .invalid("a count over its limit") }
+    guard count <= UInt64(UInt16.max) else { throw .invalid("a count that exceeds its limit") }
     return Int(count)
   }
 }

@@ -1,6 +1,6 @@
 import Primitives
 
-/// What became of one operation on a row.
+/// The result of one row operation.
 package enum RowOutcome: Hashable, Sendable {
   case created(Timestamp)
   case replaced(Timestamp)
@@ -13,17 +13,17 @@ package enum RowOutcome: Hashable, Sendable {
   /// The row's version; nil when there is no row.
   case conditionFailed(current: Timestamp?)
   case tableNotFound
-  /// Encoded for another schema version: encode it again and send it again.
+  /// The operation was encoded for another schema version. Encode it again and retry.
   case schemaChanged
-  /// System tables are not changed by operations on rows.
+  /// Row operations cannot change system tables.
   case reserved
-  /// The patched row would be over its limit, with so many bytes.
+  /// The patched row would exceed the size limit. The payload is its size in bytes.
   case rowTooLarge(UInt64)
-  /// The rows that the batch has found and made through this operation are over their limit together.
+  /// The rows that the batch has read and written, up to this operation, together exceed the size limit.
   case batchTooLarge
-  /// The row is not in the shard of the batch's first one.
+  /// The row is in a different shard than the batch's first row.
   case otherShard
-  /// The bytes are no operation of ours: a bug of the one who made them.
+  /// The operation cannot be decoded, which indicates a bug in the sender.
   case malformed
 
   package var isSuccess: Bool {
@@ -33,7 +33,7 @@ package enum RowOutcome: Hashable, Sendable {
     }
   }
 
-  /// The etag to answer with: the row's version after the operation.
+  /// The etag for the response, which is the row's version after the operation.
   package var etag: Timestamp? {
     switch self {
     case .created(let version), .replaced(let version), .patched(let version): version
@@ -42,7 +42,7 @@ package enum RowOutcome: Hashable, Sendable {
     }
   }
 
-  /// The version to answer a failed condition with (`current_etag`); nil when there is no row, or nothing failed.
+  /// The `current_etag` to report for a failed condition; nil if the row does not exist or no condition failed.
   package var currentVersion: Timestamp? {
     if case .conditionFailed(let current) = self { current } else { nil }
   }
@@ -53,11 +53,11 @@ package enum RowOutcome: Hashable, Sendable {
     case .created: 201
     case .replaced, .patched, .checked: 200
     case .deleted: 204
-    default: refusalCode.status
+    default: rejectionCode.status
     }
   }
 
-  private var refusalCode: Refusal.Code {
+  private var rejectionCode: Rejection.Code {
     switch self {
     case .rowNotFound: .rowNotFound
     case .conditionFailed: .conditionFailed
@@ -70,51 +70,51 @@ package enum RowOutcome: Hashable, Sendable {
     }
   }
 
-  /// The refusal to answer with; nil when the operation took place. The current version of a failed condition stands in
-  /// the outcome. `kind`: what was tried, where it is known.
-  package func refusal(table: String?, operation: Int? = nil, kind: OperationKind? = nil) -> Refusal? {
+  /// Returns the error to report, or nil if the operation succeeded. `kind` is the attempted operation, if known. For a
+  /// failed condition, see also `currentVersion`.
+  package func rejection(table: String?, operation: Int? = nil, kind: OperationKind? = nil) -> Rejection? {
     if isSuccess { return nil }
     let detail =
       switch self {
-      case .rowNotFound where kind == .patch: "There is no row with this key: create it by a put."
+      case .rowNotFound where kind == .patch: "There is no row with this key: create it with a put."
       case .rowNotFound where kind == .delete: "There is no row with this key, so none was deleted."
       case .rowNotFound: "There is no row with this key."
-      case .conditionFailed(nil): "The condition does not hold: there is no row with this key."
-      case .conditionFailed: "The condition does not hold: read the row, decide again, and use its current etag."
+      case .conditionFailed(nil): "The condition failed: there is no row with this key."
+      case .conditionFailed: "The condition failed: read the row again and retry with its current etag."
       case .tableNotFound: "The table was dropped: create it with POST /v1/tables, or correct the name."
-      case .schemaChanged: "The table's schema changed meanwhile: send the request again."
-      case .otherShard: "The row is in another shard than that of the first operation: send a batch for each."
-      case .reserved: "Tables whose names begin with fs_ are changed by the cluster only."
+      case .schemaChanged: "The table's schema changed concurrently: retry the request."
+      case .otherShard: "The row is not in the first operation's shard: send one batch per shard."
+      case .reserved: "Tables whose names begin with fs_ are read-only system tables."
       case .rowTooLarge(let count):
-        "The row would be \(count) bytes long, the limit is \(TableLimits.rowBytesMax): store less in it."
+        "The row would be \(count) bytes, but the limit is \(TableLimits.rowBytesMax): reduce its size."
       case .batchTooLarge:
-        "The rows that \(TableLimits.partOperationsMax) operations of a batch find and make have at most "
-          + "\(TableLimits.partRowBytesMax) bytes together: split it."
-      default: "The command could not be read: this is a bug, please report it with the request id."
+        "The rows read and written by \(TableLimits.partOperationsMax) operations of a batch exceed "
+          + "\(TableLimits.partRowBytesMax) bytes: split the batch."
+      default: "The command could not be decoded. This is a bug: please report it with the request id."
       }
-    var refusal = Refusal(refusalCode, detail, table: table, operation: operation)
-    if case .rowTooLarge = self { refusal.limit = TableLimits.rowBytesMax }
-    if case .batchTooLarge = self { refusal.limit = TableLimits.partRowBytesMax }
-    return refusal
+    var rejection = Rejection(rejectionCode, detail, table: table, operation: operation)
+    if case .rowTooLarge = self { rejection.limit = TableLimits.rowBytesMax }
+    if case .batchTooLarge = self { rejection.limit = TableLimits.partRowBytesMax }
+    return rejection
   }
 }
 
-/// What became of a command. Binary form: Docs/Formats-tables.md, "Reply".
+/// The result of a command. The binary format is in Docs/Formats-tables.md, "Reply".
 package enum Reply: Hashable, Sendable {
   case row(RowOutcome)
   /// Every operation succeeded.
   case batch([RowOutcome])
-  /// The first operation that failed, from zero; nothing was changed.
+  /// The zero-based position and outcome of the first failed operation. Nothing was changed.
   case batchFailed(operation: Int, RowOutcome)
-  /// Of a staged batch: a part is in the tree; a part is checked, or written.
+  /// A part of a staged batch was stored (`partStaged`), or was checked or written (`partApplied`).
   case partStaged, partApplied
-  /// Nothing was done: a part of the batch was not there.
+  /// A part of the staged batch was missing. Nothing was changed.
   case notStaged
   case tableCreated(TableDescription)
   case tableExists
   /// A table of this name is being dropped.
-  case tableLeaving
-  /// Its name is not found any more.
+  case tableDropping
+  /// The table's name no longer resolves.
   case tableDropped(TableID)
   case tableRemoved(TableID)
   case tableNotFound
@@ -127,86 +127,87 @@ package enum Reply: Hashable, Sendable {
   case released
   case pinNotFound
   case tooManyPins
-  /// False: more older versions are due, to be dropped by the next such command.
+  /// If `isFinished` is false, more old versions are due for garbage collection by the next advance command.
   case advanced(isFinished: Bool)
-  /// The shard takes no commands any more.
+  /// The shard no longer accepts commands.
   case closed
-  /// Versions are kept.
+  /// The hold command was applied.
   case held
-  /// Nothing was done: a write with this idempotency key had this outcome.
+  /// The recorded reply to an earlier write with the same idempotency key. Nothing was changed.
   indirect case replayed(Reply)
-  /// The key was that of another write; a later write has had its slot; there is no room for its record. Nothing was done.
+  /// The key belongs to a different write, a later write has used the slot, or there is no space for the record.
+  /// Nothing was changed.
   case keyMismatch, superseded, tooManyKeys
-  /// False: more records are due.
+  /// If `isFinished` is false, more records are due to expire.
   case expired(isFinished: Bool)
-  /// Nothing was done: the row is not in this shard.
+  /// The row is not in this shard. Nothing was changed.
   case wrongShard
-  /// The shard's span says what has become of a split or merge.
-  case reshaped
-  /// The command is not applied yet: that is for a `ShardCut`.
-  case cutWanted
+  /// A split or merge command was applied. The shard's span shows the result.
+  case splitMergeApplied
+  /// The command is not applied yet. The caller must complete it with a `ShardSplitter`.
+  case splitPending
   case jobSet(UInt64)
-  /// It cannot begin, or has ended.
-  case jobRefused
-  /// Its token, number or address is taken.
-  case joinRefused
-  /// The bytes are no command of ours: a bug of the one who made them.
+  /// The job cannot start, or has already finished.
+  case jobRejected
+  /// The join token, node number or address is already in use.
+  case joinRejected
+  /// The command cannot be decoded, which indicates a bug in the sender.
   case malformed
 
-  /// The refusal to answer with; nil when the command took place.
-  package func refusal(table: String?) -> Refusal? {
+  /// Returns the error to report, or nil if the command succeeded.
+  package func rejection(table: String?) -> Rejection? {
     switch self {
-    case .row(let outcome): outcome.refusal(table: table)
-    case .batchFailed(let operation, let outcome): outcome.refusal(table: table, operation: operation)
+    case .row(let outcome): outcome.rejection(table: table)
+    case .batchFailed(let operation, let outcome): outcome.rejection(table: table, operation: operation)
     case .batch, .tableCreated, .tableDropped, .tableRemoved, .revoked, .advanced, .nodeSet, .pinned, .renewed,
       .released,
-      .closed, .held, .expired, .reshaped, .cutWanted, .jobSet, .partStaged, .partApplied:
+      .closed, .held, .expired, .splitMergeApplied, .splitPending, .jobSet, .partStaged, .partApplied:
       nil
     case .notStaged:
-      Refusal(
-        .overloaded, "A part of the batch did not reach the log, and nothing was changed: repeat it.", table: table)
-    case .wrongShard, .jobRefused:
-      Refusal(.conflict, "The shards have changed meanwhile: look again, and repeat it.", table: table)
-    case .joinRefused: Refusal(.conflict, "Another node has joined at the same moment: repeat it.")
-    case .replayed(let first): first.refusal(table: table)
+      Rejection(
+        .overloaded, "A part of the batch did not reach the log, and nothing was changed: retry.", table: table)
+    case .wrongShard, .jobRejected:
+      Rejection(.conflict, "The shards changed concurrently: refresh the shard map and retry.", table: table)
+    case .joinRejected: Rejection(.conflict, "Another node joined concurrently: retry.")
+    case .replayed(let first): first.rejection(table: table)
     case .keyMismatch:
-      Refusal(
-        .idempotencyMismatch, "This idempotency key came with another request before: take a new one for each.",
+      Rejection(
+        .idempotencyMismatch, "This idempotency key was used for another request: use a new key for each.",
         table: table)
     case .superseded:
-      Refusal(
-        .idempotencyMismatch, "This idempotency key came with a greater fs-sequence before: count upwards.",
+      Rejection(
+        .idempotencyMismatch, "This idempotency key was used with a higher fs-sequence: increase it.",
         table: table)
     case .tooManyKeys:
-      Refusal(
+      Rejection(
         .overloaded,
-        "The shard remembers as many idempotency keys as it can: wait until old ones expire. Keys that are used again, "
-          + "with fs-sequence, take no more room.", table: table)
+        "The shard has reached its limit on idempotency keys: wait for old ones to expire. Keys that are reused "
+          + "with fs-sequence need no additional space.", table: table)
     case .tableExists:
-      Refusal(.tableExists, "There is a table of this name: drop it first, or choose another name.", table: table)
-    case .tableLeaving:
-      Refusal(.conflict, "A table of this name is being dropped: repeat the request in a moment.", table: table)
-    case .tableNotFound: RowOutcome.tableNotFound.refusal(table: table)
+      Rejection(.tableExists, "A table with this name already exists: drop it or choose another name.", table: table)
+    case .tableDropping:
+      Rejection(.conflict, "A table with this name is being dropped: retry shortly.", table: table)
+    case .tableNotFound: RowOutcome.tableNotFound.rejection(table: table)
     case .tooManyTables:
-      Refusal(
-        .tooLarge, "There are \(TableLimits.tablesMax) tables, which is the limit: drop one first.", table: table,
+      Rejection(
+        .tooLarge, "The limit of \(TableLimits.tablesMax) tables is reached: drop one first.", table: table,
         limit: TableLimits.tablesMax)
     case .tooManyNodes:
-      Refusal(
+      Rejection(
         .tooLarge,
-        "There are records of \(TableLimits.nodesMax) nodes, which is the limit: use the number of a removed one.",
+        "The limit of \(TableLimits.nodesMax) node records is reached: reuse the number of a removed node.",
         table: table, limit: TableLimits.nodesMax)
     case .pinNotFound:
-      Refusal(.rowNotFound, "No such snapshot is kept: it was released, or its time has passed.", table: table)
+      Rejection(.rowNotFound, "The snapshot is not pinned: it was released or has expired.", table: table)
     case .tooManyPins:
-      Refusal(
-        .tooLarge, "\(TableLimits.pinsMax) snapshots are kept, which is the limit: release one first.", table: table,
+      Rejection(
+        .tooLarge, "The limit of \(TableLimits.pinsMax) pinned snapshots is reached: release one first.", table: table,
         limit: TableLimits.pinsMax)
-    case .malformed: RowOutcome.malformed.refusal(table: table)
+    case .malformed: RowOutcome.malformed.rejection(table: table)
     }
   }
 
-  /// `{"results":[{"status":201,"etag":"7"},…]}` for a batch that took place.
+  /// Appends `{"results":[{"status":201,"etag":"7"},…]}` for a successful batch.
   package static func appendResults(_ outcomes: [RowOutcome], to out: inout [UInt8]) {
     append("{\"results\":[", to: &out)
     for (i, outcome) in outcomes.enumerated() {

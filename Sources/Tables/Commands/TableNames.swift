@@ -1,13 +1,15 @@
 import Primitives
 
-// Which table a request with a body is about, before it is read as a whole: requests are sent on to where the table is led.
+// Finds the table named in a request body without parsing all of it, so that the request can be routed to the table's
+// leader.
 
 extension Catalog {
-  /// Of the body of `POST /v1/lookup`. Nil when there is no such table, or no name is found: whoever reads the body says why.
+  /// Returns the table named in a `POST /v1/lookup` body. Returns nil if the name is missing or unknown; the full parse
+  /// reports the error later.
   package func table(ofLookup json: UnsafeRawBufferPointer) -> Table? {
     var scanner = JSONScanner(json)
     var first = true
-    do throws(JSONFault) {
+    do throws(JSONError) {
       guard scanner.take(UInt8(ascii: "{")) else { return nil }
       while try scanner.another(first: &first, close: UInt8(ascii: "}")) {
         let name = try scanner.string()
@@ -15,15 +17,15 @@ extension Catalog {
         if name.hasEscapes ? scanner.text(name) == "table" : scanner.slice(name).elementsEqual("table".utf8) {
           return table(named: scanner.text(try scanner.string()))
         }
-        _ = try scanner.skipLightly()
+        _ = try scanner.skipValue()
       }
     } catch { return nil }
     return nil
   }
 
-  /// Of the first operation in the body of `POST /v1/batch`.
+  /// Returns the table of the first operation in a `POST /v1/batch` body.
   package func table(ofBatch json: UnsafeRawBufferPointer) -> Table? {
-    do throws(Refusal) {
+    do throws(Rejection) {
       var scanner = JSONScanner(json)
       var reader = BatchReader()
       try reader.open(&scanner)

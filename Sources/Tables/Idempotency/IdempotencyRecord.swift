@@ -1,21 +1,21 @@
 import Primitives
 
-// What a shard remembers of writes with an idempotency key. It stands in the tree beside the rows, so whatever carries rows carries it:
-// checkpoints, snapshots, the state hash (Docs/Decisions/0025).
+// The records that a shard stores for writes with an idempotency key. They are in the same tree as the rows, so
+// checkpoints, snapshots and the state hash include them (Docs/Decisions/0025).
 //
-//     state key                                               value
-//     30 | the first row's state key without its kind | name  a record, of a key that is used once
-//     31 | name                                               a record, of a slot
-//     32 | until 8 | version 8                                the state key of a record, or of a staged batch's part, that is to be looked at
-//                                                             then; big-endian
+//     state key                                           value
+//     30 | first row's state key without its kind | name  the record of a single-use key
+//     31 | name                                           the record of a slot
+//     32 | until 8 | version 8 (big-endian)               the state key of a record or staged batch part whose
+//                                                         expiry is checked at that time
 
-/// What makes a write take effect once, however often it is sent.
+/// Identifies a write, so that it takes effect once however often it is sent.
 package struct IdempotencyKey: Equatable, Sendable {
   package var user: String
-  /// 1 to `bytesMax` visible characters of ASCII.
+  /// 1 to `bytesMax` visible ASCII characters.
   package var key: [UInt8]
-  /// Zero: the key is used once. Otherwise it names a slot, as in NFS's sessions (RFC 8881, section 2.10.6.1), of which only the write with
-  /// the greatest number is remembered.
+  /// Zero for a single-use key. Otherwise the key names a slot, as in NFS sessions (RFC 8881, section 2.10.6.1), and
+  /// only the write with the highest sequence number is remembered.
   package var sequence: UInt64
 
   package static let bytesMax = 64
@@ -25,7 +25,7 @@ package struct IdempotencyKey: Equatable, Sendable {
     (self.user, self.key, self.sequence) = (user, key, sequence)
   }
 
-  /// Appends what stands for user and key in commands and in the tree.
+  /// Appends the hash that represents the user and key in commands and in the tree.
   func appendName(to out: inout [UInt8]) {
     (key + [0] + user.utf8).withBytes {
       out.appendLittleEndian(stableHash($0, seed: 0))
@@ -34,25 +34,27 @@ package struct IdempotencyKey: Equatable, Sendable {
   }
 }
 
-/// A part of a shard's totals.
+/// The idempotency part of a shard's totals.
 package struct IdempotencyTotals: Equatable, Sendable {
-  /// Milliseconds that `expire` commands have counted. It never goes faster than the clocks of the leaders.
+  /// The milliseconds accumulated by `expire` commands. This clock never runs faster than the leaders' clocks.
   package var clock: UInt64 = 0
-  /// Of keys and values of the kinds 30 to 33.
+  /// The total size of the keys and values of kinds 30 to 33.
   package var bytes: UInt64 = 0
 
   package init() {}
 }
 
+/// The recorded outcome of a write.
+///
 ///     until 8 | version 8 | sequence 8 | fingerprint 8 | reply          little-endian
 struct IdempotencyRecord {
-  static let ofRowKind: UInt8 = 0x30
-  static let ofSlotKind: UInt8 = 0x31
+  static let rowRecordKind: UInt8 = 0x30
+  static let slotRecordKind: UInt8 = 0x31
   static let expiryKind: UInt8 = 0x32
 
-  /// On the clock of `IdempotencyTotals`.
+  /// The expiry time, on the clock in `IdempotencyTotals`.
   var until: UInt64
-  /// Of the command that was executed.
+  /// The version of the command that was executed.
   var version: Timestamp
   var sequence: UInt64
   var fingerprint: UInt64
@@ -67,7 +69,7 @@ struct IdempotencyRecord {
 }
 
 extension ShardMachine.Entry {
-  /// Of a record, or of a staged batch's part: both begin with until and version.
+  /// The expiry time of a record or a staged batch part. Both values begin with `until` and `version`.
   var until: UInt64 { value.withBytes { $0.littleEndian(0) } }
 
   var expiryKey: [UInt8] {
@@ -79,7 +81,7 @@ extension ShardMachine.Entry {
 }
 
 extension IdempotencyRecord {
-  /// Nil when the bytes are none.
+  /// Decodes a record. Returns nil if the bytes are malformed.
   init?(_ value: UnsafeRawBufferPointer) {
     var reader = ByteReader(value)
     do throws(DecodeError) {
@@ -87,10 +89,10 @@ extension IdempotencyRecord {
         until: try reader.read(), version: Timestamp(try reader.read()), sequence: try reader.read(),
         fingerprint: try reader.read(), reply: try Reply(from: &reader))
     } catch { return nil }
-    guard reader.isAtEnd, reply.isAboutRows else { return nil }
+    guard reader.isAtEnd, reply.isRowOutcome else { return nil }
   }
 
-  /// Whether an entry of the tree is a record, something of a staged batch, or an expiry.
+  /// Whether a tree entry is an idempotency record, an expiry entry, or part of a staged batch.
   static func isEntry(_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) -> Bool {
     switch key.first {
     case expiryKind: key.count == 17 && (isKey(value) || StagedKey.isPart(value))
@@ -100,13 +102,15 @@ extension IdempotencyRecord {
   }
 
   private static func isKey(_ key: UnsafeRawBufferPointer) -> Bool {
-    (1...StateKey.bytesMax).contains(key.count - IdempotencyKey.nameBytes) && (ofRowKind...ofSlotKind).contains(key[0])
+    (1...StateKey.bytesMax).contains(key.count - IdempotencyKey.nameBytes)
+      && (rowRecordKind...slotRecordKind).contains(key[0])
   }
 }
 
 extension Reply {
-  /// The rows have decided it. Not so where the command is to be encoded again, or its table is gone.
-  var isAboutRows: Bool {
+  /// Whether the reply was determined by the rows. False if the command must be encoded again or its table no longer
+  /// exists.
+  var isRowOutcome: Bool {
     switch self {
     case .batch: true
     case .row(let outcome), .batchFailed(_, let outcome):
@@ -116,21 +120,21 @@ extension Reply {
   }
 }
 
-/// A command of the kind `once`. Valid as long as its bytes.
-struct OnceView {
+/// A view of an `idempotent` command. It borrows the command's bytes.
+struct IdempotentWriteView {
   static let headerBytes = 2 + IdempotencyKey.nameBytes + 20
 
   let name: UnsafeRawBufferPointer
   let sequence: UInt64
-  let keepMilliseconds: UInt32
+  let ttlMilliseconds: UInt32
   let bytesMax: UInt64
-  /// A whole command: an operation, a batch, or the conclusion of a staged one.
+  /// The wrapped command: an operation, a batch, or the conclusion of a staged batch.
   let write: UnsafeRawBufferPointer
   private let firstRow: UnsafeRawBufferPointer
 
-  /// Nil when the command is anything else, or cannot be read.
+  /// Returns nil if the command is of another kind or malformed.
   init?(_ command: UnsafeRawBufferPointer) {
-    guard command.count > Self.headerBytes + 4, command[1] == CommandKind.once.rawValue else { return nil }
+    guard command.count > Self.headerBytes + 4, command[1] == CommandKind.idempotent.rawValue else { return nil }
     write = command.rest(Self.headerBytes)
     guard let first = OperationView(first: write) else { return nil }
     firstRow = first.stateKey
@@ -138,14 +142,14 @@ struct OnceView {
     do throws(DecodeError) {
       name = try reader.readBytes(IdempotencyKey.nameBytes)
       sequence = try reader.read()
-      keepMilliseconds = try reader.read()
+      ttlMilliseconds = try reader.read()
       bytesMax = try reader.read()
     } catch { return nil }
     guard firstRow.count <= StateKey.bytesMax else { return nil }
   }
 
   var recordKey: [UInt8] {
-    var key = [sequence == 0 ? IdempotencyRecord.ofRowKind : IdempotencyRecord.ofSlotKind]
+    var key = [sequence == 0 ? IdempotencyRecord.rowRecordKind : IdempotencyRecord.slotRecordKind]
     if sequence == 0 { key.append(contentsOf: firstRow.rest(1)) }
     key.append(contentsOf: name)
     return key

@@ -1,5 +1,5 @@
-/// The text of one JSON value, taken apart one level at a time and never rewritten: for who translates answers into another
-/// form. Borrows its bytes.
+/// The unmodified text of one JSON value, parsed lazily one level at a time. It is used to translate responses into
+/// other formats, and borrows its bytes.
 package struct JSONPart {
   package let text: UnsafeRawBufferPointer
 
@@ -7,15 +7,15 @@ package struct JSONPart {
 
   package var isNull: Bool { text.elementsEqual("null".utf8) }
 
-  /// In their order; none of what is no object.
+  /// The object's members in order; empty if the value is not an object.
   package var members: [(name: String, value: JSONPart)] { (try? children(isObject: true)) ?? [] }
 
-  /// None of what is no array.
+  /// The array's elements; empty if the value is not an array.
   package var elements: [JSONPart] { ((try? children(isObject: false)) ?? []).map(\.value) }
 
   package subscript(name: String) -> JSONPart? { members.first { $0.name == name }?.value }
 
-  /// Nil unless all of the text is one value of the type, or null.
+  /// Parses the whole text as a value of `type` or as null. Returns nil if it is neither.
   package func value(_ type: ColumnType) -> Value? {
     guard let value = try? Value(type, json: text) else { return nil }
     return value != .null || (try? JSONValue.parse(text)) == .null ? value : nil
@@ -27,29 +27,30 @@ package struct JSONPart {
     return scanner.text(string)
   }
 
-  /// Digits, with quotes or without.
+  /// The value as an unsigned integer, with or without quotes.
   package var unsigned: UInt64? { UInt64(string ?? String(decoding: text, as: UTF8.self)) }
 
-  /// Calls `body` with the unescaped UTF-8 name and the value of each member, without allocating for plain names. Names and string
-  /// values are validated; other values are only delimited. Returns an `invalid-json` error if the text is not one object.
+  /// Calls `body` with the unescaped UTF-8 name and the value of each member, without allocating for plain names. Names
+  /// and string values are validated; other values are only delimited. Returns an `invalid-json` error if the text is
+  /// not one object.
   package func forEachMember<Failure: Error>(
     _ body: (UnsafeRawBufferPointer, JSONPart) throws(Failure) -> Void
-  ) throws(Failure) -> Refusal? {
+  ) throws(Failure) -> Rejection? {
     var scanner = JSONScanner(text)
-    guard scanner.take(UInt8(ascii: "{")) else { return scanner.fault(.notObject).refusal }
+    guard scanner.take(UInt8(ascii: "{")) else { return scanner.fault(.notObject).rejection }
     var first = true
     while true {
       let name: JSONString
       let range: Range<Int>
-      do throws(JSONFault) {
+      do throws(JSONError) {
         guard try scanner.another(first: &first, close: UInt8(ascii: "}")) else {
           try scanner.expectEnd()
           return nil
         }
         name = try scanner.string()
         try scanner.expect(UInt8(ascii: ":"))
-        range = try scanner.skipLightly()
-      } catch { return error.refusal }
+        range = try scanner.skipValue()
+      } catch { return error.rejection }
       let value = JSONPart(text.part(range.lowerBound, range.count))
       if name.hasEscapes {
         var unescaped: [UInt8] = []
@@ -73,7 +74,7 @@ package struct JSONPart {
     return try unescaped.withBytes(body)
   }
 
-  private func children(isObject: Bool) throws(JSONFault) -> [(name: String, value: JSONPart)] {
+  private func children(isObject: Bool) throws(JSONError) -> [(name: String, value: JSONPart)] {
     var scanner = JSONScanner(text)
     var children: [(name: String, value: JSONPart)] = []
     var first = true
@@ -84,7 +85,7 @@ package struct JSONPart {
         name = scanner.text(try scanner.string())
         try scanner.expect(UInt8(ascii: ":"))
       }
-      let range = try scanner.skipLightly()
+      let range = try scanner.skipValue()
       children.append((name, JSONPart(text.part(range.lowerBound, range.count))))
     }
     return children

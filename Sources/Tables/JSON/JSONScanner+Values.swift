@@ -1,7 +1,7 @@
-// What stands behind the tokens: unescaped strings, numbers, and whole values copied without white space.
+// Converts scanned tokens to values: unescaped strings, numbers, and minified copies of whole values.
 
 extension JSONScanner {
-  /// Appends the string's text with its escapes replaced.
+  /// Appends the unescaped contents of the string.
   func unescape(_ string: JSONString, to out: inout [UInt8]) {
     var offset = string.start
     let end = string.start + string.count
@@ -16,7 +16,7 @@ extension JSONScanner {
     }
   }
 
-  /// Replaces one escape, which the scan has validated; returns its length.
+  /// Decodes one escape sequence, which the scanner has validated, and returns its length.
   private func unescapeOne(at offset: Int, to out: inout [UInt8]) -> Int {
     switch bytes[offset + 1] {
     case UInt8(ascii: "b"): out.append(0x08)
@@ -43,17 +43,17 @@ extension JSONScanner {
     return unit
   }
 
-  /// The number as int64: it must be written in full.
+  /// Converts the number to int64. It must have no fraction or exponent.
   func int64(_ number: JSONNumber) throws(Mismatch) -> Int64 {
     guard number.isInteger else { throw .notInteger }
     return try parseInt64(slice(number))
   }
 
-  /// The number as the nearest float64.
+  /// Converts the number to the nearest float64.
   func float64(_ number: JSONNumber) throws(Mismatch) -> Double { try parseFloat64(slice(number)) }
 
-  /// Validates the value that comes next, and appends it to `out` without white space.
-  mutating func minify(to out: inout [UInt8], names: inout NameSet, depth: Int = 0) throws(JSONFault) {
+  /// Validates the next value and appends it to `out` without white space.
+  mutating func minify(to out: inout [UInt8], names: inout NameSet, depth: Int = 0) throws(JSONError) {
     switch peek() {
     case UInt8(ascii: "{"): try minifyObject(to: &out, names: &names, depth: depth)
     case UInt8(ascii: "["): try minifyArray(to: &out, names: &names, depth: depth)
@@ -70,12 +70,12 @@ extension JSONScanner {
     out.append(contentsOf: UnsafeRawBufferPointer(rebasing: bytes[string.start - 1..<string.start + string.count + 1]))
   }
 
-  private mutating func copyWord(_ text: StaticString, to out: inout [UInt8]) throws(JSONFault) {
+  private mutating func copyWord(_ text: StaticString, to out: inout [UInt8]) throws(JSONError) {
     try word(text)
     out.append(contentsOf: UnsafeBufferPointer(start: text.utf8Start, count: text.utf8CodeUnitCount))
   }
 
-  private mutating func minifyObject(to out: inout [UInt8], names: inout NameSet, depth: Int) throws(JSONFault) {
+  private mutating func minifyObject(to out: inout [UInt8], names: inout NameSet, depth: Int) throws(JSONError) {
     let opening = offset
     guard depth < TableLimits.jsonDepthMax else { throw fault(.tooDeep) }
     try expect(UInt8(ascii: "{"))
@@ -91,11 +91,11 @@ extension JSONScanner {
       out.append(UInt8(ascii: ":"))
       try minify(to: &out, names: &names, depth: depth + 1)
     }
-    guard names.end(mark) else { throw JSONFault(kind: .duplicateName, offset: opening) }
+    guard names.end(mark) else { throw JSONError(kind: .duplicateName, offset: opening) }
     out.append(UInt8(ascii: "}"))
   }
 
-  private mutating func minifyArray(to out: inout [UInt8], names: inout NameSet, depth: Int) throws(JSONFault) {
+  private mutating func minifyArray(to out: inout [UInt8], names: inout NameSet, depth: Int) throws(JSONError) {
     guard depth < TableLimits.jsonDepthMax else { throw fault(.tooDeep) }
     try expect(UInt8(ascii: "["))
     out.append(UInt8(ascii: "["))
@@ -108,7 +108,7 @@ extension JSONScanner {
   }
 }
 
-/// Int64 from `-?digits`, the whole of `text`.
+/// Parses all of `text` as `-?digits`.
 func parseInt64(_ text: UnsafeRawBufferPointer) throws(Mismatch) -> Int64 {
   var offset = 0
   let negative = text.count > 0 && text[0] == UInt8(ascii: "-")
@@ -134,23 +134,24 @@ private let powersOfTen: [Double] = [
   1e21, 1e22,
 ]
 
-/// The nearest float64 of a number that the scanner has passed. Up to 15 digits and a power of ten that is exact take one
-/// multiplication or division, correctly rounded (Clinger, "How to read floating point numbers accurately", 1990).
+/// Returns the float64 nearest to a number that the scanner has validated. With up to 15 digits and an exactly
+/// representable power of ten, one multiplication or division gives the correctly rounded result (Clinger, "How to read
+/// floating point numbers accurately", 1990).
 func parseFloat64(_ text: UnsafeRawBufferPointer) throws(Mismatch) -> Double {
   var mantissa: UInt64 = 0
   var digits = 0
   var exponent = 0
   var offset = text[0] == UInt8(ascii: "-") ? 1 : 0
-  var behindPoint = false
+  var isAfterPoint = false
   while offset < text.count {
     let byte = text[offset]
     if byte == UInt8(ascii: ".") {
-      behindPoint = true
+      isAfterPoint = true
     } else if byte &- 0x30 < 10 {
       if digits > 0 || byte != 0x30 { digits += 1 }
       if digits > 15 { return try parseFloat64Slowly(text) }
       mantissa = mantissa * 10 + UInt64(byte - 0x30)
-      if behindPoint { exponent -= 1 }
+      if isAfterPoint { exponent -= 1 }
     } else {
       return try parseFloat64Slowly(text)
     }
@@ -167,7 +168,7 @@ private func parseFloat64Slowly(_ text: UnsafeRawBufferPointer) throws(Mismatch)
   return value
 }
 
-/// Appends a scalar value, which is no surrogate.
+/// Appends a Unicode scalar, which must not be a surrogate, as UTF-8.
 func appendUTF8(_ scalar: UInt32, to out: inout [UInt8]) {
   func low(_ shift: UInt32) -> UInt8 { UInt8(truncatingIfNeeded: scalar >> shift) & 0x3F | 0x80 }
   switch scalar {

@@ -1,23 +1,23 @@
-// A strict JSON scanner (RFC 8259) over bytes. It walks forward and never back, allocates nothing by itself, and
-// validates all that it passes: grammar, UTF-8, escapes, surrogate pairs, depth.
+// A strict JSON scanner (RFC 8259) over bytes. It never backtracks and does not allocate. It validates grammar, UTF-8,
+// escapes, surrogate pairs and nesting depth.
 
-/// A string as it stands in the text.
+/// The location of a string in the text.
 struct JSONString {
-  /// Between the quotes.
+  /// The offset after the opening quote. The range excludes both quotes.
   var start: Int
   var count: Int
   var hasEscapes: Bool
 }
 
-/// A number as it stands in the text.
+/// The location of a number in the text.
 struct JSONNumber {
   var start: Int
   var count: Int
-  /// No fraction and no exponent.
+  /// Whether the number has neither a fraction nor an exponent.
   var isInteger: Bool
 }
 
-/// The cursor. Use it only inside the `withUnsafeBytes` that gave its bytes.
+/// A cursor over JSON text. Use it only inside the `withUnsafeBytes` call that provided its bytes.
 struct JSONScanner {
   let bytes: UnsafeRawBufferPointer
   private(set) var offset: Int
@@ -25,16 +25,16 @@ struct JSONScanner {
 
   init(_ bytes: UnsafeRawBufferPointer) { self.init(bytes, from: 0, count: bytes.count) }
 
-  /// Scans a part; offsets in faults count from the start of `bytes`.
+  /// Scans a subrange. Offsets in errors are relative to the start of `bytes`.
   init(_ bytes: UnsafeRawBufferPointer, from start: Int, count: Int) {
-    precondition(start >= 0 && count >= 0 && start + count <= bytes.count, "a part inside the text")
+    precondition(start >= 0 && count >= 0 && start + count <= bytes.count, "the range must lie within the text")
     self.bytes = bytes
     offset = start
     end = start + count
   }
 
-  func fault(_ kind: JSONFault.Kind) -> JSONFault {
-    JSONFault(kind: kind == .unexpected && offset == end ? .endsEarly : kind, offset: offset)
+  func fault(_ kind: JSONError.Kind) -> JSONError {
+    JSONError(kind: kind == .unexpected && offset == end ? .endsEarly : kind, offset: offset)
   }
 
   mutating func skipSpace() {
@@ -46,43 +46,43 @@ struct JSONScanner {
     }
   }
 
-  /// The next byte behind white space; 0 at the end (0 itself is never valid there).
+  /// Skips white space and returns the next byte, or 0 at the end. A literal 0 is never valid there.
   mutating func peek() -> UInt8 {
     skipSpace()
     return offset < end ? bytes[offset] : 0
   }
 
-  /// Passes `byte` if it comes next behind white space.
+  /// Skips white space and consumes `byte` if it is next.
   mutating func take(_ byte: UInt8) -> Bool {
     guard peek() == byte, offset < end else { return false }
     offset += 1
     return true
   }
 
-  mutating func expect(_ byte: UInt8) throws(JSONFault) {
+  mutating func expect(_ byte: UInt8) throws(JSONError) {
     guard take(byte) else { throw fault(.unexpected) }
   }
 
-  /// Only white space may follow.
-  mutating func expectEnd() throws(JSONFault) {
+  /// Throws unless only white space remains.
+  mutating func expectEnd() throws(JSONError) {
     skipSpace()
-    guard offset == end else { throw JSONFault(kind: .moreBehind, offset: offset) }
+    guard offset == end else { throw JSONError(kind: .trailingData, offset: offset) }
   }
 
-  /// `true`, `false` or `null` as written; the caller has seen the first letter.
-  mutating func word(_ word: StaticString) throws(JSONFault) {
+  /// Consumes the literal `true`, `false` or `null`. The caller has peeked at its first letter.
+  mutating func word(_ word: StaticString) throws(JSONError) {
     let count = word.utf8CodeUnitCount
-    guard offset + count <= end else { throw JSONFault(kind: .endsEarly, offset: end) }
+    guard offset + count <= end else { throw JSONError(kind: .endsEarly, offset: end) }
     for i in 0..<count where bytes[offset + i] != word.utf8Start[i] {
-      throw JSONFault(kind: .unexpected, offset: offset + i)
+      throw JSONError(kind: .unexpected, offset: offset + i)
     }
     offset += count
   }
 
   // MARK: Strings
 
-  /// Passes a string with its quotes, validated.
-  mutating func string() throws(JSONFault) -> JSONString {
+  /// Consumes and validates a string, including its quotes.
+  mutating func string() throws(JSONError) -> JSONString {
     try expect(UInt8(ascii: "\""))
     let start = offset
     var hasEscapes = false
@@ -108,7 +108,7 @@ struct JSONScanner {
     return JSONString(start: start, count: offset - 1 - start, hasEscapes: hasEscapes)
   }
 
-  /// Passes eight bytes at a time while none of them needs a look.
+  /// Skips eight bytes at a time until it reaches a byte that needs special handling.
   private mutating func skipPlain() {
     while offset + 8 <= end {
       let word = UInt64(littleEndian: bytes.loadUnaligned(fromByteOffset: offset, as: UInt64.self))
@@ -121,8 +121,8 @@ struct JSONScanner {
     }
   }
 
-  private mutating func skipEscape() throws(JSONFault) {
-    guard offset + 1 < end else { throw JSONFault(kind: .endsEarly, offset: end) }
+  private mutating func skipEscape() throws(JSONError) {
+    guard offset + 1 < end else { throw JSONError(kind: .endsEarly, offset: end) }
     switch bytes[offset + 1] {
     case UInt8(ascii: "\""), UInt8(ascii: "\\"), UInt8(ascii: "/"), UInt8(ascii: "b"), UInt8(ascii: "f"),
       UInt8(ascii: "n"), UInt8(ascii: "r"), UInt8(ascii: "t"):
@@ -142,12 +142,12 @@ struct JSONScanner {
     }
   }
 
-  private func hexUnit(at position: Int) throws(JSONFault) -> UInt32 {
-    guard position + 4 <= end else { throw JSONFault(kind: .endsEarly, offset: end) }
+  private func hexUnit(at position: Int) throws(JSONError) -> UInt32 {
+    guard position + 4 <= end else { throw JSONError(kind: .endsEarly, offset: end) }
     var unit: UInt32 = 0
     for i in 0..<4 {
       guard let digit = hexValue(bytes[position + i]) else {
-        throw JSONFault(kind: .badEscape, offset: position + i)
+        throw JSONError(kind: .badEscape, offset: position + i)
       }
       unit = unit << 4 | UInt32(digit)
     }
@@ -156,13 +156,13 @@ struct JSONScanner {
 
   // MARK: Numbers
 
-  mutating func number() throws(JSONFault) -> JSONNumber {
+  mutating func number() throws(JSONError) -> JSONNumber {
     skipSpace()
     let start = offset
     var isInteger = true
     _ = takeHere(UInt8(ascii: "-"))
     if takeHere(UInt8(ascii: "0")) {
-      if offset < end, bytes[offset] &- 0x30 < 10 { throw JSONFault(kind: .badNumber, offset: start) }
+      if offset < end, bytes[offset] &- 0x30 < 10 { throw JSONError(kind: .badNumber, offset: start) }
     } else {
       try digits(start)
     }
@@ -184,16 +184,17 @@ struct JSONScanner {
     return true
   }
 
-  private mutating func digits(_ start: Int) throws(JSONFault) {
+  private mutating func digits(_ start: Int) throws(JSONError) {
     let first = offset
     while offset < end, bytes[offset] &- 0x30 < 10 { offset += 1 }
-    guard offset > first else { throw JSONFault(kind: .badNumber, offset: start) }
+    guard offset > first else { throw JSONError(kind: .badNumber, offset: start) }
   }
 
   // MARK: Members
 
-  /// Passes `,` before another member or element, or `close` behind the last one; true when another one follows.
-  mutating func another(first: inout Bool, close: UInt8) throws(JSONFault) -> Bool {
+  /// Consumes the `,` before the next member or element, or `close` after the last one. Returns true if another
+  /// follows.
+  mutating func another(first: inout Bool, close: UInt8) throws(JSONError) -> Bool {
     if take(close) {
       return false
     }
@@ -203,9 +204,9 @@ struct JSONScanner {
     return true
   }
 
-  /// Passes one value by its quotes and brackets only, not validated, and returns where it stands. For a value that is
-  /// scanned in full afterwards.
-  mutating func skipLightly() throws(JSONFault) -> Range<Int> {
+  /// Skips one value by matching quotes and brackets, and returns its byte range. The value is not validated, so the
+  /// caller must scan it in full later.
+  mutating func skipValue() throws(JSONError) -> Range<Int> {
     skipSpace()
     let start = offset
     var depth = 0
@@ -249,8 +250,8 @@ struct JSONScanner {
   }
 }
 
-/// The high bit of each byte below 0x80 that is a quote, a backslash or a control character. What it says of a byte is
-/// certain for the first byte marked, which is the one looked at.
+/// Sets the high bit of each byte below 0x80 that is a quote, a backslash or a control character. Only the first marked
+/// byte is reliable, and callers use only that one.
 func specialBytes(_ word: UInt64) -> UInt64 {
   let ones: UInt64 = 0x0101_0101_0101_0101
   let quote = word ^ (ones &* 0x22)
@@ -258,7 +259,8 @@ func specialBytes(_ word: UInt64) -> UInt64 {
   return ((word &- ones &* 0x20) & ~word) | ((quote &- ones) & ~quote) | ((backslash &- ones) & ~backslash)
 }
 
-/// The length of the UTF-8 sequence at `offset`; 0 when it is none (overlong, surrogate, cut off, above U+10FFFF).
+/// Returns the length of the UTF-8 sequence at `offset`, or 0 if it is invalid (overlong, surrogate, truncated, or
+/// above U+10FFFF).
 func utf8Length(_ bytes: UnsafeRawBufferPointer, at offset: Int, end: Int) -> Int {
   let first = bytes[offset]
   if first < 0x80 { return 1 }
@@ -299,7 +301,7 @@ func isUTF8(_ bytes: UnsafeRawBufferPointer) -> Bool {
   return true
 }
 
-/// Whether the 32 bytes at `offset` are.
+/// Whether the 32 bytes at `offset` are all ASCII.
 @inline(__always) private func isASCII(_ bytes: UnsafeRawBufferPointer, at offset: Int) -> Bool {
   func word(_ index: Int) -> UInt64 { bytes.loadUnaligned(fromByteOffset: offset &+ 8 &* index, as: UInt64.self) }
   return (word(0) | word(1) | word(2) | word(3)) & 0x8080_8080_8080_8080 == 0

@@ -1,9 +1,9 @@
-/// A JSON value as a tree, for texts that are small and rare: table descriptions, requests' frames. Members keep their
-/// order. Rows never pass through it.
+/// A JSON value as a tree, for small and infrequent documents such as table descriptions and request envelopes. Members
+/// keep their order. Rows never use this type.
 package indirect enum JSONValue: Equatable, Sendable {
   case null
   case bool(Bool)
-  /// As it was written.
+  /// The number's original text.
   case number([UInt8])
   case string(String)
   case array([JSONValue])
@@ -19,18 +19,18 @@ package indirect enum JSONValue: Equatable, Sendable {
   }
 
   /// Parses the whole of `text`.
-  package static func parse(_ text: UnsafeRawBufferPointer) throws(Refusal) -> JSONValue {
-    do throws(JSONFault) {
+  package static func parse(_ text: UnsafeRawBufferPointer) throws(Rejection) -> JSONValue {
+    do throws(JSONError) {
       var scanner = JSONScanner(text)
       var names = NameSet()
       let value = try scanner.value(names: &names, depth: 0)
       try scanner.expectEnd()
       return value
-    } catch { throw error.refusal }
+    } catch { throw error.rejection }
   }
 
-  package static func parse(_ text: [UInt8]) throws(Refusal) -> JSONValue {
-    try text.withBytes { (raw) throws(Refusal) in try parse(raw) }
+  package static func parse(_ text: [UInt8]) throws(Rejection) -> JSONValue {
+    try text.withBytes { (raw) throws(Rejection) in try parse(raw) }
   }
 
   package func append(to out: inout [UInt8]) {
@@ -66,7 +66,7 @@ package indirect enum JSONValue: Equatable, Sendable {
 }
 
 extension JSONScanner {
-  fileprivate mutating func value(names: inout NameSet, depth: Int) throws(JSONFault) -> JSONValue {
+  fileprivate mutating func value(names: inout NameSet, depth: Int) throws(JSONError) -> JSONValue {
     switch peek() {
     case UInt8(ascii: "{"): return .object(try members(names: &names, depth: depth))
     case UInt8(ascii: "["): return .array(try elements(names: &names, depth: depth))
@@ -85,7 +85,7 @@ extension JSONScanner {
     }
   }
 
-  private mutating func members(names: inout NameSet, depth: Int) throws(JSONFault) -> [JSONValue.Member] {
+  private mutating func members(names: inout NameSet, depth: Int) throws(JSONError) -> [JSONValue.Member] {
     let opening = offset
     guard depth < TableLimits.jsonDepthMax else { throw fault(.tooDeep) }
     try expect(UInt8(ascii: "{"))
@@ -98,11 +98,11 @@ extension JSONScanner {
       try expect(UInt8(ascii: ":"))
       result.append(.init(name: text(name), value: try value(names: &names, depth: depth + 1)))
     }
-    guard names.end(mark) else { throw JSONFault(kind: .duplicateName, offset: opening) }
+    guard names.end(mark) else { throw JSONError(kind: .duplicateName, offset: opening) }
     return result
   }
 
-  private mutating func elements(names: inout NameSet, depth: Int) throws(JSONFault) -> [JSONValue] {
+  private mutating func elements(names: inout NameSet, depth: Int) throws(JSONError) -> [JSONValue] {
     guard depth < TableLimits.jsonDepthMax else { throw fault(.tooDeep) }
     try expect(UInt8(ascii: "["))
     var result: [JSONValue] = []
@@ -113,7 +113,7 @@ extension JSONScanner {
     return result
   }
 
-  /// A string's text, which the scan has validated.
+  /// Returns the contents of a string that the scanner has validated.
   func text(_ string: JSONString) -> String {
     guard string.hasEscapes else { return String(decoding: slice(string), as: UTF8.self) }
     var bytes: [UInt8] = []

@@ -79,7 +79,7 @@ func appendInt64(_ value: Int64, to out: inout [UInt8]) {
   appendDecimalDigits(value.magnitude, to: &out)
 }
 
-/// The shortest text that reads back as the same float64.
+/// Appends the shortest text that round-trips to the same float64.
 func appendFloat64(_ value: Double, to out: inout [UInt8]) {
   precondition(value.isFinite, "a stored float64 is finite")
   out.append(contentsOf: value.description.utf8)

@@ -1,7 +1,7 @@
 import Primitives
 
-/// Finds names that occur twice in one object, also when they are escaped differently. One is used for all objects of a
-/// text: the names of an object form a run at the end, from `begin` to `end`.
+/// Detects duplicate member names in an object, even if they are escaped differently. One instance serves all objects
+/// in a document as a stack: `begin` opens an object's names and `end` removes them.
 struct NameSet {
   private struct Name {
     var hash: UInt64
@@ -10,10 +10,10 @@ struct NameSet {
   }
 
   private var names: [Name] = []
-  /// The unescaped names, one behind the other.
+  /// The unescaped names, concatenated.
   private var text: [UInt8] = []
 
-  /// To be handed to `end`.
+  /// Returns the mark to pass to `end`.
   func begin() -> (names: Int, text: Int) { (names.count, text.count) }
 
   mutating func add(_ name: JSONString, of scanner: JSONScanner) {
@@ -27,7 +27,7 @@ struct NameSet {
     names.append(Name(hash: hash, start: start, count: text.count - start))
   }
 
-  /// Forgets the names since `mark`; false when two of them were equal.
+  /// Removes the names added since `mark`. Returns false if two of them were equal.
   mutating func end(_ mark: (names: Int, text: Int)) -> Bool {
     let distinct = names.count - mark.names < 2 || areDistinct(from: mark.names)
     names.removeLast(names.count - mark.names)

@@ -1,14 +1,14 @@
-// Keys whose bytes, compared by memcmp, sort as their values do.
+// Order-preserving key encoding: comparing encoded keys with memcmp gives the order of their values.
 //
-// A key is its components one behind the other. Each ends by itself, so a composite key sorts by its first component,
-// then by its second, and a prefix of components is a prefix of bytes.
+// A key is the concatenation of its components. Each component is self-delimiting, so a composite key sorts by its
+// first component, then by its second, and a prefix of components is a prefix of bytes.
 //
-//     bool, uuid         1, 16 bytes as they are
+//     bool, uuid         1, 16 bytes, unchanged
 //     int64, timestamp   8 bytes, big-endian, sign bit flipped
 //     text, bytes        each 00 becomes 00 FF; then 00 01.   "a\0b" → 61 00 FF 62 00 01
-//     decimal            01 negative, 02 zero, 03 positive. Not zero: E + 64, where the number is 0.d1d2d3… × 10^E,
-//                        then two digits a byte as 2 × pair + 1, the last one as 2 × pair; all of it
-//                        complemented when negative.           12.5 → 03 42 19 64
+//     decimal            01 negative, 02 zero, 03 positive. If nonzero: E + 64, where the number is
+//                        0.d1d2d3… × 10^E, then two digits per byte as 2 × pair + 1, the last one as 2 × pair;
+//                        all complemented if negative.        12.5 → 03 42 19 64
 
 private let terminator: UInt8 = 0x01
 private let escapedZero: UInt8 = 0xFF
@@ -27,11 +27,11 @@ func appendKeyComponent(_ type: ColumnType, cell: UnsafeRawBufferPointer, to out
     out.append(0)
     out.append(terminator)
   case .decimal: appendDecimalComponent(cell, to: &out)
-  case .float64, .json: preconditionFailure("float64 and json are no key columns")
+  case .float64, .json: preconditionFailure("float64 and json cannot be key columns")
   }
 }
 
-/// Text or bytes without their end: what all keys begin with whose component begins with `cell`.
+/// Appends text or bytes without the terminator. The result is a prefix of every key component that starts with `cell`.
 func appendEscaped(_ cell: UnsafeRawBufferPointer, to out: inout [UInt8]) {
   var run = 0
   for i in 0..<cell.count where cell[i] == 0 {
@@ -62,7 +62,7 @@ private func appendDecimalComponent(_ cell: UnsafeRawBufferPointer, to out: inou
   }
 }
 
-/// Where the component that starts at `start` ends; nil when the bytes are none.
+/// Returns the end offset of the component at `start`, or nil if it is malformed.
 func keyComponentEnd(_ type: ColumnType, _ key: UnsafeRawBufferPointer, from start: Int) -> Int? {
   switch type {
   case .bool: return start < key.count && key[start] <= 1 ? start + 1 : nil
@@ -102,7 +102,7 @@ private func decimalComponentEnd(_ key: UnsafeRawBufferPointer, from start: Int)
   return nil
 }
 
-/// Appends the cell of a whole component. False when it is none, or has another spelling than ours.
+/// Decodes a complete component and appends its cell. Returns false if the component is malformed or not canonical.
 func appendCell(_ type: ColumnType, keyComponent: UnsafeRawBufferPointer, to out: inout [UInt8]) -> Bool {
   let start = out.count
   switch type {
@@ -165,7 +165,7 @@ private func appendDecimal(
   } catch { return false }
 }
 
-/// Appends the component as JSON, straight from the key where that is possible.
+/// Appends the component as JSON, directly from the key where possible.
 func appendJSON(_ type: ColumnType, keyComponent: UnsafeRawBufferPointer, to out: inout [UInt8]) {
   switch type {
   case .int64:
@@ -175,13 +175,14 @@ func appendJSON(_ type: ColumnType, keyComponent: UnsafeRawBufferPointer, to out
   default:
     var cell: [UInt8] = []
     guard appendCell(type, keyComponent: keyComponent, to: &cell) else {
-      preconditionFailure("a stored key was validated")
+      preconditionFailure("a stored key must be valid")
     }
     cell.withBytes { appendJSON(type, cell: $0, to: &out) }
   }
 }
 
-/// The least byte string above all that begin with `prefix`; empty when there is none, which means "no end".
+/// Returns the smallest byte string greater than every string that starts with `prefix`. Returns an empty array,
+/// meaning unbounded, if there is none.
 package func prefixEnd(_ prefix: [UInt8]) -> [UInt8] {
   var end = prefix
   while let last = end.popLast() {

@@ -1,25 +1,26 @@
-// Hash partition: two bytes of a hash of a key's first value stand before it. So keys that only grow are spread, rows with the same first
-// value stay together and in order, and shards are ranges as in any table.
+// Hash partitioning prefixes each key with a two-byte hash of its first value. This spreads monotonically increasing
+// keys, keeps rows with the same first value together and in order, and lets shards be key ranges as in any other
+// table.
 
 import Primitives
 
 extension Table {
   static let hashBytes = 2
 
-  /// Of a key's first component, which is whole.
+  /// Returns the hash of the key's first component, which must be complete.
   func hash(ofComponents key: UnsafeRawBufferPointer) -> UInt16 {
     let end = keyComponentEnd(plans[keyColumns[0]].type, key, from: 0) ?? key.count
     return UInt16(stableHash(key.part(0, end)) >> 48)
   }
 
-  /// Makes a key of the components that stand in `out` from `start` on.
+  /// Inserts the hash prefix before the components that begin at `start` in `out`.
   @inline(__always) func addHash(at start: Int, of out: inout [UInt8]) {
     guard keyOffset > 0 else { return }
     let hash = out.withBytes { self.hash(ofComponents: $0.rest(start)) }
     withUnsafeBytes(of: hash.bigEndian) { out.insert(contentsOf: $0, at: start) }
   }
 
-  /// Where the shards begin that its description asks for, but for the first.
+  /// The start keys of the shards that the description requests, excluding the first shard.
   package var plannedBounds: [[UInt8]] {
     let count = min(Int(description.shards), TableLimits.hashShardsMax)
     guard keyOffset > 0, count > 1 else { return [] }

@@ -1,24 +1,24 @@
-// Keys in JSON: the value itself, or an array of the values of a composite key. And walking over a key's components.
+// Keys in JSON, which are a single value or an array for a composite key, and iteration over key components.
 
 extension Table {
-  /// Calls `body` with each component of a valid key: its position in the key, its column's index, its bytes.
+  /// Calls `body` with the position, column index and bytes of each component of a valid key.
   func forEachComponent(_ key: UnsafeRawBufferPointer, _ body: (Int, Int, UnsafeRawBufferPointer) -> Void) {
     var start = keyOffset
     for (position, index) in keyColumns.enumerated() {
       guard let end = keyComponentEnd(plans[index].type, key, from: start) else {
-        preconditionFailure("a key was validated")
+        preconditionFailure("the key must already be validated")
       }
       body(position, index, key.part(start, end - start))
       start = end
     }
   }
 
-  /// One component of a valid key.
+  /// Returns one component of a valid key.
   func component(_ wanted: Int, of key: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer {
     var start = keyOffset
     for position in 0...wanted {
       guard let end = keyComponentEnd(plans[keyColumns[position]].type, key, from: start) else {
-        preconditionFailure("a key was validated")
+        preconditionFailure("the key must already be validated")
       }
       if position == wanted { return key.part(start, end - start) }
       start = end
@@ -26,7 +26,7 @@ extension Table {
     preconditionFailure("a key has all its components")
   }
 
-  /// Whether the bytes are a key of this table, in our spelling.
+  /// Whether the bytes are a canonically encoded key of this table.
   func isValidKey(_ key: UnsafeRawBufferPointer) -> Bool {
     guard key.count <= TableLimits.keyBytesMax else { return false }
     guard keyOffset == 0 || key.count > keyOffset && key.bigEndian(0) == hash(ofComponents: key.rest(keyOffset)) else {
@@ -53,10 +53,10 @@ extension Table {
     }
   }
 
-  /// Appends the key that the next JSON value stands for. `what` completes "… is not valid JSON".
-  func appendKey(_ scanner: inout JSONScanner, to out: inout [UInt8]) throws(Refusal) {
+  /// Encodes the next JSON value as a key and appends it.
+  func appendKey(_ scanner: inout JSONScanner, to out: inout [UInt8]) throws(Rejection) {
     let start = out.count
-    do throws(CellFault) {
+    do throws(CellError) {
       if keyColumns.count == 1 {
         try appendComponent(0, &scanner, to: &out)
       } else {
@@ -66,7 +66,7 @@ extension Table {
       switch error {
       case .json(let fault) where fault.kind == .notArray:
         throw invalidKey("A key of table \(name) is an array of \(keyColumns.count) values: \(keyList).")
-      case .json(let fault): throw fault.refusal.of(table: name)
+      case .json(let fault): throw fault.rejection.of(table: name)
       case .mismatch(let mismatch):
         let types = keyColumns.map { "\(columnName($0)) of type \(plans[$0].type.name)" }.joined(separator: ", ")
         throw invalidKey("A value of the key \(mismatch.text). The key is \(types).")
@@ -76,16 +76,16 @@ extension Table {
     try checkKeyLength(out.count - start)
   }
 
-  /// The whole of `json` as a key.
-  package func appendKey(json: UnsafeRawBufferPointer, to out: inout [UInt8]) throws(Refusal) {
+  /// Encodes all of `json` as a key and appends it.
+  package func appendKey(json: UnsafeRawBufferPointer, to out: inout [UInt8]) throws(Rejection) {
     var scanner = JSONScanner(json)
     try appendKey(&scanner, to: &out)
-    do throws(JSONFault) { try scanner.expectEnd() } catch { throw error.refusal.of(table: name) }
+    do throws(JSONError) { try scanner.expectEnd() } catch { throw error.rejection.of(table: name) }
   }
 
   private func appendComponent(
     _ position: Int, _ scanner: inout JSONScanner, to out: inout [UInt8]
-  ) throws(CellFault) {
+  ) throws(CellError) {
     var scratch: [UInt8] = []
     var names = NameSet()
     let type = plans[keyColumns[position]].type
@@ -97,7 +97,7 @@ extension Table {
     }
   }
 
-  private func appendComposite(_ scanner: inout JSONScanner, to out: inout [UInt8]) throws(CellFault) {
+  private func appendComposite(_ scanner: inout JSONScanner, to out: inout [UInt8]) throws(CellError) {
     guard scanner.take(UInt8(ascii: "[")) else { throw .json(scanner.fault(.notArray)) }
     for position in keyColumns.indices {
       if position > 0, !scanner.take(UInt8(ascii: ",")) { throw .json(scanner.fault(.notArray)) }
@@ -116,13 +116,13 @@ extension Table {
     if keyColumns.count > 1 { out.append(UInt8(ascii: "]")) }
   }
 
-  /// The key of these values, for system tables and tests. Traps when they do not fit.
+  /// Encodes values as a key, for system tables and tests. Traps if they do not match the key columns.
   package func key(_ values: [Value]) -> [UInt8] {
-    precondition(values.count == keyColumns.count, "a value for each key column")
+    precondition(values.count == keyColumns.count, "each key column must have a value")
     var out: [UInt8] = []
     for (position, value) in values.enumerated() {
       let type = plans[keyColumns[position]].type
-      precondition(value.type == type, "a key value of its column's type")
+      precondition(value.type == type, "a key value must have its column's type")
       var cell: [UInt8] = []
       value.appendCell(to: &cell)
       cell.withBytes { appendKeyComponent(type, cell: $0, to: &out) }
@@ -131,13 +131,13 @@ extension Table {
     return out
   }
 
-  /// The values of a valid key.
+  /// Decodes the values of a valid key.
   package func values(key: UnsafeRawBufferPointer) -> [Value] {
     var result: [Value] = []
     forEachComponent(key) { _, index, component in
       var cell: [UInt8] = []
       guard appendCell(plans[index].type, keyComponent: component, to: &cell) else {
-        preconditionFailure("a key was validated")
+        preconditionFailure("the key must already be validated")
       }
       result.append(cell.withBytes { Value(plans[index].type, cell: $0) })
     }

@@ -1,27 +1,29 @@
-// Keys in paths: the written forms of the components, percent-encoded and joined by commas. `+` stands for itself.
+// Keys in URL paths: the text forms of the components, percent-encoded and joined by commas. `+` is a literal plus
+// sign.
 //
-//     rows/bash            rows/g++            rows/12,2025-01-31T00:00:00Z            rows/a%2Cb  (one value with a comma)
+//     rows/bash       rows/g++       rows/12,2025-01-31T00:00:00Z       rows/a%2Cb  (one value with a comma)
 
 extension Table {
-  /// Appends the key that a path segment, still percent-encoded, stands for.
-  package func appendKey(path: UnsafeRawBufferPointer, to out: inout [UInt8]) throws(Refusal) {
+  /// Encodes a percent-encoded path segment as a key and appends it.
+  package func appendKey(path: UnsafeRawBufferPointer, to out: inout [UInt8]) throws(Rejection) {
     let start = out.count
     let count = try appendComponents(path: path, openEnd: false, to: &out)
     guard count == keyColumns.count else {
       throw invalidKey(
         "The key of table \(name) has \(keyColumns.count) value\(keyColumns.count == 1 ? "" : "s") (\(keyList)), the "
-          + "request has \(count). In a path, join the values by literal commas; or give them as a JSON array in …/row?key=."
+          + "request has \(count). In a path, join the values by literal commas; "
+          + "or give them as a JSON array in …/row?key=."
       )
     }
     try checkKeyLength(out.count - start)
   }
 
-  /// Appends the encoding of the leading components that are given. With `openEnd` the last one, if it is text or bytes,
-  /// is a beginning only. For the bounds of scans. Returns how many there are.
+  /// Encodes the leading components of a key, for use as a scan bound, and returns their count. With `openEnd`, a final
+  /// text or bytes component is treated as a prefix.
   @discardableResult
   package func appendComponents(
     path: UnsafeRawBufferPointer, openEnd: Bool, to out: inout [UInt8]
-  ) throws(Refusal) -> Int {
+  ) throws(Rejection) -> Int {
     let keyStart = out.count
     var position = 0
     var start = 0
@@ -33,7 +35,7 @@ extension Table {
           "The key of table \(name) has \(keyColumns.count) value\(keyColumns.count == 1 ? "" : "s") (\(keyList)), more "
             + "were given. Write a comma inside a value as %2C, or give the key as JSON.")
       }
-      // What is hashed is whole.
+      // A hashed component must be complete.
       let isOpen = openEnd && end == path.count && (position > 0 || keyOffset == 0)
       try appendComponent(position, path.part(start, end - start), isOpen: isOpen, to: &out)
       if position == 0 { addHash(at: keyStart, of: &out) }
@@ -46,11 +48,11 @@ extension Table {
 
   private func appendComponent(
     _ position: Int, _ text: UnsafeRawBufferPointer, isOpen: Bool, to out: inout [UInt8]
-  ) throws(Refusal) {
+  ) throws(Rejection) {
     let index = keyColumns[position]
     let type = plans[index].type
     let isEncoded = text.contains(UInt8(ascii: "%"))
-    // Most keys are their own cell.
+    // Fast path: most keys need no decoding.
     if type == .text, !isEncoded, !isOpen, isUTF8(text) { return appendKeyComponent(type, cell: text, to: &out) }
     var cell: [UInt8] = []
     do throws(Mismatch) {
@@ -75,19 +77,19 @@ extension Table {
     }
   }
 
-  func checkKeyLength(_ count: Int) throws(Refusal) {
+  func checkKeyLength(_ count: Int) throws(Rejection) {
     guard count <= TableLimits.keyBytesMax else {
-      throw Refusal(
-        .tooLarge, "The key is \(count) bytes long when encoded, the limit is \(TableLimits.keyBytesMax): shorten it.",
+      throw Rejection(
+        .tooLarge, "The key is \(count) bytes when encoded, but the limit is \(TableLimits.keyBytesMax): shorten it.",
         table: name, limit: TableLimits.keyBytesMax)
     }
   }
 
-  func invalidKey(_ detail: String, column: String? = nil) -> Refusal {
-    Refusal(.invalidKey, detail, table: name, column: column)
+  func invalidKey(_ detail: String, column: String? = nil) -> Rejection {
+    Rejection(.invalidKey, detail, table: name, column: column)
   }
 
-  /// The names of the key columns, for people.
+  /// The names of the key columns, for error messages.
   var keyList: String { keyColumns.map { columnName($0) }.joined(separator: ", ") }
 
   /// Appends the key in the path form, as errors show it.
@@ -97,7 +99,7 @@ extension Table {
       var cell: [UInt8] = []
       var text: [UInt8] = []
       guard appendCell(plans[index].type, keyComponent: component, to: &cell) else {
-        preconditionFailure("a key was validated")
+        preconditionFailure("the key must already be validated")
       }
       cell.withBytes { appendWritten(plans[index].type, cell: $0, base64: .url, to: &text) }
       for byte in text { appendPercentEncoded(byte, to: &out) }

@@ -1,9 +1,10 @@
 /// Writes names and keys into URLs (Docs/API.md, sections 2 and 3; Docs/Decisions/0037).
 ///
-/// A *path key* is the form that KeyText.swift parses: the values of a key, each percent-encoded, joined by commas. Nodes pass keys
-/// in this form, also those that a URL's path cannot carry.
+/// A *path key* is the form that KeyText.swift parses: the values of a key, each percent-encoded, joined by commas.
+/// Nodes pass keys in this form, also those that a URL's path cannot carry.
 package enum URLText {
-  /// Percent-encodes all but the unreserved characters of RFC 3986. The result is valid in a path segment and in a query.
+  /// Percent-encodes all but the unreserved characters of RFC 3986. The result is valid in a path segment and in a
+  /// query.
   package static func encoded(_ text: String) -> String {
     var out: [UInt8] = []
     withText(text) { appendEncoded($0, to: &out) }
@@ -16,8 +17,8 @@ package enum URLText {
   /// Returns the path and query of the DELETE request that drops a table.
   package static func dropTarget(_ table: String) -> String { tablePath(table) + "?confirm=" + encoded(table) }
 
-  /// Returns the path and query of a row in a form that normalization does not change: `…/rows/{key}` where that is safe, and
-  /// otherwise `…/row?key=JSON`.
+  /// Returns the path and query of a row in a form that normalization does not change: `…/rows/{key}` where that is
+  /// safe, and otherwise `…/row?key=JSON`.
   package static func rowTarget(table: String, pathKey: [UInt8]) -> [UInt8] {
     var out: [UInt8] = []
     out.reserveCapacity(32 + table.utf8.count + pathKey.count)
@@ -35,8 +36,8 @@ package enum URLText {
     return out
   }
 
-  /// Whether a path segment is empty, `.` or `..`, also with `%2E` for a dot. Clients and proxies remove or merge such segments
-  /// (RFC 3986, section 5.2.4).
+  /// Whether a path segment is empty, `.` or `..`, also with `%2E` for a dot. Clients and proxies remove or merge such
+  /// segments (RFC 3986, section 5.2.4).
   package static func isEmptyOrDotSegment(_ segment: UnsafeRawBufferPointer) -> Bool {
     var offset = 0
     for _ in 0..<2 where offset < segment.count {
@@ -67,7 +68,8 @@ package enum URLText {
     return values.isEmpty ? nil : key
   }
 
-  /// Converts a path key to JSON. Every value becomes a string, which the `key` parameter accepts for a column of any type.
+  /// Converts a path key to JSON. Every value becomes a string, which the `key` parameter accepts for a column of any
+  /// type.
   package static func json(pathKey: UnsafeRawBufferPointer) -> [UInt8] {
     let values = pathKey.split(separator: UInt8(ascii: ","), omittingEmptySubsequences: false).map { part in
       let decoded = (try? percentDecoded(UnsafeRawBufferPointer(rebasing: part))) ?? Array(part)
@@ -76,7 +78,8 @@ package enum URLText {
     return values.count == 1 ? values[0].bytes : JSONValue.array(values).bytes
   }
 
-  /// A proxy that decodes the path treats an escaped slash or backslash as a separator, and can then resolve it to another row.
+  /// A proxy that decodes the path treats an escaped slash or backslash as a separator, and can then resolve it to
+  /// another row.
   private static func isSafeInPath(_ key: UnsafeRawBufferPointer) -> Bool {
     for (offset, byte) in key.enumerated() where !isUnreserved(byte) {
       switch byte {
@@ -89,7 +92,7 @@ package enum URLText {
     return !isEmptyOrDotSegment(key)
   }
 
-  /// The byte that the `%XX` at `offset` stands for; nil if there is no escape.
+  /// Returns the byte encoded by the `%XX` at `offset`, or nil if there is no escape.
   static func escapedByte(at offset: Int, in text: UnsafeRawBufferPointer) -> UInt8? {
     guard text[offset] == UInt8(ascii: "%"), offset + 2 < text.count, let high = hexValue(text[offset + 1]),
       let low = hexValue(text[offset + 2])

@@ -1,6 +1,6 @@
 import Primitives
 
-/// The keys that a scan goes over: state keys from `lower` up to `upper`, which is not in it.
+/// The state keys that a scan covers, `lower..<upper`.
 struct KeyRange: Equatable {
   var lower: [UInt8]
   var upper: [UInt8]
@@ -13,12 +13,12 @@ struct KeyRange: Equatable {
     self.isDescending = isDescending
   }
 
-  /// What `start`, `end`, `prefix`, `order` and `cursor` leave over together. With a cursor the others may be repeated
-  /// or left out.
-  init(_ table: Table, _ parameters: ScanParameters) throws(Refusal) {
-    let asked = try KeyRange.isDescending(parameters.order, table)
-    self.init(table, isDescending: asked ?? false)
-    func encoded(_ text: UnsafeRawBufferPointer?, openEnd: Bool = false) throws(Refusal) -> [UInt8]? {
+  /// Combines `start`, `end`, `prefix`, `order` and `cursor` into one range. With a cursor, the other parameters are
+  /// optional.
+  init(_ table: Table, _ parameters: ScanParameters) throws(Rejection) {
+    let requested = try KeyRange.isDescending(parameters.order, table)
+    self.init(table, isDescending: requested ?? false)
+    func encoded(_ text: UnsafeRawBufferPointer?, openEnd: Bool = false) throws(Rejection) -> [UInt8]? {
       guard let text else { return nil }
       return try KeyRange.bound(table, text, isText: parameters.hasTextBounds, openEnd: openEnd)
     }
@@ -33,8 +33,8 @@ struct KeyRange: Equatable {
     }
     if let text = parameters.cursor {
       let cursor = try ScanCursor(text, table)
-      guard asked == nil || asked == cursor.range.isDescending else {
-        throw Refusal(.invalidArgument, "The cursor belongs to a scan in the other order.", table: table.name)
+      guard requested == nil || requested == cursor.range.isDescending else {
+        throw Rejection(.invalidArgument, "The cursor belongs to a scan in the opposite order.", table: table.name)
       }
       isDescending = cursor.range.isDescending
       narrow(from: cursor.range.lower)
@@ -42,33 +42,34 @@ struct KeyRange: Equatable {
     }
   }
 
-  private static func isDescending(_ text: UnsafeRawBufferPointer?, _ table: Table) throws(Refusal) -> Bool? {
+  private static func isDescending(_ text: UnsafeRawBufferPointer?, _ table: Table) throws(Rejection) -> Bool? {
     guard let text else { return nil }
     if text.elementsEqual("asc".utf8) { return false }
     if text.elementsEqual("desc".utf8) { return true }
-    throw Refusal(.invalidArgument, "order is asc or desc.", table: table.name)
+    throw Rejection(.invalidArgument, "order must be asc or desc.", table: table.name)
   }
 
-  /// Only rows with the same first value are in order.
-  private static func checkHashed(_ table: Table, _ bounds: [[UInt8]?]) throws(Refusal) {
+  /// Checks the bounds for a hash-partitioned table, in which only rows with the same first key value are ordered.
+  private static func checkHashed(_ table: Table, _ bounds: [[UInt8]?]) throws(Rejection) {
     let firsts = bounds.compactMap { bound in
       bound?.withBytes { Array(table.component(0, of: $0.rest(StateKey.rowPrefixBytes))) }
     }
     guard firsts.count < 2 || Set(firsts).count > 1 else { return }
-    throw Refusal(
+    throw Rejection(
       .invalidArgument,
-      "A table with partition hash is in order only within one value of its first key column: give two of start, end and prefix, "
-        + "beginning with that value.", table: table.name)
+      "A hash-partitioned table is ordered only within one value of its first key column: give two of start, "
+        + "end and prefix, both beginning with that value.", table: table.name)
   }
 
-  /// Encodes a bound as a state key or the beginning of one. For `isText`, see `ScanParameters.hasTextBounds`.
+  /// Encodes a bound as a state key or a prefix of one. For `isText`, see `ScanParameters.hasTextBounds`.
   private static func bound(
     _ table: Table, _ text: UnsafeRawBufferPointer, isText: Bool, openEnd: Bool
-  ) throws(Refusal) -> [UInt8] {
+  ) throws(Rejection) -> [UInt8] {
     let comma = UInt8(ascii: ",")
     if isText, table.keyColumns.count == 1, text.contains(comma) {
       let escaped = Array(text.split(separator: comma, omittingEmptySubsequences: false).joined(separator: "%2C".utf8))
-      return try escaped.withBytes { (value) throws(Refusal) in try bound(table, value, isText: false, openEnd: openEnd)
+      return try escaped.withBytes { (value) throws(Rejection) in
+        try bound(table, value, isText: false, openEnd: openEnd)
       }
     }
     // Either guess would silently return the wrong rows to some callers.
@@ -76,8 +77,9 @@ struct KeyRange: Equatable {
       text.indices.contains(where: { URLText.escapedByte(at: $0, in: text) == comma })
     {
       throw table.invalidKey(
-        "Table \(table.name) has a composite key (\(table.keyList)), so %2C in start, end or prefix could be a separator or part "
-          + #"of a value. Give a JSON array in start_key, end_key or prefix_key: ["x",1] is two values, and ["x,1"] is one."#
+        "Table \(table.name) has a composite key (\(table.keyList)), so %2C in start, end or prefix could be "
+          + "a separator or part of a value. Give a JSON array in start_key, end_key or prefix_key: "
+          + #"["x",1] is two values, and ["x,1"] is one."#
       )
     }
     var key = StateKey.rowPrefix(table.id)
@@ -93,7 +95,7 @@ struct KeyRange: Equatable {
     if bound.lexicographicallyPrecedes(upper) { upper = bound }
   }
 
-  /// What is left behind `key`, the last one that was passed.
+  /// Returns the part of the range that remains after `key`, the last key scanned.
   func rest(after key: UnsafeRawBufferPointer) -> KeyRange {
     var rest = self
     if isDescending { rest.upper = Array(key) } else { rest.lower = Array(key) + [0] }
@@ -101,9 +103,9 @@ struct KeyRange: Equatable {
   }
 }
 
-/// Where a scan goes on. People get it as opaque base64url.
+/// The position at which a scan resumes. Clients receive it as opaque base64url.
 ///
-///     format 1 (1) | table 4 | schema 4 | flags 1 (bit 0: descending) | lower 2, n | upper 2, n | CRC-32C of all that 4
+///     format 1 (1) | table 4 | schema 4 | flags 1 (bit 0: descending) | lower 2, n | upper 2, n | CRC-32C 4
 struct ScanCursor {
   private static let formatVersion: UInt8 = 1
   var range: KeyRange
@@ -126,15 +128,15 @@ struct ScanCursor {
     return text
   }
 
-  /// Reads a cursor that a scan of this table gave out.
-  init(_ text: UnsafeRawBufferPointer, _ table: Table) throws(Refusal) {
+  /// Decodes a cursor returned by a scan of this table.
+  init(_ text: UnsafeRawBufferPointer, _ table: Table) throws(Rejection) {
     var bytes: [UInt8] = []
     do throws(Mismatch) {
       try appendDecodedBase64(text, .url, to: &bytes)
-    } catch { throw ScanCursor.refusal(table) }
+    } catch { throw ScanCursor.rejection(table) }
     do throws(DecodeError) {
       range = try decode(bytes) { (reader) throws(DecodeError) in try ScanCursor.range(&reader, table, bytes) }
-    } catch { throw ScanCursor.refusal(table) }
+    } catch { throw ScanCursor.rejection(table) }
   }
 
   private static func range(
@@ -145,7 +147,7 @@ struct ScanCursor {
     let schema: UInt32 = try reader.read()
     let flags: UInt8 = try reader.read()
     guard format == formatVersion, id == table.id.rawValue, schema == table.schema, flags <= 1 else {
-      throw .invalid("a cursor of another table")
+      throw .invalid("a cursor for another table")
     }
     var range = KeyRange(table, isDescending: flags == 1)
     let all = range
@@ -159,10 +161,10 @@ struct ScanCursor {
     return range
   }
 
-  private static func refusal(_ table: Table) -> Refusal {
-    Refusal(
+  private static func rejection(_ table: Table) -> Rejection {
+    Rejection(
       .invalidArgument,
-      "The cursor is not one that a scan of table \(table.name) gave out, or the table has changed since: start the scan "
-        + "again without it.", table: table.name)
+      "The cursor did not come from a scan of table \(table.name), or the table has changed: restart the scan "
+        + "without it.", table: table.name)
   }
 }

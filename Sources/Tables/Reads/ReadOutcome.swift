@@ -1,29 +1,29 @@
 import Primitives
 
-/// What a read found. Its JSON stands in the buffer that was handed to `ShardMachine.read`.
+/// The result of a read. Its JSON is in the buffer passed to `ShardMachine.read`.
 package enum ReadOutcome: Hashable, Sendable {
-  /// A row, with its version; the JSON is the row.
+  /// One row and its version. The JSON is the row.
   case row(Timestamp)
   case rowNotFound
-  /// A lookup or a page of a scan; the JSON is `{"rows":[…]}`, or one row a line. Where the scan goes on, as base64url;
-  /// nil when nothing is left. (The frame holds the cursor too.)
+  /// A lookup or one page of a scan. The JSON is `{"rows":[…]}`, which also contains the cursor, or one row per line.
+  /// `cursor` is base64url, and nil at the end of the scan.
   case rows(cursor: [UInt8]?)
   case tableNotFound
-  /// Encoded for another schema version: encode it again.
+  /// The read was encoded for another schema version. Encode it again and retry.
   case schemaChanged
-  /// The lookup's rows are more than a page may have.
+  /// The lookup's rows exceed the page size limit.
   case tooLarge
-  /// The lookup's rows are more than there is memory for now.
-  case noRoom
+  /// The lookup's rows exceed the memory currently available for the response.
+  case overBudget
   /// The first row to return is stored in this many bytes, which is more than the caller allowed.
   case rowTooLong(bytes: Int)
-  /// A key, or the beginning of the scan, is not in this shard.
+  /// A key, or the start of the scan, is not in this shard.
   case wrongShard
-  /// The versions of that time are dropped already, or were never kept.
+  /// The snapshot's versions have been garbage-collected or were never retained.
   case snapshotTooOld(horizon: Timestamp)
   /// No command has this version yet.
-  case snapshotInFuture(present: Timestamp)
-  /// The bytes are no read of ours: a bug of the one who made them.
+  case snapshotInFuture(latestVersion: Timestamp)
+  /// The read cannot be decoded, which indicates a bug in the sender.
   case malformed
 
   package var isSuccess: Bool {
@@ -33,29 +33,29 @@ package enum ReadOutcome: Hashable, Sendable {
     }
   }
 
-  /// The refusal to answer with; nil when there is JSON, or no room for it.
-  package func refusal(table: String?) -> Refusal? {
+  /// Returns the error to report. Returns nil on success, and for outcomes caused by the caller's memory limits.
+  package func rejection(table: String?) -> Rejection? {
     switch self {
-    case .row, .rows, .noRoom, .rowTooLong: nil
-    case .wrongShard: Reply.wrongShard.refusal(table: table)
-    case .rowNotFound: Refusal(.rowNotFound, "There is no row with this key.", table: table)
-    case .tableNotFound: RowOutcome.tableNotFound.refusal(table: table)
-    case .schemaChanged: RowOutcome.schemaChanged.refusal(table: table)
+    case .row, .rows, .overBudget, .rowTooLong: nil
+    case .wrongShard: Reply.wrongShard.rejection(table: table)
+    case .rowNotFound: Rejection(.rowNotFound, "There is no row with this key.", table: table)
+    case .tableNotFound: RowOutcome.tableNotFound.rejection(table: table)
+    case .schemaChanged: RowOutcome.schemaChanged.rejection(table: table)
     case .tooLarge:
-      Refusal(
+      Rejection(
         .tooLarge,
-        "The rows found are over \(TableLimits.pageBytesMax) bytes: ask for fewer keys or columns at a time.",
+        "The rows found are over \(TableLimits.pageBytesMax) bytes: request fewer keys or columns at a time.",
         table: table, limit: TableLimits.pageBytesMax)
     case .snapshotTooOld(let horizon):
-      Refusal(
+      Rejection(
         .snapshotTooOld,
-        "Versions as old as this snapshot are not kept: the oldest that can be read is \(horizon). Begin again with a new "
-          + "one, or keep older versions for longer (setting history-retention).", table: table)
-    case .snapshotInFuture(let present):
-      Refusal(
-        .invalidArgument, "The snapshot lies in the future: the newest is \(present). Take it from an answer.",
+        "The snapshot is too old: the oldest readable timestamp is \(horizon). Start again with a new "
+          + "snapshot, or increase the history-retention setting.", table: table)
+    case .snapshotInFuture(let latestVersion):
+      Rejection(
+        .invalidArgument, "The snapshot is in the future: the latest is \(latestVersion). Use one from a response.",
         table: table)
-    case .malformed: RowOutcome.malformed.refusal(table: table)
+    case .malformed: RowOutcome.malformed.rejection(table: table)
     }
   }
 }

@@ -1,19 +1,19 @@
 import Primitives
 
-// A read: what a node asks of the shard's leader, on the same node or another one.
+// The format of a read request, which a node sends to the shard's leader, whether local or remote.
 //
 //     format     1        2
 //     kind       1        1 get, 2 lookup, 3 scan
 //     table      4
 //     schema     4        the schema version that it was encoded for
-//     columns    2, 2n    how many and their ids; FFFF and nothing: all
-//     snapshot   8        the version up to which commands count; 2^64 - 1: all, the present
+//     columns    2, 2n    count and column ids; FFFF without ids: all columns
+//     snapshot   8        the read timestamp; 2^64 - 1: the latest version
 //
 //     get:       2, n     length, state key
-//     lookup:    2, …     count, so many keys, each 2, n
-//     scan:      1        bit 0: descending.  bit 1: one row a line
-//                4        rows at most
-//                2, n     lower bound, inclusive, a state key or the beginning of one
+//     lookup:    2, …     count, keys (each 2, n)
+//     scan:      1        bit 0: descending.  bit 1: one row per line
+//                4        row limit
+//                2, n     lower bound, inclusive: a state key or a prefix of one
 //                2, n     upper bound, exclusive
 
 enum ReadKind: UInt8 {
@@ -27,10 +27,10 @@ enum ReadFormat {
   static let allColumns: UInt16 = 0xFFFF
   static let descending: UInt8 = 1
   static let lines: UInt8 = 2
-  static let present = UInt64.max
+  static let latestVersion = UInt64.max
 }
 
-/// What a scan asks for. The bounds are path keys (see `URLText`), and `columns` is percent-encoded.
+/// The parameters of a scan. The bounds are path keys (see `URLText`), and `columns` is percent-encoded.
 package struct ScanParameters {
   package var start: UnsafeRawBufferPointer?
   package var end: UnsafeRawBufferPointer?
@@ -39,7 +39,7 @@ package struct ScanParameters {
   package var order: UnsafeRawBufferPointer?
   package var columns: UnsafeRawBufferPointer?
   package var cursor: UnsafeRawBufferPointer?
-  /// One row a line (NDJSON) and no frame around them.
+  /// Whether to return one row per line (NDJSON) without an enclosing object.
   package var asLines = false
   /// The bounds were given as text in a query, where the client's encoder decides whether a comma is written as `%2C`.
   package var hasTextBounds = false
@@ -47,10 +47,10 @@ package struct ScanParameters {
   package init() {}
 }
 
-/// Makes reads from requests. One read at a time stands in `bytes`; keep the writer and use it again.
+/// Encodes read requests. `bytes` holds one read at a time, and the writer is meant to be reused.
 package struct ReadWriter {
   package private(set) var bytes: [UInt8] = []
-  /// What the next reads see: the rows as the command with this version left them; nil: the present.
+  /// The timestamp for subsequent reads; nil reads the latest version.
   package var snapshot: Timestamp?
 
   package init() {}
@@ -58,16 +58,16 @@ package struct ReadWriter {
   /// `GET …/rows/{key}?columns=`.
   package mutating func get(
     _ table: Table, path: UnsafeRawBufferPointer, columns: UnsafeRawBufferPointer? = nil
-  ) throws(Refusal) {
+  ) throws(Rejection) {
     begin(.get, table)
     try appendColumns(table, columns)
-    try key(table) { (out) throws(Refusal) in try table.appendKey(path: path, to: &out) }
+    try key(table) { (out) throws(Rejection) in try table.appendKey(path: path, to: &out) }
   }
 
   /// `POST /v1/lookup`.
-  package mutating func lookup(json: UnsafeRawBufferPointer, catalog: Catalog) throws(Refusal) {
+  package mutating func lookup(json: UnsafeRawBufferPointer, catalog: Catalog) throws(Rejection) {
     let request = try LookupRequest(json)
-    let table = try withText(request.table) { (name) throws(Refusal) in try catalog.find(name) }
+    let table = try withText(request.table) { (name) throws(Rejection) in try catalog.find(name) }
     begin(.lookup, table)
     try appendColumns(table, request.columns)
     let countOffset = bytes.count
@@ -77,12 +77,12 @@ package struct ReadWriter {
     var first = true
     while try request.another(&scanner, &first) {
       guard count < TableLimits.lookupKeysMax else {
-        throw Refusal(
+        throw Rejection(
           .tooLarge, "A lookup has at most \(TableLimits.lookupKeysMax) keys: split it.", table: table.name,
           limit: TableLimits.lookupKeysMax)
       }
-      do throws(Refusal) {
-        try key(table) { (out) throws(Refusal) in try table.appendKey(&scanner, to: &out) }
+      do throws(Rejection) {
+        try key(table) { (out) throws(Rejection) in try table.appendKey(&scanner, to: &out) }
       } catch { throw error.of(operation: count) }
       count += 1
     }
@@ -90,7 +90,7 @@ package struct ReadWriter {
   }
 
   /// `GET …/rows?…`.
-  package mutating func scan(_ table: Table, _ parameters: ScanParameters) throws(Refusal) {
+  package mutating func scan(_ table: Table, _ parameters: ScanParameters) throws(Rejection) {
     begin(.scan, table)
     try appendColumns(table, parameters.columns)
     let range = try KeyRange(table, parameters)
@@ -101,14 +101,14 @@ package struct ReadWriter {
     appendSized(range.upper)
   }
 
-  private func limit(_ text: UnsafeRawBufferPointer?, _ table: Table) throws(Refusal) -> Int {
+  private func limit(_ text: UnsafeRawBufferPointer?, _ table: Table) throws(Rejection) -> Int {
     guard let text else { return TableLimits.scanRowsDefault }
     do throws(Mismatch) {
       let value = try parseInt64(text)
       if value >= 1, value <= Int64(TableLimits.scanRowsMax) { return Int(value) }
     } catch {}
-    throw Refusal(
-      .invalidArgument, "limit is a whole number from 1 to \(TableLimits.scanRowsMax): ask for more with the cursor.",
+    throw Rejection(
+      .invalidArgument, "limit must be an integer from 1 to \(TableLimits.scanRowsMax): use the cursor for more rows.",
       table: table.name, limit: TableLimits.scanRowsMax)
   }
 
@@ -120,11 +120,11 @@ package struct ReadWriter {
     bytes.appendLittleEndian(table.schema)
   }
 
-  private mutating func appendColumns(_ table: Table, _ text: UnsafeRawBufferPointer?) throws(Refusal) {
-    appendColumns(table, try text.map { (text) throws(Refusal) in try table.projection(text) })
+  private mutating func appendColumns(_ table: Table, _ text: UnsafeRawBufferPointer?) throws(Rejection) {
+    appendColumns(table, try text.map { (text) throws(Rejection) in try table.projection(text) })
   }
 
-  private mutating func appendColumns(_ table: Table, _ names: [String]?) throws(Refusal) {
+  private mutating func appendColumns(_ table: Table, _ names: [String]?) throws(Rejection) {
     guard let names else { return appendColumns(table, nil as [Int]?) }
     var indexes: [Int] = []
     for name in names { indexes.append(try table.projected(Array(name.utf8), after: indexes)) }
@@ -138,10 +138,10 @@ package struct ReadWriter {
     } else {
       bytes.appendLittleEndian(ReadFormat.allColumns)
     }
-    bytes.appendLittleEndian(snapshot?.rawValue ?? ReadFormat.present)
+    bytes.appendLittleEndian(snapshot?.rawValue ?? ReadFormat.latestVersion)
   }
 
-  private mutating func key(_ table: Table, _ append: (inout [UInt8]) throws(Refusal) -> Void) throws(Refusal) {
+  private mutating func key(_ table: Table, _ append: (inout [UInt8]) throws(Rejection) -> Void) throws(Rejection) {
     let start = bytes.count
     bytes.appendLittleEndian(UInt16(0))
     StateKey.appendRowPrefix(table.id, to: &bytes)
@@ -155,32 +155,32 @@ package struct ReadWriter {
   }
 }
 
-/// The body of `POST /v1/lookup`, but for its keys.
+/// The parsed body of `POST /v1/lookup`. The keys are left unparsed.
 struct LookupRequest {
   var table = ""
-  /// Where the array of keys stands in the request.
+  /// The byte range of the key array in the request.
   var keys = 0..<0
   var columns: [String]?
 
-  init(_ json: UnsafeRawBufferPointer) throws(Refusal) {
+  init(_ json: UnsafeRawBufferPointer) throws(Rejection) {
     var scanner = JSONScanner(json)
     var seen: [String] = []
     var first = true
     while let name = try LookupRequest.name(&scanner, &first) {
-      guard !seen.contains(name) else { throw JSONFault(kind: .duplicateName, offset: scanner.offset).refusal }
+      guard !seen.contains(name) else { throw JSONError(kind: .duplicateName, offset: scanner.offset).rejection }
       seen.append(name)
       let part: Range<Int>
-      do throws(JSONFault) { part = try scanner.skipLightly() } catch { throw error.refusal }
+      do throws(JSONError) { part = try scanner.skipValue() } catch { throw error.rejection }
       try take(name, part, json)
     }
     guard seen.contains("table"), seen.contains("keys") else {
-      throw Refusal(.invalidArgument, "A lookup has table and keys: add what is missing.")
+      throw Rejection(.invalidArgument, "A lookup requires both table and keys.")
     }
   }
 
-  /// The next member's name; nil behind the last one.
-  private static func name(_ scanner: inout JSONScanner, _ first: inout Bool) throws(Refusal) -> String? {
-    do throws(JSONFault) {
+  /// Returns the next member's name, or nil after the last member.
+  private static func name(_ scanner: inout JSONScanner, _ first: inout Bool) throws(Rejection) -> String? {
+    do throws(JSONError) {
       if first, !scanner.take(UInt8(ascii: "{")) { throw scanner.fault(.notObject) }
       guard try scanner.another(first: &first, close: UInt8(ascii: "}")) else {
         try scanner.expectEnd()
@@ -189,39 +189,39 @@ struct LookupRequest {
       let name = scanner.text(try scanner.string())
       try scanner.expect(UInt8(ascii: ":"))
       return name
-    } catch { throw error.refusal }
+    } catch { throw error.rejection }
   }
 
-  private mutating func take(_ name: String, _ part: Range<Int>, _ json: UnsafeRawBufferPointer) throws(Refusal) {
+  private mutating func take(_ name: String, _ part: Range<Int>, _ json: UnsafeRawBufferPointer) throws(Rejection) {
     switch name {
     case "keys": keys = part
     case "table":
       guard case .string(let text) = try JSONValue.parse(json.part(part.lowerBound, part.count)) else {
-        throw Refusal(.invalidArgument, "table is the name of a table, as a string.")
+        throw Rejection(.invalidArgument, "table must be a string with the name of a table.")
       }
       table = text
     case "columns": columns = try names(try JSONValue.parse(json.part(part.lowerBound, part.count)))
     default:
-      throw Refusal(.invalidArgument, "A lookup has no member \"\(name)\": use table, keys and columns.")
+      throw Rejection(.invalidArgument, "Unknown lookup member \"\(name)\": use table, keys and columns.")
     }
   }
 
-  private func names(_ value: JSONValue) throws(Refusal) -> [String] {
+  private func names(_ value: JSONValue) throws(Rejection) -> [String] {
     var names: [String] = []
     if case .array(let elements) = value {
       for case .string(let name) in elements { names.append(name) }
       if names.count == elements.count, !names.isEmpty { return names }
     }
-    throw Refusal(.invalidArgument, "columns is an array of column names.", table: table)
+    throw Rejection(.invalidArgument, "columns must be an array of column names.", table: table)
   }
 
-  /// Passes to the next key.
-  func another(_ scanner: inout JSONScanner, _ first: inout Bool) throws(Refusal) -> Bool {
-    do throws(JSONFault) {
+  /// Advances to the next key. Returns false after the last one.
+  func another(_ scanner: inout JSONScanner, _ first: inout Bool) throws(Rejection) -> Bool {
+    do throws(JSONError) {
       if first, !scanner.take(UInt8(ascii: "[")) { throw scanner.fault(.notArray) }
       if try scanner.another(first: &first, close: UInt8(ascii: "]")) { return true }
       try scanner.expectEnd()
       return false
-    } catch { throw error.refusal }
+    } catch { throw error.rejection }
   }
 }

@@ -1,37 +1,38 @@
 import Primitives
 import Store
 
-// Reads of the present state, or of a snapshot. A read that misses a page is run again when the page has come; what it has
-// printed until then stays. If the shard has changed meanwhile, the page of a scan ends with the rows that are complete and
-// shows the moment at which it began; whoever wants more goes on behind them. So a page shows one moment, and a long scan over
-// pages that are not in memory does not start from its beginning at every miss, however much is written. A lookup, which has
-// no rest, starts again.
+// Reads of the latest state or of a snapshot. A read that misses a page runs again once the page is loaded, and keeps
+// the output it has produced so far. If the shard changed in the meantime, a scan ends its page after the completed
+// rows and reports the timestamp at which it began; the client continues from the cursor. Each page is therefore
+// consistent at one timestamp, and a long scan of uncached data makes progress under any write load. A lookup has no
+// cursor, so it restarts instead.
 
-/// How far a read has come. Start with a new one; hand the same to every run of the same read.
+/// The progress of one read across page misses. Start with a new value and pass it to every attempt of that read.
 package struct ReadProgress: Sendable {
-  /// Rows that are complete.
+  /// The number of completed rows.
   fileprivate var rows = 0
-  /// Of scans: the state key of the last of them, or of one behind it that had no row to show; and the table, as another one may have
-  /// got its name meanwhile.
+  /// For scans, the state key of the last completed row or of a later skipped key. The table id is recorded too,
+  /// because another table may take over the name between attempts.
   fileprivate var last: [UInt8] = []
   fileprivate var table: TableID?
   fileprivate var epoch: UInt64 = 0
-  /// Where the answer starts in the buffer, and where its complete part ends. Nil before the first run.
+  /// The offsets in the buffer where the response starts and where its completed part ends. `start` is nil before the
+  /// first attempt.
   fileprivate var start: Int?
   fileprivate var end = 0
-  /// `ShardMachine.changes` at the first run.
+  /// `ShardMachine.changes` at the first attempt.
   fileprivate var changes: UInt64 = 0
-  /// The present at the first run: what the rows show, unless they are read from a snapshot.
-  package fileprivate(set) var moment = Timestamp.zero
+  /// The latest version at the first attempt. The rows are as of this timestamp, unless the read names a snapshot.
+  package fileprivate(set) var timestamp = Timestamp.zero
 
   package init() {}
 
-  fileprivate mutating func restart(at start: Int, _ table: TableID, _ changes: UInt64, _ present: Timestamp) {
+  fileprivate mutating func restart(at start: Int, _ table: TableID, _ changes: UInt64, _ latestVersion: Timestamp) {
     self = ReadProgress()
     self.start = start
     self.table = table
     self.changes = changes
-    moment = present
+    timestamp = latestVersion
     end = start
   }
 
@@ -42,50 +43,53 @@ package struct ReadProgress: Sendable {
 }
 
 extension ShardMachine {
-  /// Answers one read (`ReadWriter`), appending JSON to `out`. When it throws, load the page and call it again with the
-  /// same `progress` and with `out` as it was left. When there is no JSON to give, `out` is as before. `present` is the
-  /// version of the last command applied. Of a scan, rows of `bytesMax` bytes at most are printed, and one in any case; a
-  /// lookup of more finds `.noRoom`. A row that is stored in more than `rowBytesMax` bytes is not printed: it ends the page
-  /// of a scan, and gives `.rowTooLong` if it is the page's first row or belongs to a get or a lookup.
+  /// Executes one read (see `ReadWriter`) and appends JSON to `out`. If it throws, load the page and call it again with
+  /// the same `progress` and an unmodified `out`. If the read does not succeed, `out` is restored. `latestVersion` is
+  /// the version of the last applied command.
+  ///
+  /// A scan prints at most `bytesMax` bytes, but always at least one row. A larger lookup returns `.overBudget`. A row
+  /// that is stored in more than `rowBytesMax` bytes is not printed: it ends the page of a scan, and gives
+  /// `.rowTooLong` if it is the page's first row or belongs to a get or a lookup.
   package func read(
-    _ request: UnsafeRawBufferPointer, present: Timestamp, store: Store, progress: inout ReadProgress,
+    _ request: UnsafeRawBufferPointer, latestVersion: Timestamp, store: Store, progress: inout ReadProgress,
     bytesMax: Int = TableLimits.pageBytesMax, rowBytesMax: Int = .max, into out: inout [UInt8]
   ) throws(PageMissing) -> ReadOutcome {
     let view: ReadView
     do throws(DecodeError) { view = try ReadView(request) } catch { return .malformed }
     let start = progress.start ?? out.count
     let isStale = progress.start != nil && view.snapshot == nil && progress.changes != changes
-    // Rows of another moment must not stand behind those that are there.
-    let isOfAnother = progress.table != view.table || progress.epoch != span.epoch
-    let endsHere = isStale && view.kind == .scan && progress.rows > 0 && !isOfAnother
-    if isOfAnother || isStale && !endsHere { progress.restart(at: start, view.table, changes, present) }
+    // One response must not mix rows from different timestamps.
+    let isDifferentSource = progress.table != view.table || progress.epoch != span.epoch
+    let endsHere = isStale && view.kind == .scan && progress.rows > 0 && !isDifferentSource
+    if isDifferentSource || isStale && !endsHere { progress.restart(at: start, view.table, changes, latestVersion) }
     progress.epoch = span.epoch
     out.removeLast(out.count - progress.end)
-    let room = PageRoom(bytesMax: min(bytesMax, TableLimits.pageBytesMax), rowBytesMax: rowBytesMax, endsHere: endsHere)
-    let outcome = try answer(view, present, store, room, &progress, &out)
+    let limits = PageLimits(
+      bytesMax: min(bytesMax, TableLimits.pageBytesMax), rowBytesMax: rowBytesMax, endsHere: endsHere)
+    let outcome = try execute(view, latestVersion, store, limits, &progress, &out)
     if !outcome.isSuccess { out.removeLast(out.count - start) }
     return outcome
   }
 
-  private func answer(
-    _ view: ReadView, _ present: Timestamp, _ store: Store, _ room: PageRoom, _ progress: inout ReadProgress,
+  private func execute(
+    _ view: ReadView, _ latestVersion: Timestamp, _ store: Store, _ limits: PageLimits, _ progress: inout ReadProgress,
     _ out: inout [UInt8]
   ) throws(PageMissing) -> ReadOutcome {
     if !span.isPristine, !holds(view) { return .wrongShard }
-    if let refusal = refusal(of: view.snapshot, present) { return refusal }
+    if let rejection = rejection(of: view.snapshot, latestVersion) { return rejection }
     guard let table = catalog.table(view.table) else { return .tableNotFound }
     guard table.schema == view.schema else { return .schemaChanged }
     guard let read = TableRead(view, table, shard, store) else { return .malformed }
     switch view.kind {
-    case .get: return try read.get(bytesMax: room.rowBytesMax, &out)
-    case .lookup: return try read.lookup(room, &progress, &out)
-    case .scan: return try read.scan(in: span, room, &progress, &out)
+    case .get: return try read.get(bytesMax: limits.rowBytesMax, &out)
+    case .lookup: return try read.lookup(limits, &progress, &out)
+    case .scan: return try read.scan(in: span, limits, &progress, &out)
     }
   }
 }
 
 extension ShardMachine {
-  /// All its keys, or the beginning of its scan. What cannot be read is refused later.
+  /// Whether this shard holds all of the read's keys, or the start of its scan. A malformed read is rejected later.
   private func holds(_ view: ReadView) -> Bool {
     var reader = view.rest
     func key() throws(DecodeError) -> UnsafeRawBufferPointer { try reader.readBytes(Int(try reader.read(UInt16.self))) }
@@ -103,40 +107,40 @@ extension ShardMachine {
     return true
   }
 
-  /// Older versions are there between the horizon and the present.
-  private func refusal(of snapshot: Timestamp?, _ present: Timestamp) -> ReadOutcome? {
-    guard let snapshot, snapshot != present else { return nil }
-    if snapshot > present { return .snapshotInFuture(present: present) }
-    let horizon = totals.history.isKept ? totals.history.horizon : present
+  /// Returns an error outcome unless `snapshot` lies between the horizon and the latest version.
+  private func rejection(of snapshot: Timestamp?, _ latestVersion: Timestamp) -> ReadOutcome? {
+    guard let snapshot, snapshot != latestVersion else { return nil }
+    if snapshot > latestVersion { return .snapshotInFuture(latestVersion: latestVersion) }
+    let horizon = totals.history.isRetained ? totals.history.horizon : latestVersion
     return snapshot < horizon ? .snapshotTooOld(horizon: horizon) : nil
   }
 }
 
-/// How much of the answer there is room for.
-private struct PageRoom {
+/// The size limits for one response.
+private struct PageLimits {
   let bytesMax: Int
   let rowBytesMax: Int
-  /// For no more rows than are there.
+  /// Whether the page must end after the rows already printed.
   let endsHere: Bool
 }
 
-/// The head of a read. Valid as long as its bytes.
+/// The decoded header of a read. It borrows the request's bytes.
 private struct ReadView {
   var kind: ReadKind
   var table: TableID
   var schema: UInt32
-  /// Ids; nil for all.
+  /// Column ids; nil for all columns.
   var columns: [UInt16]?
-  /// Nil for the present.
+  /// Nil for the latest version.
   var snapshot: Timestamp?
-  /// Behind the head.
+  /// The bytes after the header.
   var rest: ByteReader
 
   init(_ bytes: UnsafeRawBufferPointer) throws(DecodeError) {
     var reader = ByteReader(bytes)
     let format: UInt8 = try reader.read()
     guard format == ReadFormat.version, let kind = ReadKind(rawValue: try reader.read()) else {
-      throw .invalid("no read of ours")
+      throw .invalid("an unknown read format")
     }
     self.kind = kind
     table = TableID(try reader.read())
@@ -148,7 +152,7 @@ private struct ReadView {
       columns = ids
     }
     let version: UInt64 = try reader.read()
-    if version != ReadFormat.present { snapshot = Timestamp(version) }
+    if version != ReadFormat.latestVersion { snapshot = Timestamp(version) }
     rest = reader
   }
 }
@@ -159,7 +163,7 @@ private struct TableRead {
   let table: Table
   let shard: ShardID
   let store: Store
-  /// Indexes; nil for all.
+  /// Column indexes; nil for all columns.
   let columns: [Int]?
   let snapshot: Snapshot?
 
@@ -188,7 +192,7 @@ private struct TableRead {
     case nil: return .rowNotFound
     case .tooLong(let bytes): return .rowTooLong(bytes: bytes)
     case .value(let value):
-      // Mostly enough, so that the answer does not grow step by step.
+      // This is usually enough to avoid growing the buffer repeatedly.
       out.reserveCapacity(out.count + table.labels.count + key.count + 2 * value.count)
       print(key, value, &out)
       return .row(StoredValue.version(value))
@@ -206,7 +210,7 @@ private struct TableRead {
   }
 
   func lookup(
-    _ room: PageRoom, _ progress: inout ReadProgress, _ out: inout [UInt8]
+    _ limits: PageLimits, _ progress: inout ReadProgress, _ out: inout [UInt8]
   ) throws(PageMissing) -> ReadOutcome {
     var reader = reader
     guard let count = number(&reader, UInt16.self) else { return .malformed }
@@ -216,7 +220,7 @@ private struct TableRead {
       guard let key = sized(&reader), isKey(key) else { return .malformed }
       if i < progress.rows { continue }
       let found: BoundedValue?
-      do throws(PageMissing) { found = try value(key, bytesMax: room.rowBytesMax) } catch {
+      do throws(PageMissing) { found = try value(key, bytesMax: limits.rowBytesMax) } catch {
         noteMisses(ahead: reader)
         throw error
       }
@@ -227,7 +231,7 @@ private struct TableRead {
       case .value(let value): print(key, value, &out)
       }
       if out.count - start > TableLimits.pageBytesMax { return .tooLarge }
-      if out.count - start > room.bytesMax { return .noRoom }
+      if out.count - start > limits.bytesMax { return .overBudget }
       progress.completed(out)
     }
     guard reader.isAtEnd else { return .malformed }
@@ -235,15 +239,16 @@ private struct TableRead {
     return .rows(cursor: nil)
   }
 
-  /// The pages of the next keys come together with the one that is missing: a disk reads many in hardly more time than one.
+  /// Requests the pages of the following keys along with the missing page, because a disk reads many pages almost as
+  /// fast as one.
   private func noteMisses(ahead rest: ByteReader) {
     var rest = rest
     var left = TableLimits.keysAheadMax
-    while left > 0, let key = sized(&rest), isKey(key), store.noteMissAhead(shard, key) { left -= 1 }
+    while left > 0, let key = sized(&rest), isKey(key), store.noteReadAhead(shard, key) { left -= 1 }
   }
 
   func scan(
-    in span: ShardSpan, _ room: PageRoom, _ progress: inout ReadProgress, _ out: inout [UInt8]
+    in span: ShardSpan, _ limits: PageLimits, _ progress: inout ReadProgress, _ out: inout [UInt8]
   ) throws(PageMissing) -> ReadOutcome {
     var reader = reader
     guard let flags = number(&reader, UInt8.self), let limit = number(&reader, UInt32.self),
@@ -257,11 +262,11 @@ private struct TableRead {
     let (here, beyond) = range.divided(by: span, table)
     let page = ScanPage(
       table: table, columns: columns, range: here, whole: range, beyond: beyond, asLines: flags & ReadFormat.lines != 0,
-      limit: Int(limit), bytesMax: room.bytesMax, rowBytesMax: room.rowBytesMax)
-    if room.endsHere { return .rows(cursor: page.end(progress, &out)) }
+      limit: Int(limit), bytesMax: limits.bytesMax, rowBytesMax: limits.rowBytesMax)
+    if limits.endsHere { return .rows(cursor: page.end(progress, &out)) }
     if let snapshot {
       let cursor = try SnapshotCursor(
-        snapshot, from: here.lower, to: here.upper, keysMax: TableLimits.passedKeysMax)
+        snapshot, from: here.lower, to: here.upper, keysMax: TableLimits.skippedKeysMax)
       return try page.fill(cursor, &progress, &out)
     }
     return try page.fill(try store.cursor(shard), &progress, &out)
@@ -293,7 +298,7 @@ private struct TableRead {
 private struct ScanPage {
   let table: Table
   let columns: [Int]?
-  /// What this shard has of the scan, all of it, and what other shards have.
+  /// This shard's part of the scan, the whole scan, and the part in other shards.
   let range: KeyRange
   let whole: KeyRange
   let beyond: KeyRange?
@@ -302,17 +307,17 @@ private struct ScanPage {
   let bytesMax: Int
   let rowBytesMax: Int
 
-  /// Appends rows until the range, the limit or the page's bytes are at their end.
+  /// Appends rows until it reaches the end of the range, the row limit or the byte limit.
   func fill(
     _ cursor: some RowCursor, _ progress: inout ReadProgress, _ out: inout [UInt8]
   ) throws(PageMissing) -> ReadOutcome {
     do throws(PageMissing) {
       let outcome = try fillRows(cursor, &progress, &out)
-      guard outcome == .rows(cursor: nil), cursor.isSpent else { return outcome }
-      if !cursor.passed.isEmpty { progress.last = cursor.passed }
+      guard outcome == .rows(cursor: nil), cursor.isExhausted else { return outcome }
+      if !cursor.lastSkipped.isEmpty { progress.last = cursor.lastSkipped }
       return .rows(cursor: end(progress, &out))
     } catch {
-      if !cursor.passed.isEmpty { progress.last = cursor.passed }
+      if !cursor.lastSkipped.isEmpty { progress.last = cursor.lastSkipped }
       throw error
     }
   }
@@ -348,13 +353,13 @@ private struct ScanPage {
       isOnRow = range.isDescending ? try cursor.previous() : try cursor.next()
     }
     if isCut { return .rows(cursor: end(progress, &out)) }
-    guard !cursor.isSpent else { return .rows(cursor: nil) }
+    guard !cursor.isExhausted else { return .rows(cursor: nil) }
     let token = beyond.map { ScanCursor($0).encoded(table) }
     if !asLines { close(token, &out) }
     return .rows(cursor: token)
   }
 
-  /// Ends the page behind the rows that are complete. Returns where to go on.
+  /// Ends the page after the completed rows and returns the cursor.
   func end(_ progress: ReadProgress, _ out: inout [UInt8]) -> [UInt8] {
     let token = ScanCursor(progress.last.withBytes { whole.rest(after: $0) }).encoded(table)
     if !asLines { close(token, &out) }

@@ -1,29 +1,29 @@
 import Primitives
 
-/// A shard's whole state read entry by entry, in key order, without a store and without a node: what each entry is, whether it
-/// can be, and the sums that its totals must equal. For `fscluster verify` and `fscluster dump`. Nothing here traps on what is
-/// wrong: that is for the caller to report.
+/// Checks a shard's state entry by entry, in key order, without a store or a node. It classifies and validates each
+/// entry, and computes the sums that the shard's totals must equal. `fscluster verify` and `fscluster dump` use it.
+/// Invalid data never traps; the caller reports it.
 package struct StateAudit {
   package enum Entry: Equatable {
     /// A row of a table that exists.
     case row(TableID)
-    /// Kept by the history: an older version of a row, a note of one, the outcome of a write, or a part of a batch. No row.
+    /// A valid entry that is not a row: an old row version, a tombstone, an idempotency record or a part of a batch.
     case history
-    /// What no writer writes.
+    /// An invalid entry, with a description of the problem.
     case wrong(String)
   }
 
-  /// As far as its rows have come: they stand before those of all other tables.
+  /// The catalog built from the system rows seen so far. They sort before the rows of all other tables.
   package private(set) var catalog: Catalog
   package private(set) var stateHash: UInt64 = 0
-  /// Rows of all tables, with those of the system and of dropped ones.
+  /// The number of rows in all tables, including system tables and dropped tables.
   package private(set) var rows: UInt64 = 0
-  /// Older versions of rows.
-  package private(set) var keptVersions: UInt64 = 0
-  /// What is there for idempotency keys and staged batches.
+  /// The number of old row versions.
+  package private(set) var retainedVersions: UInt64 = 0
+  /// The entries for idempotency keys and staged batches.
   package private(set) var idempotency: (entries: UInt64, bytes: UInt64) = (0, 0)
 
-  /// - Parameter catalog: of a table's shard; that of the system's shard is learned from its rows.
+  /// Creates an audit. Pass the `catalog` of a user shard; the system shard's catalog is built from its rows.
   package init(_ catalog: Catalog = Catalog()) { self.catalog = catalog }
 
   package mutating func take(key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer) -> Entry {
@@ -34,16 +34,16 @@ package struct StateAudit {
       idempotency = (idempotency.entries + 1, idempotency.bytes + UInt64(key.count + value.count))
       return .history
     }
-    if kind == HistoryKey.keptKind { keptVersions += 1 }
-    return isHistory(kind, key, value) ? .history : .wrong("an entry of an unknown kind, or no writer's")
+    if kind == HistoryKey.retainedKind { retainedVersions += 1 }
+    return isHistory(kind, key, value) ? .history : .wrong("a malformed entry or an unknown entry kind")
   }
 
-  /// The sums must be those that stand with the applied position. What differs, in words.
+  /// Compares the computed sums with the totals saved with the applied index, and describes each difference.
   package func differences(from totals: ShardTotals) -> [String] {
     var found: [String] = []
     if rows != totals.rows { found.append("\(rows) rows, not \(totals.rows)") }
-    if keptVersions != totals.history.records {
-      found.append("\(keptVersions) older versions, not \(totals.history.records)")
+    if retainedVersions != totals.history.records {
+      found.append("\(retainedVersions) older versions, not \(totals.history.records)")
     }
     if idempotency.bytes != totals.idempotency.bytes {
       found.append("\(idempotency.bytes) bytes for idempotency keys, not \(totals.idempotency.bytes)")
@@ -54,7 +54,7 @@ package struct StateAudit {
     return found
   }
 
-  /// Appends the row as one JSON object. Only for what `take` called a row of this table.
+  /// Appends the row as one JSON object. `take` must have classified the entry as a row of this table.
   package func appendJSON(
     _ table: Table, key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer, to out: inout [UInt8]
   ) {
@@ -67,20 +67,20 @@ package struct StateAudit {
   private mutating func row(_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) -> Entry {
     rows += 1
     guard key.count >= StateKey.rowPrefixBytes, value.count >= StoredValue.headerBytes else {
-      return .wrong("a row that is cut off")
+      return .wrong("a truncated row")
     }
     let id = TableID(key.bigEndian(1, as: UInt32.self))
     guard let table = catalog.table(id) else {
       return .wrong("a row of a table that does not exist (\(id.rawValue))")
     }
     guard table.isValidKey(key.rest(StateKey.rowPrefixBytes)), RowView(StoredValue.row(value), table).isValid() else {
-      return .wrong("a row that table \(table.name) cannot have")
+      return .wrong("an invalid row in table \(table.name)")
     }
     if let wrong = learn(table, key, value) { return .wrong(wrong) }
     return .row(id)
   }
 
-  /// What the system's tables say of the others. In words what they cannot say.
+  /// Validates a system table row and updates the catalog. Returns a description of the problem if the row is invalid.
   private mutating func learn(
     _ table: Table, _ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer
   ) -> String? {
@@ -88,15 +88,15 @@ package struct StateAudit {
     let (key, row) = (table.values(key: key.rest(StateKey.rowPrefixBytes)), table.values(row: StoredValue.row(value)))
     switch table.id {
     case SystemTables.tables.id: return learnTable(row)
-    case SystemTables.nodes.id: return NodeRecord(key: key, row: row) == nil ? "a node that cannot be recorded" : nil
+    case SystemTables.nodes.id: return NodeRecord(key: key, row: row) == nil ? "an invalid node record" : nil
     case SystemTables.snapshots.id:
-      return SnapshotPin(key: key, row: row) == nil ? "a pinned moment that none can be" : nil
+      return SnapshotPin(key: key, row: row) == nil ? "an invalid snapshot pin" : nil
     case SystemTables.shards.id:
-      guard let record = ShardRecord(key: key, row: row) else { return "a shard that none can be" }
+      guard let record = ShardRecord(key: key, row: row) else { return "an invalid shard record" }
       catalog.set(record)
       return nil
-    case SystemTables.jobs.id: return Job(key: key, row: row) == nil ? "a job that none can be" : nil
-    case SystemTables.joins.id: return JoinRecord(key: key, row: row) == nil ? "a join that none can be" : nil
+    case SystemTables.jobs.id: return Job(key: key, row: row) == nil ? "an invalid job record" : nil
+    case SystemTables.joins.id: return JoinRecord(key: key, row: row) == nil ? "an invalid join record" : nil
     default: return nil
     }
   }
@@ -107,19 +107,21 @@ package struct StateAudit {
       let table = Table(
         try decode(definition) { (reader) throws(DecodeError) in try TableDescription(from: &reader) })
       guard catalog.table(table.id) == nil, catalog.table(named: table.name) == nil, !table.id.isSystem else {
-        return "a table of a name or number that another one has"
+        return "a table with a duplicate name or id"
       }
-      guard let home = TableHome(table: table.id, columns: row[4...]) else { return "a table that is nowhere" }
-      catalog.add(table, home)
+      guard let placement = InitialPlacement(table: table.id, columns: row[4...]) else {
+        return "a table with an invalid initial placement"
+      }
+      catalog.add(table, placement)
       return nil
-    } catch { return "the definition of a table: \(error.message)" }
+    } catch { return "an invalid table definition: \(error.message)" }
   }
 
   // MARK: History
 
   private func isHistory(_ kind: UInt8, _ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) -> Bool {
     switch kind {
-    case HistoryKey.keptKind: key.count == 11 && value.count >= StoredValue.headerBytes
+    case HistoryKey.retainedKind: key.count == 11 && value.count >= StoredValue.headerBytes
     case HistoryKey.deletedKind: key.count >= 8 + StateKey.rowPrefixBytes && value.count == 2
     case HistoryKey.deletionKind:
       key.count == 11 && value.count >= StateKey.rowPrefixBytes && value[0] == StateKey.rowKind

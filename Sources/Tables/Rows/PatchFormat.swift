@@ -1,11 +1,11 @@
 import Primitives
 
-// A patch: some columns of a row and their new values.
+// The patch format, which lists new values for some columns of a row.
 //
-//     count      2        changes
+//     count      2        number of changes
 //     each:      2        column id
 //                1        0 null, 1 value
-//                4, n     the cell's length and the cell, when it is a value
+//                4, n     for a value: the cell's length and the cell
 
 enum PatchFormat {
   static func append(column id: UInt16, cell: UnsafeRawBufferPointer?, to out: inout [UInt8]) {
@@ -16,8 +16,8 @@ enum PatchFormat {
     out.append(contentsOf: cell)
   }
 
-  /// Calls `change` with each column and where its cell stands in `patch` (nil: null). False when the bytes are no patch
-  /// of the table: then `change` may have been called for some.
+  /// Calls `change` with each column and the location of its cell in `patch`, or nil for null. Returns false if the
+  /// patch is not valid for the table, possibly after some calls to `change`.
   static func forEach(
     _ patch: UnsafeRawBufferPointer, _ table: Table, _ change: (ColumnPlan, CellPart?) -> Void
   ) -> Bool {

@@ -1,5 +1,5 @@
-/// Puts a row together from what it was (the table's defaults, or the row so far) and changes. Used for PUT from JSON
-/// and for PATCH at apply. Keep one and use it again: its arrays keep their capacity.
+/// Builds a row by applying changes to a base, which is the table's defaults or an existing row. It is used to encode a
+/// PUT and to apply a PATCH. Reuse one instance, so that its arrays keep their capacity.
 struct RowBuilder {
   private var head: [UInt8] = []
   private var parts: [CellPart] = []
@@ -12,7 +12,7 @@ struct RowBuilder {
     parts.append(contentsOf: table.variableDefaults)
   }
 
-  /// Starts with a row. `row` must then be given to `append` as what is kept.
+  /// Starts with an existing row, whose bytes must later be passed to `append` as `base`.
   mutating func begin(_ row: RowView) {
     head.removeAll(keepingCapacity: true)
     head.append(contentsOf: row.bytes.part(0, row.table.template.count))
@@ -20,8 +20,8 @@ struct RowBuilder {
     for i in 0..<row.table.variableColumns.count { parts.append(row.variablePart(i)) }
   }
 
-  /// Sets a column that is not in the key; nil is null. The bytes of `part` are looked up now when the column is of fixed
-  /// width, otherwise by `append`.
+  /// Sets a non-key column; nil means null. A fixed-width cell is copied now, and a variable-length cell is copied by
+  /// `append`.
   mutating func set(
     _ plan: ColumnPlan, nullOffset: Int, to part: CellPart?, input: UnsafeRawBufferPointer,
     scratch: UnsafeRawBufferPointer
@@ -35,7 +35,7 @@ struct RowBuilder {
     switch plan.place {
     case .variable(let i): parts[i] = part ?? .nothing
     case .fixed(let offset, let width): setFixed(offset, width, part, input, scratch)
-    case .key: preconditionFailure("a key column does not stand in the row")
+    case .key: preconditionFailure("key columns are not stored in the row")
     }
   }
 
@@ -46,24 +46,24 @@ struct RowBuilder {
       for i in 0..<width { head[offset + i] = 0 }
       return
     }
-    precondition(part.count == width, "a cell of its column's width")
+    precondition(part.count == width, "a cell must have its column's width")
     let source = (part.origin == .input ? input : scratch).part(part.start, width)
     head.withUnsafeMutableBytes {
       UnsafeMutableRawBufferPointer(rebasing: $0[offset..<offset + width]).copyMemory(from: source)
     }
   }
 
-  /// Appends the row; returns its length, and appends nothing when that is over the limit.
+  /// Appends the row and returns its length. Appends nothing if the length exceeds the limit.
   func append(
-    input: UnsafeRawBufferPointer, scratch: UnsafeRawBufferPointer, kept: UnsafeRawBufferPointer, to out: inout [UInt8]
+    input: UnsafeRawBufferPointer, scratch: UnsafeRawBufferPointer, base: UnsafeRawBufferPointer, to out: inout [UInt8]
   ) -> Int {
-    RowFormat.append(head: head, parts: parts, input: input, scratch: scratch, kept: kept, to: &out)
+    RowFormat.append(head: head, parts: parts, input: input, scratch: scratch, base: base, to: &out)
   }
 }
 
 extension Table {
-  /// The row of these values, one for each column outside the key, in the table's order. For system tables and tests;
-  /// traps when they do not fit.
+  /// Encodes a row from one value per non-key column, in table order. For system tables and tests; traps if the values
+  /// do not match the columns.
   package func row(_ values: [Value]) -> [UInt8] {
     var builder = RowBuilder()
     builder.begin(self)
@@ -79,18 +79,19 @@ extension Table {
     let nothing = UnsafeRawBufferPointer(start: nil, count: 0)
     scratch.withBytes { raw in
       for plan in plans where !plan.isKey {
-        precondition(values[position] == .null || values[position].type == plan.type, "a value of its column's type")
+        precondition(
+          values[position] == .null || values[position].type == plan.type, "a value must have its column's type")
         builder.set(plan, nullOffset: nullOffset, to: parts[position], input: nothing, scratch: raw)
         position += 1
       }
-      precondition(position == values.count, "a value for each column outside the key")
-      let count = defaults.withBytes { builder.append(input: nothing, scratch: raw, kept: $0, to: &out) }
-      precondition(count <= TableLimits.rowBytesMax, "a row within its limit")
+      precondition(position == values.count, "each non-key column must have a value")
+      let count = defaults.withBytes { builder.append(input: nothing, scratch: raw, base: $0, to: &out) }
+      precondition(count <= TableLimits.rowBytesMax, "the row must not exceed the size limit")
     }
     return out
   }
 
-  /// The values of a row's columns outside the key, in the table's order.
+  /// Decodes a row's non-key columns, in table order.
   package func values(row: UnsafeRawBufferPointer) -> [Value] {
     let view = RowView(row, self)
     return plans.filter { !$0.isKey }.map { plan in

@@ -1,12 +1,12 @@
-// Whether bytes are a row. Everything that reads rows relies on it, so it is asked of each row that a command brings.
+// Row validation. All readers assume valid rows, so every row in a command is validated.
 
 extension RowView {
-  /// Whether the bytes are a row of this table and schema version.
+  /// Whether the bytes are a valid row of this table and schema version.
   func isValid() -> Bool { table.isValidRow(bytes) }
 }
 
 extension Table {
-  /// Whether the bytes are a row of this table and schema version.
+  /// Whether the bytes are a valid row of this table and schema version.
   func isValidRow(_ bytes: UnsafeRawBufferPointer) -> Bool {
     let wide = bytes.count > 0 && bytes[0] & RowFormat.wideOffsets != 0
     let dataStart = template.count + variableColumns.count * (wide ? 4 : 2)
@@ -30,7 +30,7 @@ extension Table {
     return end == data.count
   }
 
-  /// What stands for a cell that is null.
+  /// Whether `cell` is the canonical placeholder for null.
   private func isNothing(_ plan: ColumnPlan, _ cell: UnsafeRawBufferPointer) -> Bool {
     if case .variable = plan.place { cell.isEmpty } else { cell.allSatisfy { $0 == 0 } }
   }
@@ -40,7 +40,7 @@ extension Table {
     return bytes[nullOffset + bit / 8] & (1 << UInt8(bit % 8)) != 0
   }
 
-  /// Flags and schema are the table's, and null bits that stand for no column are zero.
+  /// Whether the flags and schema version match the table and all unused null bits are zero.
   private func hasHeader(_ bytes: UnsafeRawBufferPointer) -> Bool {
     if nullableCount % 8 > 0 {
       let last = bytes[nullOffset + nullableCount / 8]

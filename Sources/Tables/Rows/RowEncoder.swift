@@ -1,4 +1,4 @@
-/// Makes rows and patches from JSON objects. Keep one for each thread and use it again: its arrays keep their capacity.
+/// Encodes JSON objects as rows and patches. Reuse one instance per thread, so that its arrays keep their capacity.
 package struct RowEncoder {
   private struct Change {
     var column: Int
@@ -7,7 +7,7 @@ package struct RowEncoder {
 
   private var changes: [Change] = []
   private var keyChanges: [Change] = []
-  /// A bit for each column that the object has named.
+  /// One bit for each column that has appeared in the object.
   private var seen: [UInt64] = []
   private var requiredSeen = 0
   private var scratch: [UInt8] = []
@@ -16,11 +16,11 @@ package struct RowEncoder {
 
   package init() {}
 
-  /// Appends to `out` the row that `json` describes. The encoded key stands in `out` at `key`; key columns in the object
-  /// must agree with it.
+  /// Appends the row that `json` describes to `out`. `key` is the range of the encoded key in `out`, and any key
+  /// columns in the object must match it.
   mutating func appendRow(
     _ table: Table, json: UnsafeRawBufferPointer, part: Range<Int>, key: Range<Int>, to out: inout [UInt8]
-  ) throws(Refusal) {
+  ) throws(Rejection) {
     try scan(table, json, part)
     try checkKey(table, json, key, in: out)
     if requiredSeen < table.requiredCount { throw missing(table) }
@@ -30,7 +30,7 @@ package struct RowEncoder {
         builder.set(
           table.plans[change.column], nullOffset: table.nullOffset, to: change.part, input: json, scratch: scratch)
       }
-      return table.defaults.withBytes { builder.append(input: json, scratch: scratch, kept: $0, to: &out) }
+      return table.defaults.withBytes { builder.append(input: json, scratch: scratch, base: $0, to: &out) }
     }
     guard count <= TableLimits.rowBytesMax else { throw rowTooLarge(table, count) }
   }
@@ -38,7 +38,7 @@ package struct RowEncoder {
   /// Appends to `out` the patch that `json` describes (`PatchFormat`).
   mutating func appendPatch(
     _ table: Table, json: UnsafeRawBufferPointer, part: Range<Int>, key: Range<Int>, to out: inout [UInt8]
-  ) throws(Refusal) {
+  ) throws(Rejection) {
     try scan(table, json, part)
     try checkKey(table, json, key, in: out)
     let start = out.count
@@ -52,16 +52,16 @@ package struct RowEncoder {
     guard out.count - start <= TableLimits.rowBytesMax else { throw rowTooLarge(table, out.count - start) }
   }
 
-  private func rowTooLarge(_ table: Table, _ count: Int) -> Refusal {
-    Refusal(
+  private func rowTooLarge(_ table: Table, _ count: Int) -> Rejection {
+    Rejection(
       .tooLarge,
-      "The row is \(count) bytes long when encoded, the limit is \(TableLimits.rowBytesMax): store less in it.",
+      "The row is \(count) bytes when encoded, but the limit is \(TableLimits.rowBytesMax): reduce its size.",
       table: table.name, limit: TableLimits.rowBytesMax)
   }
 
   // MARK: Scanning
 
-  private mutating func scan(_ table: Table, _ json: UnsafeRawBufferPointer, _ part: Range<Int>) throws(Refusal) {
+  private mutating func scan(_ table: Table, _ json: UnsafeRawBufferPointer, _ part: Range<Int>) throws(Rejection) {
     changes.removeAll(keepingCapacity: true)
     keyChanges.removeAll(keepingCapacity: true)
     scratch.removeAll(keepingCapacity: true)
@@ -76,11 +76,11 @@ package struct RowEncoder {
     while let name = try nextName(&scanner, &first, table) { guess = try member(name, &scanner, table, guess) + 1 }
   }
 
-  /// Passes the name of the next member and its colon; nil behind the last one, which must end the text.
+  /// Consumes the next member's name and colon. Returns nil after the last member, which must end the text.
   private func nextName(
     _ scanner: inout JSONScanner, _ first: inout Bool, _ table: Table
-  ) throws(Refusal) -> JSONString? {
-    do throws(JSONFault) {
+  ) throws(Rejection) -> JSONString? {
+    do throws(JSONError) {
       guard try scanner.another(first: &first, close: UInt8(ascii: "}")) else {
         try scanner.expectEnd()
         return nil
@@ -88,25 +88,25 @@ package struct RowEncoder {
       let name = try scanner.string()
       try scanner.expect(UInt8(ascii: ":"))
       return name
-    } catch { throw error.refusal.of(table: table.name) }
+    } catch { throw error.rejection.of(table: table.name) }
   }
 
-  /// Takes one member; returns the column's index.
+  /// Parses one member and returns its column index.
   private mutating func member(
     _ name: JSONString, _ scanner: inout JSONScanner, _ table: Table, _ guess: Int
-  ) throws(Refusal) -> Int {
+  ) throws(Rejection) -> Int {
     let index = try column(name, scanner, table, guess)
     let bit: UInt64 = 1 << UInt64(index % 64)
     guard seen[index / 64] & bit == 0 else {
-      throw JSONFault(kind: .duplicateName, offset: name.start).refusal.of(table: table.name)
+      throw JSONError(kind: .duplicateName, offset: name.start).rejection.of(table: table.name)
     }
     seen[index / 64] |= bit
     let plan = table.plans[index]
     let part: CellPart?
-    do throws(CellFault) {
+    do throws(CellError) {
       part = try scanner.cell(plan.type, scratch: &scratch, names: &names)
       if part == nil, plan.nullBit == nil { throw .mismatch(.null) }
-    } catch { throw error.refusal(column: table.columnName(index)).of(table: table.name) }
+    } catch { throw error.rejection(column: table.columnName(index)).of(table: table.name) }
     if plan.isKey {
       keyChanges.append(Change(column: index, part: part))
     } else {
@@ -118,7 +118,7 @@ package struct RowEncoder {
 
   private func column(
     _ name: JSONString, _ scanner: JSONScanner, _ table: Table, _ guess: Int
-  ) throws(Refusal) -> Int {
+  ) throws(Rejection) -> Int {
     if !name.hasEscapes {
       if let index = table.column(named: scanner.slice(name), guess: guess) { return index }
     } else {
@@ -127,42 +127,43 @@ package struct RowEncoder {
       if let index = text.withBytes({ table.column(named: $0, guess: guess) }) { return index }
     }
     let text = scanner.text(name)
-    throw Refusal(
-      .unknownColumn, "Table \(table.name) has no column \(text): leave it out, or correct the name.",
+    throw Rejection(
+      .unknownColumn, "Table \(table.name) has no column \(text): remove it or correct the name.",
       table: table.name, column: text)
   }
 
-  private func noObject(_ scanner: inout JSONScanner, _ table: Table) -> Refusal {
+  private func noObject(_ scanner: inout JSONScanner, _ table: Table) -> Rejection {
     var names = NameSet()
     var ignored: [UInt8] = []
-    do throws(JSONFault) {
+    do throws(JSONError) {
       try scanner.minify(to: &ignored, names: &names)
       try scanner.expectEnd()
-    } catch { return error.refusal.of(table: table.name) }
-    return Refusal(
-      .invalidRow, "A row is a JSON object with a member for each column, such as {\"name\":\"value\"}.",
+    } catch { return error.rejection.of(table: table.name) }
+    return Rejection(
+      .invalidRow, "A row must be a JSON object with a member for each column, such as {\"name\":\"value\"}.",
       table: table.name)
   }
 
   // MARK: Checks
 
-  /// The first column that must have a value and has none.
-  private func missing(_ table: Table) -> Refusal {
+  /// Returns the error for the first required column that has no value.
+  private func missing(_ table: Table) -> Rejection {
     for (index, plan) in table.plans.enumerated()
     where !plan.isKey && plan.nullBit == nil && seen[index / 64] & (1 << UInt64(index % 64)) == 0 {
       let name = table.columnName(index)
-      return Refusal(
-        .invalidRow, "Column \(name) has no value: give it one (it is not nullable).", table: table.name, column: name)
+      return Rejection(
+        .invalidRow, "Column \(name) has no value: provide one, because it is not nullable.", table: table.name,
+        column: name)
     }
     preconditionFailure("a required column is missing")
   }
 
   private func checkKey(
     _ table: Table, _ json: UnsafeRawBufferPointer, _ key: Range<Int>, in out: [UInt8]
-  ) throws(Refusal) {
+  ) throws(Rejection) {
     for change in keyChanges {
       guard case .key(let position) = table.plans[change.column].place, let part = change.part else {
-        preconditionFailure("a key column with a value")
+        preconditionFailure("a key change must name a key column and have a value")
       }
       var encoded: [UInt8] = []
       scratch.withBytes { scratch in
@@ -175,7 +176,7 @@ package struct RowEncoder {
       guard agrees else {
         let name = table.columnName(change.column)
         throw table.invalidKey(
-          "Key column \(name) of the row differs from the key of the request: leave it out, or make both the same.",
+          "Key column \(name) in the row differs from the key in the request: remove it or make them match.",
           column: name)
       }
     }

@@ -1,14 +1,15 @@
-// A row: the cells of all columns that are not in the key.
+// The row format, which holds the cells of all non-key columns.
 //
-//     flags      1        bit 0: offsets of 4 bytes, otherwise 2.  bit 1: schema version of 4 bytes, otherwise 1
+//     flags      1        bit 0: 4-byte offsets, otherwise 2.  bit 1: 4-byte schema version, otherwise 1
 //     schema     1 or 4   the schema version that the row was written with
-//     null bits  ⌈n/8⌉    one for each nullable column, in the table's order, least significant first; 1 is null
-//     fixed      …        the columns of fixed width, in the table's order; zero when null
-//     ends       2 or 4   for each column of varying length where it ends, counted from the end of this list
-//     data       …        their cells, one behind the other; nothing when null
+//     null bits  ⌈n/8⌉    one per nullable column, in table order, least significant first; 1 is null
+//     fixed      …        the fixed-width columns, in table order; zero if null
+//     ends       2 or 4   the end offset of each variable-length column, relative to the end of this list
+//     data       …        the variable-length cells, concatenated; empty if null
 //
-// All offsets but those in `data` follow from the schema, so a column is read without looking at the others. A row has
-// one spelling: wide offsets only when the data is longer than 65 535 bytes, a wide version only above 255.
+// The schema determines all offsets except those in `data`, so a column can be read without parsing the others. The
+// encoding is canonical: wide offsets are used only if the data exceeds 65 535 bytes, and a wide version only above
+// 255.
 
 enum RowFormat {
   static let wideOffsets: UInt8 = 1
@@ -25,18 +26,19 @@ enum RowFormat {
     }
   }
 
-  /// Where the cell of varying length `i` ends, in the data of a row whose list of ends begins at `start`.
+  /// Returns the end offset of variable-length cell `i` within the row's data. `start` is the offset of the list of
+  /// ends.
   @inline(__always)
   static func end(_ row: UnsafeRawBufferPointer, _ start: Int, _ i: Int, wide: Bool) -> Int {
     wide
       ? Int(row.littleEndian(start + i * 4, as: UInt32.self)) : Int(row.littleEndian(start + i * 2, as: UInt16.self))
   }
 
-  /// Puts a row together. `head` is all up to the ends; each part stands in the bytes that its origin names.
-  /// Returns the row's length, without writing it when that is over the limit.
+  /// Assembles a row. `head` is everything before the list of ends, and each part refers to the buffer that its origin
+  /// names. Returns the row's length, and writes nothing if it exceeds the limit.
   static func append(
     head: [UInt8], parts: [CellPart], input: UnsafeRawBufferPointer, scratch: UnsafeRawBufferPointer,
-    kept: UnsafeRawBufferPointer, to out: inout [UInt8]
+    base: UnsafeRawBufferPointer, to out: inout [UInt8]
   ) -> Int {
     var dataCount = 0
     for part in parts { dataCount += part.count }
@@ -56,7 +58,7 @@ enum RowFormat {
         switch part.origin {
         case .input: input
         case .scratch: scratch
-        case .kept: kept
+        case .base: base
         }
       out.append(contentsOf: source.part(part.start, part.count))
     }
@@ -64,7 +66,7 @@ enum RowFormat {
   }
 }
 
-/// A row's cells, read in place. Valid as long as its bytes.
+/// Reads a row's cells in place. It borrows the row's bytes.
 struct RowView {
   let bytes: UnsafeRawBufferPointer
   let table: Table
@@ -76,13 +78,13 @@ struct RowView {
 
   func isNull(_ plan: ColumnPlan) -> Bool { table.isNull(plan, bytes) }
 
-  /// The cell of a column outside the key; nil when it is null.
+  /// Returns the cell of a non-key column, or nil if it is null.
   func cell(_ plan: ColumnPlan) -> UnsafeRawBufferPointer? {
     if isNull(plan) { return nil }
     switch plan.place {
     case .fixed(let offset, let width): return bytes.part(offset, width)
     case .variable(let i): return variable(i)
-    case .key: preconditionFailure("a key column does not stand in the row")
+    case .key: preconditionFailure("key columns are not stored in the row")
     }
   }
 
@@ -95,11 +97,11 @@ struct RowView {
     return bytes.part(part.start, part.count)
   }
 
-  /// Where the column's cell stands in the row.
+  /// Returns the location of a variable-length cell in the row.
   func variablePart(_ i: Int) -> CellPart {
     let wide = bytes[0] & RowFormat.wideOffsets != 0
     let start = i == 0 ? 0 : end(i - 1, wide)
     let dataStart = table.template.count + table.variableColumns.count * (wide ? 4 : 2)
-    return CellPart(origin: .kept, start: dataStart + start, count: end(i, wide) - start)
+    return CellPart(origin: .base, start: dataStart + start, count: end(i, wide) - start)
   }
 }

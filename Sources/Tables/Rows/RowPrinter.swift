@@ -1,5 +1,6 @@
 extension Table {
-  /// Appends the row as one JSON object: all columns in the table's order, or those of `columns` (indexes) in theirs.
+  /// Appends the row as one JSON object, with the column indexes in `columns` in that order, or all columns in table
+  /// order.
   func appendJSON(
     key: UnsafeRawBufferPointer, row: UnsafeRawBufferPointer, columns: [Int]?, to out: inout [UInt8]
   ) {
@@ -30,16 +31,16 @@ extension Table {
 
   /// The indexes of the columns in `columns=a,b`, which is still percent-encoded.
   ///
-  /// A literal comma separates names. So does `%2C`, which URL encoders write for a comma, unless the table has a column whose name
-  /// contains it.
-  package func projection(_ text: UnsafeRawBufferPointer) throws(Refusal) -> [Int] {
+  /// A literal comma separates names. So does `%2C`, which URL encoders write for a comma, unless the table has a
+  /// column whose name contains it.
+  package func projection(_ text: UnsafeRawBufferPointer) throws(Rejection) -> [Int] {
     let comma = UInt8(ascii: ",")
     var indexes: [Int] = []
     for item in text.split(separator: comma, omittingEmptySubsequences: false) {
       let decoded: [UInt8]
       do throws(Mismatch) {
         decoded = try percentDecoded(UnsafeRawBufferPointer(rebasing: item))
-      } catch { throw Refusal(.invalidArgument, "columns \(error.text).", table: name) }
+      } catch { throw Rejection(.invalidArgument, "columns \(error.text).", table: name) }
       if decoded.contains(comma), decoded.withBytes({ column(named: $0, guess: 0) }) == nil {
         for part in decoded.split(separator: comma, omittingEmptySubsequences: false) {
           indexes.append(try projected(Array(part), after: indexes))
@@ -51,15 +52,15 @@ extension Table {
     return indexes
   }
 
-  func projected(_ columnName: [UInt8], after indexes: [Int]) throws(Refusal) -> Int {
+  func projected(_ columnName: [UInt8], after indexes: [Int]) throws(Rejection) -> Int {
     let text = String(decoding: columnName, as: UTF8.self)
     guard let index = columnName.withBytes({ column(named: $0, guess: indexes.count) }) else {
-      throw Refusal(
-        .unknownColumn, "Table \(name) has no column \(text): columns is a list of column names joined by commas.",
+      throw Rejection(
+        .unknownColumn, "Table \(name) has no column \(text): columns must be a comma-separated list of column names.",
         table: name, column: text)
     }
     guard !indexes.contains(index) else {
-      throw Refusal(.invalidArgument, "columns names \(text) twice: name it once.", table: name, column: text)
+      throw Rejection(.invalidArgument, "columns names \(text) twice: name it once.", table: name, column: text)
     }
     return index
   }

@@ -1,30 +1,31 @@
 import Primitives
 import Store
 
-/// Tables, in memory, ready for use: of the system's shard all of the cluster, as the system tables say; of another one its own. A
-/// value; `ShardMachine` keeps it up to date as it applies commands, others copy it.
+/// The in-memory catalog. In the system shard it mirrors the system tables and describes the whole cluster; in a user
+/// shard it contains only that shard's table. It is a value type: `ShardMachine` updates it while applying commands,
+/// and other components take copies.
 package struct Catalog: Sendable {
-  /// One object, so that a copy costs no more than a reference. Changed by its only owner.
+  /// Copy-on-write storage, so that copying a catalog costs one reference. It is mutated only when uniquely referenced.
   private final class Parts: @unchecked Sendable {
     var byID: [Table]
     var byName: [Table]
-    /// The same as `byName`, sorted by the hash of their names. Empty in the catalog of a table's shard, of which there are thousands.
+    /// The tables of `byName`, sorted by name hash. Empty in user shards, of which there can be thousands.
     var byHash: [HashedTable]
-    var homes: [TableHome] = []
-    var leaving: [TableID] = []
+    var placements: [InitialPlacement] = []
+    var dropping: [TableID] = []
     var revoked: [Revocation] = []
     var nodes: [NodeRecord] = []
     var pins: [SnapshotPin] = []
     var joins: [JoinRecord] = []
     var directory = ShardDirectory()
-    var nextTable = TableID.firstOfUsers
-    /// Of each generation but the first that has given out ids, in any order.
+    var nextTable = TableID.firstUserTable
+    /// The first table id allocated in each generation after the first, in no particular order.
     var firstTables: [(generation: Generation, id: TableID)] = []
     var generation: UInt64 = 0
 
     init(_ tables: [Table]) {
       byID = tables
-      // One table's list is the other one too.
+      // A single table needs no sorting, so both lists share one array.
       byName = tables.count < 2 ? tables : tables.sorted { $0.name.utf8.lexicographicallyPrecedes($1.name.utf8) }
       byHash =
         tables.count < 2
@@ -33,7 +34,7 @@ package struct Catalog: Sendable {
 
     init(_ other: Parts) {
       (byID, byName, byHash) = (other.byID, other.byName, other.byHash)
-      (homes, leaving, revoked) = (other.homes, other.leaving, other.revoked)
+      (placements, dropping, revoked) = (other.placements, other.dropping, other.revoked)
       (directory, joins, firstTables) = (other.directory, other.joins, other.firstTables)
       (nodes, pins, nextTable, generation) = (other.nodes, other.pins, other.nextTable, other.generation)
     }
@@ -45,72 +46,72 @@ package struct Catalog: Sendable {
   }
 
   private var parts: Parts
-  /// The system tables are here, and rows in them.
-  let isOfSystem: Bool
+  /// Whether this is the system shard's catalog, which contains the system tables.
+  let isSystemCatalog: Bool
 
-  private mutating func own() { if !isKnownUniquelyReferenced(&parts) { parts = Parts(parts) } }
+  private mutating func ensureUnique() { if !isKnownUniquelyReferenced(&parts) { parts = Parts(parts) } }
 
-  /// Sorted by id.
+  /// All tables, sorted by id.
   private var byID: [Table] {
     get { parts.byID }
-    _modify { own(); yield &parts.byID }
+    _modify { ensureUnique(); yield &parts.byID }
   }
-  /// The same, sorted by name, without those that are being dropped.
+  /// The tables sorted by name, excluding those that are being dropped.
   private var byName: [Table] {
     get { parts.byName }
-    _modify { own(); yield &parts.byName }
+    _modify { ensureUnique(); yield &parts.byName }
   }
-  /// Of users' tables, sorted.
-  package private(set) var homes: [TableHome] {
-    get { parts.homes }
-    _modify { own(); yield &parts.homes }
+  /// The initial placements of user tables, sorted by table id.
+  package private(set) var placements: [InitialPlacement] {
+    get { parts.placements }
+    _modify { ensureUnique(); yield &parts.placements }
   }
   /// Tables that are being dropped, sorted.
-  package private(set) var leaving: [TableID] {
-    get { parts.leaving }
-    _modify { own(); yield &parts.leaving }
+  package private(set) var dropping: [TableID] {
+    get { parts.dropping }
+    _modify { ensureUnique(); yield &parts.dropping }
   }
-  /// Sorted.
+  /// Revoked tokens and certificates, sorted.
   package private(set) var revoked: [Revocation] {
     get { parts.revoked }
-    _modify { own(); yield &parts.revoked }
+    _modify { ensureUnique(); yield &parts.revoked }
   }
-  /// Sorted by node; those of removed nodes included.
+  /// Node records sorted by node id, including those of removed nodes.
   package private(set) var nodes: [NodeRecord] {
     get { parts.nodes }
-    _modify { own(); yield &parts.nodes }
+    _modify { ensureUnique(); yield &parts.nodes }
   }
-  /// Moments that are kept for somebody, oldest first.
+  /// Pinned snapshots, oldest first.
   package private(set) var pins: [SnapshotPin] {
     get { parts.pins }
-    _modify { own(); yield &parts.pins }
+    _modify { ensureUnique(); yield &parts.pins }
   }
-  /// Changes of jobs leave the generation alone.
+  /// The shards and jobs. Changing a job does not increment `generation`.
   var directory: ShardDirectory {
     _read { yield parts.directory }
-    _modify { own(); yield &parts.directory }
+    _modify { ensureUnique(); yield &parts.directory }
   }
   /// The id that the next table or shard will get.
   package private(set) var nextTable: TableID {
     get { parts.nextTable }
-    set { own(); parts.nextTable = newValue }
+    set { ensureUnique(); parts.nextTable = newValue }
   }
-  /// Rises with every change, so that what was derived from a catalog can be compared with it.
+  /// Incremented by every change, so that data derived from a catalog can be checked for staleness.
   package private(set) var generation: UInt64 {
     get { parts.generation }
-    set { own(); parts.generation = newValue }
+    set { ensureUnique(); parts.generation = newValue }
   }
 
-  /// Only the system tables.
+  /// Creates a system catalog that contains only the system tables.
   package init() {
     parts = Parts(SystemTables.all)
-    isOfSystem = true
+    isSystemCatalog = true
   }
 
-  /// Of a shard with the rows of one table; of none when it was closed.
+  /// Creates the catalog of a user shard. `table` is nil if the shard is closed.
   package init(only table: Table?) {
     parts = Parts(table.map { [$0] } ?? [])
-    isOfSystem = false
+    isSystemCatalog = false
   }
 
   package func table(_ id: TableID) -> Table? {
@@ -130,9 +131,10 @@ package struct Catalog: Sendable {
     return nil
   }
 
-  /// Of the first table with this hash, or a higher one.
+  /// Returns the index of the first table whose name hash is at least `hash`.
   private func position(_ hash: UInt64) -> Int {
-    // Hashes lie evenly, so it is near its share of the list; of thousands of tables a search from the middle would miss the caches often.
+    // Hashes are uniformly distributed, so start at the interpolated position. A plain binary search over thousands of
+    // tables would cause many cache misses.
     let count = parts.byHash.count
     let guess = Int(hash.multipliedFullWidth(by: UInt64(count)).high)
     var (low, high, step) = (guess, guess, 8)
@@ -149,15 +151,15 @@ package struct Catalog: Sendable {
 
   package func table(named name: String) -> Table? { withText(name) { table(named: $0) } }
 
-  /// The table of that name, or the refusal that says there is none.
-  package func find(_ name: UnsafeRawBufferPointer) throws(Refusal) -> Table {
+  /// Returns the table with this name, or throws `tableNotFound`.
+  package func find(_ name: UnsafeRawBufferPointer) throws(Rejection) -> Table {
     if let table = table(named: name) { return table }
     let text = String(decoding: name, as: UTF8.self)
-    throw Refusal(
+    throw Rejection(
       .tableNotFound, "There is no table \(text): create it with POST /v1/tables, or correct the name.", table: text)
   }
 
-  /// The tables of users, by name.
+  /// The user tables, sorted by name.
   package var userTables: [Table] { byName.filter { !$0.id.isSystem } }
   /// All tables, by id.
   package var allTables: [Table] { byID }
@@ -165,16 +167,16 @@ package struct Catalog: Sendable {
 
   @inline(__always) mutating func prefetchParts() { prefetch(object: parts, bytes: 192) }
 
-  /// Where a user's table is, also while it is being dropped.
-  package func home(_ id: TableID) -> TableHome? {
-    let index = homes.partition { $0.table >= id }
-    return index < homes.count && homes[index].table == id ? homes[index] : nil
+  /// Returns the initial placement of a user table, even while the table is being dropped.
+  package func placement(_ id: TableID) -> InitialPlacement? {
+    let index = placements.partition { $0.table >= id }
+    return index < placements.count && placements[index].table == id ? placements[index] : nil
   }
 
-  /// A table that is being dropped still has this name.
-  package func isNameLeaving(_ name: [UInt8]) -> Bool { leaving.contains { table($0)?.nameBytes == name } }
+  /// Whether a table that is being dropped still has this name.
+  package func isDroppingTable(_ name: [UInt8]) -> Bool { dropping.contains { table($0)?.nameBytes == name } }
 
-  /// `{"tables":[…]}`, by name; system tables are not listed.
+  /// Appends `{"tables":[…]}` with the user tables sorted by name.
   package func appendJSON(to out: inout [UInt8]) {
     append("{\"tables\":[", to: &out)
     for (i, table) in userTables.enumerated() {
@@ -189,58 +191,60 @@ package struct Catalog: Sendable {
     return index < revoked.count && revoked[index] == revocation
   }
 
-  /// What is recorded of a node.
+  /// Returns the record of a node.
   package func node(_ node: NodeID) -> NodeRecord? {
     let index = nodes.partition { $0.node >= node }
     return index < nodes.count && nodes[index].node == node ? nodes[index] : nil
   }
 
-  /// Who has used the token of this serial.
+  /// Returns the record of the join that used the token with this serial.
   package func join(_ token: String) -> JoinRecord? { parts.joins.first { $0.token == token } }
 
-  /// Who keeps a moment, and for how long.
+  /// Returns the pin of the snapshot at `version`.
   package func pin(_ version: Timestamp) -> SnapshotPin? { pins.first { $0.version == version } }
 
   // MARK: Changes
 
-  mutating func add(_ table: Table, _ home: TableHome) {
-    precondition(isOfSystem, "only the system's catalog gets further tables")
+  mutating func add(_ table: Table, _ placement: InitialPlacement) {
+    precondition(isSystemCatalog, "tables can be added only to the system catalog")
     byID.insert(table, at: position(table.id))
     byName.insert(table, at: withText(table.name) { position($0) })
     let hash = Self.hash(table)
     parts.byHash.insert(HashedTable(hash: hash, table: table), at: position(hash))
-    var home = home
-    // Mostly those of the table before: one list for all.
-    if let last = homes.last, last.founders == home.founders { home.founders = last.founders }
-    homes.insert(home, at: homes.partition { $0.table >= home.table })
+    var placement = placement
+    // Consecutive tables usually have the same voters, so share one array.
+    if let last = placements.last, last.initialVoters == placement.initialVoters {
+      placement.initialVoters = last.initialVoters
+    }
+    placements.insert(placement, at: placements.partition { $0.table >= placement.table })
     nextTable = max(nextTable, TableID(table.id.rawValue + 1))
-    if home.isLeaving { leave(table.id) }
+    if placement.isDropping { markDropping(table.id) }
     generation += 1
   }
 
   private static func hash(_ table: Table) -> UInt64 { withText(table.name) { stableHash($0, seed: 0) } }
 
   private mutating func forgetName(of id: TableID) {
-    own()
+    ensureUnique()
     parts.byHash.removeAll { $0.table.id == id }
   }
 
-  /// It is being dropped.
-  mutating func leave(_ id: TableID) {
+  /// Marks a table as being dropped.
+  mutating func markDropping(_ id: TableID) {
     forgetName(of: id)
     byName.removeAll { $0.id == id }
-    homes[homes.partition { $0.table >= id }].isLeaving = true
-    leaving.insert(id, at: leaving.partition { $0 >= id })
+    placements[placements.partition { $0.table >= id }].isDropping = true
+    dropping.insert(id, at: dropping.partition { $0 >= id })
     generation += 1
   }
 
-  /// It is gone.
+  /// Removes a table completely.
   mutating func remove(_ id: TableID) {
     forgetName(of: id)
     byID.removeAll { $0.id == id }
     byName.removeAll { $0.id == id }
-    homes.removeAll { $0.table == id }
-    leaving.removeAll { $0 == id }
+    placements.removeAll { $0.table == id }
+    dropping.removeAll { $0 == id }
     generation += 1
   }
 
@@ -250,7 +254,7 @@ package struct Catalog: Sendable {
     generation += 1
   }
 
-  /// In the place of what was recorded of the node.
+  /// Adds or replaces the record of a node.
   mutating func set(_ record: NodeRecord) {
     let known = node(record.node)
     guard known != record else { return }
@@ -260,7 +264,7 @@ package struct Catalog: Sendable {
   }
 
   mutating func add(_ join: JoinRecord) {
-    own()
+    ensureUnique()
     parts.joins.append(join)
   }
 
@@ -289,16 +293,17 @@ package struct Catalog: Sendable {
   mutating func setNextTable(_ id: TableID) { nextTable = id }
 
   mutating func setFirstTable(_ id: TableID, of generation: Generation) {
-    own()
+    ensureUnique()
     parts.firstTables.append((generation, id))
   }
 
-  /// The ids that were given out until the end of this generation, or until now, are below this one. Lost nodes may have given out more.
+  /// Returns an upper bound (exclusive) on the ids allocated through the end of `generation`, or so far. Lost nodes may
+  /// have allocated more.
   package func nextTable(after generation: Generation) -> TableID {
     parts.firstTables.filter { $0.generation > generation }.map(\.id).min() ?? nextTable
   }
 
-  func hasGivenIDs(in generation: Generation) -> Bool { parts.firstTables.contains { $0.generation == generation } }
+  func hasAllocatedIDs(in generation: Generation) -> Bool { parts.firstTables.contains { $0.generation == generation } }
 
   private func position(_ id: TableID) -> Int { byID.partition { $0.id >= id } }
 
@@ -308,19 +313,20 @@ package struct Catalog: Sendable {
 }
 
 extension Array {
-  /// The first index whose element is `behind`; elements that are stand behind those that are not.
-  func partition(_ behind: (Element) -> Bool) -> Int {
+  /// Returns the first index whose element satisfies the predicate. All elements that satisfy it must follow those that
+  /// do not.
+  func partition(_ predicate: (Element) -> Bool) -> Int {
     var low = 0
     var high = count
     while low < high {
       let middle = (low + high) / 2
-      if behind(self[middle]) { high = middle } else { low = middle + 1 }
+      if predicate(self[middle]) { high = middle } else { low = middle + 1 }
     }
     return low
   }
 }
 
-/// A token or certificate that counts no more.
+/// A revoked token or certificate.
 package struct Revocation: Hashable, Comparable, Sendable {
   package enum Kind: UInt8, Sendable, CaseIterable {
     case token = 1

@@ -1,8 +1,8 @@
 import Primitives
 import Store
 
-/// A token for joining that was used, and by whom: a row of `fs_joins`. It stays for ever, and comes with a node that never was, so
-/// there are no more than `TableLimits.nodesMax`.
+/// Records which node used a join token. It is a row of `fs_joins`. Records are never deleted, but each belongs to a
+/// new node, so there are at most `TableLimits.nodesMax`.
 package struct JoinRecord: Hashable, Sendable {
   package static let textBytesMax = 256
 
@@ -10,7 +10,7 @@ package struct JoinRecord: Hashable, Sendable {
   package var token: String
   package var node: NodeID
   package var incarnation: Incarnation
-  /// The only key for which a certificate of the node is made on this token, as text.
+  /// The only public key for which this token yields a node certificate, as text.
   package var publicKey: String
 
   package init(token: String, node: NodeID, incarnation: Incarnation, publicKey: String) {
@@ -25,10 +25,10 @@ package struct JoinRecord: Hashable, Sendable {
   var key: [Value] { [.string(token)] }
   var row: [Value] { [.int64(Int64(node.rawValue)), .string(incarnation.digits), .string(publicKey)] }
 
-  /// Nil for what `key` and `row` never give.
+  /// Decodes a row. Returns nil if it is malformed.
   init?(key: [Value], row: [Value]) {
-    guard row.count == 3, let token = key.first?.words, let node = row[0].count.flatMap(UInt32.init(exactly:)),
-      let incarnation = row[1].words.flatMap({ Incarnation(digits: $0) }), let publicKey = row[2].words
+    guard row.count == 3, let token = key.first?.stringValue, let node = row[0].count.flatMap(UInt32.init(exactly:)),
+      let incarnation = row[1].stringValue.flatMap({ Incarnation(digits: $0) }), let publicKey = row[2].stringValue
     else { return nil }
     self.init(token: token, node: NodeID(node), incarnation: incarnation, publicKey: publicKey)
     guard isWellFormed else { return nil }
@@ -36,9 +36,9 @@ package struct JoinRecord: Hashable, Sendable {
 }
 
 extension ShardMachine {
-  /// Uses a token up and records its node, both or neither.
+  /// Consumes a join token and records its node, atomically.
   func join(_ reader: inout ByteReader, _ version: Timestamp, _ store: Store) throws(PrepareFailure) -> Reply {
-    guard catalog.isOfSystem, let node = try? NodeRecord(command: &reader), !node.isRemoved,
+    guard catalog.isSystemCatalog, let node = try? NodeRecord(command: &reader), !node.isRemoved,
       let token = try? reader.readText(limit: JoinRecord.textBytesMax),
       let publicKey = try? reader.readText(limit: JoinRecord.textBytesMax), reader.isAtEnd,
       case let join = JoinRecord(token: token, node: node.node, incarnation: node.incarnation, publicKey: publicKey),
@@ -46,11 +46,11 @@ extension ShardMachine {
     else { return .malformed }
     guard catalog.join(token) == nil, catalog.node(node.node) == nil,
       !catalog.nodes.contains(where: { !$0.isRemoved && $0.address == node.address })
-    else { return .joinRefused }
+    else { return .joinRejected }
     guard catalog.nodes.count < TableLimits.nodesMax else { return .tooManyNodes }
     try stagePut(SystemTables.nodes, node.key, node.row, version, store)
     try stagePut(SystemTables.joins, join.key, join.row, version, store)
-    room.staging.catalogChanges += [.nodeSet(node), .joined(join)]
+    buffers.staging.catalogChanges += [.nodeSet(node), .joined(join)]
     return .nodeSet
   }
 }

@@ -1,8 +1,8 @@
 /// The name of a table or a column, compared and hashed by its UTF-8 bytes.
 ///
-/// Swift's `String` compares by Unicode canonical equivalence, so "é" (U+00E9) equals "e" followed by U+0301. These are different
-/// names, as they are different quoted identifiers in PostgreSQL. Wrap a name in this type to compare it or to use it as a
-/// dictionary key. The initializer does not validate.
+/// Swift's `String` compares by Unicode canonical equivalence, so "é" (U+00E9) equals "e" followed by U+0301. These are
+/// different names, as they are different quoted identifiers in PostgreSQL. Wrap a name in this type to compare it or
+/// to use it as a dictionary key. The initializer does not validate.
 package struct Name: Hashable, Comparable, Sendable {
   package let text: String
 
@@ -16,7 +16,7 @@ package struct Name: Hashable, Comparable, Sendable {
 
   /// Why no table can have this name, as a sentence for the user; nil if one can. The names of system tables pass.
   package var tableNameError: String? {
-    guard isValid else { return "A table name is 1 to \(TableLimits.nameBytesMax) bytes of UTF-8 without NUL." }
+    guard isValid else { return "A table name must be 1 to \(TableLimits.nameBytesMax) bytes of UTF-8 without NUL." }
     guard text != ".", text != ".." else {
       return "A table cannot be named \"\(text)\", because HTTP clients remove that segment from a URL."
     }

@@ -1,15 +1,15 @@
 import Primitives
 
-/// Where a node is reached, and whether it belongs to the cluster: a row of `fs_nodes`, the address book of nodes.
+/// A node's address and membership state. It is a row of `fs_nodes`, the node directory.
 ///
-/// There is one for a node's number, the last that was set; a node that was removed keeps its own, so that nobody takes it for
-/// one that was never heard of. Nodes without a record are those that only the configuration file names.
+/// Each node number has one record, the last one set. A removed node keeps its record, so that it is not mistaken for
+/// an unknown node. Nodes that appear only in the configuration file have no record.
 package struct NodeRecord: Hashable, Sendable {
   package var node: NodeID
-  /// Of the data directory that this is said of.
+  /// The incarnation of the data directory that the record describes.
   package var incarnation: Incarnation
-  /// `HOST:PORT`, as the other nodes dial it: 1 to `TableLimits.addressBytesMax` printable bytes of ASCII. Whether somebody is
-  /// reached there is for those who dial.
+  /// The `HOST:PORT` that other nodes dial: 1 to `TableLimits.addressBytesMax` printable ASCII bytes. Reachability is
+  /// not checked here.
   package var address: String
   package var isRemoved: Bool
 
@@ -20,7 +20,7 @@ package struct NodeRecord: Hashable, Sendable {
     self.isRemoved = isRemoved
   }
 
-  /// Whether it may be recorded. Node 0 stands for none.
+  /// Whether the record is valid. Node 0 means no node.
   var isWellFormed: Bool { node.rawValue > 0 && hasAddress }
 
   var hasAddress: Bool {
@@ -29,7 +29,7 @@ package struct NodeRecord: Hashable, Sendable {
   }
 }
 
-// MARK: As bytes of a command
+// MARK: Command encoding
 
 extension NodeRecord {
   private static let member: UInt8 = 1
@@ -49,15 +49,15 @@ extension NodeRecord {
     incarnation = Incarnation(try reader.read())
     let state: UInt8 = try reader.read()
     guard state == NodeRecord.member || state == NodeRecord.removed else {
-      throw .invalid("an unknown state of a node")
+      throw .invalid("an unknown node state")
     }
     isRemoved = state == NodeRecord.removed
     address = try reader.readText(limit: TableLimits.addressBytesMax)
-    guard isWellFormed else { throw .invalid("a node that cannot be recorded") }
+    guard isWellFormed else { throw .invalid("an invalid node record") }
   }
 }
 
-// MARK: As a row
+// MARK: Row encoding
 
 extension NodeRecord {
   private static let memberName = "member"
@@ -72,7 +72,7 @@ extension NodeRecord {
     ]
   }
 
-  /// Nil for what `key` and `row` never give.
+  /// Decodes a row. Returns nil if it is malformed.
   init?(key: [Value], row: [Value]) {
     guard case .int64(let number)? = key.first, let node = UInt32(exactly: number), row.count == 3,
       case .text(let incarnation) = row[0], case .text(let address) = row[1], case .text(let state) = row[2],

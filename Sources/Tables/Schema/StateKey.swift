@@ -1,31 +1,32 @@
 import Primitives
 
-// Where things stand in a shard's tree, and what is counted of them.
+// The key layout of a shard's tree, and the totals maintained over it.
 //
 //     state key     20 | table id, 4 bytes big-endian | key           a row
 //     stored value  version 8 | previous 2 | row                      little-endian
 //
-// The first byte is the kind. Older versions have kinds of their own (History/HistoryKey.swift), and so do the outcomes of writes
-// (Idempotency/IdempotencyRecord.swift); others (locks, transaction records, floors) will get numbers; 00 and FF stay free, so that every kind has a key before it and
-// one behind it.
+// The first byte is the kind. Old versions (MVCC/HistoryKey.swift) and idempotency records
+// (Idempotency/IdempotencyRecord.swift) have their own kinds, and future entries (locks, transaction records, floors)
+// will too. 00 and FF are unused, so that some key sorts before and after every kind.
 //
-// *previous* leads to the version before: that stands under (version, previous) in the history; FFFF: none is kept.
+// *previous* links to the preceding version, which is stored in the history under (version, previous). FFFF means that
+// none is retained.
 
 package enum StateKey {
   package static let rowKind: UInt8 = 0x20
-  /// Behind all rows, and before all else.
-  package static let behindRows = [rowKind + 1]
+  /// A key that sorts after all rows and before all other entries.
+  package static let rowsEnd = [rowKind + 1]
   /// Bytes before the encoded key of a row.
   package static let rowPrefixBytes = 5
   package static let bytesMax = rowPrefixBytes + TableLimits.keyBytesMax
 
-  /// What the keys of all rows of a table begin with.
+  /// Appends the prefix shared by the state keys of all rows of a table.
   package static func appendRowPrefix(_ table: TableID, to out: inout [UInt8]) {
     out.append(rowKind)
     out.appendBigEndian(table.rawValue)
   }
 
-  /// Whether a row of the table can have the state key.
+  /// Whether the state key has the table's row prefix.
   static func hasRowPrefix(_ key: UnsafeRawBufferPointer, _ table: TableID) -> Bool {
     key.count >= rowPrefixBytes && key[0] == rowKind && key.bigEndian(1, as: UInt32.self) == table.rawValue
   }
@@ -41,7 +42,7 @@ package enum StoredValue {
   /// Bytes before the row.
   package static let headerBytes = 10
   package static let bytesMax = headerBytes + TableLimits.rowBytesMax
-  /// No version before this one is kept.
+  /// The value of `previous` when no earlier version is retained.
   static let noPrevious: UInt16 = 0xFFFF
 
   package static func version(_ value: UnsafeRawBufferPointer) -> Timestamp {
@@ -50,30 +51,30 @@ package enum StoredValue {
   static func previous(_ value: UnsafeRawBufferPointer) -> UInt16 { value.littleEndian(8, as: UInt16.self) }
   package static func row(_ value: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer { value.rest(headerBytes) }
 
-  /// Fills `target`, which has just the room.
+  /// Writes a stored value into `target`, which must have exactly the right size.
   static func write(
     _ version: Timestamp, previous: UInt16, _ row: UnsafeRawBufferPointer, to target: UnsafeMutableRawBufferPointer
   ) {
-    precondition(target.count == headerBytes + row.count, "a value has its room")
+    precondition(target.count == headerBytes + row.count, "the target must have exactly the value's size")
     target.storeBytes(of: version.rawValue.littleEndian, as: UInt64.self)
     target.storeBytes(of: previous.littleEndian, toByteOffset: 8, as: UInt16.self)
     UnsafeMutableRawBufferPointer(rebasing: target[headerBytes...]).copyMemory(from: row)
   }
 }
 
-/// What one entry of the tree adds to the state hash.
+/// Returns a tree entry's contribution to the state hash.
 package func entryHash(key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer) -> UInt64 {
   stableHash(value, seed: stableHash(key))
 }
 
-/// Sums over the whole shard, kept up to date by each change. The node keeps them with the applied position.
+/// Totals over the whole shard, updated by every change. The node saves them with the applied index.
 package struct ShardTotals: Equatable, Sendable {
   /// Sum modulo 2^64 of `entryHash` over all entries: independent of the order of changes, equal on equal replicas.
   package var stateHash: UInt64 = 0
-  /// Rows of all tables, system tables included; their newest versions.
+  /// The number of live rows in all tables, including system tables.
   package var rows: UInt64 = 0
   package var history = HistoryTotals()
-  /// Most shards have none: `encode` leaves it to the shard's record, which has it behind a flag.
+  /// Empty in most shards, so `encode` omits it. The shard record stores it as an optional field.
   package var idempotency = IdempotencyTotals()
 
   package static let encodedBytes = 16 + HistoryTotals.encodedBytes

@@ -1,24 +1,26 @@
-// The catalog is tables: rows like any other, changed by commands of their own, readable by anyone who may read.
+// The catalog is stored in system tables. Their rows are ordinary rows that any reader can read, but only dedicated
+// commands change them.
 //
-//     fs_tables    name → id, schema, description (JSON, for people), definition (binary, for us), founders (the replicas that its
-//                  shard begins with), state ("ready", or "leaving" while it is being dropped)
-//     fs_settings  name → value (JSON).  next_table_id: the id that the next table or shard will get;
-//                  first_table_id_G: the first one that generation G gave out, from 1 on
-//     fs_revoked   kind, serial → expires.  kind is "token" or "certificate"; rows may go when `expires` has passed
+//     fs_tables    name → id, schema, description (JSON, for users), definition (binary), initial_voters (the first
+//                  replicas of its shard), state ("ready", or "leaving" while it is being dropped)
+//     fs_settings  name → value (JSON).  next_table_id: the id of the next table or shard;
+//                  first_table_id_G: the first id allocated in generation G, for G ≥ 1
+//     fs_revoked   kind, serial → expires.  kind is "token" or "certificate"; expired rows may be deleted
 //     fs_nodes     node → incarnation (hexadecimal), address (HOST:PORT), state ("member" or "removed")
-//     fs_snapshots snapshot → owner, since, until (milliseconds on the shard's clock).  moments that are kept for somebody
-//     fs_shards    shard → table, start, end, epoch, founders, pending.  of tables that were ever split
+//     fs_snapshots snapshot → owner, since, until (milliseconds on the shard's clock).  Pinned snapshots
+//     fs_shards    shard → table, start, end, epoch, initial_voters, pending.  Only for tables that were ever split
 //     fs_jobs      job → kind, shard, other, key, members, reason, state
-//     fs_joins     token → node, incarnation, public_key.  tokens for joining that were used
+//     fs_joins     token → node, incarnation, public_key.  Used join tokens
 //
-// Their descriptions are fixed in the program; a change of one of them is a new format version of the cluster.
+// Their descriptions are compiled in. Changing one requires a new cluster format version.
 
 package enum SystemTables {
   package static let tables = make(
     1, "fs_tables",
     [
       ("name", .text, false), ("id", .int64, false), ("schema", .int64, false),
-      ("description", .json, false), ("definition", .bytes, false), ("founders", .text, false), ("state", .text, false),
+      ("description", .json, false), ("definition", .bytes, false), ("initial_voters", .text, false),
+      ("state", .text, false),
     ], key: 1)
   package static let settings = make(2, "fs_settings", [("name", .text, false), ("value", .json, false)], key: 1)
   package static let revoked = make(
@@ -36,7 +38,7 @@ package enum SystemTables {
     7, "fs_shards",
     [
       ("shard", .int64, false), ("table", .int64, false), ("start", .bytes, false), ("end", .bytes, false),
-      ("epoch", .int64, false), ("founders", .text, false), ("pending", .bool, false),
+      ("epoch", .int64, false), ("initial_voters", .text, false), ("pending", .bool, false),
     ], key: 1)
 
   package static let jobs = make(
@@ -51,11 +53,11 @@ package enum SystemTables {
     [("token", .text, false), ("node", .int64, false), ("incarnation", .text, false), ("public_key", .text, false)],
     key: 1)
 
-  /// By id.
+  /// All system tables, sorted by id.
   package static let all: [Table] = [tables, settings, revoked, nodes, snapshots, shards, jobs, joins]
 
   static let nextTableSetting = "next_table_id"
-  /// With the number of a generation behind it.
+  /// A prefix, followed by a generation number.
   static let firstTableSetting = "first_table_id_"
 
   /// The first `key` columns are the primary key.

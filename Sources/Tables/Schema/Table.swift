@@ -1,27 +1,27 @@
-/// A table ready for use: its description and the layout of rows that follows from it. Immutable, made once for each
-/// schema version and shared.
+/// A table description and the row layout derived from it. It is immutable, created once per schema version, and
+/// shared.
 package final class Table: Sendable {
   package let description: TableDescription
-  /// In the order of the description.
+  /// The layout of each column, in table order.
   let plans: [ColumnPlan]
   /// Indexes of the key columns, in key order.
   let keyColumns: [Int]
-  /// Indexes of the columns of varying length that are not in the key, in the order of the row.
+  /// Indexes of the variable-length non-key columns, in row order.
   let variableColumns: [Int]
   /// Column indexes sorted by name.
   private let byName: [Int]
   /// `"name":` of all columns, concatenated. A label that contains JSON escapes is followed by the unescaped name.
   let labels: [UInt8]
 
-  /// The row of nothing but defaults, as far as it is of fixed length: flags, schema, null bits, fixed columns.
+  /// The fixed-length part of a row of default values: flags, schema version, null bits and fixed-width columns.
   let template: [UInt8]
-  /// The defaults of columns of varying length, by position in `variableColumns`, as parts of `defaults`.
+  /// The defaults of the variable-length columns as ranges of `defaults`, in the order of `variableColumns`.
   let variableDefaults: [CellPart]
   let defaults: [UInt8]
   /// Where the null bits start in a row.
   let nullOffset: Int
   let nullableCount: Int
-  /// How many columns outside the key a row must name.
+  /// The number of non-key columns for which a row must give a value.
   let requiredCount: Int
 
   /// Bytes of a key before its first component.
@@ -34,11 +34,12 @@ package final class Table: Sendable {
 
   func isNamed(_ other: UnsafeRawBufferPointer) -> Bool { withText(name) { $0.equals(other) } }
 
-  /// With the same columns as `other`, of which there may be thousands, both stand on one layout in memory.
+  /// Creates a table that shares the layout of `other` if their columns are the same. This saves memory when there are
+  /// thousands of similar tables.
   package convenience init(_ description: TableDescription, like other: Table?) {
     if let other, other.description.schema == description.schema, other.description.columns == description.columns,
       other.description.primaryKey == description.primaryKey,
-      // 0.0 and -0.0 are equal, and are not the same default.
+      // 0.0 and -0.0 compare equal but are different defaults.
       !description.columns.contains(where: { $0.defaultValue == .float64(0) })
     {
       self.init(description, layoutOf: other)
@@ -75,7 +76,8 @@ package final class Table: Sendable {
     requiredCount = layout.requiredCount
   }
 
-  /// The index of the column called `name`. `guess` is tried first: JSON mostly comes in the order of the columns.
+  /// Returns the index of the column called `name`. `guess` is tried first, because JSON members usually arrive in
+  /// column order.
   func column(named name: UnsafeRawBufferPointer, guess: Int) -> Int? {
     if guess < plans.count, isLabel(guess, name) { return guess }
     var low = 0
@@ -109,14 +111,14 @@ package final class Table: Sendable {
   }
 }
 
-/// Where one column stands.
+/// The location of one column in the key or the row.
 struct ColumnPlan: Sendable {
   enum Place: Sendable, Equatable {
     /// Component of the key.
     case key(Int)
-    /// Offset in a row with a short header (`RowFormat`), and bytes.
+    /// The offset in a row with a short header (`RowFormat`), and the width in bytes.
     case fixed(offset: Int, width: Int)
-    /// Position among the columns of varying length.
+    /// Position among the variable-length columns.
     case variable(Int)
   }
 
@@ -134,7 +136,7 @@ struct ColumnPlan: Sendable {
   var isKey: Bool { if case .key = place { true } else { false } }
 }
 
-/// Computes what `Table` holds.
+/// Computes the layout fields of `Table`.
 private struct LayoutBuilder {
   var plans: [ColumnPlan] = []
   var keyColumns: [Int] = []
@@ -149,7 +151,9 @@ private struct LayoutBuilder {
 
   init(_ description: TableDescription) {
     for id in description.primaryKey {
-      guard let index = description.index(ofColumn: id) else { preconditionFailure("a key column is a column") }
+      guard let index = description.index(ofColumn: id) else {
+        preconditionFailure("the primary key must name existing columns")
+      }
       keyColumns.append(index)
     }
     RowFormat.appendHeader(schema: description.schema, to: &template)
@@ -202,7 +206,7 @@ private struct LayoutBuilder {
     }
     let start = defaults.count
     column.defaultValue.appendCell(to: &defaults)
-    variableDefaults.append(CellPart(origin: .kept, start: start, count: defaults.count - start))
+    variableDefaults.append(CellPart(origin: .base, start: start, count: defaults.count - start))
     variableColumns.append(index)
     return .variable(variableColumns.count - 1)
   }

@@ -39,7 +39,7 @@ extension TableDescription {
   package init(from reader: inout ByteReader) throws(DecodeError) {
     let start = reader.offset
     let version: UInt8 = try reader.read()
-    guard version == TableDescription.formatVersion else { throw .invalid("a table description of another format") }
+    guard version == TableDescription.formatVersion else { throw .invalid("an unsupported table description format") }
     id = TableID(try reader.read())
     name = try reader.readText(limit: TableLimits.nameBytesMax)
     schema = try reader.read()
@@ -51,19 +51,19 @@ extension TableDescription {
     replicas = try reader.read()
     columns = []
     let count = try reader.readVarint()
-    guard count >= 1, count <= TableLimits.columnsMax else { throw .invalid("a number of columns over its limit") }
+    guard count >= 1, count <= TableLimits.columnsMax else { throw .invalid("an invalid number of columns") }
     for _ in 0..<count { columns.append(try Column(from: &reader)) }
     primaryKey = []
     let keyCount = try reader.readVarint()
-    guard keyCount >= 1, keyCount <= count else { throw .invalid("a number of key columns over its limit") }
+    guard keyCount >= 1, keyCount <= count else { throw .invalid("an invalid number of key columns") }
     for _ in 0..<keyCount { primaryKey.append(try reader.read()) }
     guard reader.offset - start <= TableLimits.descriptionBytesMax else {
-      throw .invalid("a description over its limit")
+      throw .invalid("a description that exceeds the size limit")
     }
     try validate()
   }
 
-  /// The invariants, for bytes from elsewhere.
+  /// Checks the type's invariants after decoding untrusted bytes.
   private func validate() throws(DecodeError) {
     guard Name(name).tableNameError == nil else { throw .invalid("an invalid table name") }
     var ids: Set<UInt16> = []
@@ -71,12 +71,12 @@ extension TableDescription {
     for column in columns {
       guard Name(column.name).isValid, names.insert(Name(column.name)).inserted, ids.insert(column.id).inserted,
         column.id < nextColumn, column.nullable || column.defaultValue == .null
-      else { throw .invalid("a column that cannot be") }
+      else { throw .invalid("an invalid column") }
     }
     for id in primaryKey {
       guard ids.remove(id) != nil, let index = index(ofColumn: id), columns[index].type.canBeKey,
         !columns[index].nullable
-      else { throw .invalid("a key column that cannot be") }
+      else { throw .invalid("an invalid key column") }
     }
   }
 }
@@ -88,12 +88,12 @@ extension Column {
     guard let type = ColumnType(rawValue: try reader.read()) else { throw .invalid("an unknown column type") }
     self.type = type
     let flags: UInt8 = try reader.read()
-    guard flags < 4 else { throw .invalid("unknown flags of a column") }
+    guard flags < 4 else { throw .invalid("unknown column flags") }
     nullable = flags & 1 != 0
     defaultValue = .null
     if flags & 2 != 0 {
       let cell = try reader.readSized(limit: TableLimits.rowBytesMax)
-      guard isValidCell(type, cell) else { throw .invalid("a default that is no value of its type") }
+      guard isValidCell(type, cell) else { throw .invalid("a default that does not match its column's type") }
       defaultValue = Value(type, cell: cell)
     }
   }

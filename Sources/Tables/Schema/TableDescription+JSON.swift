@@ -1,18 +1,18 @@
-// A table description as API.md section 2 shows it. What is written is read back as the same description.
+// The JSON form of a table description (API.md, section 2). Printing and parsing round-trip.
 
 extension TableDescription {
-  /// Reads the body of `POST /v1/tables`. The id is given when the table is created; until then it is 0.
-  package static func parse(_ json: UnsafeRawBufferPointer) throws(Refusal) -> TableDescription {
+  /// Parses the body of `POST /v1/tables`. The id is 0 until the table is created.
+  package static func parse(_ json: UnsafeRawBufferPointer) throws(Rejection) -> TableDescription {
     guard case .object(let members) = try JSONValue.parse(json) else {
-      throw Refusal(.invalidArgument, "A table description is a JSON object with name, columns and primary_key.")
+      throw Rejection(.invalidArgument, "A table description must be a JSON object with name, columns and primary_key.")
     }
     var parser = DescriptionParser()
     for member in members { try parser.take(member) }
     return try parser.finish()
   }
 
-  package static func parse(_ json: [UInt8]) throws(Refusal) -> TableDescription {
-    try json.withBytes { (raw) throws(Refusal) in try parse(raw) }
+  package static func parse(_ json: [UInt8]) throws(Rejection) -> TableDescription {
+    try json.withBytes { (raw) throws(Rejection) in try parse(raw) }
   }
 
   package func appendJSON(to out: inout [UInt8]) {
@@ -26,7 +26,7 @@ extension TableDescription {
     append("],\"primary_key\":[", to: &out)
     for (i, id) in primaryKey.enumerated() {
       if i > 0 { out.append(UInt8(ascii: ",")) }
-      guard let index = index(ofColumn: id) else { preconditionFailure("a key column is a column") }
+      guard let index = index(ofColumn: id) else { preconditionFailure("the primary key must name existing columns") }
       appendJSONString(columns[index].name, to: &out)
     }
     append("],\"partition\":", to: &out)
@@ -55,7 +55,7 @@ extension Column {
   }
 }
 
-/// Takes the members of a description one by one, then checks how they fit together.
+/// Parses the members of a description one by one, then checks them against each other.
 private struct DescriptionParser {
   var name: String?
   var columns: [Column]?
@@ -65,7 +65,7 @@ private struct DescriptionParser {
   var isHashed = false
   var shards: UInt32 = 1
 
-  mutating func take(_ member: JSONValue.Member) throws(Refusal) {
+  mutating func take(_ member: JSONValue.Member) throws(Rejection) {
     switch member.name {
     case "name": name = try tableName(member.value)
     case "columns": columns = try parseColumns(member.value)
@@ -74,24 +74,24 @@ private struct DescriptionParser {
     case "shards":
       shards = try number(member)
       guard shards <= TableLimits.hashShardsMax else {
-        throw invalid("A table is created with 1 to \(TableLimits.hashShardsMax) shards.")
+        throw invalid("A table must be created with 1 to \(TableLimits.hashShardsMax) shards.")
       }
     case "replicas":
       replicas = try number(member)
       guard replicas <= TableLimits.replicasMax else {
-        throw invalid("A table has 1 to \(TableLimits.replicasMax) replicas.")
+        throw invalid("A table must have 1 to \(TableLimits.replicasMax) replicas.")
       }
     case "auto_split":
-      guard case .bool(let value) = member.value else { throw invalid("auto_split is true or false.") }
+      guard case .bool(let value) = member.value else { throw invalid("auto_split must be true or false.") }
       autoSplits = value
     default:
       throw invalid(
-        "A table description has no member \"\(member.name)\": use name, columns, primary_key, partition, shards, "
+        "Unknown table description member \"\(member.name)\": use name, columns, primary_key, partition, shards, "
           + "replicas and auto_split.")
     }
   }
 
-  func finish() throws(Refusal) -> TableDescription {
+  func finish() throws(Rejection) -> TableDescription {
     guard let name else { throw invalid("The table description has no name: add \"name\".") }
     guard let columns else { throw invalid("The table description has no columns: add \"columns\".") }
     guard let keyNames else { throw invalid("The table description has no primary key: add \"primary_key\".") }
@@ -107,9 +107,9 @@ private struct DescriptionParser {
     (description.replicas, description.autoSplits) = (replicas, autoSplits)
     (description.isHashed, description.shards) = (isHashed, shards)
     guard isHashed || shards == 1 else {
-      throw Refusal(
+      throw Rejection(
         .notSupported,
-        "Where to divide a range of keys is not known yet: use partition hash, auto_split or `fscluster split`.")
+        "A range-partitioned table starts with one shard: use partition hash, auto_split or `fscluster split`.")
     }
     try checkSize(description.encoded().count, TableLimits.descriptionBytesMax)
     var json: [UInt8] = []
@@ -118,17 +118,17 @@ private struct DescriptionParser {
     return description
   }
 
-  private func checkSize(_ count: Int, _ limit: Int) throws(Refusal) {
+  private func checkSize(_ count: Int, _ limit: Int) throws(Rejection) {
     guard count > limit else { return }
-    throw Refusal(.tooLarge, "The table description is over \(limit) bytes: shorten its defaults.", limit: limit)
+    throw Rejection(.tooLarge, "The table description is over \(limit) bytes: shorten its defaults.", limit: limit)
   }
 
-  private func invalid(_ detail: String, column: String? = nil) -> Refusal {
-    Refusal(.invalidArgument, detail, column: column)
+  private func invalid(_ detail: String, column: String? = nil) -> Rejection {
+    Rejection(.invalidArgument, detail, column: column)
   }
 
-  private func tableName(_ value: JSONValue) throws(Refusal) -> String {
-    guard case .string(let name) = value else { throw invalid("A table name is a string.") }
+  private func tableName(_ value: JSONValue) throws(Rejection) -> String {
+    guard case .string(let name) = value else { throw invalid("A table name must be a string.") }
     if let error = Name(name).tableNameError { throw invalid(error) }
     guard !Name(name).isReserved else {
       throw invalid("Names that begin with fs_ are reserved for system tables: choose another name.")
@@ -136,12 +136,12 @@ private struct DescriptionParser {
     return name
   }
 
-  private func parseColumns(_ value: JSONValue) throws(Refusal) -> [Column] {
+  private func parseColumns(_ value: JSONValue) throws(Rejection) -> [Column] {
     guard case .array(let elements) = value, !elements.isEmpty else {
-      throw invalid("columns is an array of at least one column, such as {\"name\":\"id\",\"type\":\"int64\"}.")
+      throw invalid("columns must be an array of at least one column, such as {\"name\":\"id\",\"type\":\"int64\"}.")
     }
     guard elements.count <= TableLimits.columnsMax else {
-      throw Refusal(
+      throw Rejection(
         .tooLarge, "A table has at most \(TableLimits.columnsMax) columns, not \(elements.count).",
         limit: TableLimits.columnsMax)
     }
@@ -157,18 +157,18 @@ private struct DescriptionParser {
     return columns
   }
 
-  private func parseKeyNames(_ value: JSONValue) throws(Refusal) -> [String] {
+  private func parseKeyNames(_ value: JSONValue) throws(Rejection) -> [String] {
     var names: [String] = []
     if case .array(let elements) = value {
       for case .string(let name) in elements { names.append(name) }
       if names.count == elements.count, !names.isEmpty { return names }
     }
-    throw invalid("primary_key is an array of at least one column name.")
+    throw invalid("primary_key must be an array of at least one column name.")
   }
 
-  private func keyColumn(_ name: String, of columns: [Column]) throws(Refusal) -> UInt16 {
+  private func keyColumn(_ name: String, of columns: [Column]) throws(Rejection) -> UInt16 {
     guard let column = columns.first(where: { Name($0.name) == Name(name) }) else {
-      throw Refusal(
+      throw Rejection(
         .unknownColumn, "primary_key names \(name), which is not among the columns: add it, or correct the name.",
         column: name)
     }
@@ -181,24 +181,24 @@ private struct DescriptionParser {
     return column.id
   }
 
-  private func isHash(_ value: JSONValue) throws(Refusal) -> Bool {
+  private func isHash(_ value: JSONValue) throws(Rejection) -> Bool {
     switch value {
     case .string("range"): false
     case .string("hash"): true
-    default: throw invalid("partition is \"range\" or \"hash\".")
+    default: throw invalid("partition must be \"range\" or \"hash\".")
     }
   }
 
-  private func number(_ member: JSONValue.Member) throws(Refusal) -> UInt32 {
+  private func number(_ member: JSONValue.Member) throws(Rejection) -> UInt32 {
     guard case .number(let text) = member.value, text.allSatisfy({ $0 &- 0x30 < 10 }), text != [0x30] else {
-      throw invalid("\(member.name) is a whole number above zero.")
+      throw invalid("\(member.name) must be a positive integer.")
     }
     return UInt32(String(decoding: text, as: UTF8.self)) ?? .max
   }
 }
 
 private struct ColumnParser {
-  /// From zero.
+  /// The column's zero-based position.
   let position: Int
   var name: String?
   var type: ColumnType?
@@ -207,7 +207,7 @@ private struct ColumnParser {
 
   init(position: Int) { self.position = position }
 
-  mutating func parse(_ element: JSONValue) throws(Refusal) -> Column {
+  mutating func parse(_ element: JSONValue) throws(Rejection) -> Column {
     guard case .object(let members) = element else {
       throw invalid("is not an object: write it as {\"name\":…,\"type\":…}.")
     }
@@ -221,7 +221,7 @@ private struct ColumnParser {
     return Column(id: UInt16(position + 1), name: name, type: type, nullable: nullable, defaultValue: value)
   }
 
-  private mutating func take(_ member: JSONValue.Member) throws(Refusal) {
+  private mutating func take(_ member: JSONValue.Member) throws(Rejection) {
     switch (member.name, member.value) {
     case ("name", .string(let text)) where Name(text).isValid: name = text
     case ("name", _):
@@ -240,20 +240,20 @@ private struct ColumnParser {
     }
   }
 
-  private func defaultValue(_ type: ColumnType) throws(Refusal) -> Value {
-    do throws(CellFault) {
-      return try defaultText.bytes.withBytes { (raw) throws(CellFault) in try Value(type, json: raw) }
+  private func defaultValue(_ type: ColumnType) throws(Rejection) -> Value {
+    do throws(CellError) {
+      return try defaultText.bytes.withBytes { (raw) throws(CellError) in try Value(type, json: raw) }
     } catch {
       switch error {
-      case .json(let fault): throw fault.refusal
+      case .json(let fault): throw fault.rejection
       case .mismatch(let mismatch):
-        throw Refusal(
+        throw Rejection(
           .typeMismatch, "The default of column \(name ?? "\(position + 1)") \(mismatch.text).", column: name)
       }
     }
   }
 
-  private func invalid(_ detail: String) -> Refusal {
-    Refusal(.invalidArgument, "Column \(name ?? "number \(position + 1)") \(detail)", column: name)
+  private func invalid(_ detail: String) -> Rejection {
+    Rejection(.invalidArgument, "Column \(name ?? "number \(position + 1)") \(detail)", column: name)
   }
 }

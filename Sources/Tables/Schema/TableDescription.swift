@@ -1,21 +1,21 @@
-/// A table's id, never used again. System tables have fixed ones below 100.
+/// A table's id, which is never reused. System tables have fixed ids below 100.
 @usableFromInline package struct TableID: Hashable, Comparable, Sendable, CustomStringConvertible {
   @usableFromInline package var rawValue: UInt32
   @inlinable package init(_ rawValue: UInt32) { self.rawValue = rawValue }
   @inlinable package static func < (a: Self, b: Self) -> Bool { a.rawValue < b.rawValue }
   @inlinable package var description: String { "table \(rawValue)" }
-  /// The first id that a user's table can have.
-  package static let firstOfUsers = TableID(100)
-  package var isSystem: Bool { self < TableID.firstOfUsers }
+  /// The lowest id of a user table.
+  package static let firstUserTable = TableID(100)
+  package var isSystem: Bool { self < TableID.firstUserTable }
 }
 
-/// One column. Its id stays when others come and go; it is what stored patches name.
+/// One column. Its id is stable when other columns are added or removed, and stored patches refer to it.
 package struct Column: Hashable, Sendable {
   package var id: UInt16
   package var name: String
   package var type: ColumnType
   package var nullable: Bool
-  /// What a missing value becomes; null when nothing is said. Only nullable columns have one.
+  /// The value used when a row omits the column; null by default. Only nullable columns have a default.
   package var defaultValue: Value
 
   package init(id: UInt16, name: String, type: ColumnType, nullable: Bool = false, defaultValue: Value = .null) {
@@ -32,27 +32,28 @@ package struct Column: Hashable, Sendable {
   }
 }
 
-/// What a table is. Valid by construction: `parse`, `decode` and the system tables are the only ways to make one.
+/// A table's schema and options. It is valid by construction: `parse`, `decode` and the system tables are the only ways
+/// to create one.
 ///
-/// Invariants: column ids and names are unique, ids are below `nextColumn`; the primary key names at least one column,
-/// each once, none of them nullable, json or float64; a default has its column's type.
+/// Invariants: column ids and names are unique, and ids are below `nextColumn`. The primary key has at least one column
+/// and no duplicates, and no key column is nullable, json or float64. A default has its column's type.
 package struct TableDescription: Hashable, Sendable {
   package var id: TableID
   package var name: String
-  /// Raised by each schema change; 1 when created.
+  /// The schema version, which starts at 1 and increases with each schema change.
   package var schema: UInt32
   package var columns: [Column]
   /// Column ids in key order.
   package var primaryKey: [UInt16]
   /// The id that the next column will get.
   package var nextColumn: UInt16
-  /// Its keys begin with a hash of their first value (Keys/KeyHash.swift).
+  /// Whether keys are prefixed with a hash of their first value (Keys/KeyHash.swift).
   package var isHashed = false
-  /// Of a hashed table: so many equal parts have shards of their own.
+  /// The number of equal-sized shards that a hash-partitioned table is divided into.
   package var shards: UInt32 = 1
-  /// Of each of its shards, as far as there are nodes.
+  /// The number of replicas per shard, if there are enough nodes.
   package var replicas: UInt32 = 3
-  /// Its shards are split and merged by their size and load.
+  /// Whether shards are split and merged automatically by size and load.
   package var autoSplits = false
 
   init(id: TableID, name: String, columns: [Column], primaryKey: [UInt16]) {

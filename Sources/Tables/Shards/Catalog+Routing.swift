@@ -1,4 +1,5 @@
-// Where requests go in a table that is split. What cannot be read goes to its first shard, whose leader says why.
+// Routes requests in a table with several shards. A request that cannot be parsed goes to the first shard, whose leader
+// reports the error.
 
 import Primitives
 
@@ -8,14 +9,14 @@ extension Table {
     return path.withBytes { try? appendKey(path: $0, to: &key) }.map { .at(key) }
   }
 
-  /// Of its first operation.
+  /// Returns the position of the batch's first key.
   package func place(ofBatch json: UnsafeRawBufferPointer) -> KeyPlace? {
     var (scanner, reader) = (JSONScanner(json), BatchReader())
     guard (try? reader.open(&scanner)) != nil, let first = try? reader.next(&scanner) else { return nil }
     return place(json: json.part(first.key.lowerBound, first.key.count))
   }
 
-  /// Of its first key.
+  /// Returns the position of the lookup's first key.
   package func place(ofLookup json: UnsafeRawBufferPointer) -> KeyPlace? {
     (try? LookupRequest(json)).flatMap { elements(json, $0.keys, countMax: 1)?.first }.flatMap { place(json: $0) }
   }
@@ -37,7 +38,7 @@ extension KeyRange {
       upper.starts(with: StateKey.rowPrefix(table.id)) ? Array(upper.dropFirst(StateKey.rowPrefixBytes)) : nil)
   }
 
-  /// What a shard has of a range that begins in it, and what is left for others.
+  /// Divides a range that starts in `span` into the part within the span and the part beyond it.
   func divided(by span: ShardSpan, _ table: Table) -> (here: KeyRange, beyond: KeyRange?) {
     let key = isDescending ? span.start : span.end
     guard !key.isEmpty, case let bound = StateKey.rowPrefix(table.id) + key, lower.lexicographicallyPrecedes(bound),
@@ -49,15 +50,15 @@ extension KeyRange {
   }
 }
 
-/// A lookup as one for each shard.
+/// A lookup divided into one request per shard.
 package struct ScatteredLookup {
-  /// The request up to its first key, and the keys of each shard.
+  /// The request text before the first key. `bodies` holds each shard's keys.
   private let head: [UInt8]
   private var bodies: [[UInt8]] = []
-  /// For each key, which of them has it.
+  /// For each key, the index of the part that contains it.
   private var parts: [Int] = []
 
-  /// Nil when its keys are of one shard, or it cannot be read.
+  /// Returns nil if all keys are in one shard or the request cannot be parsed.
   package init?(_ json: UnsafeRawBufferPointer, of table: Table, _ catalog: Catalog) {
     var writer = ReadWriter()
     guard (try? writer.lookup(json: json, catalog: catalog)) != nil, let request = try? LookupRequest(json),
@@ -85,11 +86,11 @@ package struct ScatteredLookup {
 
   package func body(_ part: Int) -> [UInt8] { head + bodies[part] + Array("]}".utf8) }
 
-  /// One answer of those to its parts, with the rows in the order asked. Nil when they are not such.
-  package func gathered(_ answers: [[UInt8]]) -> [UInt8]? {
+  /// Merges the responses to the parts, with the rows in request order. Returns nil if a response is malformed.
+  package func gathered(_ responses: [[UInt8]]) -> [UInt8]? {
     let head = Array(#"{"rows":"#.utf8)
-    var rows = answers.map { answer in
-      answer.withBytes {
+    var rows = responses.map { response in
+      response.withBytes {
         (elements($0, min(head.count, $0.count)..<$0.count, countMax: .max) ?? []).map { Array($0) }[...]
       }
     }
@@ -98,14 +99,14 @@ package struct ScatteredLookup {
   }
 }
 
-/// The first elements of the array that begins `part`.
+/// Returns up to `countMax` elements of the array at the start of `part`.
 private func elements(_ json: UnsafeRawBufferPointer, _ part: Range<Int>, countMax: Int) -> [UnsafeRawBufferPointer]? {
   var scanner = JSONScanner(json, from: part.lowerBound, count: part.count)
   var (found, first) = ([UnsafeRawBufferPointer](), true)
   guard scanner.take(UInt8(ascii: "[")) else { return nil }
-  do throws(JSONFault) {
+  do throws(JSONError) {
     while found.count < countMax, try scanner.another(first: &first, close: UInt8(ascii: "]")) {
-      let range = try scanner.skipLightly()
+      let range = try scanner.skipValue()
       found.append(json.part(range.lowerBound, range.count))
     }
   } catch { return nil }

@@ -1,40 +1,43 @@
 import Primitives
 
-/// A change of where rows are: a row of `fs_jobs`. Whoever leads the system's shard goes on with it. A shard is in one job at a time.
+/// A change to the placement of shards, stored as a row of `fs_jobs`. The current leader of the system shard drives it.
+/// A shard takes part in at most one job at a time.
 ///
-///     running ──► (a split: saving) ──► done
-///        └─► cancelling ──► cancelled, or done where it was too late
+///     running ──► (splits only: saving) ──► done
+///        └─► cancelling ──► cancelled, or done if it was too late
 package struct Job: Hashable, Sendable {
   package enum Kind: String, Sendable {
-    /// `shard` is to have `members` as its voters; to be led by the one of `members`.
+    /// `move` makes `members` the voters of `shard`. `leader` transfers its leadership to the single entry of
+    /// `members`.
     case move, leader
-    /// The rows of `shard` from `key` on go to the new shard `other`, on `members`.
+    /// Moves the rows of `shard` from `key` onward to the new shard `other`, whose replicas are `members`.
     case split
-    /// The rows of `other` go to its left neighbour `shard`.
+    /// Moves the rows of `other` into its left neighbour `shard`.
     case merge
-    /// The one of `members` is to lead nothing, until this is cancelled.
+    /// Keeps all leadership off the single entry of `members` until the job is cancelled.
     case drain
   }
 
   package enum State: String, Sendable {
     case running, cancelling, done, cancelled
-    /// Both shards serve. Until checkpoints hold the new one's rows only the parent's log leads to them: so the parent stays where it is.
+    /// Both shards of a split are serving. Until checkpoints contain the new shard's rows, only the parent's log can
+    /// recover them, so the parent must not move.
     case saving
   }
 
-  /// Given when it begins, as is `other` of a split.
+  /// Assigned when the job starts, as is `other` for a split.
   package var id: UInt64 = 0
   package var kind: Kind
-  /// Zero where there is none.
+  /// Zero if the job has no shard.
   package var shard: ShardID
   package var other = ShardID(0)
   package var key: [UInt8] = []
-  package var members: [TableHome.Founder]
-  /// Why it was begun, and why it was given up; for people.
+  package var members: [InitialPlacement.InitialVoter]
+  /// A human-readable explanation of why the job was started or cancelled.
   package var reason: String
   package var state = State.running
 
-  package init(_ kind: Kind, _ shard: ShardID, members: [TableHome.Founder] = [], reason: String) {
+  package init(_ kind: Kind, _ shard: ShardID, members: [InitialPlacement.InitialVoter] = [], reason: String) {
     (self.kind, self.shard, self.members, self.reason) = (kind, shard, members, reason)
   }
 
@@ -49,16 +52,18 @@ extension Job {
   var row: [Value] {
     [
       .string(kind.rawValue), .int64(Int64(shard.rawValue)), .int64(Int64(other.rawValue)), .bytes(key),
-      TableHome.column(members), .string(reason), .string(state.rawValue),
+      InitialPlacement.column(members), .string(reason), .string(state.rawValue),
     ]
   }
 
-  /// Nil for what `rowKey` and `row` never give.
+  /// Decodes a row. Returns nil if it is malformed.
   init?(key: [Value], row: [Value]) {
-    guard let id = key[0].count, let kind = row[0].words.flatMap(Kind.init), let shard = row[1].count,
+    guard let id = key[0].count, let kind = row[0].stringValue.flatMap(Kind.init), let shard = row[1].count,
       let other = row[2].count,
-      case .bytes(let at) = row[3], let members = TableHome.founders(row[4]), members.count <= TableLimits.foundersMax,
-      members.isEmpty == (kind == .merge), let reason = row[5].words, let state = row[6].words.flatMap(State.init)
+      case .bytes(let at) = row[3], let members = InitialPlacement.initialVoters(row[4]),
+      members.count <= TableLimits.initialVotersMax,
+      members.isEmpty == (kind == .merge), let reason = row[5].stringValue,
+      let state = row[6].stringValue.flatMap(State.init)
     else { return nil }
     self.init(kind, ShardID(shard), members: members, reason: reason)
     (self.id, self.other, self.key, self.state) = (id, ShardID(other), at, state)
@@ -66,36 +71,36 @@ extension Job {
 }
 
 extension Catalog {
-  /// Why the job cannot begin now; nil when it can.
-  package func refusal(of job: Job) -> Refusal? {
+  /// Returns the reason why the job cannot start now, or nil if it can.
+  package func rejection(of job: Job) -> Rejection? {
     let running = jobs.filter { !$0.isOver }
     guard running.count < TableLimits.runningJobsMax else {
-      return Refusal(.conflict, "\(running.count) jobs are under way, which is the limit: repeat it in a moment.")
+      return Rejection(.conflict, "The limit of \(running.count) running jobs is reached: retry shortly.")
     }
     let rival = running.first { other in
       job.kind == .drain
         ? other.kind == .drain && other.members == job.members : other.shards.contains(where: job.shards.contains)
     }
     if let rival {
-      return Refusal(
+      return Rejection(
         .conflict,
-        "Job \(rival.id) (\(rival.kind)) is under way there: wait, or cancel it with DELETE /v1/jobs/\(rival.id).")
+        "Job \(rival.id) (\(rival.kind)) is running there: wait, or cancel it with DELETE /v1/jobs/\(rival.id).")
     }
     if job.kind == .drain { return nil }
-    guard let record = shard(job.shard), !record.isPending, !leaving.contains(record.table) else {
-      return Refusal(.conflict, "Shard \(job.shard.rawValue) serves no rows: GET /v1/shards lists those that do.")
+    guard let record = shard(job.shard), !record.isPending, !dropping.contains(record.table) else {
+      return Rejection(.conflict, "Shard \(job.shard.rawValue) serves no rows: GET /v1/shards lists those that do.")
     }
     switch job.kind {
     case .split where !record.span.canSplit(at: job.key):
-      return Refusal(
+      return Rejection(
         .invalidArgument,
-        "A shard is split at a key of at most \(ShardSpan.keyBytesMax) bytes that lies inside of it, behind its start. "
-          + "This one belongs to shard \(shard(of: record.table, .at(job.key)).rawValue).")
+        "The split key must have at most \(ShardSpan.keyBytesMax) bytes and lie inside the shard, after its start. "
+          + "This key belongs to shard \(shard(of: record.table, .at(job.key)).rawValue).")
     case .split where directory.records.count >= TableLimits.shardsMax:
-      return Refusal(.tooLarge, "Tables are split into \(TableLimits.shardsMax) shards at most: merge some first.")
+      return Rejection(.tooLarge, "The limit of \(TableLimits.shardsMax) shards is reached: merge some first.")
     case .merge where neighbour(of: record) != job.other:
-      return Refusal(
-        .invalidArgument, "A shard takes in the one behind it, and shard \(job.shard.rawValue) is its table's last.")
+      return Rejection(
+        .invalidArgument, "A shard merges with the next one, but shard \(job.shard.rawValue) is its table's last.")
     default: return nil
     }
   }

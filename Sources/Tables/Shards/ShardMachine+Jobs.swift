@@ -1,20 +1,21 @@
-// In the system's shard: jobs begin and end, and with those that split and merge the list of shards changes. Between any two commands the
-// shards that are not pending cover each key once.
+// The system shard's job commands. Split and merge jobs also change the list of shards. Invariant: between any two
+// commands, the shards that are not pending cover each key exactly once.
 
 import Primitives
 import Store
 
 extension ShardMachine {
-  /// Begins a job that has no id; otherwise sets its state and reason.
+  /// Starts a job that has no id. Otherwise updates its state and reason.
   func setJob(_ reader: inout ByteReader, _ version: Timestamp, _ store: Store) throws(PrepareFailure) -> Reply {
-    guard catalog.isOfSystem, let id = number(&reader, as: Int64.self), let row = try? reader.readSized(limit: 1 << 16),
+    guard catalog.isSystemCatalog, let id = number(&reader, as: Int64.self),
+      let row = try? reader.readSized(limit: 1 << 16),
       reader.isAtEnd, RowView(row, SystemTables.jobs).isValid(),
       let wanted = Job(key: [.int64(id)], row: SystemTables.jobs.values(row: row)),
       (id == 0) == (wanted.state == .running)
     else { return .malformed }
     if id == 0 { return try begin(wanted, version, store) }
     guard var job = catalog.job(wanted.id), !job.isOver, job.state != .saving || wanted.isOver else {
-      return .jobRefused
+      return .jobRejected
     }
     let isDecided = job.state != .saving && wanted.state != .cancelling
     (job.state, job.reason) = (wanted.state, wanted.reason)
@@ -23,29 +24,31 @@ extension ShardMachine {
   }
 
   private func begin(_ wanted: Job, _ version: Timestamp, _ store: Store) throws(PrepareFailure) -> Reply {
-    guard catalog.refusal(of: wanted) == nil else { return .jobRefused }
+    guard catalog.rejection(of: wanted) == nil else { return .jobRejected }
     var job = wanted
     job.id = (catalog.jobs.last?.id ?? 0) + 1
     if job.kind == .split, let parent = catalog.shard(job.shard) {
       job.other = catalog.nextTable.shard
-      try stageNextNumber(version, store)
+      try stageNextTableID(version, store)
       try stage(parent, version, store)
       let span = parent.span.split(at: job.key).right
       try stage(
-        ShardRecord(id: job.other, table: parent.table, span: span, founders: job.members, isPending: true), version,
+        ShardRecord(id: job.other, table: parent.table, span: span, initialVoters: job.members, isPending: true),
+        version,
         store)
     }
     if catalog.jobs.count >= TableLimits.jobsMax, let oldest = catalog.jobs.first(where: \.isOver) {
       try stageDelete(SystemTables.jobs, oldest.rowKey, version, store)
-      room.staging.catalogChanges.append(.jobRemoved(oldest.id))
+      buffers.staging.catalogChanges.append(.jobRemoved(oldest.id))
     }
     return try stage(job, version, store)
   }
 
-  /// Does to the catalog what the shards have done to themselves. Those of a table that is being dropped go one by one, as they are.
+  /// Updates the catalog to match the split or merge that the shards have applied. Shards of a table that is being
+  /// dropped are left unchanged and removed one by one.
   private func settleShards(of job: Job, _ version: Timestamp, _ store: Store) throws(PrepareFailure) {
     guard var left = catalog.shard(job.shard), var right = catalog.shard(job.other),
-      !catalog.leaving.contains(left.table)
+      !catalog.dropping.contains(left.table)
     else { return }
     let hasHappened = job.state != .cancelled
     switch (job.kind, hasHappened) {
@@ -61,18 +64,18 @@ extension ShardMachine {
 
   private func stage(_ job: Job, _ version: Timestamp, _ store: Store) throws(PrepareFailure) -> Reply {
     try stagePut(SystemTables.jobs, job.rowKey, job.row, version, store)
-    room.staging.catalogChanges.append(.jobSet(job))
+    buffers.staging.catalogChanges.append(.jobSet(job))
     return .jobSet(job.id)
   }
 
   private func stage(_ record: ShardRecord, _ version: Timestamp, _ store: Store) throws(PrepareFailure) {
     try stagePut(SystemTables.shards, record.key, record.row, version, store)
-    room.staging.catalogChanges.append(.shardSet(record))
+    buffers.staging.catalogChanges.append(.shardSet(record))
   }
 
   func stageRemoval(of record: ShardRecord, _ version: Timestamp, _ store: Store) throws(PrepareFailure) {
     guard catalog.directory.records[record.id] != nil else { return }
     try stageDelete(SystemTables.shards, record.key, version, store)
-    room.staging.catalogChanges.append(.shardRemoved(record.id))
+    buffers.staging.catalogChanges.append(.shardRemoved(record.id))
   }
 }

@@ -1,16 +1,17 @@
 import Primitives
 
-/// A shard as the catalog has it. Those of tables that were ever split are rows of `fs_shards`.
+/// The catalog's record of a shard. It is stored in `fs_shards` if the table has ever been split.
 package struct ShardRecord: Hashable, Sendable {
   package var id: ShardID
   package var table: TableID
   package var span = ShardSpan()
-  /// The replicas that it begins with.
-  package var founders: [TableHome.Founder]
-  /// The split that makes it is under way: nothing is routed there.
+  /// The shard's first replicas.
+  package var initialVoters: [InitialPlacement.InitialVoter]
+  /// Whether the split that creates this shard is still in progress. No requests are routed to a pending shard.
   package var isPending = false
 
-  /// It has the table's number and first keys, begins empty, and lasts as long as the table.
+  /// Whether this is the table's first shard, which has the table's id and lowest keys, starts empty, and lives as long
+  /// as the table.
   package var isFirst: Bool { id == table.shard }
 }
 
@@ -20,32 +21,33 @@ extension ShardRecord {
   var row: [Value] {
     [
       .int64(Int64(table.rawValue)), .bytes(span.start), .bytes(span.end), .int64(Int64(span.epoch)),
-      TableHome.column(founders), .bool(isPending),
+      InitialPlacement.column(initialVoters), .bool(isPending),
     ]
   }
 
-  /// Nil for what `key` and `row` never give.
+  /// Decodes a row. Returns nil if it is malformed.
   init?(key: [Value], row: [Value]) {
     guard let id = key[0].count, let table = row[0].count.flatMap(UInt32.init(exactly:)),
       case .bytes(let start) = row[1],
-      case .bytes(let end) = row[2], let epoch = row[3].count, let founders = TableHome.founders(row[4])
+      case .bytes(let end) = row[2], let epoch = row[3].count,
+      let initialVoters = InitialPlacement.initialVoters(row[4])
     else { return nil }
-    self.init(id: ShardID(id), table: TableID(table), founders: founders, isPending: row[5] == .bool(true))
+    self.init(id: ShardID(id), table: TableID(table), initialVoters: initialVoters, isPending: row[5] == .bool(true))
     (span.start, span.end, span.epoch) = (start, end, epoch)
   }
 }
 
 extension Value {
   var count: UInt64? { if case .int64(let number) = self { UInt64(exactly: number) } else { nil } }
-  var words: String? { if case .text(let text) = self { String(decoding: text, as: UTF8.self) } else { nil } }
+  var stringValue: String? { if case .text(let text) = self { String(decoding: text, as: UTF8.self) } else { nil } }
 }
 
-/// The rows of `fs_shards` and `fs_jobs` in memory. Dictionaries are only looked up.
+/// The in-memory form of `fs_shards` and `fs_jobs`. The dictionaries are never iterated.
 struct ShardDirectory {
   private(set) var records: [ShardID: ShardRecord] = [:]
-  /// By start; those that are pending too.
+  /// Each table's shards sorted by start key, including pending ones.
   private(set) var byTable: [TableID: [ShardRecord]] = [:]
-  /// By id.
+  /// Sorted by id.
   private(set) var jobs: [Job] = []
 
   mutating func set(_ record: ShardRecord) {
@@ -70,39 +72,40 @@ struct ShardDirectory {
 }
 
 extension Catalog {
-  /// Nil for the system's, and for one that is gone or not there yet.
+  /// Returns a shard's record, or nil for the system shard and for shards that do not exist.
   package func shard(_ id: ShardID) -> ShardRecord? {
     if let record = directory.records[id] { return record }
-    guard let number = UInt32(exactly: id.rawValue), let home = home(TableID(number)) else { return nil }
-    return ShardRecord(id: id, table: home.table, founders: home.founders)
+    guard let number = UInt32(exactly: id.rawValue), let placement = placement(TableID(number)) else { return nil }
+    return ShardRecord(id: id, table: placement.table, initialVoters: placement.initialVoters)
   }
 
   package func table(of shard: ShardID) -> Table? { self.shard(shard).flatMap { table($0.table) } }
 
-  /// In the order of their keys; pending ones too.
+  /// Returns a table's shards in key order, including pending ones.
   package func shards(of table: TableID) -> [ShardRecord] {
     directory.byTable[table] ?? shard(table.shard).map { [$0] } ?? []
   }
 
-  /// By table, then by key.
+  /// All user shards, sorted by table and then by key.
   package var shards: [ShardRecord] { shards { _ in true } }
 
   package func shards(where isWanted: (ShardID) -> Bool) -> [ShardRecord] {
     var found: [ShardRecord] = []
-    for home in homes {
-      if let records = directory.byTable[home.table] {
+    for placement in placements {
+      if let records = directory.byTable[placement.table] {
         found += records.filter { isWanted($0.id) }
-      } else if isWanted(home.table.shard) {
-        found.append(ShardRecord(id: home.table.shard, table: home.table, founders: home.founders))
+      } else if isWanted(placement.table.shard) {
+        found.append(
+          ShardRecord(id: placement.table.shard, table: placement.table, initialVoters: placement.initialVoters))
       }
     }
     return found
   }
 
-  /// Those that serve rows.
-  package var servingShards: [ShardRecord] { shards.filter { !$0.isPending && !leaving.contains($0.table) } }
+  /// The shards that serve rows.
+  package var servingShards: [ShardRecord] { shards.filter { !$0.isPending && !dropping.contains($0.table) } }
 
-  /// False: all its rows are in its first shard.
+  /// Whether the table has more than one shard.
   package func isSplit(_ table: TableID) -> Bool {
     !directory.byTable.isEmpty && directory.byTable[table]?.count ?? 1 > 1
   }
@@ -112,12 +115,12 @@ extension Catalog {
     return shards[..<shards.partition { !place.reaches($0.span.start) }].last { !$0.isPending }?.id ?? table.shard
   }
 
-  /// The shard that begins where this one ends.
+  /// Returns the shard that starts where `left` ends.
   package func neighbour(of left: ShardRecord) -> ShardID? {
     left.span.end.isEmpty ? nil : shard(of: left.table, .at(left.span.end))
   }
 
-  /// Those under way, and the last ones that have ended; by id.
+  /// The running jobs and the most recently finished ones, sorted by id.
   package var jobs: [Job] { directory.jobs }
 
   package func job(_ id: UInt64) -> Job? {

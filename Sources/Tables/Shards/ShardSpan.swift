@@ -1,21 +1,22 @@
 import Primitives
 
-/// Which rows of its table a shard has. Its own log decides that; the catalog has a copy to route by.
+/// The key range that a shard owns. The shard's own log is authoritative, and the catalog has a copy for routing.
 package struct ShardSpan: Hashable, Sendable {
-  /// Encoded keys or beginnings of such, at most `keyBytesMax` bytes; `end` is not in it. Empty: no bound.
+  /// The bounds, which are encoded keys or key prefixes of at most `keyBytesMax` bytes. `end` is exclusive, and an
+  /// empty bound is unbounded.
   package var start: [UInt8] = []
   package var end: [UInt8] = []
-  /// Rises with each split or merge, also with one that is given up: a command that was planned on another epoch does nothing.
+  /// Incremented by every split or merge, including cancelled ones. A command planned for another epoch has no effect.
   package var epoch: UInt64 = 1
-  /// Its rows are on their way to its left neighbour: it serves none of them any more.
+  /// Whether the rows are being merged into the left neighbour. A frozen shard serves none of them.
   package var isFrozen = false
 
   package static let keyBytesMax = 256
 
-  /// All of a table.
+  /// Creates a span that covers a whole table.
   package init() {}
 
-  /// It was never split: nothing has to be compared.
+  /// Whether the shard has never been split, so that no key comparison is needed.
   @inline(__always) package var isPristine: Bool { epoch == 1 }
 
   package func holds(_ key: some Collection<UInt8>) -> Bool {
@@ -24,7 +25,7 @@ package struct ShardSpan: Hashable, Sendable {
 
   package func canSplit(at key: [UInt8]) -> Bool { key.count <= Self.keyBytesMax && key != start && holds(key) }
 
-  /// The same keys in the next epoch.
+  /// The same range in the next epoch.
   var fenced: ShardSpan {
     var next = self
     next.epoch += 1
@@ -54,13 +55,13 @@ package struct ShardSpan: Hashable, Sendable {
   package init(from reader: inout ByteReader) throws(DecodeError) {
     epoch = try reader.read()
     let flag: UInt8 = try reader.read()
-    guard flag <= 1, (1..<1 << 62).contains(epoch) else { throw .invalid("a span that no shard has") }
+    guard flag <= 1, (1..<1 << 62).contains(epoch) else { throw .invalid("an invalid shard span") }
     isFrozen = flag == 1
     start = Array(try reader.readSized(limit: Self.keyBytesMax))
     end = Array(try reader.readSized(limit: Self.keyBytesMax))
   }
 
-  /// As the API shows a bound.
+  /// Formats a bound as the API shows it.
   package static func text(_ key: [UInt8]) -> String {
     var out: [UInt8] = []
     key.withBytes { appendBase64($0, .standard, to: &out) }
@@ -68,13 +69,13 @@ package struct ShardSpan: Hashable, Sendable {
   }
 }
 
-/// The place among a table's keys by which a request finds its shard.
+/// The position in a table's key space that determines a request's shard.
 package enum KeyPlace: Equatable, Sendable {
   case at([UInt8])
-  /// Where a descending scan begins; nil: behind all keys.
+  /// The start of a descending scan; nil means after all keys.
   case before([UInt8]?)
 
-  /// A shard that begins with this key begins here or before.
+  /// Whether this position is at or after a shard boundary at `start`.
   func reaches(_ start: [UInt8]) -> Bool {
     switch self {
     case .at(let key): !key.lexicographicallyPrecedes(start)
@@ -88,7 +89,7 @@ package enum KeyPlace: Equatable, Sendable {
 }
 
 extension Table {
-  /// Where to split near this valid key: rows that have the same value in the first column of their keys stay together.
+  /// Returns a split point near a valid key, such that rows with the same first key value stay together.
   package func splitKey(near key: [UInt8]) -> [UInt8] {
     key.withBytes { Array($0.prefix(min(keyOffset + component(0, of: $0).count, ShardSpan.keyBytesMax))) }
   }

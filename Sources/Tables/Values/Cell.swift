@@ -12,48 +12,48 @@
 //
 // Every conversion goes through a cell; equal values have equal cells (json is compared as text).
 
-/// Where the bytes of a cell stand while a row is being put together.
+/// The location of a cell's bytes while a row is being built.
 struct CellPart {
   enum Origin: UInt8 {
-    /// The JSON text or the patch that is being read.
+    /// The JSON text or patch being read.
     case input
-    /// Bytes made on the way: unescaped, decoded.
+    /// Bytes produced by unescaping or decoding.
     case scratch
     /// The table's defaults, or the row that is being changed.
-    case kept
+    case base
   }
 
   var origin: Origin
   var start: Int
   var count: Int
 
-  static let nothing = CellPart(origin: .kept, start: 0, count: 0)
+  static let nothing = CellPart(origin: .base, start: 0, count: 0)
 }
 
-/// Why JSON gives no cell.
-enum CellFault: Error {
-  case json(JSONFault)
+/// An error in converting JSON to a cell.
+enum CellError: Error {
+  case json(JSONError)
   case mismatch(Mismatch)
 
-  func refusal(column: String) -> Refusal {
+  func rejection(column: String) -> Rejection {
     switch self {
-    case .json(let fault): fault.refusal
-    case .mismatch(.null): Refusal(.invalidRow, "Column \(column) must not be null: give it a value.", column: column)
+    case .json(let fault): fault.rejection
+    case .mismatch(.null): Rejection(.invalidRow, "Column \(column) must not be null: give it a value.", column: column)
     case .mismatch(let mismatch):
-      Refusal(.typeMismatch, "The value of column \(column) \(mismatch.text).", column: column)
+      Rejection(.typeMismatch, "The value of column \(column) \(mismatch.text).", column: column)
     }
   }
 }
 
 extension JSONScanner {
-  /// Reads the value that comes next as a cell of `type`; nil for null. Bytes that do not stand in the text as they are
-  /// go to `scratch`.
+  /// Reads the next value as a cell of `type`, or returns nil for null. Bytes that need conversion are written to
+  /// `scratch`.
   mutating func cell(
     _ type: ColumnType, scratch: inout [UInt8], names: inout NameSet
-  ) throws(CellFault) -> CellPart? {
+  ) throws(CellError) -> CellPart? {
     let next = peek()
     if next == UInt8(ascii: "n"), type != .json {
-      try grammar { (scanner) throws(JSONFault) in try scanner.word("null") }
+      try grammar { (scanner) throws(JSONError) in try scanner.word("null") }
       return nil
     }
     let start = scratch.count
@@ -63,19 +63,20 @@ extension JSONScanner {
     case .float64: try float64Cell(next, &scratch)
     case .text: return try textCell(next, &scratch)
     case .json:
-      try grammar { (scanner) throws(JSONFault) in try scanner.minify(to: &scratch, names: &names) }
+      try grammar { (scanner) throws(JSONError) in try scanner.minify(to: &scratch, names: &names) }
       if scratch.count - start == 4, scratch[start] == UInt8(ascii: "n") { return nil }
     case .decimal, .bytes, .timestamp, .uuid: try writtenCell(type, next, &scratch)
     }
     return CellPart(origin: .scratch, start: start, count: scratch.count - start)
   }
 
-  private mutating func grammar<T>(_ body: (inout JSONScanner) throws(JSONFault) -> T) throws(CellFault) -> T {
-    do throws(JSONFault) { return try body(&self) } catch { throw .json(error) }
+  private mutating func grammar<T>(_ body: (inout JSONScanner) throws(JSONError) -> T) throws(CellError) -> T {
+    do throws(JSONError) { return try body(&self) } catch { throw .json(error) }
   }
 
-  /// A value of another kind: a mismatch when it could be JSON at all, otherwise a fault of grammar.
-  private func wrongKind(_ next: UInt8, _ mismatch: Mismatch) -> CellFault {
+  /// Returns the error for a value of the wrong kind: a type mismatch if it could be valid JSON, and a syntax error
+  /// otherwise.
+  private func wrongKind(_ next: UInt8, _ mismatch: Mismatch) -> CellError {
     switch next {
     case UInt8(ascii: "{"), UInt8(ascii: "["), UInt8(ascii: "\""), UInt8(ascii: "t"), UInt8(ascii: "f"),
       UInt8(ascii: "-"), UInt8(ascii: "0")...UInt8(ascii: "9"):
@@ -86,40 +87,40 @@ extension JSONScanner {
 
   private func startsNumber(_ next: UInt8) -> Bool { next == UInt8(ascii: "-") || next &- 0x30 < 10 }
 
-  private mutating func boolCell(_ next: UInt8, _ scratch: inout [UInt8]) throws(CellFault) {
+  private mutating func boolCell(_ next: UInt8, _ scratch: inout [UInt8]) throws(CellError) {
     guard next == UInt8(ascii: "t") || next == UInt8(ascii: "f") else { throw wrongKind(next, .notBool) }
     let value = next == UInt8(ascii: "t")
-    try grammar { (scanner) throws(JSONFault) in try scanner.word(value ? "true" : "false") }
+    try grammar { (scanner) throws(JSONError) in try scanner.word(value ? "true" : "false") }
     scratch.append(value ? 1 : 0)
   }
 
-  private mutating func int64Cell(_ next: UInt8, _ scratch: inout [UInt8]) throws(CellFault) {
+  private mutating func int64Cell(_ next: UInt8, _ scratch: inout [UInt8]) throws(CellError) {
     guard startsNumber(next) else { throw wrongKind(next, .notInteger) }
-    let number = try grammar { (scanner) throws(JSONFault) in try scanner.number() }
+    let number = try grammar { (scanner) throws(JSONError) in try scanner.number() }
     do throws(Mismatch) { scratch.appendLittleEndian(try int64(number)) } catch { throw .mismatch(error) }
   }
 
-  private mutating func float64Cell(_ next: UInt8, _ scratch: inout [UInt8]) throws(CellFault) {
+  private mutating func float64Cell(_ next: UInt8, _ scratch: inout [UInt8]) throws(CellError) {
     guard startsNumber(next) else { throw wrongKind(next, .notNumber) }
-    let number = try grammar { (scanner) throws(JSONFault) in try scanner.number() }
+    let number = try grammar { (scanner) throws(JSONError) in try scanner.number() }
     do throws(Mismatch) {
       scratch.appendLittleEndian(try float64(number).bitPattern)
     } catch { throw .mismatch(error) }
   }
 
-  private mutating func textCell(_ next: UInt8, _ scratch: inout [UInt8]) throws(CellFault) -> CellPart {
+  private mutating func textCell(_ next: UInt8, _ scratch: inout [UInt8]) throws(CellError) -> CellPart {
     guard next == UInt8(ascii: "\"") else { throw wrongKind(next, .notText) }
-    let string = try grammar { (scanner) throws(JSONFault) in try scanner.string() }
+    let string = try grammar { (scanner) throws(JSONError) in try scanner.string() }
     if !string.hasEscapes { return CellPart(origin: .input, start: string.start, count: string.count) }
     let start = scratch.count
     unescape(string, to: &scratch)
     return CellPart(origin: .scratch, start: start, count: scratch.count - start)
   }
 
-  /// The types that JSON holds as strings of a certain form.
-  private mutating func writtenCell(_ type: ColumnType, _ next: UInt8, _ scratch: inout [UInt8]) throws(CellFault) {
+  /// Reads a type that JSON represents as a formatted string.
+  private mutating func writtenCell(_ type: ColumnType, _ next: UInt8, _ scratch: inout [UInt8]) throws(CellError) {
     guard next == UInt8(ascii: "\"") else { throw wrongKind(next, type.writtenFormMismatch) }
-    let string = try grammar { (scanner) throws(JSONFault) in try scanner.string() }
+    let string = try grammar { (scanner) throws(JSONError) in try scanner.string() }
     do throws(Mismatch) {
       if string.hasEscapes {
         var text: [UInt8] = []
@@ -149,7 +150,7 @@ extension ColumnType {
   }
 }
 
-/// Appends the cell of a value from its written form: what stands in a path, and in the strings of JSON.
+/// Parses a value's text form, as used in paths and JSON strings, and appends its cell.
 func appendCell(
   _ type: ColumnType, written text: UnsafeRawBufferPointer, base64: Base64Alphabet, to out: inout [UInt8]
 ) throws(Mismatch) {
@@ -168,9 +169,9 @@ func appendCell(
     guard isUTF8(text) else { throw .notUTF8 }
     out.append(contentsOf: text)
   case .bytes: try appendDecodedBase64(text, base64, to: &out)
-  case .timestamp: out.appendLittleEndian(try Moment.parse(text).microseconds)
+  case .timestamp: out.appendLittleEndian(try DateTime.parse(text).microseconds)
   case .uuid: try appendParsedUUID(text, to: &out)
-  case .float64, .json: preconditionFailure("float64 and json are no key columns")
+  case .float64, .json: preconditionFailure("float64 and json cannot be key columns")
   }
 }
 
@@ -189,7 +190,7 @@ func appendJSON(_ type: ColumnType, cell: UnsafeRawBufferPointer, to out: inout 
   }
 }
 
-/// Appends the written form, without quotes or escapes.
+/// Appends the cell's text form, without quotes or escapes.
 func appendWritten(
   _ type: ColumnType, cell: UnsafeRawBufferPointer, base64: Base64Alphabet, to out: inout [UInt8]
 ) {
@@ -200,19 +201,19 @@ func appendWritten(
     value.appendText(to: &out)
   case .text, .json: out.append(contentsOf: cell)
   case .bytes: appendBase64(cell, base64, to: &out)
-  case .timestamp: Moment(microseconds: cell.littleEndian(0)).appendText(to: &out)
+  case .timestamp: DateTime(microseconds: cell.littleEndian(0)).appendText(to: &out)
   case .uuid: appendUUID(cell, to: &out)
   }
 }
 
-/// Whether `cell` is a cell of `type`, as far as printing it relies on. (json is not parsed again.)
+/// Whether `cell` is valid enough for `type` to be printed safely. A json cell is not parsed again.
 func isValidCell(_ type: ColumnType, _ cell: UnsafeRawBufferPointer) -> Bool {
   if let width = type.fixedWidth, cell.count != width { return false }
   return switch type {
   case .bool: cell[0] <= 1
   case .float64: Double(bitPattern: cell.littleEndian(0)).isFinite
   case .decimal: Decimal(cell: cell) != nil
-  case .timestamp: Moment(microseconds: cell.littleEndian(0)).isPrintable
+  case .timestamp: DateTime(microseconds: cell.littleEndian(0)).isPrintable
   case .text, .json: isUTF8(cell)
   case .int64, .bytes, .uuid: true
   }

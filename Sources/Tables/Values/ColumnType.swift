@@ -1,4 +1,4 @@
-/// The types a column can have. Raw values stand in formats.
+/// The column types. Their raw values are part of the binary formats.
 package enum ColumnType: UInt8, Sendable, CaseIterable {
   case bool = 1
   case int64 = 2
@@ -29,7 +29,7 @@ package enum ColumnType: UInt8, Sendable, CaseIterable {
     }
   }
 
-  /// Bytes of a cell, nil for those of varying length.
+  /// The size of a cell in bytes; nil for variable-length types.
   var fixedWidth: Int? {
     switch self {
     case .bool: 1
@@ -40,6 +40,6 @@ package enum ColumnType: UInt8, Sendable, CaseIterable {
     }
   }
 
-  /// Whether a primary key may hold it: json has no order, and equality of float64 surprises.
+  /// Whether the type can be part of a primary key. json has no order, and float64 equality is error-prone.
   package var canBeKey: Bool { self != .json && self != .float64 }
 }

@@ -53,7 +53,7 @@ package struct Decimal: Hashable, Sendable {
     out.append(scale)
   }
 
-  /// Reads a cell; nil when the bytes are no normalised decimal.
+  /// Decodes a cell. Returns nil if the bytes are not a normalised decimal.
   init?(cell: UnsafeRawBufferPointer) {
     guard cell.count == Decimal.cellBytes else { return nil }
     coefficient = Int128(littleEndian: cell.loadUnaligned(as: Int128.self))
@@ -62,7 +62,8 @@ package struct Decimal: Hashable, Sendable {
     if scale > 0, coefficient % 10 == 0 { return nil }
   }
 
-  /// The digits of the coefficient, most significant first, at the end of `buffer`; returns how many. Zero has none.
+  /// Writes the coefficient's digits to the end of `buffer`, most significant first, and returns their count. Zero has
+  /// no digits.
   func digits(_ buffer: inout InlineArray<40, UInt8>) -> Int {
     var rest = coefficient.magnitude
     var count = 0
@@ -87,7 +88,7 @@ package struct Decimal: Hashable, Sendable {
   }
 }
 
-/// Reads one decimal from text. Zeros are held back until a digit follows them, so that none trails.
+/// Parses one decimal from text. Zeros are deferred until a nonzero digit follows, so the result has no trailing zeros.
 private struct DecimalParser {
   let text: UnsafeRawBufferPointer
   var offset = 0

@@ -1,6 +1,6 @@
-// The written forms of bytes and uuid: base64 (padded in JSON, base64url in paths) and hexadecimal groups.
+// The text forms of bytes (padded base64 in JSON, base64url in paths) and of uuid (hexadecimal groups).
 
-/// Which base64: RFC 4648 section 4 with padding, or section 5, where padding may be left out. Decoding `url` also accepts
+/// A base64 variant: RFC 4648 section 4 with padding, or section 5 with optional padding. Decoding `url` also accepts
 /// the letters of section 4, so that a value from a row can be used as a key.
 enum Base64Alphabet {
   case standard
@@ -23,7 +23,7 @@ func appendBase64(_ bytes: UnsafeRawBufferPointer, _ alphabet: Base64Alphabet, t
   }
 }
 
-/// Six bits of one letter; 255 for any other byte.
+/// Returns the six bits that a letter encodes, or 255 for any other byte.
 private func base64Value(_ byte: UInt8, _ alphabet: Base64Alphabet) -> UInt8 {
   switch byte {
   case 0x41...0x5A: byte - 0x41
@@ -37,7 +37,7 @@ private func base64Value(_ byte: UInt8, _ alphabet: Base64Alphabet) -> UInt8 {
   }
 }
 
-/// Appends what `text` stands for. Bits that stand for nothing must be zero, so that a value has one written form.
+/// Decodes `text` and appends the bytes. Unused bits must be zero, so that each value has one text form.
 func appendDecodedBase64(
   _ text: UnsafeRawBufferPointer, _ alphabet: Base64Alphabet, to out: inout [UInt8]
 ) throws(Mismatch) {

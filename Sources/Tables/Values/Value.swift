@@ -1,14 +1,14 @@
-/// One value, for slow paths: defaults, system rows, tests. Rows in bulk stay cells.
+/// A decoded value, for slow paths such as defaults, system rows and tests. Bulk row data stays in cells.
 package enum Value: Hashable, Sendable {
   case null
   case bool(Bool)
   case int64(Int64)
   case float64(Double)
   case decimal(Decimal)
-  /// UTF-8; compared byte by byte, unlike String, which takes different spellings of é for equal.
+  /// UTF-8, compared byte by byte. `String` would treat different encodings of é as equal.
   case text([UInt8])
   case bytes([UInt8])
-  case timestamp(Moment)
+  case timestamp(DateTime)
   /// 16 bytes.
   case uuid([UInt8])
   /// JSON text without white space.
@@ -32,7 +32,7 @@ package enum Value: Hashable, Sendable {
     }
   }
 
-  /// Appends the cell; null has none.
+  /// Appends the value's cell, or nothing for null.
   func appendCell(to out: inout [UInt8]) {
     switch self {
     case .null: break
@@ -41,7 +41,7 @@ package enum Value: Hashable, Sendable {
     case .float64(let value): out.appendLittleEndian(value.bitPattern)
     case .decimal(let value): value.appendCell(to: &out)
     case .text(let bytes), .bytes(let bytes), .json(let bytes), .uuid(let bytes): out.append(contentsOf: bytes)
-    case .timestamp(let moment): out.appendLittleEndian(moment.microseconds)
+    case .timestamp(let dateTime): out.appendLittleEndian(dateTime.microseconds)
     }
   }
 
@@ -56,14 +56,14 @@ package enum Value: Hashable, Sendable {
       self = .decimal(value)
     case .text: self = .text([UInt8](cell))
     case .bytes: self = .bytes([UInt8](cell))
-    case .timestamp: self = .timestamp(Moment(microseconds: cell.littleEndian(0)))
+    case .timestamp: self = .timestamp(DateTime(microseconds: cell.littleEndian(0)))
     case .uuid: self = .uuid([UInt8](cell))
     case .json: self = .json([UInt8](cell))
     }
   }
 
-  /// Reads one JSON value of `type`, the whole of `text`.
-  init(_ type: ColumnType, json text: UnsafeRawBufferPointer) throws(CellFault) {
+  /// Parses all of `text` as one JSON value of `type`.
+  init(_ type: ColumnType, json text: UnsafeRawBufferPointer) throws(CellError) {
     var scanner = JSONScanner(text)
     var scratch: [UInt8] = []
     var names = NameSet()
@@ -71,11 +71,11 @@ package enum Value: Hashable, Sendable {
       self = .null
       return
     }
-    do throws(JSONFault) { try scanner.expectEnd() } catch { throw .json(error) }
+    do throws(JSONError) { try scanner.expectEnd() } catch { throw .json(error) }
     self =
       switch part.origin {
       case .input: Value(type, cell: text.part(part.start, part.count))
-      case .scratch, .kept: scratch.withBytes { Value(type, cell: $0.part(part.start, part.count)) }
+      case .scratch, .base: scratch.withBytes { Value(type, cell: $0.part(part.start, part.count)) }
       }
   }
 

@@ -31,14 +31,14 @@ final class HTTP1Parser {
     case trailers
   }
 
-  /// What the headers have said so far about framing and about the connection.
+  /// The framing and connection options seen in the headers so far.
   private struct Framing {
     var isHTTP10 = false
     var hasHost = false
     var contentLength: UInt64?
     var isChunked = false
-    var asksToClose = false
-    var asksToKeepAlive = false
+    var requestsClose = false
+    var requestsKeepAlive = false
   }
 
   /// The longest line that announces a chunk, with its extensions.
@@ -156,8 +156,8 @@ final class HTTP1Parser {
       guard !framing.isChunked, !framing.isHTTP10, value.equalsIgnoringCase("chunked") else { throw .transferEncoding }
       framing.isChunked = true
     } else if name.equalsIgnoringCase("connection") {
-      if HTTP1Grammar.list(value, contains: "close") { framing.asksToClose = true }
-      if HTTP1Grammar.list(value, contains: "keep-alive") { framing.asksToKeepAlive = true }
+      if HTTP1Grammar.list(value, contains: "close") { framing.requestsClose = true }
+      if HTTP1Grammar.list(value, contains: "keep-alive") { framing.requestsKeepAlive = true }
     }
     return .header(name: name, value: value)
   }
@@ -169,7 +169,7 @@ final class HTTP1Parser {
     state = framing.isChunked ? .chunkSize : .fixedBody(remaining: framing.contentLength ?? 0)
     return .headersEnd(
       hasBody: state != .fixedBody(remaining: 0),
-      keepsAlive: !framing.asksToClose && (!framing.isHTTP10 || framing.asksToKeepAlive))
+      keepsAlive: !framing.requestsClose && (!framing.isHTTP10 || framing.requestsKeepAlive))
   }
 
   private func endRequest() -> Element {

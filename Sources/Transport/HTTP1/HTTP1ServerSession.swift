@@ -2,13 +2,15 @@ import Primitives
 
 /// The server side of one HTTP/1.1 or HTTP/1.0 connection (RFC 9112).
 ///
-/// **How it works.** One request is served at a time. Bytes that arrive behind a complete request wait in a backlog, and
-/// `resumeInput` parses them once the response has been produced. Pipelined requests therefore take effect and are answered in order.
+/// **How it works.** One request is served at a time. Bytes that arrive after a complete request wait in a backlog, and
+/// `resumeInput` parses them once the response has been produced. Pipelined requests therefore take effect and get
+/// their responses in order.
 ///
-/// A request that is refused before its end has been read closes the connection, because the start of the next request is unknown.
+/// A request that is rejected before its end has been read closes the connection, because the start of the next request
+/// is unknown.
 ///
-/// **Invariants.** At most one stream is open. A response that did not finish never looks complete: a chunked body lacks its last
-/// chunk, and no body is delimited by the end of the connection.
+/// **Invariants.** At most one stream is open. A response that did not finish never looks complete: a chunked body
+/// lacks its last chunk, and no body is delimited by the end of the connection.
 package final class HTTP1ServerSession: ServerSession {
   /// How the client recognizes the end of the response body.
   private enum Delimiter {
@@ -17,7 +19,7 @@ package final class HTTP1ServerSession: ServerSession {
     case lastChunk
   }
 
-  /// The request that is being received or answered.
+  /// The request that is being received or served.
   private struct Exchange {
     let slot: UnsafeMutablePointer<StreamSlot>
     var keepsAlive = false
@@ -60,7 +62,7 @@ package final class HTTP1ServerSession: ServerSession {
   package var canResumeInput: Bool { backlogStart < backlog.count && isReadingRequest }
 
   private var isReadingRequest: Bool {
-    !isClosed && !hasEnded && exchange?.slot.pointee.flags.isDisjoint(with: [.complete, .refused]) != false
+    !isClosed && !hasEnded && exchange?.slot.pointee.flags.isDisjoint(with: [.complete, .rejected]) != false
   }
 
   package override func receive(_ bytes: UnsafeRawBufferPointer, at now: Instant) {
@@ -93,9 +95,9 @@ package final class HTTP1ServerSession: ServerSession {
       // An open stream lets `expireIncomplete` time out a request line that never ends.
       if isReadingRequest, parser.isInsideRequest { _ = currentSlot() }
     } catch {
-      refuse(currentSlot(), error == .headersTooLarge ? .headersTooLarge : .malformed(error))
+      reject(currentSlot(), error == .headersTooLarge ? .headersTooLarge : .malformed(error))
     }
-    if exchange?.slot.pointee.flags.contains(.refused) == true { exchange?.keepsAlive = false }
+    if exchange?.slot.pointee.flags.contains(.rejected) == true { exchange?.keepsAlive = false }
     return input
   }
 

@@ -1,19 +1,20 @@
 import ArgumentParser
 import Foundation
 
-/// `fsbench api`: one row of a running cluster read by h2load, beside nghttpd answering the same bytes from a file, and the
-/// same row written.
+/// `fsbench api`: uses h2load to read and write one row of a running cluster. The reference for reads is nghttpd
+/// serving the same bytes from a file.
 struct APICommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "api", abstract: "Reads and writes of one row of a running cluster, beside nghttpd.",
+    commandName: "api", abstract: "Benchmark reads and writes of one row against nghttpd.",
     discussion: """
-      The leader is driven directly. Writes put the row as it is. api/read/CxM/nghttpd is the rate of reads beside \
-      nghttpd's, api/read/CxM/latency the mean time; api/write/CxM and its latency stand by themselves. Whole clusters \
-      beside etcd: Cluster/compare-etcd.
+      Requests go directly to the leader, and writes store the row unchanged. api/read/CxM/nghttpd is the read rate \
+      compared with nghttpd, and api/read/CxM/latency is the mean latency. api/write/CxM and its latency have no \
+      reference. To compare whole clusters with etcd, use Cluster/compare-etcd.
 
-      With --direct: direct/read/CxM and direct/write/CxM are the rates at the leader beside those through a follower; \
-      their /cpu is the processor time of all voters for one request, /cpu/leader that of the leader alone, /cpu/client that of h2load; \
-      direct/first-try counts the calls of the Swift client that found the leader at once while it moved each second.
+      With --direct, direct/read/CxM and direct/write/CxM compare the rate at the leader with the rate through a \
+      follower. The suffixes give the CPU time per request: /cpu for all voters, /cpu/leader for the leader and \
+      /cpu/client for h2load. direct/first-try counts the Swift client calls that reached the leader on the first \
+      attempt while leadership moved once per second.
       """)
 
   @OptionGroup var report: ReportOptions
@@ -22,16 +23,16 @@ struct APICommand: ParsableCommand {
   @Option(help: ArgumentHelp("Length of one measurement.", valueName: "seconds")) var seconds = 2.0
   @Option(help: ArgumentHelp("Connections x streams, separated by commas.", valueName: "list"))
   var shapes = "1x1,16x1,16x16,32x32"
-  @Flag(help: "Instead: requests that route themselves beside forwarded ones. Moves the table's leadership.")
+  @Flag(help: "Compare direct routing with forwarding instead. Transfers the table's leadership.")
   var direct = false
-  @Option(help: ArgumentHelp("With --direct: how often leadership moves.", valueName: "count")) var moves = 12
+  @Option(help: ArgumentHelp("With --direct: number of leadership transfers.", valueName: "count")) var moves = 12
 
   private var parsedShapes: [Shape] { Shape.list(shapes) ?? [] }
 
   func validate() throws {
-    guard seconds >= 0.1, seconds <= 30 else { throw ValidationError("--seconds is between 0.1 and 30.") }
-    guard (1...600).contains(moves) else { throw ValidationError("--moves is between 1 and 600.") }
-    guard Shape.list(shapes) != nil else { throw ValidationError("--shapes is a list such as 1x1,16x16.") }
+    guard seconds >= 0.1, seconds <= 30 else { throw ValidationError("--seconds must be between 0.1 and 30.") }
+    guard (1...600).contains(moves) else { throw ValidationError("--moves must be between 1 and 600.") }
+    guard Shape.list(shapes) != nil else { throw ValidationError("--shapes must be a list such as 1x1,16x16.") }
   }
 
   func run() throws {
@@ -43,7 +44,7 @@ struct APICommand: ParsableCommand {
         for shape in parsedShapes { try comparison.round(shape) }
       }
       try Report(options: report, prefix: "api/", machine: machine).print(
-        parsedShapes.flatMap(comparison.figures), remarks: [])
+        parsedShapes.flatMap(comparison.measurements), remarks: [])
     }
   }
 
@@ -53,14 +54,14 @@ struct APICommand: ParsableCommand {
       for shape in parsedShapes { try comparison.round(shape) }
     }
     let firstTry = try MovingLeader(target, moves: moves).measure()
-    let percent = Figure.number(100 * (firstTry.ratio ?? 0))
+    let percent = BenchMeasurement.number(100 * (firstTry.ratio ?? 0))
     try Report(options: report, prefix: "direct/", machine: machine).print(
-      comparison.figures + [firstTry],
-      remarks: ["\(percent) % at the first try: \(MovingLeader.tasks) tasks, \(moves) moves of the leader."])
+      comparison.measurements + [firstTry],
+      remarks: ["\(percent) % on the first attempt: \(MovingLeader.tasks) tasks, \(moves) leadership transfers."])
   }
 }
 
-/// Results of all rounds.
+/// Runs the rounds of `fsbench api` and collects their results.
 final class APIComparison {
   private struct Round {
     var read: H2load.Result
@@ -82,7 +83,7 @@ final class APIComparison {
     self.machine = machine
     h2load = try H2load()
     scratch = try Scratch(under: NSTemporaryDirectory())
-    nghttpd = try Nghttpd(answering: target.row, isSecure: target.leader.isSecure, scratch: scratch)
+    nghttpd = try Nghttpd(serving: target.row, isSecure: target.leader.isSecure, scratch: scratch)
     read = target.read
     write = target.write(bodyFile: "\(scratch.path)/row")
   }
@@ -98,16 +99,16 @@ final class APIComparison {
     try machine.measure { () throws(BenchError) in try h2load.run(request, shape, seconds: seconds) }
   }
 
-  func figures(_ shape: Shape) -> [Figure] {
+  func measurements(_ shape: Shape) -> [BenchMeasurement] {
     let all = rounds[shape] ?? []
     func median(_ value: (Round) -> Double) -> Double { all.map(value).median }
-    let reference = Figure.Reference(name: "nghttpd", value: median { $0.reference.perSecond })
+    let reference = BenchMeasurement.Reference(name: "nghttpd", value: median { $0.reference.perSecond })
     return [
-      Figure(
+      BenchMeasurement(
         name: "api/read/\(shape)/nghttpd", value: median { $0.read.perSecond }, unit: .perSecond, reference: reference),
-      Figure(name: "api/read/\(shape)/latency", value: median { $0.read.meanLatency }, unit: .seconds),
-      Figure(name: "api/write/\(shape)", value: median { $0.write.perSecond }, unit: .perSecond),
-      Figure(name: "api/write/\(shape)/latency", value: median { $0.write.meanLatency }, unit: .seconds),
+      BenchMeasurement(name: "api/read/\(shape)/latency", value: median { $0.read.meanLatency }, unit: .seconds),
+      BenchMeasurement(name: "api/write/\(shape)", value: median { $0.write.perSecond }, unit: .perSecond),
+      BenchMeasurement(name: "api/write/\(shape)/latency", value: median { $0.write.meanLatency }, unit: .seconds),
     ]
   }
 }

@@ -1,10 +1,11 @@
 import Foundation
 
-/// What a client gains by routing itself: the same requests to the leader with `fs-route: direct`, and to a follower without.
+/// Measures the gain from client-side routing. Sends the same requests to the leader with `fs-route: direct` and to a
+/// follower without it.
 final class DirectComparison {
   private struct Run {
     var perSecond: Double
-    /// Seconds of processor time for one request: of h2load, and of each voter, the leader's first.
+    /// CPU seconds per request, for h2load and for each voter (leader first).
     var client: Double
     var voters: [Double]
   }
@@ -18,7 +19,7 @@ final class DirectComparison {
   private var runs: [String: [(direct: Run, forwarded: Run)]] = [:]
 
   init(_ target: Target, seconds: Double, machine: Machine) throws(BenchError) {
-    guard !target.place.followers.isEmpty else { throw .usage("--direct needs a cluster of several nodes") }
+    guard !target.place.followers.isEmpty else { throw .usage("--direct requires a cluster with more than one node") }
     self.target = target
     self.seconds = seconds
     self.machine = machine
@@ -27,11 +28,11 @@ final class DirectComparison {
       target.leader, authority: target.authority, token: target.token, table: target.table, processes: [])
     scratch = try Scratch(under: NSTemporaryDirectory())
     guard FileManager.default.createFile(atPath: "\(scratch.path)/row", contents: Data(target.row)) else {
-      throw .failed("\(scratch.path)/row cannot be written")
+      throw .failed("could not write \(scratch.path)/row")
     }
   }
 
-  /// Fails when leadership has moved: the direct requests, which come last, are refused then.
+  /// Runs one round. Fails if leadership has moved, because the direct requests, which run last, are then rejected.
   func round(_ shape: Shape) throws(BenchError) {
     for (kind, request) in [("read", target.read), ("write", target.write(bodyFile: "\(scratch.path)/row"))] {
       var (direct, forwarded) = (request, request)
@@ -45,28 +46,28 @@ final class DirectComparison {
   private func run(_ request: H2load.Request, _ shape: Shape) throws(BenchError) -> Run {
     try machine.measure { () throws(BenchError) in
       let count = try h2load.count(of: request, shape, seconds: seconds)
-      let (client, voters) = (Child.processorSeconds, try processorTimes())
+      let (client, voters) = (Child.cpuSeconds, try cpuTimes())
       let result = try h2load.run(request, shape, count: count)
       return Run(
-        perSecond: result.perSecond, client: (Child.processorSeconds - client) / Double(count),
-        voters: zip(try processorTimes(), voters).map { ($0 - $1) / Double(count) })
+        perSecond: result.perSecond, client: (Child.cpuSeconds - client) / Double(count),
+        voters: zip(try cpuTimes(), voters).map { ($0 - $1) / Double(count) })
     }
   }
 
-  private func processorTimes() throws(BenchError) -> [Double] {
+  private func cpuTimes() throws(BenchError) -> [Double] {
     try system.metricsOfVoters().map { $0.total("filestore_process_cpu_seconds_total") }
   }
 
-  var figures: [Figure] {
+  var measurements: [BenchMeasurement] {
     runs.sorted { $0.key < $1.key }.flatMap { name, rounds in
-      func figure(_ suffix: String, _ unit: Figure.Unit, _ value: (Run) -> Double) -> Figure {
-        Figure(
+      func measurement(_ suffix: String, _ unit: BenchMeasurement.Unit, _ value: (Run) -> Double) -> BenchMeasurement {
+        BenchMeasurement(
           name: name + suffix, value: rounds.map { value($0.direct) }.median, unit: unit,
           reference: .init(name: "forwarded", value: rounds.map { value($0.forwarded) }.median))
       }
       return [
-        figure("", .perSecond, \.perSecond), figure("/cpu", .seconds) { $0.voters.reduce(0, +) },
-        figure("/cpu/leader", .seconds) { $0.voters[0] }, figure("/cpu/client", .seconds, \.client),
+        measurement("", .perSecond, \.perSecond), measurement("/cpu", .seconds) { $0.voters.reduce(0, +) },
+        measurement("/cpu/leader", .seconds) { $0.voters[0] }, measurement("/cpu/client", .seconds, \.client),
       ]
     }
   }

@@ -1,11 +1,11 @@
 import Foundation
 
-/// One run of h2load with a fixed number of requests, each of which has to be answered with 2xx.
+/// Runs h2load with a fixed number of requests. Every response must have a 2xx status.
 struct H2load {
   struct Request {
     var uri: String
     var headers: [String] = []
-    /// The file of the body; with it h2load sends POST, or what the headers say.
+    /// The file that holds the request body. If set, h2load sends POST unless the headers override the method.
     var body: String?
   }
 
@@ -24,7 +24,7 @@ struct H2load {
     try run(request, shape, count: count(of: request, shape, seconds: seconds))
   }
 
-  /// How many requests take about `seconds`: a short run tells.
+  /// Estimates from a short trial run how many requests take about `seconds`.
   func count(of request: Request, _ shape: Shape, seconds: Double) throws(BenchError) -> Int {
     let first = try run(request, shape, count: max(100, 10 * shape.inFlight))
     return max(shape.inFlight, Int(min(Double(H2load.requestsMax), first.perSecond * seconds)))
@@ -38,7 +38,8 @@ struct H2load {
     return try H2load.parse(output, count: count)
   }
 
-  /// Of h2load's report the lines `finished in …, N req/s, …`, `status codes: N 2xx, …`, `time for request: min max mean …`.
+  /// Parses these lines of h2load's report: `finished in …, N req/s, …`, `status codes: N 2xx, …` and `time for
+  /// request: min max mean …`.
   static func parse(_ output: String, count: Int) throws(BenchError) -> Result {
     func words(_ start: String) -> [Substring] {
       let line = output.split(separator: "\n").first { $0.hasPrefix(start) } ?? ""
@@ -46,13 +47,13 @@ struct H2load {
     }
     let (finished, codes, times) = (words("finished in"), words("status codes:"), words("time for request:"))
     guard finished.count > 1, let rate = Double(finished[1]), times.count > 2, let mean = seconds(times[2]) else {
-      throw .failed("h2load's output is not understood:\n\(output)")
+      throw .failed("could not parse h2load's output:\n\(output)")
     }
-    guard codes.first == "\(count)" else { throw .failed("not all of \(count) requests were answered 2xx:\n\(output)") }
+    guard codes.first == "\(count)" else { throw .failed("not all of \(count) requests returned 2xx:\n\(output)") }
     return Result(perSecond: rate, meanLatency: mean)
   }
 
-  /// `245us`, `2.09ms`, `1.20s`.
+  /// Parses a duration such as `245us`, `2.09ms` or `1.20s`.
   private static func seconds(_ text: Substring) -> Double? {
     for (suffix, size) in [("us", 1e-6), ("ms", 1e-3), ("s", 1.0)] where text.hasSuffix(suffix) {
       return Double(text.dropLast(suffix.count)).map { $0 * size }

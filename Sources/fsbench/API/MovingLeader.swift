@@ -2,8 +2,9 @@ import FileStoreClient
 import Foundation
 import Synchronization
 
-/// Tasks of one `FileStore` read and write a row in turn while its leadership moves once a second. A call has hit the leader at
-/// the first try when it was sent once, to a node that was not allowed to forward it.
+/// Measures client routing while leadership moves once per second. Several tasks share one `FileStore` and alternately
+/// read and write a row. A call counts as a first-attempt hit if it was sent once, to a node that was not allowed to
+/// forward it.
 final class MovingLeader: Sendable {
   static let tasks = 16
 
@@ -19,8 +20,8 @@ final class MovingLeader: Sendable {
     self.moves = moves
   }
 
-  /// One call that fails ends the run.
-  func measure() throws(BenchError) -> Figure {
+  /// Runs the measurement. Any failed call ends the run.
+  func measure() throws(BenchError) -> BenchMeasurement {
     let ended = DispatchSemaphore(value: 0)
     Task {
       do { try await run() } catch { failure.withLock { $0 = "\(error)" } }
@@ -28,7 +29,7 @@ final class MovingLeader: Sendable {
     }
     ended.wait()
     if let reason = failure.withLock({ $0 }) { throw .failed("while leadership moved: \(reason)") }
-    return Figure(
+    return BenchMeasurement(
       name: "direct/first-try", value: Double(hits.load(ordering: .relaxed)), unit: .number,
       reference: .init(name: "all calls", value: Double(calls.load(ordering: .relaxed))))
   }
@@ -36,7 +37,7 @@ final class MovingLeader: Sendable {
   private func run() async throws {
     var configuration = FileStore.Configuration(
       endpoints: [target.leader], authority: target.authority, identity: .token(target.token))
-    // A client of its own: the one that is measured learns nothing from the orders.
+    // Transfers use a separate client, so that the measured client cannot learn the new leader from them.
     let mover = try await FileStore(configuration)
     configuration.onCall = { [self] call in
       calls.add(1, ordering: .relaxed)
@@ -49,17 +50,17 @@ final class MovingLeader: Sendable {
     }
   }
 
-  /// The requests of `Table.get` and `put`, for a row whose type is not known here.
+  /// Sends the same requests as `Table.get` and `put`, without needing to know the row type.
   private func work(_ store: FileStore) async throws(FileStoreError) {
     var (read, write) = (ClientRequest(.get, target.path), ClientRequest(.put, target.path, body: target.row))
-    (read.table, write.table, write.takesEffectOnce) = (target.table, target.table, true)
+    (read.table, write.table, write.usesIdempotencyKey) = (target.table, target.table, true)
     while !isOver.load(ordering: .relaxed) {
       _ = try await store.send("get", read)
       _ = try await store.send("put", write)
     }
   }
 
-  /// In the middle of each second.
+  /// Transfers leadership in the middle of each second.
   private func move(_ store: FileStore) async throws {
     let nodes = target.place.followers.map(\.node) + [target.place.node]
     let start = ContinuousClock.now
@@ -67,7 +68,7 @@ final class MovingLeader: Sendable {
       try await Task.sleep(until: start + .milliseconds(1000 * second + 500))
       let body = Array(#"{"to":"\#(nodes[second % nodes.count])"}"#.utf8)
       let path = "/v1/shards/\(target.place.shard)/leader"
-      _ = try await store.send("leader", ClientRequest(.post, path, body: body, mayRepeat: true))
+      _ = try await store.send("leader", ClientRequest(.post, path, body: body, isSafeToRetry: true))
     }
     try await Task.sleep(until: start + .seconds(moves))
     isOver.store(true, ordering: .relaxed)

@@ -3,17 +3,18 @@ import Primitives
 import Ring
 import Transport
 
-/// nghttpd with one thread, answering one file: what HTTP/2 alone costs here. Ends with its owner.
+/// A single-threaded nghttpd that serves one file, as a baseline for the cost of HTTP/2. The process is killed when
+/// this object is released.
 final class Nghttpd {
   let uri: String
   private let process: Child
 
-  /// - Parameter scratch: where the file, and with TLS a certificate of its own, are put.
-  init(answering content: [UInt8], isSecure: Bool, scratch: Scratch) throws(BenchError) {
+  /// - Parameter scratch: The directory for the served file and, with TLS, the generated certificate.
+  init(serving content: [UInt8], isSecure: Bool, scratch: Scratch) throws(BenchError) {
     let program = try Program("nghttpd", package: "nghttp2-server")
     let folder = scratch.path
     guard FileManager.default.createFile(atPath: "\(folder)/row", contents: Data(content)) else {
-      throw .failed("\(folder)/row cannot be written")
+      throw .failed("could not write \(folder)/row")
     }
     let port = try Nghttpd.freePort()
     var arguments = ["-a", "127.0.0.1", "-n", "1", "-m", "1000", "-d", folder]
@@ -29,23 +30,23 @@ final class Nghttpd {
   }
 
   deinit {
-    // It has nothing to tidy up, and a thread that blocks signals has a child that is deaf to SIGTERM.
+    // Use SIGKILL: nghttpd needs no cleanup, and a child of a thread that blocks signals never receives SIGTERM.
     process.kill()
   }
 
-  /// Free when asked; nobody keeps it so.
+  /// Returns a port that is currently free. The port is not reserved.
   private static func freePort() throws(BenchError) -> UInt16 {
     do {
       let listener = try Listener(try SocketAddress("127.0.0.1:0"))
       return try SocketAddress(boundTo: listener.descriptor).port
-    } catch { throw .failed("there is no free port: \(error)") }
+    } catch { throw .failed("could not find a free port: \(error)") }
   }
 
   private static func makeCertificate(_ folder: String) throws(BenchError) {
-    do throws(TLSRefusal) {
+    do throws(TLSError) {
       try CertificateAuthority(name: "fsbench").issueNode(cluster: "fsbench", id: NodeID(1))
         .write(certificateFile: "\(folder)/certificate.pem", keyFile: "\(folder)/key.pem")
-    } catch { throw .failed("nghttpd's certificate cannot be made: \(error)") }
+    } catch { throw .failed("could not create a certificate for nghttpd: \(error)") }
   }
 
   private func awaitStart(_ port: UInt16) throws(BenchError) {
@@ -55,6 +56,6 @@ final class Nghttpd {
         return
       } catch { usleep(20_000) }
     }
-    throw .failed("nghttpd does not listen on port \(port)")
+    throw .failed("nghttpd is not listening on port \(port)")
   }
 }

@@ -2,18 +2,18 @@ import ArgumentParser
 import FileStoreClient
 import Foundation
 
-/// Which cluster and which row.
+/// The options that select the cluster and the row.
 struct TargetOptions: ParsableArguments {
-  @Option(help: ArgumentHelp("A node, http(s)://HOST:PORT (else the first of FS_ENDPOINTS).", valueName: "url"))
+  @Option(help: ArgumentHelp("A node, http(s)://HOST:PORT (default: the first of FS_ENDPOINTS).", valueName: "url"))
   var endpoint: String?
-  @Option(help: ArgumentHelp("Certificate of the CA of the nodes (else FS_CA).", valueName: "file")) var ca: String?
-  @Option(help: ArgumentHelp("A token (else FS_TOKEN). h2load shows it to `ps`.", valueName: "token"))
+  @Option(help: ArgumentHelp("Certificate of the CA of the nodes (default: FS_CA).", valueName: "file")) var ca: String?
+  @Option(help: ArgumentHelp("A token (default: FS_TOKEN). Visible in `ps` while h2load runs.", valueName: "token"))
   var token: String?
-  @Option(help: ArgumentHelp("Path of a row that is there.", valueName: "path"))
+  @Option(help: ArgumentHelp("Path of an existing row.", valueName: "path"))
   var row = "/v1/tables/packages/rows/bash"
 }
 
-/// The leader of the cluster, and the row as it answers it.
+/// The leader of the cluster and the row that it returns.
 struct Target {
   let table: String
   let place: TableLeader
@@ -28,7 +28,7 @@ struct Target {
     let listed = options.endpoint ?? environment["FS_ENDPOINTS"] ?? ""
     let endpoints = listed.split(separator: ",").compactMap { Endpoint($0) }
     guard !endpoints.isEmpty, let token = options.token ?? environment["FS_TOKEN"] else {
-      throw .usage("name a cluster: --endpoint and --token, or FS_ENDPOINTS and FS_TOKEN (with FS_CA)")
+      throw .usage("no cluster specified; use --endpoint and --token, or FS_ENDPOINTS and FS_TOKEN (with FS_CA)")
     }
     self.token = token
     path = options.row
@@ -38,7 +38,9 @@ struct Target {
         ClientConfiguration(endpoints: endpoints, authority: authority, identity: .token(token)))
       // /v1/tables/NAME/rows/KEY
       let parts = options.row.split(separator: "/")
-      guard parts.count == 5, parts[1] == "tables" else { throw .configuration("\(options.row) is no row's path") }
+      guard parts.count == 5, parts[1] == "tables" else {
+        throw .configuration("\(options.row) is not a valid row path")
+      }
       table = String(parts[2])
       place = try client.findLeader(of: table)
       let answer = try client.send(ClientRequest(.get, options.row))
@@ -52,7 +54,7 @@ struct Target {
 
   var read: H2load.Request { H2load.Request(uri: uri, headers: ["authorization: Bearer \(token)"]) }
 
-  /// Writes the row as it is: nothing but its etag changes.
+  /// Returns a request that writes the row unchanged, so that only its etag changes.
   func write(bodyFile: String) -> H2load.Request {
     var request = read
     request.headers += [":method: PUT", "content-type: application/json"]

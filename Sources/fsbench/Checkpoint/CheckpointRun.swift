@@ -2,7 +2,7 @@ import Foundation
 import Primitives
 import Transport
 
-/// Writes at a steady rate, and what the leader's checkpoints did to them.
+/// Writes at a steady rate and measures how the leader's checkpoints affect the writes.
 struct CheckpointRun {
   struct Settings {
     var shape: Shape
@@ -13,10 +13,10 @@ struct CheckpointRun {
     var fillSecondsMax: Double
   }
 
-  /// The bars: so much longer may a wait be while there are checkpoints, and so many of them there have to be.
+  /// The thresholds: the extra latency allowed during checkpoints, in seconds, and the minimum number of checkpoints.
   static let stallMax = 0.010
   static let checkpointsMin = 20.0
-  private static let gathering = Nanoseconds.milliseconds(1)
+  private static let batchWindow = Nanoseconds.milliseconds(1)
 
   let address: FileStoreAddress
   let tls: TLSContext?
@@ -58,17 +58,17 @@ struct CheckpointRun {
     var plan = LoadPlan(
       shape: settings.shape, amount: .seconds(settings.seconds), perSecond: settings.perSecond)
     plan.secondsMax = settings.seconds + 60
-    plan.gathering = Self.gathering
+    plan.batchWindow = Self.batchWindow
     return plan
   }
 }
 
-/// What the leader has counted so far.
+/// A sample of the leader's cumulative counters.
 struct CheckpointCounters {
   var checkpoints: Double
-  /// Bytes of pages and of log.
+  /// Bytes written to pages and to the log.
   var written: Double
-  /// Turns of the loop in which checkpoints began, in seconds.
+  /// Total duration of the turns that started a checkpoint, in seconds.
   var beginning: Double
 
   init(_ page: MetricsPage) {
@@ -79,7 +79,7 @@ struct CheckpointCounters {
   }
 }
 
-/// A run, as it was seen by those who waited and by the leader.
+/// The raw data of a run, from both the clients and the leader.
 struct CheckpointMeasurement {
   var load: LoadResult
   var waits: Waits
@@ -87,7 +87,7 @@ struct CheckpointMeasurement {
   var after: CheckpointCounters
 }
 
-/// The figures of a run.
+/// The measurements derived from a run.
 struct CheckpointResult {
   private let load: LoadResult
   private let during: Latencies
@@ -97,7 +97,7 @@ struct CheckpointResult {
   private let beginning: Double
   let uncertainty: Double
 
-  /// - Throws: when there is nothing to compare: no wait while a checkpoint lasted, or none while none did.
+  /// - Throws: If there is nothing to compare, because no write fell during a checkpoint or none fell outside one.
   init(_ run: CheckpointMeasurement, _ timeline: CheckpointTimeline) throws(BenchError) {
     (during, outside) = run.waits.compared(timeline.spans)
     checkpoints = run.after.checkpoints - run.before.checkpoints
@@ -109,22 +109,22 @@ struct CheckpointResult {
     uncertainty = timeline.uncertainty
   }
 
-  var figures: [Figure] {
-    func bar(_ value: Double) -> Figure.Reference { .init(name: "bar", value: value) }
+  var measurements: [BenchMeasurement] {
+    func threshold(_ value: Double) -> BenchMeasurement.Reference { .init(name: "threshold", value: value) }
     return [
-      Figure(name: "checkpoint/rate", value: load.perSecond, unit: .perSecond),
-      Figure(
-        name: "checkpoint/count", value: checkpoints, unit: .number, reference: bar(CheckpointRun.checkpointsMin)),
-      Figure(name: "checkpoint/wait/during", value: during.maximum, unit: .seconds),
-      Figure(name: "checkpoint/wait/outside", value: outside.maximum, unit: .seconds),
-      Figure(
+      BenchMeasurement(name: "checkpoint/rate", value: load.perSecond, unit: .perSecond),
+      BenchMeasurement(
+        name: "checkpoint/count", value: checkpoints, unit: .number, reference: threshold(CheckpointRun.checkpointsMin)),
+      BenchMeasurement(name: "checkpoint/wait/during", value: during.maximum, unit: .seconds),
+      BenchMeasurement(name: "checkpoint/wait/outside", value: outside.maximum, unit: .seconds),
+      BenchMeasurement(
         name: "checkpoint/stall", value: max(0, during.maximum - outside.maximum), unit: .seconds,
-        reference: bar(CheckpointRun.stallMax)),
-      Figure(name: "checkpoint/wait/during/p99", value: during.percentile(0.99), unit: .seconds),
-      Figure(name: "checkpoint/wait/outside/p99", value: outside.percentile(0.99), unit: .seconds),
-      Figure(name: "checkpoint/wait/p99.9", value: load.latencies.percentile(0.999), unit: .seconds),
-      Figure(name: "checkpoint/begin", value: beginning, unit: .seconds),
-      Figure(name: "checkpoint/write-amplification", value: amplification, unit: .number),
+        reference: threshold(CheckpointRun.stallMax)),
+      BenchMeasurement(name: "checkpoint/wait/during/p99", value: during.percentile(0.99), unit: .seconds),
+      BenchMeasurement(name: "checkpoint/wait/outside/p99", value: outside.percentile(0.99), unit: .seconds),
+      BenchMeasurement(name: "checkpoint/wait/p99.9", value: load.latencies.percentile(0.999), unit: .seconds),
+      BenchMeasurement(name: "checkpoint/begin", value: beginning, unit: .seconds),
+      BenchMeasurement(name: "checkpoint/write-amplification", value: amplification, unit: .number),
     ]
   }
 }

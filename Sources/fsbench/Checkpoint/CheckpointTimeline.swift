@@ -1,26 +1,27 @@
 import Primitives
 
-/// A node's checkpoints by the clock of this machine, put together from pages of its metrics.
+/// A node's checkpoint intervals on this machine's clock, reconstructed from samples of the node's metrics.
 ///
-/// A node tells in time since its start when its newest checkpoint began and ended, and how long it is up. Of the page
-/// that took least to come we know best when that was true: in the middle between question and answer.
+/// A node reports its uptime and the uptimes at which its latest checkpoint began and ended. The sample with the
+/// shortest round trip gives the best clock offset: it is assumed to have been taken halfway between request and
+/// response.
 struct CheckpointTimeline {
   struct Span: Equatable {
     var begun: Instant
-    /// `never` while it goes on.
+    /// `never` while the checkpoint is in progress.
     var finished: Instant
   }
 
-  /// Seconds of the node's uptime.
+  /// Start and end times, in seconds of node uptime.
   private var checkpoints: [(begun: Double, finished: Double?)] = []
   /// When the node's uptime was zero, in seconds of this machine's clock.
   private var origin = 0.0
-  private var quickest = Double.infinity
+  private var shortestRoundTrip = Double.infinity
 
-  mutating func add(_ page: MetricsPage, asked: Instant, answered: Instant) {
-    let (from, to) = (Double(asked.nanoseconds) / 1e9, Double(answered.nanoseconds) / 1e9)
-    if to - from < quickest {
-      quickest = to - from
+  mutating func add(_ page: MetricsPage, requestedAt: Instant, answered: Instant) {
+    let (from, to) = (Double(requestedAt.nanoseconds) / 1e9, Double(answered.nanoseconds) / 1e9)
+    if to - from < shortestRoundTrip {
+      shortestRoundTrip = to - from
       origin = (from + to) / 2 - page.total("filestore_uptime_seconds")
     }
     let begun = page.total("filestore_checkpoint_begun_uptime_seconds")
@@ -30,13 +31,13 @@ struct CheckpointTimeline {
   }
 
   var spans: [Span] {
-    checkpoints.map { Span(begun: moment($0.begun), finished: $0.finished.map(moment) ?? .never) }
+    checkpoints.map { Span(begun: localTime($0.begun), finished: $0.finished.map(localTime) ?? .never) }
   }
 
-  /// Of each checkpoint, to within half of this.
-  var uncertainty: Double { quickest }
+  /// The shortest round trip, in seconds. Checkpoint times are accurate to within half of this value.
+  var uncertainty: Double { shortestRoundTrip }
 
-  private func moment(_ uptime: Double) -> Instant {
+  private func localTime(_ uptime: Double) -> Instant {
     Instant(nanoseconds: UInt64((max(0, origin + uptime) * 1e9).rounded()))
   }
 }

@@ -3,7 +3,7 @@ import Primitives
 import Ring
 import Synchronization
 
-/// Asks a node for its metrics all the time, on a thread of its own, while another one loads it.
+/// Polls a node's metrics on a separate thread while another thread generates load.
 final class CheckpointWatch: Sendable {
   private struct State {
     var isStopping = false
@@ -11,14 +11,14 @@ final class CheckpointWatch: Sendable {
     var failure: BenchError?
   }
 
-  /// No checkpoint and the next one end within this.
+  /// The polling interval. Two checkpoints never end within one interval.
   private static let pauseMicroseconds: UInt32 = 100_000
 
   private let state = Mutex(State())
   private let hasBegun = DispatchSemaphore(value: 0)
   private let hasEnded = DispatchSemaphore(value: 0)
 
-  /// Returns when the first page has come: the node counts nothing for the watch any more.
+  /// Returns once the first sample has arrived. From then on, polling does not affect the node's counters.
   init(_ address: FileStoreAddress) {
     Thread { [self] in
       do throws(BenchError) { try watch(address) } catch { state.withLock { $0.failure = error } }
@@ -32,17 +32,17 @@ final class CheckpointWatch: Sendable {
     let system = try address.open()
     while true {
       let isLast = state.withLock { $0.isStopping }
-      let asked = bootTime()
+      let requestedAt = bootTime()
       let page = try system.metrics()
       let answered = bootTime()
-      state.withLock { $0.timeline.add(page, asked: asked, answered: answered) }
+      state.withLock { $0.timeline.add(page, requestedAt: requestedAt, answered: answered) }
       hasBegun.signal()
       if isLast { return }
       usleep(Self.pauseMicroseconds)
     }
   }
 
-  /// Asks once more and ends.
+  /// Takes a final sample and stops polling.
   func stop() throws(BenchError) -> CheckpointTimeline {
     state.withLock { $0.isStopping = true }
     hasEnded.wait()

@@ -1,6 +1,6 @@
 import Primitives
 
-/// How long requests waited, by the moment at which they arrived: of each millisecond the one that waited longest.
+/// Request latencies by arrival time. Stores the longest wait for each millisecond.
 struct Waits {
   struct Wait: Equatable {
     var arrived: Instant
@@ -12,7 +12,7 @@ struct Waits {
   private let start: Instant
   private var longest: [Wait?] = []
 
-  /// - Parameter start: no request arrives before.
+  /// - Parameter start: The earliest possible arrival time.
   init(start: Instant) { self.start = start }
 
   mutating func add(_ wait: Wait) {
@@ -22,7 +22,7 @@ struct Waits {
     longest[slot] = wait
   }
 
-  /// Of each millisecond the longest wait: those that lasted while a checkpoint did, and all others.
+  /// Splits the per-millisecond maxima into those that overlap a checkpoint and all others.
   func compared(_ checkpoints: [CheckpointTimeline.Span]) -> (during: Latencies, outside: Latencies) {
     var result = (during: Latencies(), outside: Latencies())
     for case let wait? in longest {

@@ -1,23 +1,24 @@
 import ArgumentParser
 import Ring
 
-/// `fsbench disk`: 4 KiB reads and durable writes through the ring, beside fio. What our edge adds to the device.
+/// `fsbench disk`: compares 4 KiB reads and durable writes through the ring with fio, to show the overhead of our I/O
+/// layer.
 struct DiskCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "disk", abstract: "4 KiB reads (O_DIRECT) and writes (O_DIRECT, O_DSYNC), beside fio.",
+    commandName: "disk", abstract: "4 KiB reads (O_DIRECT) and writes (O_DIRECT, O_DSYNC), compared with fio.",
     discussion: "disk/…/4k is the rate with 32 in flight, disk/…/4k/latency the mean time with one in flight.")
 
   @OptionGroup var report: ReportOptions
   @OptionGroup var repetition: RoundsOptions
-  @Option(help: ArgumentHelp("Where the file is made and removed.", valueName: "dir")) var directory = "."
+  @Option(help: ArgumentHelp("Directory for the temporary file.", valueName: "dir")) var directory = "."
   @Option(help: ArgumentHelp("Length of one measurement.", valueName: "seconds")) var seconds = 2.0
   @Option(help: ArgumentHelp("Size of the file.", valueName: "MiB")) var size: UInt64 = 256
 
   static let rateDepth = 32
 
   func validate() throws {
-    guard seconds >= 0.1, seconds <= 60 else { throw ValidationError("--seconds is between 0.1 and 60.") }
-    guard (1...65_536).contains(size) else { throw ValidationError("--size is between 1 and 65536.") }
+    guard seconds >= 0.1, seconds <= 60 else { throw ValidationError("--seconds must be between 0.1 and 60.") }
+    guard (1...65_536).contains(size) else { throw ValidationError("--size must be between 1 and 65536.") }
   }
 
   func run() throws {
@@ -27,15 +28,15 @@ struct DiskCommand: ParsableCommand {
       let file = "\(scratch.path)/file"
       try Self.makeFile(file, bytes: size << 20)
       let comparison = DiskComparison(file: file, fio: fio, machine: machine, seconds: seconds)
-      var figures: [Figure] = []
+      var measurements: [BenchMeasurement] = []
       for direction in [DiskProbe.Direction.read, .write] {
-        figures += try comparison.figures(direction, rounds: repetition.rounds)
+        measurements += try comparison.measurements(direction, rounds: repetition.rounds)
       }
-      try Report(options: report, prefix: "disk/", machine: machine).print(figures, remarks: [])
+      try Report(options: report, prefix: "disk/", machine: machine).print(measurements, remarks: [])
     }
   }
 
-  /// Written once, so that what is measured changes no metadata.
+  /// Writes the whole file once, so that the measured writes change no file system metadata.
   private static func makeFile(_ path: String, bytes: UInt64) throws(BenchError) {
     try BenchError.system { () throws(SystemError) in
       let file = try File(path, [.write, .create, .exclusive])
@@ -46,20 +47,20 @@ struct DiskCommand: ParsableCommand {
   }
 }
 
-/// Ours and fio's in turn.
+/// Alternates between our I/O layer and fio.
 struct DiskComparison {
   let file: String
   let fio: Fio
   let machine: Machine
   let seconds: Double
 
-  func figures(_ direction: DiskProbe.Direction, rounds: Int) throws(BenchError) -> [Figure] {
+  func measurements(_ direction: DiskProbe.Direction, rounds: Int) throws(BenchError) -> [BenchMeasurement] {
     let name = "disk/\(direction.rawValue)/4k"
     let many = try measure(direction, depth: DiskCommand.rateDepth, rounds: rounds)
     let single = try measure(direction, depth: 1, rounds: rounds)
     return [
-      figure(name, .perSecond, many) { $0.perSecond },
-      figure("\(name)/latency", .seconds, single) { $0.meanLatency },
+      measurement(name, .perSecond, many) { $0.perSecond },
+      measurement("\(name)/latency", .seconds, single) { $0.meanLatency },
     ]
   }
 
@@ -68,10 +69,10 @@ struct DiskComparison {
     var meanLatency: Double
   }
 
-  private func figure(
-    _ name: String, _ unit: Figure.Unit, _ rounds: [(ours: Side, fio: Side)], _ value: (Side) -> Double
-  ) -> Figure {
-    Figure(
+  private func measurement(
+    _ name: String, _ unit: BenchMeasurement.Unit, _ rounds: [(ours: Side, fio: Side)], _ value: (Side) -> Double
+  ) -> BenchMeasurement {
+    BenchMeasurement(
       name: name, value: rounds.map { value($0.ours) }.median, unit: unit,
       reference: .init(name: "fio", value: rounds.map { value($0.fio) }.median))
   }

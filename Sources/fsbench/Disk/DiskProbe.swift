@@ -1,7 +1,7 @@
 import Primitives
 import Ring
 
-/// Random 4 KiB operations on one file with a fixed number in flight, through the ring as the server uses it.
+/// Issues random 4 KiB operations on one file at a fixed queue depth, using the ring as the server does.
 final class DiskProbe {
   enum Direction: String { case read, write }
 
@@ -66,7 +66,7 @@ final class DiskProbe {
   }
 }
 
-/// An open file that a class may hold.
+/// A reference-counted wrapper for an open file.
 final class OpenFile {
   let file: File
   init(_ path: String, _ options: File.Options) throws(BenchError) {

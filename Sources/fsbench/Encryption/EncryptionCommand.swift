@@ -1,32 +1,34 @@
 import ArgumentParser
 import FileStoreClient
 
-/// `fsbench encryption`: random keys of two running clusters, one whose nodes encrypt their data beside one whose nodes do not.
+/// `fsbench encryption`: compares random-key loads on two running clusters, one with encryption at rest and one
+/// without.
 struct EncryptionCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "encryption",
-    abstract: "Writes and reads of random keys with encryption at rest, beside the same without.",
+    abstract: "Compare random writes and reads with and without encryption at rest.",
     discussion: """
-      Both clusters are filled with the same keys, then written and read over random ones in turn, as by fsbench keys: \
-      encryption/write/CxM and encryption/read/CxM are rates of the encrypted cluster, whose reference is the plain one; \
-      …/latency and …/cpu likewise. That the one leader encrypts and the other does not is checked by their metrics, and \
-      that there were checkpoints while it was written is told. Cluster/compare-encryption makes both clusters.
+      Loads the same keys into both clusters, then alternates between them with random writes and reads, as fsbench \
+      keys does. encryption/write/CxM and encryption/read/CxM are the rates of the encrypted cluster, with the plain \
+      cluster as the reference. The same applies to …/latency and …/cpu. The leaders' metrics are used to verify that \
+      only one of them encrypts and to report the checkpoints during the run. Cluster/compare-encryption creates both \
+      clusters.
       """)
 
   @OptionGroup var report: ReportOptions
   @OptionGroup var repetition: RoundsOptions
   @OptionGroup(title: "Encrypted cluster") var encrypted: FileStoreOptions
   @Option(help: ArgumentHelp("A node of the plain cluster, http://HOST:PORT.", valueName: "url")) var plain: String
-  @Option(help: ArgumentHelp("A file that holds a token for it.", valueName: "file")) var plainTokenFile: String
+  @Option(help: ArgumentHelp("Token file for the plain cluster.", valueName: "file")) var plainTokenFile: String
   @Option(help: ArgumentHelp("Processes of the encrypted cluster, separated by commas.", valueName: "pids"))
   var filestorePids = ""
-  @Option(help: ArgumentHelp("The same of the plain one.", valueName: "pids")) var plainPids = ""
+  @Option(help: ArgumentHelp("Processes of the plain cluster.", valueName: "pids")) var plainPids = ""
   @OptionGroup(title: "Load") var load: KeysLoadOptions
 
   func validate() throws {
-    guard Endpoint(plain)?.isSecure == false else { throw ValidationError("--plain is http://HOST:PORT.") }
+    guard Endpoint(plain)?.isSecure == false else { throw ValidationError("--plain must be http://HOST:PORT.") }
     guard KeysSystemsOptions.numbers(filestorePids) != nil, KeysSystemsOptions.numbers(plainPids) != nil else {
-      throw ValidationError("--filestore-pids and --plain-pids are numbers, separated by commas.")
+      throw ValidationError("--filestore-pids and --plain-pids must be numbers, separated by commas.")
     }
   }
 
@@ -43,7 +45,7 @@ struct EncryptionCommand: ParsableCommand {
       let before = try systems.map { system throws(BenchError) in try system.metrics() }
       for _ in 0..<repetition.rounds { try comparison.round() }
       try Report(options: report, prefix: "encryption/", machine: machine).print(
-        comparison.figures, remarks: try remarks(systems, before))
+        comparison.measurements, remarks: try remarks(systems, before))
     }
   }
 

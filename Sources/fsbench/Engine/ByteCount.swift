@@ -1,6 +1,6 @@
 import ArgumentParser
 
-/// A size of memory, as people write it: `512MiB`, `1GiB`.
+/// A memory size in human-readable form, such as `512MiB` or `1GiB`.
 struct ByteCount: ExpressibleByArgument, CustomStringConvertible {
   let value: Int
 

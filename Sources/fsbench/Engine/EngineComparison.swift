@@ -1,7 +1,7 @@
 import Glibc
 import Ring
 
-/// Results of all rounds: ours in memory, LMDB, ours with its log, RocksDB with its log, in turn.
+/// Collects the results of all rounds. Each round runs the in-memory store, LMDB, the logged store and logged RocksDB.
 struct EngineComparison {
   private enum Engine: String { case filestore, lmdb, rocksdb }
 
@@ -10,13 +10,13 @@ struct EngineComparison {
   ]
 
   private let probe: EngineProbe
-  private let places: EnginePlaces
+  private let places: EngineDirectories
   private let machine: Machine
   private let lmdb: LMDBLibrary
   private let rocksdb: RocksDBLibrary
   private var results: [Engine: [EngineResult]] = [:]
 
-  init(rows: Rows, places: EnginePlaces, machine: Machine) throws(BenchError) {
+  init(rows: Rows, places: EngineDirectories, machine: Machine) throws(BenchError) {
     lmdb = try LMDBLibrary()
     rocksdb = try RocksDBLibrary()
     probe = EngineProbe(rows: rows)
@@ -26,7 +26,7 @@ struct EngineComparison {
 
   private var rows: Rows { probe.rows }
 
-  /// Each engine is made anew; a repeat after stolen time too.
+  /// Runs one round. Every run gets a fresh engine, including a retry after CPU steal.
   mutating func round() throws(BenchError) {
     try add(.filestore) { engines throws(BenchError) in
       try engines.probe.run(StoreEngine(rows: engines.rows.count))
@@ -56,9 +56,9 @@ struct EngineComparison {
     (results[engine] ?? []).compactMap { $0.rates[task] }.median
   }
 
-  var figures: [Figure] {
+  var measurements: [BenchMeasurement] {
     EngineComparison.pairs.map { task, reference in
-      Figure(
+      BenchMeasurement(
         name: "engine/\(task.rawValue)/\(reference.rawValue)", value: median(task, .filestore), unit: .perSecond,
         reference: .init(name: reference.rawValue, value: median(task, reference)))
     }
@@ -77,20 +77,20 @@ struct EngineComparison {
   }
 }
 
-/// Where engines keep their files.
-struct EnginePlaces {
-  /// For what nobody waits for.
+/// The directories in which the engines store their files.
+struct EngineDirectories {
+  /// The directory for files that are never synced.
   let memory: String
-  /// For what is synced, of ours and of RocksDB.
+  /// The directory for synced files, used by FileStore and RocksDB.
   let disk: String
 
-  /// - Throws: `.usage` when `disk` is no directory, or one in memory, where syncing costs nothing.
+  /// - Throws: `.usage` if `disk` is not a directory or is on an in-memory file system, where syncing is free.
   init(disk: String) throws(BenchError) {
     let isInMemory: Bool
     do throws(SystemError) { isInMemory = try FileSystem.isInMemory(disk) } catch {
-      throw .usage("\(error); name another --directory")
+      throw .usage("\(error); specify another --directory")
     }
-    guard !isInMemory else { throw .usage("\(disk) is in memory; name a directory on a disk by --directory") }
+    guard !isInMemory else { throw .usage("\(disk) is in memory; specify an on-disk directory with --directory") }
     self.disk = disk
     memory = access("/dev/shm", W_OK) == 0 ? "/dev/shm" : disk
   }

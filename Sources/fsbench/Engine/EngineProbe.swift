@@ -1,28 +1,28 @@
-/// What one engine did with all rows.
+/// The results of one engine run over all rows.
 struct EngineResult {
   enum Task: String {
     case insert, read, scan
     case insertLogged = "insert-logged"
   }
 
-  /// Rows a second.
+  /// Rows per second.
   var rates: [Task: Double] = [:]
-  /// How often disks were flushed while rows were inserted.
+  /// The number of disk flushes during the inserts.
   var flushes: UInt64 = 0
 }
 
-/// Takes an engine through its tasks, and compares what it reads with what was inserted.
+/// Runs every task on an engine and verifies that it reads back what was inserted.
 struct EngineProbe {
   let rows: Rows
 
   func run(_ engine: some RowEngine) throws(BenchError) -> EngineResult {
     var result = EngineResult()
     let flushedBefore = Counting.flushes()
-    let insert = try seconds(by: engine.isLogged ? .wall : .processor) { () throws(BenchError) in
+    let insert = try seconds(by: engine.isLogged ? .wall : .cpu) { () throws(BenchError) in
       try engine.insert(rows)
     }
     let flushedAfter = Counting.flushes()
-    result.flushes = flushedAfter - min(flushedBefore, flushedAfter)  // fewer, when a disk has gone
+    result.flushes = flushedAfter - min(flushedBefore, flushedAfter)  // drops if a disk is removed
     result.rates[engine.isLogged ? .insertLogged : .insert] = Double(rows.count) / insert
     try engine.settle(rows)
     result.rates[.read] = try Double(rows.count) / read(engine)
@@ -31,13 +31,13 @@ struct EngineProbe {
   }
 
   private func read(_ engine: some RowEngine) throws(BenchError) -> Double {
-    try seconds(by: .processor) { () throws(BenchError) in
-      guard try engine.read(rows) == expectedSum else { throw .failed("\(type(of: engine)) read other bytes") }
+    try seconds(by: .cpu) { () throws(BenchError) in
+      guard try engine.read(rows) == expectedSum else { throw .failed("\(type(of: engine)) returned wrong data") }
     }
   }
 
   private func scan(_ engine: some RowEngine) throws(BenchError) -> Double {
-    try seconds(by: .processor) { () throws(BenchError) in
+    try seconds(by: .cpu) { () throws(BenchError) in
       let found = try engine.scan()
       guard found == (rows.count, expectedSum) else { throw .failed("\(type(of: engine)) scanned \(found.rows) rows") }
     }

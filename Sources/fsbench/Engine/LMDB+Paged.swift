@@ -1,4 +1,4 @@
-/// LMDB on disk: rows appended in key order, 10 000 a transaction, each reader in a transaction of its own.
+/// LMDB on disk. Rows are appended in key order, 10 000 per transaction, and each reader has its own transaction.
 final class PagedLMDB: BlockingEngine {
   private static let rowsPerTransaction = 10_000
 

@@ -1,6 +1,6 @@
 import Glibc
 
-/// LMDB's C interface, as far as it is used here.
+/// The subset of LMDB's C interface that the benchmarks use.
 struct LMDBLibrary {
   typealias Handle = OpaquePointer
   typealias Slot = UnsafeMutablePointer<OpaquePointer?>
@@ -51,7 +51,7 @@ struct LMDBLibrary {
   static let noMetaSync: UInt32 = 0x40000
   static let writeMap: UInt32 = 0x80000
   static let noReadAhead: UInt32 = 0x80_0000
-  /// The key is behind all others.
+  /// Declares that the key sorts after all existing keys.
   static let append: UInt32 = 0x20000
   static let notFound: Int32 = -30798
   static let first: UInt32 = 0
@@ -71,7 +71,8 @@ private struct LMDBValue {
   }
 }
 
-/// LMDB as fast as it goes: no sync, writes into the map, 1000 rows a transaction, reads in one transaction.
+/// LMDB in its fastest configuration: no sync, a writable map, 1000 rows per write transaction and a single read
+/// transaction.
 final class LMDBEngine: RowEngine {
   private static let rowsPerTransaction = 1000
 
@@ -85,7 +86,7 @@ final class LMDBEngine: RowEngine {
     scratch = try Scratch(under: directory)
     var made: OpaquePointer?
     try library.check(library.createEnvironment(&made), "mdb_env_create")
-    guard let made else { throw .failed("LMDB makes no environment") }
+    guard let made else { throw .failed("LMDB: could not create an environment") }
     environment = made
     try library.check(library.setMapSize(made, max(64 << 20, rows * 512)), "mdb_env_set_mapsize")
     let flags = LMDBLibrary.noSync | LMDBLibrary.noMetaSync | LMDBLibrary.writeMap | LMDBLibrary.noReadAhead
@@ -100,7 +101,7 @@ final class LMDBEngine: RowEngine {
   func begin(_ flags: UInt32) throws(BenchError) -> OpaquePointer {
     var transaction: OpaquePointer?
     try library.check(library.begin(environment, nil, flags, &transaction), "mdb_txn_begin")
-    guard let transaction else { throw .failed("LMDB begins no transaction") }
+    guard let transaction else { throw .failed("LMDB: could not begin a transaction") }
     return transaction
   }
 
@@ -111,7 +112,7 @@ final class LMDBEngine: RowEngine {
     try library.check(library.put(transaction, database, &key, &value, flags), "mdb_put")
   }
 
-  /// Where the value lies; a key that is missing is an error.
+  /// Returns the value in place. A missing key is an error.
   @inline(__always) func get(
     _ transaction: OpaquePointer, _ key: UnsafeRawBufferPointer
   ) throws(BenchError) -> UnsafeRawBufferPointer {
@@ -120,7 +121,7 @@ final class LMDBEngine: RowEngine {
     return UnsafeRawBufferPointer(start: value.bytes, count: value.count)
   }
 
-  /// Brings all to disk.
+  /// Flushes all data to disk.
   func synchronize() throws(BenchError) { try library.check(library.synchronize(environment, 1), "mdb_env_sync") }
 
   func insert(_ rows: Rows) throws(BenchError) {
@@ -152,7 +153,7 @@ final class LMDBEngine: RowEngine {
     defer { library.abort(transaction) }
     var cursor: OpaquePointer?
     try library.check(library.openCursor(transaction, database, &cursor), "mdb_cursor_open")
-    guard let cursor else { throw .failed("LMDB opens no cursor") }
+    guard let cursor else { throw .failed("LMDB: could not open a cursor") }
     defer { library.closeCursor(cursor) }
     var (rows, sum) = (0, UInt64(0))
     var (key, value) = (LMDBValue(), LMDBValue())

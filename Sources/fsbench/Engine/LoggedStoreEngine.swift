@@ -1,8 +1,8 @@
 import Primitives
 
-/// The Store behind the journal on real files: a group of rows is one entry of the log and one durable write, and is applied
-/// when it is durable, while the next one is being written: one write is in flight at a time. No checkpoint is written: what is
-/// durable counts as checkpointed, so that the log's segments are used again.
+/// The store with a journal on real files. Each group of rows is one log entry and one durable write. A durable group
+/// is applied while the next one is being written, so one write is in flight at a time. No checkpoint is written:
+/// durable entries count as checkpointed, so that log segments are reused.
 final class LoggedStoreEngine: RowEngine {
   var isLogged: Bool { true }
   private let scratch: Scratch
@@ -16,7 +16,7 @@ final class LoggedStoreEngine: RowEngine {
     try log.warmUp()
   }
 
-  /// Blocks of the log that were written, and bytes of rows in them.
+  /// The number of log blocks written and the row bytes in them.
   var written: (blocks: UInt64, bytes: UInt64) {
     (log.statistics.blocksWritten - log.statistics.seals, log.statistics.payloadBytesWritten)
   }
@@ -33,10 +33,10 @@ final class LoggedStoreEngine: RowEngine {
       durable = group
     }
     try store.insert(rows, durable)
-    precondition(log.fresh == fresh, "no segment is made while inserts are measured")
+    precondition(log.fresh == fresh, "no segment may be created while inserts are measured")
   }
 
-  /// Keys and values one behind the other, each with its length before it.
+  /// Encodes keys and values in sequence, each with a length prefix.
   private static func payload(_ rows: Rows, _ group: Range<Int>) -> [UInt8] {
     var writer = ByteWriter(capacity: group.count * (Rows.keyBytes + Rows.valueBytes + 2))
     for index in group {

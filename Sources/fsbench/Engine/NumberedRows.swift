@@ -1,7 +1,8 @@
 import Primitives
 
-/// Rows that are too many to be kept aside: key and value of row `number` are computed. Keys of 16 bytes rise with the number
-/// and are spread over the whole space, values are as long as those of `Rows` and begin with the number.
+/// A data set too large to hold in memory, whose keys and values are computed from the row number. The 16-byte keys
+/// increase with the number and span the whole key space. Values have the same length as in `Rows` and start with the
+/// number.
 struct NumberedRows {
   let count: Int
   private let step: UInt64
@@ -11,7 +12,7 @@ struct NumberedRows {
     step = UInt64.max / UInt64(count)
   }
 
-  /// Bytes of all keys and values.
+  /// Returns the total size of all keys and values.
   static func byteCount(rows: Int) -> Int { rows * (Rows.keyBytes + Rows.valueBytes) }
 
   func writeKey(_ number: Int, to key: UnsafeMutableRawBufferPointer) {
@@ -19,7 +20,7 @@ struct NumberedRows {
     key.storeBytes(of: foldedMultiply(UInt64(number) &+ 1, 0x9e37_79b9_7f4a_7c15), toByteOffset: 8, as: UInt64.self)
   }
 
-  /// Of a value whose other bytes stand there already.
+  /// Writes the row number into a value whose other bytes are already initialized.
   func writeValue(_ number: Int, to value: UnsafeMutableRawBufferPointer) {
     value.storeBytes(of: UInt64(number).littleEndian, as: UInt64.self)
   }

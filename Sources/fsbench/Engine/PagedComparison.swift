@@ -1,8 +1,8 @@
-/// Engines with a quarter of their rows in memory: the Store beside what the device gives (fio, which reads the same file),
-/// then RocksDB and LMDB with the same rows, one after the other.
+/// Compares engines that have a quarter of their rows in memory: first the store against the raw device (fio on the
+/// same file), then RocksDB and LMDB with the same rows.
 struct PagedComparison {
   static let depth = 32
-  /// Pages have three quarters of the memory; the rest is for their table and all else.
+  /// Pages get three quarters of the memory. The rest is for the page table and everything else.
   private static let share = (3, 4)
   private static let hotRows = 1_000
   private static let hotPerSecond = 20_000
@@ -24,12 +24,13 @@ struct PagedComparison {
     (self.memory, self.directory, self.seconds, self.machine) = (memory, directory, seconds, machine)
   }
 
-  /// As many rows as are four times the memory, by the bytes of their keys and values.
+  /// Returns the number of rows whose keys and values total four times `memory`.
   static func rows(for memory: ByteCount) -> Int { 4 * memory.value / NumberedRows.byteCount(rows: 1) }
 
   private var pageMemory: Int { memory.value / Self.share.1 * Self.share.0 }
 
-  /// LMDB reads through the page cache, so only the kernel can make it keep to the memory.
+  /// Whether a control group enforces the memory limit. LMDB reads through the page cache, so only the kernel can limit
+  /// its memory.
   private var isLimited: Bool { MemoryLimit.current().map { $0 <= memory.value } ?? false }
 
   mutating func run(rounds: Int) throws(BenchError) {
@@ -45,7 +46,7 @@ struct PagedComparison {
     }
   }
 
-  // MARK: - Measuring: load, read until memory is full, then the rounds
+  // MARK: - Measuring: load, warm up, then run the rounds
 
   private mutating func measureOurs(_ fio: Fio, _ rounds: Int) throws(BenchError) {
     let target = try PagedStore(under: directory, rows: rows, memoryBytes: pageMemory)
@@ -82,10 +83,10 @@ struct PagedComparison {
 
   // MARK: - Results
 
-  var figures: [Figure] {
+  var measurements: [BenchMeasurement] {
     let references = [("fio", device.map(\.perSecond)), ("rocksdb", rocksdb), ("lmdb", lmdb)]
     let reads = references.filter { !$0.1.isEmpty }.map { name, rates in
-      Figure(
+      BenchMeasurement(
         name: "memory/read/\(name)", value: ours.map(\.perSecond).median, unit: .perSecond,
         reference: .init(name: name, value: rates.median))
     }
@@ -93,19 +94,19 @@ struct PagedComparison {
       + [hot("p50") { $0.percentile(0.5) }, hot("p99") { $0.percentile(0.99) }, hot("p99.9") { $0.percentile(0.999) }]
   }
 
-  private func hot(_ name: String, _ value: (Latencies) -> Double) -> Figure {
-    Figure(name: "memory/hot-read/\(name)/latency", value: ours.map { value($0.hot) }.median, unit: .seconds)
+  private func hot(_ name: String, _ value: (Latencies) -> Double) -> BenchMeasurement {
+    BenchMeasurement(name: "memory/hot-read/\(name)/latency", value: ours.map { value($0.hot) }.median, unit: .seconds)
   }
 
   var remarks: [String] {
     let arrived = ours.map(\.pagesPerSecond).median
     let hits = ours.map { 100 * Double($0.hotHits) / Double(max(1, $0.hot.count)) }.median
-    let limit = "nothing limits this process to \(memory): LMDB, which the page cache would help, is not measured"
+    let limit = "LMDB was not measured: this process is not limited to \(memory), so the page cache would favor it"
     return [
       "\(rows.count) rows on \(pages) pages of 16 KiB, \(memory) of memory, \(Self.depth) reads at a time",
-      "\(Int(arrived)) pages/s came from the disk; "
-        + "\(Self.hotPerSecond) reads/s of \(Self.hotRows) hot rows meanwhile, \(Int(hits)) % of them from memory",
-      "fio alone: P99 \(Int(device.map(\.p99).median * 1e6)) µs, its memory of \(Fio.hasHugePages ? "huge" : "ordinary") pages",
+      "\(Int(arrived)) pages/s read from disk; "
+        + "\(Self.hotPerSecond) reads/s of \(Self.hotRows) hot rows concurrently, \(Int(hits)) % of them from memory",
+      "fio alone: P99 \(Int(device.map(\.p99).median * 1e6)) µs, using \(Fio.hasHugePages ? "huge" : "ordinary") pages",
     ] + (lmdb.isEmpty ? [limit] : [])
   }
 }

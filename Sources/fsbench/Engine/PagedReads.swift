@@ -2,39 +2,39 @@ import Primitives
 import Ring
 import Store
 
-/// Reads from a `PagedStore`: a fixed number of operations at a time, each on a random row; one that misses a page waits for
-/// it and is made again. Meanwhile hot rows are read, one at each moment of a fixed timetable.
+/// Reads random rows from a `PagedStore` at a fixed concurrency. A read that misses a page waits for the page and
+/// retries. Hot rows are read concurrently on a fixed schedule.
 final class PagedReads {
   struct Result {
-    /// Reads of random rows that ended, a second.
+    /// Completed random reads per second.
     var perSecond: Double
-    /// Pages that came from the disk, a second.
+    /// Pages read from disk per second.
     var pagesPerSecond: Double
-    /// Of reads of hot rows, from the moment that the timetable says.
+    /// Latencies of hot reads, measured from their scheduled times.
     var hot: Latencies
-    /// How many of them found all in memory.
+    /// The number of hot reads served entirely from memory.
     var hotHits: Int
   }
 
   struct Plan {
-    /// Operations on random rows at a time.
+    /// The number of concurrent random reads.
     var depth: Int
-    /// Rows that are hot; they lie anywhere among the others.
+    /// The number of hot rows, which are scattered over the key space.
     var hotRows: Int
-    /// Reads of them, a second.
+    /// Hot reads per second.
     var hotPerSecond: Int
   }
 
-  /// Reads of hot rows that may wait for pages at a time; later ones wait for their turn.
+  /// The maximum number of hot reads waiting for pages. Further hot reads are delayed.
   private static let hotAtOnce = 32
-  /// An operation's reads that find all in memory go on at once, so many times before the others' turn.
+  /// The maximum number of consecutive cache hits before an operation yields to the others.
   private static let hitsAtOnce = 8
-  /// So many pages are looked at before the next orders leave: the disk is to have work meanwhile.
+  /// The number of loaded pages processed before submitting more reads, so that the disk stays busy.
   private static let pagesAtOnce = 8
 
   private struct Operation {
     var row = 0
-    /// Of a hot row: the moment of the timetable.
+    /// The scheduled time of a hot read.
     var startedAt = Instant.zero
   }
 
@@ -42,15 +42,15 @@ final class PagedReads {
   private let plan: Plan
   private let zipf: Zipf
   private let ring: Ring
-  /// Of each operation, for the page that it reads.
+  /// One frame per operation, for the page that the operation reads.
   private var frames: [LentFrame]
   private let key = AlignedBuffer(count: 4096)
   private var operations: [Operation]
   private var random = SeededRandom(seed: 32)
 
-  /// Operations that wait for a page, by page: the first of them reads it.
+  /// The operations waiting for each page. The first one issues the read.
   private var waiting: [PageID: (order: PageRead, operations: [Int])] = [:]
-  /// Pages that have come and were not looked at.
+  /// Pages that have been read but not yet processed.
   private var arrived: [PageID] = []
   private var ready: [Int] = []
   private var freeHot: [Int]
@@ -94,14 +94,14 @@ final class PagedReads {
     for _ in 0..<min(arrived.count, PagedReads.pagesAtOnce) { try take(arrived.removeFirst()) }
     let batch = ready
     ready.removeAll(keepingCapacity: true)
-    for operation in batch { try goOn(operation) }
-    try harvest(until: ready.isEmpty && arrived.isEmpty ? nextMoment : Instant.zero)
+    for operation in batch { try resume(operation) }
+    try harvest(until: ready.isEmpty && arrived.isEmpty ? nextWakeTime : Instant.zero)
   }
 
-  /// When there is something to do though no page comes; nil when there is not: all reads wait for pages.
-  private var nextMoment: Instant? { freeHot.isEmpty ? nil : nextHot }
+  /// The next time at which there is work even if no page arrives, or nil if all reads are waiting for pages.
+  private var nextWakeTime: Instant? { freeHot.isEmpty ? nil : nextHot }
 
-  /// Waits for what is still on its way.
+  /// Waits for all outstanding reads.
   private func drain() throws(BenchError) {
     while !waiting.isEmpty {
       if arrived.isEmpty { try harvest(until: nil) }
@@ -116,9 +116,9 @@ final class PagedReads {
 
   private func randomRow() -> Int { Int(random.below(UInt64(target.rows.count))) }
 
-  private func goOn(_ operation: Int) throws(BenchError) {
+  private func resume(_ operation: Int) throws(BenchError) {
     if operation >= plan.depth {
-      _ = try goOnHot(operation)
+      _ = try resumeHot(operation)
       return
     }
     for _ in 0..<PagedReads.hitsAtOnce {
@@ -131,31 +131,31 @@ final class PagedReads {
 
   // MARK: - Hot rows
 
-  /// Those whose moment has come.
+  /// Starts the hot reads that are due.
   private func startHot() throws(BenchError) {
     let interval = Nanoseconds(1_000_000_000 / UInt64(plan.hotPerSecond))
     while nextHot <= now, let operation = freeHot.popLast() {
       operations[operation] = Operation(row: hotRow(zipf.rank(&random)), startedAt: nextHot)
       nextHot = nextHot + interval
-      if try goOnHot(operation) { hotHits += 1 }
+      if try resumeHot(operation) { hotHits += 1 }
     }
   }
 
-  private func goOnHot(_ operation: Int) throws(BenchError) -> Bool {
+  private func resumeHot(_ operation: Int) throws(BenchError) -> Bool {
     guard try attempt(operation) else { return false }
     hot.add((ring.now() - operations[operation].startedAt).rawValue)
     freeHot.append(operation)
     return true
   }
 
-  /// Hot rows are no neighbours.
+  /// Maps a rank to a row so that hot rows are not adjacent.
   private func hotRow(_ rank: Int) -> Int {
     Int((UInt64(rank) &* 0x9e37_79b9_7f4a_7c15).multipliedFullWidth(by: UInt64(target.rows.count)).high)
   }
 
   // MARK: - One read
 
-  /// False when the operation now waits for a page.
+  /// Attempts the read. Returns false if the operation now waits for a page.
   private func attempt(_ operation: Int) throws(BenchError) -> Bool {
     let row = operations[operation].row
     let key = UnsafeMutableRawBufferPointer(rebasing: self.key.bytes[..<Rows.keyBytes])
@@ -176,13 +176,13 @@ final class PagedReads {
       waiting[missing.page]?.operations.append(operation)
       return
     }
-    let order = target.store.loadOrder(for: missing)
+    let order = target.store.pageRead(for: missing)
     waiting[missing.page] = (order, [operation])
     let token = UInt64(missing.page.rawValue)
     ring.read(target.file.descriptor, into: frames[operation].bytes, at: order.fileOffset, token: token)
   }
 
-  /// Submits what was ordered and notes which pages have come.
+  /// Submits pending reads and records which pages have arrived.
   private func harvest(until deadline: Instant?) throws(BenchError) {
     let completions = ring.wait(until: deadline)
     now = ring.now()
@@ -194,10 +194,10 @@ final class PagedReads {
     }
   }
 
-  /// Whoever waited for the page can go on.
+  /// Installs a loaded page and resumes the operations that waited for it.
   private func take(_ page: PageID) throws(BenchError) {
     guard let (order, waited) = waiting.removeValue(forKey: page) else {
-      preconditionFailure("a page that comes was waited for")
+      preconditionFailure("a page arrived that no operation was waiting for")
     }
     pageReads += 1
     try target.take(order, in: &frames[waited[0]])

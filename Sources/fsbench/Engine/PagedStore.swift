@@ -2,11 +2,11 @@ import Primitives
 import Ring
 import Store
 
-/// The Store on a real page file that is larger than its memory: pages are read and written past the page cache (O_DIRECT).
+/// The store on a real page file that is larger than its memory. Page I/O bypasses the page cache (O_DIRECT).
 final class PagedStore {
   static let shard = StoreEngine.shard
   static let pageBytes = 16 << 10
-  /// Reads in flight at most.
+  /// The maximum number of reads in flight.
   static let readsMax = 256
 
   let store: Store
@@ -22,18 +22,21 @@ final class PagedStore {
     self.rows = rows
     scratch = try Scratch(under: directory)
     file = try OpenFile("\(scratch.path)/pages", [.write, .create, .direct])
-    // Rows that come in key order fill their leaves; copies of a checkpoint lie beside them until the next but one.
+    // Rows inserted in key order fill their leaves. Pages copied by a checkpoint take extra space for two more
+    // checkpoints.
     let pages = rows.count / 100 + 2 * memoryBytes / Self.pageBytes + 8192
     store = try StoreEngine.emptyStore(frames: memoryBytes / Self.pageBytes, pages: pages, lent: Self.readsMax)
     try load()
   }
 
-  /// Pages of the file's trees.
+  /// The number of live tree pages in the file.
   var pages: Int { store.statistics.livePages }
 
   /// Checks a value that was read.
   func check(_ found: UnsafeRawBufferPointer?, _ number: Int) throws(BenchError) {
-    guard let found, rows.isValue(found, of: number) else { throw .failed("row \(number) is not what was inserted") }
+    guard let found, rows.isValue(found, of: number) else {
+      throw .failed("row \(number) does not match the inserted value")
+    }
   }
 
   // MARK: - Loading, in key order
@@ -45,7 +48,7 @@ final class PagedStore {
     try checkpoint()
   }
 
-  /// False when pages have to be written first.
+  /// Inserts a row. Returns false if dirty pages must be written first.
   private func insert(_ number: Int) throws(BenchError) -> Bool {
     let key = UnsafeMutableRawBufferPointer(rebasing: self.key.bytes[..<Rows.keyBytes])
     let value = UnsafeMutableRawBufferPointer(rebasing: self.value.bytes[..<Rows.valueBytes])
@@ -73,7 +76,7 @@ final class PagedStore {
   }
 
   private func load(_ missing: PageMissing) throws(BenchError) {
-    let read = store.loadOrder(for: missing)
+    let read = store.pageRead(for: missing)
     let count = try BenchError.system { () throws(SystemError) in
       try file.file.read(into: page.bytes, at: read.fileOffset)
     }
@@ -81,7 +84,7 @@ final class PagedStore {
     do throws(PageDamage) { try store.pageLoaded(read, page.readOnly) } catch { throw .failed("\(error)") }
   }
 
-  /// A page has come into this frame.
+  /// Installs a page that has been read into `frame`.
   func take(_ read: PageRead, in frame: inout LentFrame) throws(BenchError) {
     do throws(PageDamage) { try store.pageLoaded(read, in: &frame) } catch { throw .failed("\(error)") }
   }
@@ -92,7 +95,7 @@ final class PagedStore {
   }
 }
 
-/// One checkpoint, driven to its end.
+/// Drives one checkpoint to completion.
 private struct PageWriter {
   let store: Store
   let file: OpenFile
@@ -138,7 +141,7 @@ private struct PageWriter {
       }
       store.step(.superblockWritten, into: &effects)
     case .finished: isFinished = true
-    case .shrink, .awaitRoom, .failed: throw .failed("the page file cannot be written")
+    case .shrink, .awaitDiskSpace, .failed: throw .failed("the page file cannot be written")
     }
   }
 

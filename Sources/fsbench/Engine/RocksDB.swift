@@ -1,7 +1,7 @@
 import Glibc
 
-/// RocksDB with a log that is synced for each batch, 16 KiB blocks, a bloom filter of 10 bits a key, and a block cache as
-/// large as our memory for pages. All else stands as it comes, its two background threads included.
+/// RocksDB with a log sync per batch, 16 KiB blocks, a Bloom filter of 10 bits per key, and a block cache as large as
+/// FileStore's page memory. All other options have their defaults, including the two background threads.
 final class RocksDBEngine: RowEngine {
   static let blockBytes = 16 << 10
   static let bloomBitsPerKey = 10.0
@@ -12,17 +12,18 @@ final class RocksDBEngine: RowEngine {
   private let database: OpaquePointer
   private let batch: OpaquePointer
   private let durable: OpaquePointer
-  /// Reads that put into the cache what they find, and reads that fail when it is not there.
+  /// Read options: `filling` populates the block cache, and `resident` fails on a cache miss.
   private let filling: OpaquePointer
   private let resident: OpaquePointer
 
   struct Settings {
     /// The block cache's size.
     var cacheBytes: Int
-    /// RocksDB counts what it does, which costs it time.
+    /// Whether RocksDB collects statistics, which slows it down.
     var isCounting = false
-    /// Blocks are read past the page cache and not compressed, so that they are as many as there are rows for; the cache
-    /// holds indexes and filters too, so that it is all the memory for what is read; memtables are small.
+    /// Whether to configure for a data set larger than memory. Blocks are uncompressed and bypass the page cache, so
+    /// that the data has its nominal size. The block cache also holds indexes and filters, so that it bounds all read
+    /// memory. Memtables are small.
     var isPaged = false
   }
 
@@ -63,7 +64,7 @@ final class RocksDBEngine: RowEngine {
     library.setBlockSize(table, blockBytes)
     library.setBlockCache(table, cache)
     library.setIndexInCache(table, settings.isPaged ? 1 : 0)
-    library.setFilter(table, try library.made(library.makeBloomFilter(bloomBitsPerKey)))  // which it owns from here on
+    library.setFilter(table, try library.made(library.makeBloomFilter(bloomBitsPerKey)))  // takes ownership
     let options = try library.made(library.makeOptions())
     library.createIfMissing(options, 1)
     library.setTable(options, table)
@@ -92,13 +93,13 @@ final class RocksDBEngine: RowEngine {
     _ = try read(rows, filling)
   }
 
-  /// Brings all rows to the lowest level, in as few and as full files as they can be read from.
+  /// Compacts all rows into the lowest level, in as few files as possible.
   func compact() throws(BenchError) {
     library.compactRange(database, nil, 0, nil, 0)
     var rests = 0
     while try !isCompacted {
       rests += 1
-      guard rests < 6000 else { throw .failed("RocksDB still compacts after a minute") }
+      guard rests < 6000 else { throw .failed("RocksDB is still compacting after a minute") }
       usleep(10_000)
     }
   }
@@ -114,7 +115,7 @@ final class RocksDBEngine: RowEngine {
 
   func read(_ rows: Rows) throws(BenchError) -> UInt64 { try read(rows, resident) }
 
-  /// Pinned: the value is touched where it lies in the cache, and nothing is copied.
+  /// Uses pinned reads, which access the value in the cache without copying it.
   private func read(_ rows: Rows, _ options: OpaquePointer) throws(BenchError) -> UInt64 {
     var (sum, missing, count) = (UInt64(0), 0, 0)
     for index in 0..<rows.count {
@@ -147,15 +148,17 @@ final class RocksDBEngine: RowEngine {
     return (rows, sum)
   }
 
-  /// A number that RocksDB tells of itself.
+  /// Returns a numeric RocksDB property.
   func number(_ property: String) throws(BenchError) -> UInt64 {
-    guard let text = library.text(database, property) else { throw .failed("RocksDB knows no \(property)") }
+    guard let text = library.text(database, property) else { throw .failed("RocksDB has no property \(property)") }
     defer { library.free(text) }
-    guard let number = UInt64(String(cString: text)) else { throw .failed("\(property) of RocksDB is no number") }
+    guard let number = UInt64(String(cString: text)) else {
+      throw .failed("RocksDB property \(property) is not a number")
+    }
     return number
   }
 
-  /// What RocksDB counted of this kind; nil when it does not count.
+  /// Returns the value of a statistics ticker, or nil if statistics are disabled.
   func counted(_ ticker: String) -> UInt64? {
     guard let text = library.text(database, "rocksdb.options-statistics") else { return nil }
     defer { library.free(text) }
@@ -169,7 +172,7 @@ final class RocksDBEngine: RowEngine {
 extension RocksDBEngine: BlockingEngine {
   private static let rowsPerBatch = 1000
 
-  /// In key order and without a log: the files that come of it do not overlap, and only move down.
+  /// Loads rows in key order without a log. The resulting files do not overlap, so compaction only moves them down.
   func load(_ rows: NumberedRows) throws(BenchError) {
     let unlogged = try library.made(library.makeWriteOptions())
     defer { library.destroyWriteOptions(unlogged) }
@@ -200,7 +203,7 @@ extension RocksDBEngine: BlockingEngine {
   }
 }
 
-/// RocksDB's readers share all they need.
+/// A reader without state of its own, because RocksDB handles can be shared between threads.
 private final class RocksDBReader: BlockingReader {
   private let engine: RocksDBEngine
 

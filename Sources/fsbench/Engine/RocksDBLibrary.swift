@@ -1,6 +1,6 @@
 import Glibc
 
-/// RocksDB's C interface (rocksdb/c.h), as far as it is used here.
+/// The subset of RocksDB's C interface (rocksdb/c.h) that the benchmarks use.
 struct RocksDBLibrary {
   typealias Handle = OpaquePointer
   typealias ErrorText = UnsafeMutablePointer<CChar>
@@ -62,7 +62,7 @@ struct RocksDBLibrary {
   let iteratorError: @convention(c) (Handle, ErrorSlot) -> Void
 
   init() throws(BenchError) {
-    // Not by its version, which is in the file's name and differs between releases of Debian; the interface does not.
+    // Load the unversioned name: the version suffix differs between Debian releases, but the interface does not.
     let library = try SharedLibrary("librocksdb.so", package: "librocksdb-dev")
     makeOptions = try library.symbol("rocksdb_options_create")
     destroyOptions = try library.symbol("rocksdb_options_destroy")
@@ -110,7 +110,7 @@ struct RocksDBLibrary {
     iteratorError = try library.symbol("rocksdb_iter_get_error")
   }
 
-  /// A call that reports by an error text of its own.
+  /// Runs a call that reports failure through an error string.
   @inline(__always)
   func check<R>(_ call: StaticString, _ body: (ErrorSlot) -> R) throws(BenchError) -> R {
     var error: ErrorText?
@@ -120,14 +120,14 @@ struct RocksDBLibrary {
     throw .failed("RocksDB: \(call): \(String(cString: error))")
   }
 
-  /// What a call makes, which it does unless memory is out.
+  /// Unwraps a newly created handle, which is nil only if allocation failed.
   func made(_ handle: Handle?) throws(BenchError) -> Handle {
-    guard let handle else { throw .failed("RocksDB makes nothing") }
+    guard let handle else { throw .failed("RocksDB returned a null handle") }
     return handle
   }
 
-  /// Of `rocksdb::CompressionType`.
+  /// A `rocksdb::CompressionType` value.
   static let noCompression: Int32 = 0
-  /// Of `rocksdb::ReadTier`: what is not in memory is an error.
+  /// The `rocksdb::ReadTier` value that turns a cache miss into an error.
   static let onlyFromMemory: Int32 = 1
 }

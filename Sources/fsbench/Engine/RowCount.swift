@@ -1,6 +1,6 @@
 import ArgumentParser
 
-/// How many rows, as people write it: `2500`, `500K`, `10M`.
+/// A row count in human-readable form, such as `2500`, `500K` or `10M`.
 struct RowCount: ExpressibleByArgument {
   let value: Int
 

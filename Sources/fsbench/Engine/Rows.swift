@@ -1,10 +1,10 @@
 import Primitives
 
-/// The rows of a run: random keys of 16 bytes, one value of 100 bytes, and an order to read in. The same for all engines.
+/// The data set that all engines share: random 16-byte keys, one 100-byte value and a read order.
 final class Rows {
   static let keyBytes = 16
   static let valueBytes = 100
-  /// So many rows become durable together where there is a log.
+  /// The number of rows per durable write, for engines with a log.
   static let groupCount = 256
 
   let count: Int
@@ -12,7 +12,7 @@ final class Rows {
   private let readOrder: UnsafeMutableBufferPointer<UInt32>
   let value: UnsafeMutableRawBufferPointer
 
-  /// `isText`: keys and value are letters and digits, for who takes no other bytes; 64 bits of a key are random then.
+  /// - Parameter isText: Restricts keys and the value to letters and digits. A key then has 64 random bits.
   init(count: Int, seed: UInt64, isText: Bool = false) {
     self.count = count
     keys = .allocate(byteCount: count * Rows.keyBytes, alignment: 16)
@@ -39,30 +39,30 @@ final class Rows {
     value.deallocate()
   }
 
-  /// The key of the row that is inserted as number `index`.
+  /// Returns the key at position `index` of the insertion order.
   @inline(__always) func key(_ index: Int) -> UnsafeRawBufferPointer {
     UnsafeRawBufferPointer(rebasing: keys[index * Rows.keyBytes..<(index + 1) * Rows.keyBytes])
   }
 
-  /// All rows in the order of their insertion, cut into groups.
+  /// All rows in insertion order, split into groups.
   var groups: [Range<Int>] {
     stride(from: 0, to: count, by: Rows.groupCount).map { $0..<min(count, $0 + Rows.groupCount) }
   }
 
-  /// The key that is read as number `index`: all rows once, in another random order.
+  /// Returns the key at position `index` of the read order, a different random permutation of all rows.
   @inline(__always) func readKey(_ index: Int) -> UnsafeRawBufferPointer { key(Int(readOrder[index])) }
 }
 
-/// An ordered map under test. Each call works on all rows, so that nothing but the engine is in the loop.
+/// An ordered map under test. Each call processes all rows, so that the measured loop contains only the engine.
 protocol RowEngine: AnyObject {
   /// Whether each group of rows is durable before the next is inserted.
   var isLogged: Bool { get }
   func insert(_ rows: Rows) throws(BenchError)
-  /// After inserting and before reading: whatever brings all rows to where they are read from. Not measured.
+  /// Prepares for reading after the inserts, for example by compacting and warming caches. Not measured.
   func settle(_ rows: Rows) throws(BenchError)
-  /// Reads each row; returns a sum over bytes of what was read, to be compared.
+  /// Reads every row and returns a checksum of the values.
   func read(_ rows: Rows) throws(BenchError) -> UInt64
-  /// Reads all rows in key order; returns their count and such a sum.
+  /// Scans all rows in key order and returns their count and checksum.
   func scan() throws(BenchError) -> (rows: Int, sum: UInt64)
 }
 
@@ -71,7 +71,7 @@ extension RowEngine {
   func settle(_ rows: Rows) throws(BenchError) {}
 }
 
-/// What a read touches: the first and the last word, so that the bytes are really there.
+/// Reads the first and last word of a value, to force a real memory access.
 @inline(__always) func touch(_ bytes: UnsafeRawPointer, _ count: Int) -> UInt64 {
   bytes.loadUnaligned(as: UInt64.self) &+ (bytes + (count - 8)).loadUnaligned(as: UInt64.self)
 }

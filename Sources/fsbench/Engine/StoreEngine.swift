@@ -3,15 +3,16 @@ import Primitives
 import Ring
 import Store
 
-/// The Store with all its pages in memory, driven as a lane drives it: each insert is a batch of its own.
+/// The store with all pages in memory, driven the way a lane drives it: each insert is its own batch.
 final class StoreEngine: RowEngine {
   static let shard = ShardID(1)
   private let store: Store
 
-  /// A leaf holds about 90 such rows after random splits; twice that, and what the store keeps in reserve.
+  /// Returns the frames needed for `rows`. A leaf holds about 90 rows after random splits; this allows twice as many
+  /// leaves, plus the store's reserve.
   private static func frames(rows: Int) -> Int { rows / 45 + 8192 }
 
-  /// The budget of memory for pages.
+  /// Returns the page memory budget.
   static func memoryBytes(rows: Int) -> Int { frames(rows: rows) * (16 << 10) }
 
   init(rows: Int) throws(BenchError) {
@@ -19,7 +20,8 @@ final class StoreEngine: RowEngine {
     store = try Self.emptyStore(frames: frames, pages: frames + frames / 8)
   }
 
-  /// A store in so many frames, for a file of at most so many pages, with one empty shard. It can lend so many frames more.
+  /// Creates a store with one empty shard, `frames` frames and a file of at most `pages` pages. The store can lend
+  /// `lent` additional frames.
   static func emptyStore(frames: Int, pages: Int, lent: Int = 0) throws(BenchError) -> Store {
     var limits = StoreLimits(framesMax: frames, pagesMax: UInt32(pages))
     let memory = ResidentMemory(byteCount: (frames + lent) * Store.pageBytes)
@@ -44,10 +46,10 @@ final class StoreEngine: RowEngine {
   }
 
   private static func prepared(_ body: () throws(PrepareFailure) -> Void) throws(BenchError) {
-    do throws(PrepareFailure) { try body() } catch { throw .failed("the store has no room: \(error)") }
+    do throws(PrepareFailure) { try body() } catch { throw .failed("the store is full: \(error)") }
   }
 
-  /// Everything is in memory, so nothing misses.
+  /// Runs an operation that must not miss, because all pages are in memory.
   private func resident<R>(_ body: () throws(PageMissing) -> R) throws(BenchError) -> R {
     do throws(PageMissing) { return try body() } catch { throw .failed("a page is not in memory: \(error)") }
   }

@@ -1,24 +1,24 @@
 import Foundation
 import Primitives
 
-/// An engine on disk whose reads wait for their pages by themselves.
+/// An on-disk engine whose reads block on I/O.
 protocol BlockingEngine: AnyObject {
-  /// Inserts all rows in key order, and brings them to disk.
+  /// Inserts all rows in key order and flushes them to disk.
   func load(_ rows: NumberedRows) throws(BenchError)
-  /// One thread's way to read.
+  /// Creates a reader for one thread.
   func makeReader() throws(BenchError) -> any BlockingReader
 }
 
 protocol BlockingReader: AnyObject {
-  /// Finds the value of a key and hands it over; nil when there is none.
+  /// Calls `body` with the key's value, or with nil if the key does not exist.
   func read(_ key: UnsafeRawBufferPointer, _ body: (UnsafeRawBufferPointer?) -> Bool) throws(BenchError) -> Bool
 }
 
-/// Reads of random rows, as many at a time as there are threads.
+/// Reads random rows, with one read in flight per thread.
 final class ThreadedReads: @unchecked Sendable {
   private let engine: any BlockingEngine
   private let rows: NumberedRows
-  /// Guards all below.
+  /// Guards the properties below.
   private let lock = NSLock()
   private var end = ContinuousClock.now
   private var started = 0
@@ -30,19 +30,19 @@ final class ThreadedReads: @unchecked Sendable {
     self.rows = rows
   }
 
-  /// Reads a second. All threads have ended when it returns: none of them still holds the engine.
+  /// Returns reads per second. All threads have exited by then, so none still holds the engine.
   func run(threads: Int, seconds: Double) throws(BenchError) -> Double {
     let start = ContinuousClock.now
     lock.withLock { (end, started, reads) = (start + .seconds(seconds), 0, 0) }
     let running = startThreads(threads)
     for thread in running { pthread_join(thread, nil) }
-    guard running.count == threads else { throw .failed("\(threads) threads cannot be started") }
-    let (count, refusal) = lock.withLock { (reads, failure) }
-    if let refusal { throw refusal }
+    guard running.count == threads else { throw .failed("could not start \(threads) threads") }
+    let (count, firstError) = lock.withLock { (reads, failure) }
+    if let firstError { throw firstError }
     return Double(count) / ((ContinuousClock.now - start) / .seconds(1))
   }
 
-  /// Fewer than asked for when the system refuses more.
+  /// Starts up to `count` threads, stopping at the first that cannot be created.
   private func startThreads(_ count: Int) -> [pthread_t] {
     var running: [pthread_t] = []
     for _ in 0..<count {
@@ -89,12 +89,12 @@ final class ThreadedReads: @unchecked Sendable {
         value.map { rows.isValue($0, of: number) } ?? false
       }
     }
-    guard isRight else { throw .failed("\(type(of: engine)): row \(number) is not what was inserted") }
+    guard isRight else { throw .failed("\(type(of: engine)): row \(number) does not match the inserted value") }
   }
 }
 
 extension NumberedRows {
-  /// Each row in its turn, its bytes valid during the call.
+  /// Calls `body` for each row in order. The buffers are valid only during the call.
   func forEach(
     _ body: (_ number: Int, _ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) throws(BenchError) -> Void
   ) throws(BenchError) {

@@ -1,8 +1,8 @@
 import Foundation
 import Primitives
 
-/// Draws hot keys: rank 0 most often, each rank in proportion to 1 / (rank + 1)^0.99. (Gray et al., "Quickly generating
-/// billion-record synthetic databases", SIGMOD 1994; as YCSB has it.)
+/// A Zipf distribution for hot keys: each rank is drawn in proportion to 1 / (rank + 1)^0.99. Follows Gray et al.,
+/// "Quickly generating billion-record synthetic databases" (SIGMOD 1994), as YCSB does.
 struct Zipf {
   private static let exponent = 0.99
 
@@ -10,7 +10,7 @@ struct Zipf {
   private let sum: Double
   private let slope: Double
 
-  /// So many ranks, at least two.
+  /// - Parameter count: The number of ranks, at least two.
   init(count: Int) {
     self.count = Double(count)
     sum = (1...count).reduce(0) { $0 + pow(Double($1), -Zipf.exponent) }

@@ -1,40 +1,43 @@
 import ArgumentParser
 import Foundation
 
-/// `fsbench failover`: how long nobody can write when the leader is gone, by `ChaosTests`, which stands beside this program.
+/// `fsbench failover`: measures how long writes are unavailable after the leader fails. Runs the `ChaosTests`
+/// executable from this program's directory.
 struct FailoverCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "failover",
-    abstract: "Time to the next acknowledged write when the leader is killed, stopped or cut off.",
+    abstract: "Time to the next acknowledged write when the leader is killed, paused or partitioned.",
     discussion: """
-      Three nodes, each in a network namespace of its own (which takes root), and 22 clients that write all the time. The \
-      leader is killed (kill -9), stopped (SIGSTOP) and cut off from the others, --count times each; then it hands over as often. \
-      A time runs from the fault to the answer of the first write that was begun after it. Afterwards all is read back.
+      Runs three nodes in separate network namespaces (requires root) and 22 clients that write continuously. The \
+      leader is killed (kill -9), paused (SIGSTOP) and partitioned from the other nodes, --count times each. Then \
+      leadership is transferred --count times. Failover time runs from the fault to the response to the first write \
+      that started after it. At the end, all data is read back.
 
-      failover/WAY/p50 and …/max are those times, …/lost counts acknowledged rows that are gone, stale reads and other violations. \
-      failover/hand-over/max is the longest that a write took while leadership was handed over as planned.
+      failover/FAULT/p50 and …/max are the failover times. …/lost counts lost acknowledged rows, stale reads and other \
+      violations. failover/transfer/max is the highest write latency during a planned leadership transfer.
       """)
 
   @OptionGroup var report: ReportOptions
   @Option(help: ArgumentHelp("Faults of each kind.", valueName: "count")) var count = 50
-  @Option(help: ArgumentHelp("Chooses moments and lengths.", valueName: "number")) var seed: UInt64 = 1
+  @Option(help: ArgumentHelp("Seed for the timing of faults.", valueName: "number")) var seed: UInt64 = 1
 
   func validate() throws {
-    guard (1...1000).contains(count) else { throw ValidationError("--count is between 1 and 1000.") }
+    guard (1...1000).contains(count) else { throw ValidationError("--count must be between 1 and 1000.") }
   }
 
   func run() throws {
     try reportingErrors { () throws(BenchError) in
       let machine = Machine()
-      let printed = try harm()
-      let figures = try FailoverFigures(printed).figures
+      let printed = try runChaosTests()
+      let measurements = try FailoverMeasurements(printed).measurements
       try Report(options: report, prefix: "failover/", machine: machine).print(
-        figures, remarks: printed.filter { $0.hasPrefix("failover/") || $0.hasPrefix("VIOLATION") })
+        measurements, remarks: printed.filter { $0.hasPrefix("failover/") || $0.hasPrefix("VIOLATION") })
     }
   }
 
-  /// All lines that the test prints. It ends with 1 when a bar of its own is missed: the figures say so too.
-  private func harm() throws(BenchError) -> [String] {
+  /// Runs `ChaosTests` and returns its output lines. Exit code 1 means a missed threshold, which the measurements also
+  /// show.
+  private func runChaosTests() throws(BenchError) -> [String] {
     let own = (try? FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self/exe")) ?? CommandLine.arguments[0]
     let directory = URL(fileURLWithPath: own).deletingLastPathComponent().path
     let program = directory + "/ChaosTests"
@@ -50,17 +53,17 @@ struct FailoverCommand: ParsableCommand {
     let code = child.wait()
     let lines = text.split(separator: "\n").map(String.init)
     guard code == 0 || code == 1 else {
-      throw .failed("\(program) ended with \(code): \(lines.first { $0.hasPrefix("FAILED") } ?? "")")
+      throw .failed("\(program) exited with status \(code): \(lines.first { $0.hasPrefix("FAILED") } ?? "")")
     }
     return lines
   }
 }
 
-/// The figures among what `ChaosTests --failover` prints.
-struct FailoverFigures {
-  static let ways = ["kill", "pause", "cut"]
+/// Extracts the measurements from the output of `ChaosTests --failover`.
+struct FailoverMeasurements {
+  static let faultKinds = ["kill", "pause", "cut"]
 
-  let figures: [Figure]
+  let measurements: [BenchMeasurement]
 
   private struct Line: Decodable {
     var name: String
@@ -73,20 +76,24 @@ struct FailoverFigures {
     }
     func value(_ name: String) throws(BenchError) -> Double {
       guard let line = lines.first(where: { $0.name == name }) else {
-        throw .failed("there is no \(name): \(printed.last { $0.hasPrefix("FAILED") } ?? "the test ended early")")
+        throw .failed(
+          "missing measurement \(name): \(printed.last { $0.hasPrefix("FAILED") } ?? "the test ended early")")
       }
       return line.value
     }
     let violations = Double(printed.count { $0.hasPrefix("VIOLATION") })
-    var figures: [Figure] = []
-    for way in Self.ways {
-      figures.append(Figure(name: "failover/\(way)/p50", value: try value("failover/\(way)/p50"), unit: .seconds))
-      figures.append(Figure(name: "failover/\(way)/max", value: try value("failover/\(way)/max"), unit: .seconds))
-      let lost = try value("failover/\(way)/lost") + value("failover/\(way)/unanswered") + violations
-      figures.append(Figure(name: "failover/\(way)/lost", value: lost, unit: .number))
+    var measurements: [BenchMeasurement] = []
+    for kind in Self.faultKinds {
+      measurements.append(
+        BenchMeasurement(name: "failover/\(kind)/p50", value: try value("failover/\(kind)/p50"), unit: .seconds))
+      measurements.append(
+        BenchMeasurement(name: "failover/\(kind)/max", value: try value("failover/\(kind)/max"), unit: .seconds))
+      let lost = try value("failover/\(kind)/lost") + value("failover/\(kind)/unanswered") + violations
+      measurements.append(BenchMeasurement(name: "failover/\(kind)/lost", value: lost, unit: .number))
     }
-    figures.append(
-      Figure(name: "failover/hand-over/max", value: try value("failover/hand-over/longest-write"), unit: .seconds))
-    self.figures = figures
+    measurements.append(
+      BenchMeasurement(
+        name: "failover/transfer/max", value: try value("failover/transfer/longest-write"), unit: .seconds))
+    self.measurements = measurements
   }
 }

@@ -1,9 +1,9 @@
-/// etcd's requests, as far as they are used here (etcdserverpb/rpc.proto).
+/// The etcd requests that the benchmarks use (etcdserverpb/rpc.proto).
 enum EtcdMessage {
   /// PutRequest: key 1, value 2.
   static func put(_ key: String, _ value: String) -> [UInt8] { Protobuf.field(1, key) + Protobuf.field(2, value) }
 
-  /// RangeRequest of one key; linearizable, as nothing else is said.
+  /// RangeRequest for one key, which is linearizable by default.
   static func range(_ key: String) -> [UInt8] { Protobuf.field(1, key) }
 
   /// RangeRequest that counts the keys with a prefix: key 1, range_end 2, count_only 9.

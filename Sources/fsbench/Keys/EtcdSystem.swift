@@ -1,22 +1,22 @@
 import FileStoreClient
 import Transport
 
-/// The leader of an etcd cluster, as its user named it.
+/// The leader of an etcd cluster, at the endpoint that the user specified.
 final class EtcdSystem: LoadedSystem {
   let name = "etcd"
   let endpoint: Endpoint
   let processes: [Int32]
   private let tls: TLSContext?
   private let metricsEndpoint: Endpoint
-  private let place: EtcdPlace
+  private let place: EtcdTarget
 
-  /// - Parameter metrics: where its metrics are read, in plain text.
+  /// - Parameter metrics: The unencrypted HTTP endpoint that serves etcd's metrics.
   init(_ endpoint: Endpoint, tls: TLSContext?, metrics: Endpoint, processes: [Int32]) {
     self.endpoint = endpoint
     self.tls = tls
     self.processes = processes
     metricsEndpoint = metrics
-    place = EtcdPlace(endpoint: endpoint)
+    place = EtcdTarget(endpoint: endpoint)
   }
 
   func call(_ task: KeyTask) -> any Call {
@@ -31,7 +31,7 @@ final class EtcdSystem: LoadedSystem {
     return (EtcdTxn(place, groups), groups)
   }
 
-  /// etcd counts them itself.
+  /// Verifies the number of keys with a count-only range request.
   func checkHolds(_ keys: UInt64) throws(BenchError) {
     let plan = LoadPlan(shape: .single, amount: .requests(1))
     _ = try Load(endpoint, tls: tls, plan: plan).run(EtcdCount(place, atLeast: keys), .sequence(0))
@@ -42,7 +42,7 @@ final class EtcdSystem: LoadedSystem {
     guard page.total("etcd_server_is_leader") == 1 else { throw .failed("\(endpoint) is not etcd's leader") }
     let method = task == .write ? "Put" : "Range"
     let answers = Counter(
-      name: "answers OK to \(method)",
+      name: "OK responses to \(method)",
       value: page.total("grpc_server_handled_total", "grpc_method=\"\(method)\"", #"grpc_code="OK""#))
     let revision = Counter(name: "the revision", value: page.total("etcd_debugging_mvcc_current_revision"))
     return task == .write ? [answers, revision] : [answers]

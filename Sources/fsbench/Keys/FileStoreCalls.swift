@@ -1,8 +1,8 @@
 import FileStoreClient
 import Transport
 
-/// Where FileStore is, and how a request begins.
-struct FileStorePlace {
+/// The FileStore endpoint and the headers common to all requests.
+struct FileStoreTarget {
   let endpoint: Endpoint
   let table: String
   private let authorization: String
@@ -13,7 +13,7 @@ struct FileStorePlace {
     authorization = "Bearer \(token)"
   }
 
-  /// The token is sent, and checked, each time.
+  /// Starts a request. Every request carries the token, so authentication is part of the measurement.
   func begin(_ head: HeaderBlock, _ method: HTTPMethod, _ path: UnsafeRawBufferPointer) {
     head.request(method, scheme: endpoint.isSecure ? "https" : "http", authority: endpoint.authority, path: path)
     head.add("authorization", authorization)
@@ -24,19 +24,19 @@ struct FileStorePlace {
 }
 
 extension ResponseView {
-  /// An answer that is no success, in words.
-  fileprivate func fault() -> WrongAnswer {
-    WrongAnswer("status \(status): \(String(decoding: body.prefix(300), as: UTF8.self))")
+  /// Returns an error that describes this unsuccessful response.
+  fileprivate func fault() -> UnexpectedResponse {
+    UnexpectedResponse("status \(status): \(String(decoding: body.prefix(300), as: UTF8.self))")
   }
 }
 
 /// `PUT /v1/tables/T/rows/KEY`.
 final class FileStorePut: Call {
-  private let place: FileStorePlace
+  private let place: FileStoreTarget
   private let path: KeyTemplate
   private let body = KeyTemplate { #"{"value":"\#(Key.value($0))"}"# }
 
-  init(_ place: FileStorePlace) {
+  init(_ place: FileStoreTarget) {
     self.place = place
     path = place.rowPath
   }
@@ -47,18 +47,18 @@ final class FileStorePut: Call {
     return body.bytes(for: item)
   }
 
-  func check(_ answer: ResponseView, to item: UInt64) throws(WrongAnswer) {
+  func check(_ answer: ResponseView, to item: UInt64) throws(UnexpectedResponse) {
     guard answer.status == 200 || answer.status == 201 else { throw answer.fault() }
   }
 }
 
-/// A linearizable `GET /v1/tables/T/rows/KEY`, whose answer has to be that row, byte for byte.
+/// A linearizable `GET /v1/tables/T/rows/KEY`. The response must match the expected row byte for byte.
 final class FileStoreGet: Call {
-  private let place: FileStorePlace
+  private let place: FileStoreTarget
   private let path: KeyTemplate
   private let row = KeyTemplate { #"{"key":"\#($0)","value":"\#(Key.value($0))"}"# }
 
-  init(_ place: FileStorePlace) {
+  init(_ place: FileStoreTarget) {
     self.place = place
     path = place.rowPath
   }
@@ -68,10 +68,10 @@ final class FileStoreGet: Call {
     return UnsafeRawBufferPointer(start: nil, count: 0)
   }
 
-  func check(_ answer: ResponseView, to item: UInt64) throws(WrongAnswer) {
+  func check(_ answer: ResponseView, to item: UInt64) throws(UnexpectedResponse) {
     guard answer.status == 200 else { throw answer.fault() }
     guard sameBytes(answer.body, row.bytes(for: item)) else {
-      throw WrongAnswer("another row: \(String(decoding: answer.body.prefix(300), as: UTF8.self))")
+      throw UnexpectedResponse("wrong row: \(String(decoding: answer.body.prefix(300), as: UTF8.self))")
     }
   }
 }
@@ -80,12 +80,12 @@ final class FileStoreGet: Call {
 final class FileStoreBatch: Call {
   static let rowsMax: UInt64 = 500
 
-  private let place: FileStorePlace
+  private let place: FileStoreTarget
   private let groups: KeyGroups
   private let operation: KeyTemplate
   private let body = OutputBuffer()
 
-  init(_ place: FileStorePlace, _ groups: KeyGroups) {
+  init(_ place: FileStoreTarget, _ groups: KeyGroups) {
     self.place = place
     self.groups = groups
     operation = KeyTemplate {
@@ -107,7 +107,7 @@ final class FileStoreBatch: Call {
     return body.bytes
   }
 
-  func check(_ answer: ResponseView, to item: UInt64) throws(WrongAnswer) {
+  func check(_ answer: ResponseView, to item: UInt64) throws(UnexpectedResponse) {
     guard answer.status == 200 else { throw answer.fault() }
   }
 }

@@ -3,17 +3,18 @@ import FileStoreClient
 import Foundation
 import Transport
 
-/// Which cluster of FileStore is driven.
+/// The options that select the FileStore cluster.
 struct FileStoreOptions: ParsableArguments {
   @Option(
     help: ArgumentHelp(
-      "A node of FileStore, http(s)://HOST:PORT; its leader is driven (else the first of FS_ENDPOINTS).",
+      "A FileStore node, http(s)://HOST:PORT, used to find the leader (default: the first of FS_ENDPOINTS).",
       valueName: "url"))
   var filestore: String?
-  @Option(help: ArgumentHelp("The table, made when it is not there; rows stay in it.", valueName: "name"))
+  @Option(help: ArgumentHelp("The table, created if missing. Its rows are not deleted.", valueName: "name"))
   var table = "fsbench_keys"
-  @Option(help: ArgumentHelp("A file that holds a token (else FS_TOKEN).", valueName: "file")) var tokenFile: String?
-  @Option(help: ArgumentHelp("Certificate of the CA of the nodes, for https:// (else FS_CA).", valueName: "file"))
+  @Option(help: ArgumentHelp("A file that holds a token (default: FS_TOKEN).", valueName: "file")) var tokenFile:
+    String?
+  @Option(help: ArgumentHelp("Certificate of the CA of the nodes, for https:// (default: FS_CA).", valueName: "file"))
   var ca: String?
 
   static let needsAuthority = BenchError.usage("https:// needs --ca, or FS_CA")
@@ -21,10 +22,10 @@ struct FileStoreOptions: ParsableArguments {
   private var environment: [String: String] { ProcessInfo.processInfo.environment }
   private var authority: String? { ca ?? environment["FS_CA"] }
 
-  /// Nil without a CA: then nothing secure can be reached.
+  /// Returns the TLS context, or nil if no CA is configured. HTTPS endpoints are then unreachable.
   func makeTLS() throws(BenchError) -> TLSContext? {
     guard let authority else { return nil }
-    do throws(TLSRefusal) { return try TLSContext(client: .init(nodeAuthority: .file(authority))) } catch {
+    do throws(TLSError) { return try TLSContext(client: .init(nodeAuthority: .file(authority))) } catch {
       throw .usage("\(error)")
     }
   }
@@ -32,7 +33,7 @@ struct FileStoreOptions: ParsableArguments {
   func place() throws(BenchError) -> FileStoreAddress {
     let first = filestore ?? environment["FS_ENDPOINTS"].map { String($0.prefix { $0 != "," }) } ?? ""
     guard let endpoint = Endpoint(first), let token = try readToken() else {
-      throw .usage("name a cluster: --filestore and --token-file, or FS_ENDPOINTS and FS_TOKEN (with FS_CA)")
+      throw .usage("no cluster specified; use --filestore and --token-file, or FS_ENDPOINTS and FS_TOKEN (with FS_CA)")
     }
     if endpoint.isSecure, authority == nil { throw Self.needsAuthority }
     return FileStoreAddress(endpoint: endpoint, authority: authority, token: token, table: table)
@@ -47,7 +48,7 @@ struct FileStoreOptions: ParsableArguments {
   }
 }
 
-/// How a cluster is reached. Each thread opens its own.
+/// The connection parameters of a cluster. Each thread opens its own connection.
 struct FileStoreAddress: Sendable {
   var endpoint: Endpoint
   var authority: String?

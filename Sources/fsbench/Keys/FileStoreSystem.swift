@@ -1,12 +1,12 @@
 import FileStoreClient
 
-/// The leader of a FileStore cluster. The table is made when it is not there.
+/// The leader of a FileStore cluster. Creates the table if it does not exist.
 final class FileStoreSystem: LoadedSystem {
   let name: String
   let endpoint: Endpoint
   let processes: [Int32]
   private let client: Client
-  private let place: FileStorePlace
+  private let place: FileStoreTarget
   private let shard: UInt64
   private let followers: [Endpoint]
 
@@ -24,7 +24,7 @@ final class FileStoreSystem: LoadedSystem {
       configuration.endpoints = [endpoint]
       client = try Client(configuration)
     } catch { throw .usage("\(first): \(error)") }
-    place = FileStorePlace(endpoint: endpoint, token: token, table: table)
+    place = FileStoreTarget(endpoint: endpoint, token: token, table: table)
   }
 
   private static func makeTable(_ table: String, _ client: Client) throws(ClientError) {
@@ -32,7 +32,7 @@ final class FileStoreSystem: LoadedSystem {
     let description = #"{"name":"\#(table)","columns":\#(columns),"primary_key":["key"]}"#
     let answer = try client.send(ClientRequest(.post, "/v1/tables", body: Array(description.utf8)))
     if let problem = answer.problem, problem.code != "table-exists" {
-      throw .configuration("the table \(table) cannot be made: \(problem.detail)")
+      throw .configuration("could not create table \(table): \(problem.detail)")
     }
   }
 
@@ -56,14 +56,14 @@ final class FileStoreSystem: LoadedSystem {
     } catch { throw .failed("metrics: \(error)") }
   }
 
-  /// Where each of the tables is led.
+  /// Returns the leader's endpoint for each table.
   func leaders(of tables: [String]) throws(BenchError) -> [Endpoint] {
     do throws(ClientError) { return try client.findLeaders(of: tables) } catch {
       throw .failed("\(endpoint): \(error)")
     }
   }
 
-  // MARK: the load
+  // MARK: Load
 
   func call(_ task: KeyTask) -> any Call {
     switch task {
@@ -77,7 +77,7 @@ final class FileStoreSystem: LoadedSystem {
     return (FileStoreBatch(place, groups), groups)
   }
 
-  // MARK: what it counts
+  // MARK: Counters
 
   func checkHolds(_ keys: UInt64) throws(BenchError) {
     let rows = try metrics().total("filestore_rows")
@@ -87,7 +87,7 @@ final class FileStoreSystem: LoadedSystem {
   func counters(_ task: KeyTask) throws(BenchError) -> [Counter] {
     let page = try metrics()
     guard page.total("filestore_raft_role", #"shard="\#(shard)",role="leader""#) == 1 else {
-      throw .failed("\(endpoint) does not lead any more")
+      throw .failed("\(endpoint) is no longer the leader")
     }
     return switch task {
     case .write: [Counter(name: "commands applied", value: page.total("filestore_commands_applied_total"))]

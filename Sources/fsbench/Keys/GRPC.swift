@@ -1,11 +1,11 @@
 import Transport
 
-/// gRPC over HTTP/2, as much as calls with one message each way need.
+/// The subset of gRPC over HTTP/2 that unary calls need. See
 /// https://github.com/grpc/grpc/blob/master/doc/PROTOCOL-HTTP2.md
 enum GRPC {
   static let prefixBytes = 5
 
-  /// A message's prefix: not compressed, its length.
+  /// Returns the prefix of an uncompressed message of the given length.
   static func prefix(_ messageBytes: Int) -> [UInt8] {
     [0] + withUnsafeBytes(of: UInt32(messageBytes).bigEndian) { Array($0) }
   }
@@ -27,7 +27,7 @@ enum GRPC {
     }
   }
 
-  /// The only message of a body.
+  /// Returns the single message in `body`.
   static func message(in body: UnsafeRawBufferPointer) throws(Malformed) -> UnsafeRawBufferPointer {
     guard body.count >= prefixBytes else { throw .incomplete }
     guard body[0] == 0 else { throw .compressed }
@@ -37,21 +37,21 @@ enum GRPC {
     return UnsafeRawBufferPointer(rebasing: body[prefixBytes...])
   }
 
-  /// The message of an answer that is right for gRPC: HTTP's status is 200 and, in the trailers, gRPC's is 0.
-  static func message(of answer: ResponseView) throws(WrongAnswer) -> UnsafeRawBufferPointer {
-    guard answer.status == 200 else { throw WrongAnswer("HTTP status \(answer.status)") }
+  /// Returns the message of a successful response: HTTP status 200 and gRPC status 0 in the trailers.
+  static func message(of answer: ResponseView) throws(UnexpectedResponse) -> UnsafeRawBufferPointer {
+    guard answer.status == 200 else { throw UnexpectedResponse("HTTP status \(answer.status)") }
     guard let status = answer.trailer("grpc-status") else {
-      // An answer without a body has its status in the only headers that there are.
-      throw WrongAnswer(describe(answer.header("grpc-status"), answer.header("grpc-message")))
+      // A trailers-only response carries its status in the headers.
+      throw UnexpectedResponse(describe(answer.header("grpc-status"), answer.header("grpc-message")))
     }
     guard status.count == 1, status[0] == 48 else {
-      throw WrongAnswer(describe(status, answer.trailer("grpc-message")))
+      throw UnexpectedResponse(describe(status, answer.trailer("grpc-message")))
     }
-    do throws(Malformed) { return try message(in: answer.body) } catch { throw WrongAnswer("\(error)") }
+    do throws(Malformed) { return try message(in: answer.body) } catch { throw UnexpectedResponse("\(error)") }
   }
 
   private static func describe(_ status: UnsafeRawBufferPointer?, _ message: UnsafeRawBufferPointer?) -> String {
-    guard let status else { return "there is no grpc-status" }
+    guard let status else { return "missing grpc-status" }
     return "grpc-status \(String(decoding: status, as: UTF8.self))"
       + (message.map { ": " + String(decoding: $0, as: UTF8.self) } ?? "")
   }

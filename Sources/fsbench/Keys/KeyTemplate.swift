@@ -1,16 +1,16 @@
 import Primitives
 
-/// The keys of a run: the numbers below a count, each in 16 bytes whose order is that of the numbers.
+/// The keys of a run: numbers encoded in 16 bytes, so that byte order matches numeric order.
 enum Key {
   static let prefix = "key-"
   private static let digits = 12
   static let byteCount = 16
-  /// No key of a run is so large: templates are made with it.
+  /// The placeholder number in templates, larger than any real key.
   static let mark: UInt64 = 999_999_999_999
-  /// One key more would need more digits, or be the mark.
+  /// The maximum number of keys. One more would collide with the placeholder or need more digits.
   static let countMax = Int(mark)
 
-  /// Of a key and its value.
+  /// The size of a key plus its value.
   static let rowByteCount = byteCount + value(text(0)).utf8.count
 
   static func text(_ number: UInt64) -> String {
@@ -18,10 +18,10 @@ enum Key {
     return prefix + String(repeating: "0", count: max(0, Key.digits - digits.count)) + digits
   }
 
-  /// A key's value: 100 bytes that begin with the key, so that a value at a wrong key shows.
+  /// Returns a key's 100-byte value. It starts with the key, so that a misplaced value is detected.
   static func value(_ key: String) -> String { key + String(repeating: "v", count: 84) }
 
-  /// Writes the digits where a key stands already.
+  /// Overwrites the digits of an existing key.
   static func write(_ number: UInt64, at key: UnsafeMutableRawPointer) {
     var rest = number
     var place = byteCount - 1
@@ -33,7 +33,8 @@ enum Key {
   }
 }
 
-/// Bytes in which a key stands, once or more: made once; for each request only the key's digits are written.
+/// A byte string that contains a key one or more times. It is built once, and each request overwrites only the key's
+/// digits.
 ///
 ///     let row = KeyTemplate { key in #"{"key":"\#(key)","value":"\#(Key.value(key))"}"# }
 ///     row.bytes(for: 17)
@@ -62,13 +63,13 @@ final class KeyTemplate {
   }
 }
 
-/// Which items a load asks for, in their order.
+/// The sequence of items that a load requests.
 enum Items {
-  /// Uniform below `count`, from a seed.
+  /// Uniformly random items below `count`.
   case random(SeededRandom, count: UInt64)
-  /// From here on, one after the other.
+  /// Consecutive items, starting at the given number.
   case sequence(UInt64)
-  /// Each connection has its own.
+  /// A separate sequence for each connection.
   case routed(ItemRoutes)
 
   mutating func next(on connection: Int = 0) -> UInt64 {
@@ -85,7 +86,7 @@ enum Items {
   }
 }
 
-/// Keys in groups of one size, the last one perhaps smaller: what a request that fills a table carries.
+/// Splits keys into equal groups, one per bulk-load request. The last group may be smaller.
 struct KeyGroups {
   var keys: UInt64
   var size: UInt64

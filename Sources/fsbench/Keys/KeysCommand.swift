@@ -1,27 +1,28 @@
 import ArgumentParser
 
-/// `fsbench keys`: random keys of running clusters, FileStore's beside etcd's. They show what one key cannot: other
-/// pages with each request, deep trees, checkpoints of everything.
+/// `fsbench keys`: compares random-key loads on running FileStore and etcd clusters. Unlike a single key, random keys
+/// touch different pages with each request and exercise deep trees and full checkpoints.
 struct KeysCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "keys", abstract: "Writes and reads of random keys of a running cluster, beside etcd.",
+    commandName: "keys", abstract: "Writes and reads of random keys of a running cluster, compared with etcd.",
     discussion: """
-      First all keys are put into both systems, in the order of the keys, by requests of 500 rows (/v1/batch) and of \
-      128 puts (KV/Txn, etcd's limit): a read has to find its key on both sides. Then rounds: each shape written \
-      (PUT; gRPC KV/Put), then read (linearizable GET; KV/Range), keys uniformly random, the same on both sides, \
-      values of 100 bytes. A read has to give that key's value. After each run the systems' own counters must have \
-      risen by the number of requests, and for writes the disks' flushes by enough; otherwise there are no figures.
+      First loads all keys into both systems in key order, with 500 rows per request (/v1/batch) and 128 puts per \
+      transaction (KV/Txn, etcd's limit). Each round then writes (PUT; gRPC KV/Put) and reads (linearizable GET; \
+      KV/Range) with every shape. Keys are uniformly random and identical for both systems, and values have 100 bytes. \
+      A run fails unless every read returns the expected value, the system's own counters rise by the number of \
+      requests and, for writes, the disks were flushed often enough.
 
-      2 000 000 keys are far beyond the processor's caches (some 300 MB a copy) and still filled in within minutes. A \
-      node of FileStore needs more for pages than its 256MiB (setting memory; a checkpoint begins when three \
-      eighths are dirty), etcd more than its 2 GiB (--quota-backend-bytes) for many rounds. And restart etcd's nodes \
-      between --fill-only and --filled, as Cluster/compare-etcd does: with \
-      each read etcd 3.4 copies a buffer that has room for the most writes that it ever had between two commits, and \
-      filling leaves one behind that makes its reads several times slower than they are otherwise.
+      2 000 000 keys (about 300 MB per replica) far exceed the CPU caches and still load within minutes. A FileStore \
+      node needs more than its default 256MiB for pages (setting memory; a checkpoint starts when three eighths are \
+      dirty). For many rounds, etcd needs more than its default 2 GiB (--quota-backend-bytes).
 
-      keys/write/CxM and keys/read/CxM are rates; …/latency the mean time, …/latency/p50, p99, p99.9 and max; …/cpu \
-      the processor time of the system's processes for one request. With --rate requests arrive at that rate whatever \
-      the answers do, and their time counts from their arrival. Plain text for http://, TLS 1.3 for https://.
+      Restart the etcd nodes between --fill-only and --filled, as Cluster/compare-etcd does. On every read, etcd 3.4 \
+      copies a buffer sized for the most writes it has ever had between two commits. Loading enlarges this buffer and \
+      makes reads several times slower.
+
+      keys/write/CxM and keys/read/CxM are rates. …/latency is the mean latency, also given as …/latency/p50, p99, \
+      p99.9 and max. …/cpu is the CPU time of the system's processes per request. With --rate, requests arrive at a \
+      fixed rate and latency is measured from their arrival. http:// is unencrypted, and https:// uses TLS 1.3.
       """)
 
   @OptionGroup var report: ReportOptions
@@ -39,7 +40,7 @@ struct KeysCommand: ParsableCommand {
       try comparison.checkFilled()
       if load.fillOnly { return }
       for _ in 0..<repetition.rounds { try comparison.round() }
-      try Report(options: report, prefix: "keys/", machine: machine).print(comparison.figures, remarks: [])
+      try Report(options: report, prefix: "keys/", machine: machine).print(comparison.measurements, remarks: [])
     }
   }
 }

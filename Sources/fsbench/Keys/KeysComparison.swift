@@ -2,7 +2,8 @@ import Foundation
 import Primitives
 import Transport
 
-/// FileStore and, in turn with it, etcd: filled with the same keys, then written and read over random ones.
+/// Loads the same keys into FileStore and a reference system, then alternates between them with random writes and
+/// reads.
 final class KeysComparison {
   struct Settings {
     var shapes: [Shape]
@@ -13,11 +14,11 @@ final class KeysComparison {
     var fillSecondsMax: Double
   }
 
-  /// One run at one system.
+  /// One run against one system.
   private struct Run {
     var load: LoadResult
-    /// Seconds of the system's processes for one request, if they are known.
-    var processor: Double?
+    /// CPU seconds per request, if the system's processes are known.
+    var cpu: Double?
   }
 
   private struct Place: Hashable {
@@ -33,13 +34,13 @@ final class KeysComparison {
   private let tls: TLSContext?
   private let settings: Settings
   private let machine: Machine
-  /// What the names of the figures begin with.
+  /// The prefix of the measurement names.
   private let prefix: String
   private let flushes: () -> UInt64
   private var runs: [Place: [Run]] = [:]
   private var rounds: UInt64 = 0
 
-  /// - Parameter systems: ours, and the reference if there is one.
+  /// - Parameter systems: FileStore, followed by the reference if there is one.
   init(
     _ systems: [any LoadedSystem], tls: TLSContext?, settings: Settings, machine: Machine, prefix: String = "keys",
     flushes: @escaping () -> UInt64 = Counting.flushes
@@ -52,7 +53,7 @@ final class KeysComparison {
     self.flushes = flushes
   }
 
-  // MARK: filling
+  // MARK: Filling
 
   /// Puts every key once into each system, one system after the other.
   func fill() throws(BenchError) {
@@ -70,9 +71,9 @@ final class KeysComparison {
     for system in systems { try system.checkHolds(settings.keys) }
   }
 
-  // MARK: rounds
+  // MARK: Rounds
 
-  /// Each shape written and read; who comes first alternates. Both sides are asked for the same keys in the same order.
+  /// Writes and reads with each shape. The systems take turns going first and get the same keys in the same order.
   func round() throws(BenchError) {
     for shape in settings.shapes {
       for task in KeyTask.allCases {
@@ -91,45 +92,45 @@ final class KeysComparison {
     _ system: any LoadedSystem, _ task: KeyTask, _ shape: Shape, seed: UInt64
   ) throws(BenchError) -> Run {
     let (counters, flushesBefore) = (try system.counters(task), flushes())
-    let processor = try Counting.processorTime(system.processes)
+    let cpu = try Counting.cpuTime(system.processes)
     let plan = LoadPlan(shape: shape, amount: settings.amount, perSecond: settings.perSecond)
     let items = Items.random(SeededRandom(seed: seed), count: settings.keys)
     let load = try Load(system.endpoint, tls: tls, plan: plan).run(system.call(task), items)
-    let used = try Counting.processorTime(system.processes) - processor
+    let used = try Counting.cpuTime(system.processes) - cpu
     let flushed = flushes() - flushesBefore
     if let fault = Counter.fault(counters, try system.counters(task), requests: load.requests)
       ?? (task == .write ? Counter.flushFault(rose: flushed, requests: load.requests, inFlight: shape.inFlight) : nil)
     {
       throw .failed("\(system.name): \(fault)")
     }
-    return Run(load: load, processor: system.processes.isEmpty ? nil : used / Double(load.requests))
+    return Run(load: load, cpu: system.processes.isEmpty ? nil : used / Double(load.requests))
   }
 
-  // MARK: figures
+  // MARK: Measurements
 
-  var figures: [Figure] {
-    settings.shapes.flatMap { shape in KeyTask.allCases.flatMap { figures($0, shape) } }
+  var measurements: [BenchMeasurement] {
+    settings.shapes.flatMap { shape in KeyTask.allCases.flatMap { measurements($0, shape) } }
   }
 
-  private func figures(_ task: KeyTask, _ shape: Shape) -> [Figure] {
+  private func measurements(_ task: KeyTask, _ shape: Shape) -> [BenchMeasurement] {
     let rate = settings.perSecond.map { "/rate-\(Int($0))" } ?? ""
     let name = "\(prefix)/\(task.rawValue)/\(shape)\(rate)"
-    func figure(_ suffix: String, _ unit: Figure.Unit, _ value: (Run) -> Double?) -> Figure? {
+    func measurement(_ suffix: String, _ unit: BenchMeasurement.Unit, _ value: (Run) -> Double?) -> BenchMeasurement? {
       let medians = systems.map { system in
         (runs[Place(task: task, shape: shape, system: system.name)] ?? []).compactMap(value).median
       }
       guard let ours = medians.first, ours > 0 else { return nil }
-      let reference = systems.count > 1 ? Figure.Reference(name: systems[1].name, value: medians[1]) : nil
-      return Figure(name: name + suffix, value: ours, unit: unit, reference: reference)
+      let reference = systems.count > 1 ? BenchMeasurement.Reference(name: systems[1].name, value: medians[1]) : nil
+      return BenchMeasurement(name: name + suffix, value: ours, unit: unit, reference: reference)
     }
     return [
-      figure("", .perSecond) { $0.load.perSecond },
-      figure("/latency", .seconds) { $0.load.latencies.mean },
-      figure("/latency/p50", .seconds) { $0.load.latencies.percentile(0.5) },
-      figure("/latency/p99", .seconds) { $0.load.latencies.percentile(0.99) },
-      figure("/latency/p99.9", .seconds) { $0.load.latencies.percentile(0.999) },
-      figure("/latency/max", .seconds) { $0.load.latencies.maximum },
-      figure("/cpu", .seconds) { $0.processor },
+      measurement("", .perSecond) { $0.load.perSecond },
+      measurement("/latency", .seconds) { $0.load.latencies.mean },
+      measurement("/latency/p50", .seconds) { $0.load.latencies.percentile(0.5) },
+      measurement("/latency/p99", .seconds) { $0.load.latencies.percentile(0.99) },
+      measurement("/latency/p99.9", .seconds) { $0.load.latencies.percentile(0.999) },
+      measurement("/latency/max", .seconds) { $0.load.latencies.maximum },
+      measurement("/cpu", .seconds) { $0.cpu },
     ].compactMap { $0 }
   }
 }

@@ -1,21 +1,21 @@
 import FileStoreClient
 
-/// What is asked over random keys.
+/// The kind of request in a random-key load.
 enum KeyTask: String, CaseIterable { case write, read }
 
-/// A system under load: where it is, what to send there, and what it counts itself.
+/// A system under load: its endpoint, its requests and its own counters.
 protocol LoadedSystem: AnyObject {
   var name: String { get }
   var endpoint: Endpoint { get }
-  /// Its processes, if their processor time is to be counted.
+  /// The processes whose CPU time is measured, if any.
   var processes: [Int32] { get }
 
   func call(_ task: KeyTask) -> any Call
-  /// Puts all keys, in groups.
+  /// Returns the call and the key groups for loading all keys.
   func filling(_ keys: UInt64) -> (call: any Call, groups: KeyGroups)
-  /// Throws unless it holds at least so many keys.
+  /// Throws unless the system holds at least `keys` keys.
   func checkHolds(_ keys: UInt64) throws(BenchError)
-  /// Numbers that each rise by the number of requests of this kind. Throws when the node does not lead.
+  /// Returns counters that rise by one for each request of this kind. Throws if the node is not the leader.
   func counters(_ task: KeyTask) throws(BenchError) -> [Counter]
 }
 
@@ -23,15 +23,15 @@ struct Counter: Equatable {
   var name: String
   var value: Double
 
-  /// Nil when each has risen by exactly `requests`; otherwise which one has not.
+  /// Describes the first counter that did not rise by exactly `requests`, or returns nil.
   static func fault(_ before: [Counter], _ after: [Counter], requests: Int) -> String? {
     for (old, new) in zip(before, after) where new.value - old.value != Double(requests) {
-      return "\(requests) requests, but \(new.name) rose by \(Figure.number(new.value - old.value))"
+      return "\(requests) requests, but \(new.name) rose by \(BenchMeasurement.number(new.value - old.value))"
     }
     return nil
   }
 
-  /// Nil when the disks were flushed often enough: one flush makes at most those writes durable that were in flight.
+  /// Describes a shortage of disk flushes, or returns nil. One flush can make only the writes in flight durable.
   static func flushFault(rose: UInt64, requests: Int, inFlight: Int) -> String? {
     let least = (requests + inFlight - 1) / inFlight
     return rose >= least ? nil : "\(requests) writes, \(inFlight) in flight, but only \(rose) flushes of the disks"

@@ -1,5 +1,5 @@
-/// As much of protobuf's encoding as etcd's messages need: fields of bytes and of integers, and reading any field.
-/// https://protobuf.dev/programming-guides/encoding
+/// The subset of the protobuf encoding that etcd's messages need: writing byte and integer fields, and reading any
+/// field. See https://protobuf.dev/programming-guides/encoding
 enum Protobuf {
   static func varint(_ value: UInt64) -> [UInt8] {
     var (rest, bytes) = (value, [UInt8]())
@@ -10,7 +10,7 @@ enum Protobuf {
     return bytes + [UInt8(rest)]
   }
 
-  /// Bytes, text, or a message inside.
+  /// Encodes a length-delimited field: bytes, a string or a nested message.
   static func field(_ number: UInt64, _ payload: [UInt8]) -> [UInt8] {
     varint(number << 3 | 2) + varint(UInt64(payload.count)) + payload
   }
@@ -20,7 +20,7 @@ enum Protobuf {
   static func field(_ number: UInt64, _ value: UInt64) -> [UInt8] { varint(number << 3) + varint(value) }
 }
 
-/// The fields of a message, in their order.
+/// Reads the fields of a message in order.
 struct ProtobufReader {
   enum Value {
     case integer(UInt64)
@@ -35,7 +35,7 @@ struct ProtobufReader {
     var bytes: UnsafeRawBufferPointer? { if case .bytes(let bytes) = value { bytes } else { nil } }
   }
 
-  /// The bytes are no message.
+  /// The bytes are not a valid message.
   struct Malformed: Error, Equatable {}
 
   private let bytes: UnsafeRawBufferPointer

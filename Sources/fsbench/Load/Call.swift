@@ -1,16 +1,17 @@
 import Glibc
 import Transport
 
-/// One kind of request of a load. An *item* is what a request is about, as a number: a key, or a group of keys.
+/// One kind of request in a load. An *item* is a number that identifies the subject of a request: a key or a group of
+/// keys.
 protocol Call: AnyObject {
-  /// Begins `head` for an item; returns the body, valid until the next call.
+  /// Fills `head` for an item and returns the body, which is valid until the next call.
   func make(_ item: UInt64, into head: HeaderBlock) -> UnsafeRawBufferPointer
-  /// Throws unless the answer is the right one to that item.
-  func check(_ answer: ResponseView, to item: UInt64) throws(WrongAnswer)
+  /// Throws unless the response is correct for the item.
+  func check(_ answer: ResponseView, to item: UInt64) throws(UnexpectedResponse)
 }
 
-/// What is wrong with an answer. One of them ends the run: there are no figures of runs with errors.
-struct WrongAnswer: Error, CustomStringConvertible {
+/// An incorrect response. The first one ends the run, because runs with errors produce no measurements.
+struct UnexpectedResponse: Error, CustomStringConvertible {
   let description: String
   init(_ description: String) { self.description = description }
 }

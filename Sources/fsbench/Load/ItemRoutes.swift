@@ -1,7 +1,7 @@
 import FileStoreClient
 
-/// The items of a load that routes itself: connections are shared out among the nodes by the number of items that each has, and those of a
-/// node ask for its items in turn.
+/// Assigns items to connections for a load with client-side routing. Each node gets connections in proportion to its
+/// items, and these connections request the node's items round-robin.
 final class ItemRoutes {
   private struct Node {
     let endpoint: Endpoint
@@ -13,8 +13,8 @@ final class ItemRoutes {
   private var nodes: [Node] = []
   private var nodeOfConnection: [Int] = []
 
-  /// - Parameter places: where item 0, 1, … is asked for.
-  /// - Throws: when there are more nodes than connections.
+  /// - Parameter places: The endpoint for each item, indexed by item.
+  /// - Throws: If there are more nodes than connections.
   init(_ places: [Endpoint], connections: Int) throws(BenchError) {
     for (item, endpoint) in places.enumerated() {
       let node = nodes.firstIndex { $0.endpoint == endpoint } ?? nodes.count
@@ -22,9 +22,9 @@ final class ItemRoutes {
       nodes[node].items.append(UInt64(item))
     }
     guard (1...connections).contains(nodes.count) else {
-      throw .usage("\(nodes.count) nodes lead: the shape needs a connection for each")
+      throw .usage("\(nodes.count) nodes are leaders: the shape needs a connection for each")
     }
-    // Each further one goes to the node with most items for each of its connections (Adams's method).
+    // Give each remaining connection to the node with the most items per connection (Adams's method).
     for _ in nodes.count..<connections {
       let busiest = nodes.indices.max {
         nodes[$0].items.count * nodes[$1].connections < nodes[$1].items.count * nodes[$0].connections
@@ -34,7 +34,7 @@ final class ItemRoutes {
     nodeOfConnection = nodes.indices.flatMap { repeatElement($0, count: nodes[$0].connections) }
   }
 
-  /// One for each connection.
+  /// The endpoint of each connection.
   var endpoints: [Endpoint] { nodeOfConnection.map { nodes[$0].endpoint } }
   /// How many items each node has.
   var counts: [Int] { nodes.map(\.items.count) }

@@ -3,19 +3,17 @@ import Primitives
 import Ring
 import Transport
 
-/// A load generator for HTTP/2: one thread, one ring, a number of connections with a number of requests in flight on
-/// each.
+/// An HTTP/2 load generator with one thread, one ring and several connections, each with several requests in flight.
 ///
 ///     let load = try Load(endpoint, tls: nil, plan: plan)
 ///     let result = try load.run(FileStoreGet(place), .random(SeededRandom(seed: 1), count: 2_000_000))
 ///
-/// **How it works.** All connections are opened first. Then, in each turn: requests that are there leave on connections
-/// with room, one after the other; each connection's frames are sent at once; completions bring answers, which are
-/// checked, and their times counted. It shares the machine with those whom it measures, so a request costs no
-/// allocation of its own.
+/// **How it works.** All connections are opened first. Each turn then submits the due requests round-robin to
+/// connections with a free stream, sends each connection's frames together, and checks and times the responses. The
+/// generator shares the machine with the system under test, so it does not allocate per request.
 ///
-/// **Invariants.** Each request that left was answered rightly when `run` returns; an error, a wrong answer or silence
-/// fails it. A load runs once.
+/// **Invariants.** When `run` returns, every request sent has received a correct response. An error, a wrong response
+/// or a timeout fails the run. A load runs only once.
 final class Load {
   private static let openingMax = Nanoseconds.seconds(5)
 
@@ -24,30 +22,30 @@ final class Load {
   private let ring: Ring
   private let connections: [LoadConnection]
   private let head = HeaderBlock()
-  /// Connections whose handshake is done.
+  /// The number of connections that have completed the handshake.
   private var opened = 0
   private var inFlight = 0
   private var nextConnection = 0
   private var result = LoadResult()
-  private var lastAnswer = Instant.zero
-  /// The first one ends the run, after all completions of its turn were taken.
+  private var lastResponseAt = Instant.zero
+  /// The first failure. It ends the run after all completions of the current turn have been processed.
   private var failure: String?
-  /// Told of each request that was answered.
+  /// Called for each completed request.
   var observe: ((_ arrived: Instant, _ answered: Instant) -> Void)?
 
-  /// - Parameter tls: needed for a secure endpoint.
+  /// - Parameter tls: Required for an HTTPS endpoint.
   convenience init(_ endpoint: Endpoint, tls: TLSContext?, plan: LoadPlan) throws(BenchError) {
     try self.init(Array(repeating: endpoint, count: plan.shape.connections), tls: tls, plan: plan)
   }
 
-  /// - Parameter endpoints: one for each connection.
+  /// - Parameter endpoints: The endpoint of each connection.
   init(_ endpoints: [Endpoint], tls: TLSContext?, plan: LoadPlan) throws(BenchError) {
     precondition(endpoints.count == plan.shape.connections, "an endpoint for each connection")
     self.endpoints = endpoints
     self.plan = plan
     ring = try BenchError.ring(entries: max(64, 4 * plan.shape.connections))
     let addresses = try endpoints.map { (endpoint) throws(BenchError) in
-      do throws(SocketAddress.Refusal) { return try SocketAddress(endpoint.authority) } catch {
+      do throws(SocketAddress.ParseError) { return try SocketAddress(endpoint.authority) } catch {
         throw .usage("\(error)")
       }
     }
@@ -65,7 +63,7 @@ final class Load {
     for (connection, address) in zip(connections, addresses) { connection.connect(ring, to: address) }
   }
 
-  /// The kernel has to give all buffers back before they are freed.
+  /// Waits for all operations, because the kernel must be done with the buffers before they are freed.
   deinit {
     for connection in connections { connection.close(ring) }
     while !connections.allSatisfy(\.isIdle) {
@@ -83,15 +81,17 @@ final class Load {
     let start = ring.now()
     let latest = start + Nanoseconds(seconds: plan.secondsMax)
     var (schedule, now) = (Schedule(plan, start: start), start)
-    lastAnswer = start
+    lastResponseAt = start
     while inFlight > 0 || !schedule.isOver(at: now) {
       send(call, &items, &schedule, now)
       try turn(call, until: wake(schedule, now))
       now = ring.now()
-      if inFlight > 0, now >= lastAnswer + silenceMax { throw failed("no answer for \(plan.silenceSecondsMax) s") }
+      if inFlight > 0, now >= lastResponseAt + silenceMax {
+        throw failed("no response for \(plan.silenceSecondsMax) s")
+      }
       if now >= latest { throw failed("not done within \(plan.secondsMax) s") }
     }
-    result.seconds = Double((lastAnswer - start).rawValue) / 1e9
+    result.seconds = Double((lastResponseAt - start).rawValue) / 1e9
     return result
   }
 
@@ -109,29 +109,29 @@ final class Load {
     }
   }
 
-  /// Lets requests leave, each on the next connection with room; those that were gathered, on one.
+  /// Submits due requests round-robin to connections with a free stream. A batch goes to a single connection.
   private func send(_ call: any Call, _ items: inout Items, _ schedule: inout Schedule, _ now: Instant) {
     while inFlight < plan.shape.inFlight, let arrived = schedule.begin(at: now) {
-      while !connections[nextConnection].hasRoom { goToNextConnection() }
+      while !connections[nextConnection].hasFreeStream { goToNextConnection() }
       let item = items.next(on: nextConnection)
       let body = call.make(item, into: head)
       guard connections[nextConnection].submit(head, body: body, .init(item: item, arrived: arrived)) else {
-        failure = "a connection takes no more requests"
+        failure = "a connection rejected a request"
         return
       }
       inFlight += 1
-      if plan.gathering == .zero { goToNextConnection() }
+      if plan.batchWindow == .zero { goToNextConnection() }
     }
-    if plan.gathering > .zero { goToNextConnection() }
+    if plan.batchWindow > .zero { goToNextConnection() }
   }
 
   private func goToNextConnection() { nextConnection = (nextConnection + 1) % connections.count }
 
-  /// When there is something to do even if nothing happens.
+  /// Returns the time at which the loop must wake up even if nothing completes.
   private func wake(_ schedule: Schedule, _ now: Instant) -> Instant {
-    let silence = (inFlight > 0 ? lastAnswer : now) + silenceMax
+    let silence = (inFlight > 0 ? lastResponseAt : now) + silenceMax
     guard inFlight < plan.shape.inFlight, !schedule.isOver(at: now) else { return silence }
-    return min(silence, schedule.nextArrival.map { $0 + plan.gathering } ?? now)
+    return min(silence, schedule.nextArrival.map { $0 + plan.batchWindow } ?? now)
   }
 
   private func turn(_ call: any Call, until deadline: Instant) throws(BenchError) {
@@ -152,30 +152,30 @@ final class Load {
       case .http2(.failed(_, let reason)): failure = failure ?? reason.description
       case .http2(.draining): failure = failure ?? "the server is stopping"
       case .failed(let reason): failure = failure ?? reason.description
-      case .ended: failure = failure ?? "the server has ended the connection"
-      case .http2(.head), .http2(.body): preconditionFailure("no answer is streamed")
+      case .ended: failure = failure ?? "the server closed the connection"
+      case .http2(.head), .http2(.body): preconditionFailure("responses are never streamed")
       }
     }
   }
 
   private func answered(_ handle: StreamHandle, _ connection: LoadConnection, _ call: any Call) {
     guard let answer = connection.http.http2.response(handle) else {
-      preconditionFailure("an answer is there when it is announced")
+      preconditionFailure("an announced response must be available")
     }
     let request = connection.finish(handle)
     inFlight -= 1
-    do throws(WrongAnswer) { try call.check(answer, to: request.item) } catch { failure = failure ?? "\(error)" }
+    do throws(UnexpectedResponse) { try call.check(answer, to: request.item) } catch { failure = failure ?? "\(error)" }
     connection.http.http2.release(handle)
-    lastAnswer = ring.now()
-    result.add(lastAnswer - request.arrived)
-    observe?(request.arrived, lastAnswer)
+    lastResponseAt = ring.now()
+    result.add(lastResponseAt - request.arrived)
+    observe?(request.arrived, lastResponseAt)
   }
 }
 
-/// What a load has measured.
+/// The results of a load.
 struct LoadResult {
   private(set) var latencies = Latencies()
-  /// From the first request to the last answer.
+  /// The time from the first request to the last response.
   var seconds = 0.0
 
   var requests: Int { latencies.count }

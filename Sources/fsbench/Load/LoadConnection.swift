@@ -2,13 +2,13 @@ import Primitives
 import Ring
 import Transport
 
-/// One connection of a load: socket, HTTP/2 and the requests in flight.
+/// One connection of a load: the socket, the HTTP/2 state and the requests in flight.
 ///
 /// **Invariant.** The buffer lives until the last operation on the socket has completed (`isIdle`).
 final class LoadConnection {
   private enum Operation: UInt64 { case connect, receive, send }
 
-  /// A request in flight: what it asks for, and from when its time counts.
+  /// A request in flight: its item and the time from which its latency is measured.
   struct Request {
     var item: UInt64 = 0
     var arrived = Instant.zero
@@ -22,7 +22,7 @@ final class LoadConnection {
   private var isClosing = false
   private var requests: [Request]
   private(set) var inFlight = 0
-  /// Something has been put out, or may have been.
+  /// Whether there may be output to send.
   private(set) var hasOutput = false
 
   init(_ number: Int, socket: Int32, http: ClientConnection, streams: Int) {
@@ -33,17 +33,17 @@ final class LoadConnection {
   }
 
   deinit {
-    precondition(operations == 0, "a connection is dropped after its last completion")
+    precondition(operations == 0, "a connection must outlive its last completion")
     Sockets.closeNow(socket)
     buffer.deallocate()
   }
 
-  var hasRoom: Bool { inFlight < requests.count }
+  var hasFreeStream: Bool { inFlight < requests.count }
   var isIdle: Bool { operations == 0 }
 
-  // MARK: requests
+  // MARK: Requests
 
-  /// False: the server takes no more here.
+  /// Submits a request. Returns false if the server accepts no more on this connection.
   func submit(_ head: HeaderBlock, body: UnsafeRawBufferPointer, _ request: Request) -> Bool {
     guard let handle = http.http2.submit(head, body: body) else { return false }
     requests[Int(handle.slot)] = request
@@ -52,15 +52,15 @@ final class LoadConnection {
     return true
   }
 
-  /// An answer has come, or none will.
+  /// Removes a request that has completed or failed.
   func finish(_ handle: StreamHandle) -> Request {
     inFlight -= 1
     return requests[Int(handle.slot)]
   }
 
-  // MARK: operations
+  // MARK: Operations
 
-  /// Of a token: the number of its connection.
+  /// Returns the connection number encoded in `token`.
   static func number(_ token: UInt64) -> Int { Int(token >> 2) }
 
   private func begin(_ operation: Operation) -> UInt64 {
@@ -70,7 +70,7 @@ final class LoadConnection {
 
   func connect(_ ring: Ring, to address: SocketAddress) { ring.connect(socket, to: address, token: begin(.connect)) }
 
-  /// Takes a completion; says why the connection is of no more use, when it is.
+  /// Handles a completion. Returns the reason if the connection has become unusable.
   func complete(_ ring: Ring, _ completion: Completion) -> String? {
     operations -= 1
     if isClosing { return nil }
@@ -80,7 +80,7 @@ final class LoadConnection {
       http.start()
       receive(ring)
     case .receive:
-      guard completion.result > 0 else { return "the server has ended the connection" }
+      guard completion.result > 0 else { return "the server closed the connection" }
       http.receive(UnsafeRawBufferPointer(rebasing: buffer[..<Int(completion.result)]))
       receive(ring)
     case .send:
@@ -95,7 +95,7 @@ final class LoadConnection {
     ring.receive(socket, into: UnsafeMutableRawBufferPointer(buffer), token: begin(.receive))
   }
 
-  /// Sends what is to be sent, unless something is on its way.
+  /// Sends pending output unless a send is already in flight.
   func flush(_ ring: Ring) {
     guard hasOutput, !isClosing else { return }
     hasOutput = false

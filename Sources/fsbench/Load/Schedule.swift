@@ -1,6 +1,6 @@
 import Primitives
 
-/// What a load sends, and how much of it.
+/// The shape, size and rate of a load.
 struct LoadPlan {
   enum Amount: Equatable {
     case requests(Int)
@@ -9,22 +9,23 @@ struct LoadPlan {
 
   var shape: Shape
   var amount: Amount
-  /// Requests that arrive each second, whatever the answers do. Nil: a stream asks again as soon as it was answered.
+  /// The arrival rate of an open-loop load. If nil, a stream sends its next request as soon as it gets a response.
   var perSecond: Double?
-  /// With a rate: what arrives within so long leaves together, on one connection, which saves the load most of its system
-  /// calls. The time of a request counts from its own arrival all the same.
-  var gathering = Nanoseconds.zero
-  /// A load that lasts longer has failed, and one that gets no answer for so long.
+  /// The batching window of an open-loop load. Requests that arrive within it are sent together on one connection,
+  /// which saves most system calls. Latency is still measured from each request's own arrival.
+  var batchWindow = Nanoseconds.zero
+  /// The time limits for the whole load and for a period without responses.
   var secondsMax = 120.0
   var silenceSecondsMax = 15.0
 }
 
-/// When the next request leaves. Pure: moments come in.
+/// Decides when the next request is sent. The type is pure: time is an input.
 ///
-/// Without a rate a request leaves whenever a stream is free, until so many have left or the time is over; its time
-/// counts from then. With a rate, request i is due i / rate after the start, whether earlier ones were answered or not:
-/// one that finds no free stream leaves later, and its time counts from when it was due. So a server that stands still
-/// for a second is charged with all that arrived in that second (what is called coordinated omission elsewhere).
+/// Without a rate, a request is sent whenever a stream is free, until the count or the time limit is reached. Its
+/// latency is measured from when it is sent. With a rate, request i is due i / rate seconds after the start, regardless
+/// of earlier responses. A request that finds no free stream is sent later, but its latency is measured from when it
+/// was due. A server that stalls for a second is thus charged for all requests of that second, which avoids coordinated
+/// omission.
 struct Schedule {
   private let start: Instant
   private let end: Instant
@@ -43,13 +44,13 @@ struct Schedule {
     }
   }
 
-  /// When the next request arrives; nil: it is there.
+  /// The arrival time of the next request, or nil if the load has no rate.
   var nextArrival: Instant? { interval.map { start + Nanoseconds(UInt64(Double(begun) * $0)) } }
 
-  /// No further request will leave.
+  /// Returns whether all requests have been sent.
   func isOver(at now: Instant) -> Bool { begun >= count || now >= end }
 
-  /// Lets a request leave, if one is there: the moment from which its time counts.
+  /// Starts the next request if one is due, and returns the time from which its latency is measured.
   mutating func begin(at now: Instant) -> Instant? {
     let arrival = nextArrival ?? now
     guard arrival <= now, !isOver(at: now) else { return nil }

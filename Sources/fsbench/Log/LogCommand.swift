@@ -4,27 +4,28 @@ import Journal
 import Primitives
 import Ring
 
-/// `fsbench log`: the journal's durable appends. One at a time beside fio's durable 4 KiB write, and with 64 waiting,
-/// where group commit has to show: many records for one write of the device.
+/// `fsbench log`: measures durable journal appends. Compares single appends with fio's durable 4 KiB write, and
+/// measures group commit with 64 appends pending.
 struct LogCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "log", abstract: "Durable appends of 100 bytes, one at a time and with 64 waiting.",
     discussion: """
-      log/append-1/fio is the time of one append with nothing else waiting, beside fio's sequential 4 KiB write \
-      (O_DIRECT, O_DSYNC, one in flight). log/append-64 is the rate with 64 waiting, beside the rate of one at a time.
+      log/append-1/fio is the latency of a single append, compared with fio's sequential 4 KiB write (O_DIRECT, \
+      O_DSYNC, one in flight). log/append-64 is the rate with 64 appends pending, compared with the rate of single \
+      appends.
       """)
 
   @OptionGroup var report: ReportOptions
   @OptionGroup var repetition: RoundsOptions
-  @Option(help: ArgumentHelp("Where the files are made and removed.", valueName: "dir")) var directory = "."
+  @Option(help: ArgumentHelp("Directory for temporary files.", valueName: "dir")) var directory = "."
   @Option(help: ArgumentHelp("Length of one measurement.", valueName: "seconds")) var seconds = 2.0
   @Option(help: ArgumentHelp("Size of one of the log's six segments.", valueName: "MiB")) var segment: UInt64 = 32
 
   static let payloadBytes = 100
 
   func validate() throws {
-    guard seconds >= 0.1, seconds <= 60 else { throw ValidationError("--seconds is between 0.1 and 60.") }
-    guard (2...1024).contains(segment) else { throw ValidationError("--segment is between 2 and 1024.") }
+    guard seconds >= 0.1, seconds <= 60 else { throw ValidationError("--seconds must be between 0.1 and 60.") }
+    guard (2...1024).contains(segment) else { throw ValidationError("--segment must be between 2 and 1024.") }
   }
 
   func run() throws {
@@ -35,12 +36,12 @@ struct LogCommand: ParsableCommand {
         directory: scratch.path, segmentBytes: segment << 20, fio: try Fio(), seconds: seconds)
       for _ in 0..<repetition.rounds { try comparison.round(machine) }
       try Report(options: report, prefix: "log/", machine: machine)
-        .print(comparison.figures, remarks: comparison.remarks)
+        .print(comparison.measurements, remarks: comparison.remarks)
     }
   }
 }
 
-/// Results of all rounds: one append at a time, fio, 64 waiting, in turn.
+/// Collects the results of all rounds. Each round runs single appends, fio and 64 concurrent appends.
 final class LogComparison {
   private struct Appends {
     var seconds: Double
@@ -83,7 +84,7 @@ final class LogComparison {
     many.append(try machine.measure { () throws(BenchError) in try appends(waiting: 64) })
   }
 
-  /// A closed loop: as soon as an append is durable the next one is handed over.
+  /// Runs a closed loop: the next append is submitted as soon as one becomes durable.
   private func appends(waiting: UInt64) throws(BenchError) -> Appends {
     driver.readClock()
     let (before, fresh, start, first) = (driver.statistics, driver.fresh, driver.now, driver.persisted)
@@ -99,7 +100,7 @@ final class LogComparison {
       if driver.persisted > durable { latencies.add((driver.now - turnedAt).rawValue) }
       (durable, turnedAt) = (driver.persisted, driver.now)
     }
-    precondition(driver.fresh == fresh, "no segment is made while appends are measured")
+    precondition(driver.fresh == fresh, "no segment may be created while appends are measured")
     let after = driver.statistics
     let (count, blocks) = (Int(driver.persisted - first), after.blocksWritten - before.blocksWritten)
     return Appends(
@@ -107,14 +108,14 @@ final class LogComparison {
       recordsPerWrite: Double(count) / Double(max(1, blocks)))
   }
 
-  var figures: [Figure] {
+  var measurements: [BenchMeasurement] {
     let time = single.map { $0.seconds / Double($0.count) }.median
     let rates = (single.map(\.perSecond).median, many.map(\.perSecond).median)
     return [
-      Figure(
+      BenchMeasurement(
         name: "log/append-1/fio", value: time, unit: .seconds,
         reference: .init(name: "fio", value: reference.map(\.meanLatency).median)),
-      Figure(
+      BenchMeasurement(
         name: "log/append-64", value: rates.1, unit: .perSecond, reference: .init(name: "append-1", value: rates.0)),
     ]
   }
@@ -126,7 +127,7 @@ final class LogComparison {
       "one at a time: P50 \(micros(single.map { $0.latencies.percentile(0.5) })), "
         + "P99 \(micros(single.map { $0.latencies.percentile(0.99) })); "
         + "fio: P50 \(micros(reference.map(\.p50))), P99 \(micros(reference.map(\.p99)))",
-      "64 waiting: \(String(format: "%.1f", records)) records in a write of the device",
+      "64 waiting: \(String(format: "%.1f", records)) records per device write",
     ]
   }
 }

@@ -5,14 +5,14 @@ import Ring
 import Server
 import Tables
 
-/// The real journal on real files: its orders performed through the ring, with one group that appends.
+/// Drives the real journal on real files through the ring, with a single Raft group that appends.
 ///
-/// A small version of what the server does, without its requests. Segments are prepared at once, which holds the loop up;
-/// so measure after `warmUp`, when every segment has been used and is used again.
+/// This is a reduced version of the server's driver, without requests. Segments are prepared synchronously, which
+/// blocks the loop. Measure only after `warmUp`, when all segments are being reused.
 final class LogDriver {
-  static let shard = TableID.firstOfUsers.shard
+  static let shard = TableID.firstUserTable.shard
   static let term = Term(1)
-  /// A checkpoint is pretended after so many entries, and frees segments.
+  /// The number of entries between simulated checkpoints, which free segments.
   private static let checkpointEvery: UInt64 = 4096
 
   private let directory: String
@@ -20,22 +20,22 @@ final class LogDriver {
   private var journal: Journal
   private var effects = JournalEffects()
   private var files: [UInt32: OpenFile] = [:]
-  /// Bytes of each write in flight.
+  /// The length of each write in flight.
   private var lengths: [WriteID: Int32] = [:]
   private var isOpen = false
   private var released: UInt64 = 0
   private(set) var now: Instant
-  /// The last order that was handed over, and the last that is durable. An order holds the entry of the same number.
+  /// The IDs of the last submitted and the last durable append. Each append holds the entry with the same number.
   private(set) var appended: PersistID = 0
   private(set) var persisted: PersistID = 0
-  /// Segments made since the start. Constant while nothing but appends is measured.
+  /// The number of segments created so far. It must not change during a measurement.
   private(set) var fresh = 0
 
   private let settings: JournalSettings
 
-  /// False: nothing is ever freed, the log is to be read back.
+  /// Whether segments are freed. False if the log will be read back.
   private let frees: Bool
-  /// The index that a checkpoint holds: the first entry stands behind it.
+  /// The checkpointed index. The first entry follows it.
   private let after: LogIndex
 
   /// Six segments, of which one is the reserve.
@@ -62,32 +62,33 @@ final class LogDriver {
     self.after = after
     ring = try BenchError.ring(entries: 64)
     now = ring.now()
-    do throws(JournalRefusal) {
+    do throws(JournalError) {
       let recovered = try recoverJournal(NoFiles(), identity: identity, checkpoints: [])
       let memory = ResidentMemory(byteCount: settings.blockMemoryBytes)
       journal = Journal(recovered: recovered, identity: identity, settings: settings, memory: memory.forPages)
-    } catch { throw .failed("the journal does not begin: \(error)") }
+    } catch { throw .failed("could not open the journal: \(error)") }
     while !isOpen { try turn() }
   }
 
-  /// The time of the loop is that of its last turn: before a measurement that was some time ago.
+  /// Refreshes `now`, which otherwise holds the time of the last turn. Call it before a measurement.
   func readClock() { now = ring.now() }
 
   var statistics: JournalStatistics { journal.statistics }
   var openedStart: OpenedStart? { journal.openedStart }
 
-  /// A timestamp for the next entry, as a leader that writes alone may give it.
+  /// A valid timestamp for the next entry, assuming that this leader is the only writer.
   var nextVersion: Timestamp { Timestamp((after + appended).next.rawValue << 20) }
 
-  /// Hands one entry over; it leaves at the end of the turn.
+  /// Submits one entry, which is written at the end of the turn.
   func append(_ payload: [UInt8], kind: EntryKind = .command) {
     appended += 1
     let entry = Entry(index: after + appended, term: LogDriver.term, kind: kind, payload: payload)
     let hardState = appended == 1 ? HardState(term: LogDriver.term) : nil
-    journal.append(shard: LogDriver.shard, order: PersistOrder(id: appended, hardState: hardState, entries: [entry]))
+    journal.append(
+      shard: LogDriver.shard, request: PersistRequest(id: appended, hardState: hardState, entries: [entry]))
   }
 
-  /// Writes what waits, then waits for at least one write; or, without waiting, lets the disk begin.
+  /// Submits pending writes and, if `isWaiting`, waits for at least one to complete.
   func turn(isWaiting: Bool = true) throws(BenchError) {
     journal.flush(at: now, into: &effects)
     try perform()
@@ -95,12 +96,12 @@ final class LogDriver {
     now = ring.now()
     for completion in completions { try take(completion) }
     if frees { release() }
-    // To a group of one, what it has is committed.
+    // In a single-voter group, every persisted entry is committed.
     journal.noteCommitted(LogDriver.shard, after + persisted, LogDriver.term)
     try perform()
   }
 
-  /// Writes through all segments until they are used again, so that no fresh one is made later.
+  /// Writes until all segments are being reused, so that none is created later.
   func warmUp() throws(BenchError) {
     let payload = [UInt8](repeating: 7, count: 64 << 10)
     let target = settings.logBytesMax * 2
@@ -156,7 +157,7 @@ final class LogDriver {
     journal.step(.segmentReady(file: order.file), at: now, into: &effects)
   }
 
-  /// A fresh segment is reserved and filled with zeros, as the server makes them.
+  /// Creates a preallocated, zero-filled segment, as the server does.
   static func makeSegment(_ path: String, bytes: UInt64) throws(SystemError) {
     let made = try File(path, [.write, .create, .truncate])
     try made.preallocate(bytes)
@@ -164,7 +165,7 @@ final class LogDriver {
     try made.synchronize()
   }
 
-  /// All that is durable counts as checkpointed and held by every voter.
+  /// Frees segments by treating all durable entries as checkpointed and replicated to every voter.
   private func release() {
     guard persisted >= released + LogDriver.checkpointEvery || journal.freeBytes < 2 * settings.segmentBytes else {
       return
@@ -176,7 +177,7 @@ final class LogDriver {
   }
 }
 
-/// A journal that begins.
+/// The source of a new, empty journal.
 private final class NoFiles: JournalSource {
   var files: [JournalFile] { [] }
   func read(file: UInt32, offset: UInt64, into target: UnsafeMutableRawBufferPointer) throws(JournalReadError) {

@@ -4,15 +4,15 @@ import Primitives
 import Ring
 import Store
 
-/// `fsbench memory`: frames for pages, beside the allocator of the C library, and how near they are.
+/// `fsbench memory`: compares page frame allocation with the C library's allocator and measures NUMA locality.
 struct MemoryCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "memory", abstract: "What a page's frame costs, beside malloc, and where it is.",
+    commandName: "memory", abstract: "Compare page frame allocation with malloc, and measure NUMA locality.",
     discussion: """
-      frames/exchange/latency is the time to give a frame of 16 KiB back and to take another one, as a page that comes in for another \
-      does, in any order; malloc's is that of free and aligned_alloc of the same size. frames/near is the share of frames on the \
-      node of the processor that uses them, on a machine of one node 1. That operations allocate nothing is what Tests/Budgets/run \
-      counts.
+      frames/exchange/latency is the time to release a random 16 KiB frame and acquire another, as happens when a page \
+      is evicted. The reference is free plus aligned_alloc of the same size. frames/near is the fraction of frames on \
+      the NUMA node of the CPU that uses them (1 on a single-node machine). Tests/Budgets/run verifies that operations \
+      do not allocate.
       """)
 
   @OptionGroup var report: ReportOptions
@@ -20,14 +20,14 @@ struct MemoryCommand: ParsableCommand {
   @Option(help: ArgumentHelp("Memory for pages.", valueName: "MiB")) var memory = 256
 
   func validate() throws {
-    guard (8...65_536).contains(memory) else { throw ValidationError("--memory is between 8 and 65536.") }
+    guard (8...65_536).contains(memory) else { throw ValidationError("--memory must be between 8 and 65536.") }
   }
 
   func run() throws {
     try reportingErrors { () throws(BenchError) in
       let machine = Machine()
       let node = MemoryNodes.current
-      guard MemoryNodes.stay(on: node) else { throw .failed("the thread cannot stay on node \(node)") }
+      guard MemoryNodes.stay(on: node) else { throw .failed("could not pin the thread to NUMA node \(node)") }
       let frames = FramesInUse(count: memory * 64, node: node)
       let allocated = AllocatedPages(count: memory * 64)
       var (ours, theirs): ([Double], [Double]) = ([], [])
@@ -39,19 +39,20 @@ struct MemoryCommand: ParsableCommand {
       let share = resident > 0 ? Double(near) / Double(resident) : 0
       try Report(options: report, prefix: "frames/", machine: machine).print(
         [
-          Figure(
+          BenchMeasurement(
             name: "frames/exchange/latency", value: ours.median, unit: .seconds,
             reference: .init(name: "malloc", value: theirs.median)),
-          Figure(name: "frames/near", value: share, unit: .number, reference: .init(name: "bar", value: 0.98)),
+          BenchMeasurement(
+            name: "frames/near", value: share, unit: .number, reference: .init(name: "threshold", value: 0.98)),
         ],
         remarks: [
-          "nodes of memory: \(MemoryNodes.count); \(near) of \(resident) pages looked at are on node \(node)"
+          "NUMA nodes: \(MemoryNodes.count); \(near) of \(resident) sampled pages are on node \(node)"
         ])
     }
   }
 }
 
-/// Times an exchange of one thing held for a new one, a million of them at places that follow no order.
+/// Returns the mean time, in seconds, of a million exchanges at random positions.
 private func secondsOfExchange(count: Int, _ exchange: (Int) -> Void) -> Double {
   let rounds = 1_000_000
   var random = SeededRandom(seed: 5)
@@ -61,7 +62,7 @@ private func secondsOfExchange(count: Int, _ exchange: (Int) -> Void) -> Double 
   return Double((bootTime() - began).rawValue) / 1e9 / Double(rounds)
 }
 
-/// All frames of a store's memory, touched.
+/// Holds and touches all frames of a store's memory.
 private final class FramesInUse {
   private var arenas: FrameArenas
   private var held: [UnsafeMutableRawPointer] = []
@@ -83,7 +84,7 @@ private final class FramesInUse {
   func exchange() -> Double {
     secondsOfExchange(count: held.count) { place in
       arenas.give(held[place])
-      guard let frame = arenas.take() else { preconditionFailure("what was given can be taken") }
+      guard let frame = arenas.take() else { preconditionFailure("a released frame must be available") }
       held[place] = frame
     }
   }
@@ -91,7 +92,7 @@ private final class FramesInUse {
   var nearness: (near: Int, resident: Int) { MemoryNodes.nearness(of: memory.handedOutBytes, to: node) }
 }
 
-/// As many pages from the C library.
+/// Holds the same number of pages from the C library's allocator.
 private final class AllocatedPages {
   private var held: [UnsafeMutableRawPointer] = []
 

@@ -6,21 +6,21 @@ import Ring
 import Server
 import Store
 
-/// The data directory of a cluster of one node, as a node leaves it that is killed: a page file with what the last checkpoint holds
-/// (a table, and perhaps rows), and a log with everything behind it. The journal writes that log to real segments,
-/// and its commands are the node's own encoding. It goes when its owner goes.
+/// The data directory that a killed single-node cluster leaves behind: a page file with the last checkpoint (a table
+/// and possibly rows) and a log of everything after it. The real journal writes the log, using the node's command
+/// encoding. The directory is deleted when this object is released.
 final class KilledNode {
   static let node = NodeID(1)
   static let cluster = [UInt8](repeating: 1, count: 16)
   static let clusterID = String(repeating: "01", count: 16)
-  /// Rows of an entry: what 16 clients with 16 requests each leave in one turn of the loop.
+  /// Rows per entry: what 16 clients with 16 requests each produce in one turn.
   private static let rowsOfEntry = 256
-  /// Entries on their way to the disk.
+  /// The maximum number of entries in flight.
   private static let entriesWaiting: UInt64 = 4
 
   private let scratch: Scratch
   let journalSettings: JournalSettings
-  /// Rows in the log, and in the checkpoint.
+  /// The number of rows in the log and in the checkpoint.
   private(set) var rows = 0
   let storedRows: Int
   private(set) var logBytes: UInt64 = 0
@@ -28,7 +28,7 @@ final class KilledNode {
 
   var path: String { scratch.path + "/data" }
 
-  /// Checkpoints so many rows, then logs `rows`, each with so many bytes of value, until there is none left or the log has
+  /// Checkpoints `stored` rows, then logs `rows` with values of `valueBytes` until all are written or the log reaches
   /// `logBytes`.
   init(
     under parent: String, stored: Int = 0, rows: Rows, valueBytes: Int, logBytes: UInt64
@@ -36,15 +36,15 @@ final class KilledNode {
     scratch = try Scratch(under: parent)
     journalSettings = KilledNode.settings(bytes: max(logBytes, UInt64(stored) << 10))
     storedRows = stored
-    let (identity, founders) = try KilledNode.format(scratch.path + "/data")
+    let (identity, initialVoters) = try KilledNode.format(scratch.path + "/data")
     let commands = try RowCommands(valueBytes: valueBytes)
     let store = try StoredRows(path: scratch.path + "/data/lane-0/pages", identity, commands)
-    let checkpointed = try store.fill(stored, commands, founders)
-    try log(rows, commands, logBytes: logBytes, founders, after: checkpointed)
+    let checkpointed = try store.fill(stored, commands, initialVoters)
+    try log(rows, commands, logBytes: logBytes, initialVoters, after: checkpointed)
   }
 
   private func log(
-    _ rows: Rows, _ commands: RowCommands, logBytes: UInt64, _ founders: Raft.Configuration, after: LogIndex
+    _ rows: Rows, _ commands: RowCommands, logBytes: UInt64, _ initialVoters: Raft.Configuration, after: LogIndex
   ) throws(BenchError) {
     let directory = try DataDirectory.opened(path)
     let identity = JournalIdentity(
@@ -60,7 +60,8 @@ final class KilledNode {
     lastIndex = after + driver.appended
   }
 
-  /// Segments of 64 MiB, as in operation, unless there is less than sixteen times that. The cap lets a hundred starts leave one each.
+  /// Uses 64 MiB segments, as in production, unless the log is smaller than 16 of them. The log limit allows a hundred
+  /// restarts to add one segment each.
   private static func settings(bytes: UInt64) -> JournalSettings {
     var settings = JournalSettings()
     settings.segmentBytes = min(max(bytes >> 24, 1), 64) << 20
@@ -72,12 +73,12 @@ final class KilledNode {
   private static func format(_ path: String) throws(BenchError) -> (StoreIdentity, Raft.Configuration) {
     let identity = StoreIdentity(
       cluster: KilledNode.cluster, node: KilledNode.node, lane: LaneID(0), incarnation: Incarnation(1), directory: 1)
-    let founders = Raft.Configuration(voters: [Member(node: KilledNode.node, incarnation: identity.incarnation)])
+    let initialVoters = Raft.Configuration(voters: [Member(node: KilledNode.node, incarnation: identity.incarnation)])
     try BenchError.system { () throws(SystemError) in
       for part in ["", "/lane-0", "/lane-0/log"] { try FileSystem.makeDirectory(path + part) }
-      try FileSystem.replace(path + "/lane-0/pages", with: formatLane(identity: identity, founders: founders))
+      try FileSystem.replace(path + "/lane-0/pages", with: formatLane(identity: identity, initialVoters: initialVoters))
     }
-    return (identity, founders)
+    return (identity, initialVoters)
   }
 
   private func log(
@@ -103,31 +104,31 @@ final class KilledNode {
   }
 }
 
-/// A data directory that is taken for one start: whose it is was checked, it is locked, the start has its number.
-struct TakenDirectory {
+/// A data directory acquired for one start: its identity is verified, it is locked and the start has a number.
+struct AcquiredDirectory {
   let files: DataDirectory
   let identity: StoreIdentity
   let start: NumberedStart
 
-  /// When all was accepted.
+  /// Records the start once recovery has accepted the data.
   func count(found: UInt64) throws(BenchError) {
-    do throws(StartRefusal) { try files.countStart(found: found) } catch { throw .failed("\(error)") }
+    do throws(StartupError) { try files.recordBoot(found: found) } catch { throw .failed("\(error)") }
   }
 }
 
 extension DataDirectory {
-  /// The start block is durable.
+  /// Records that the start block is durable.
   func note(_ start: OpenedStart) throws(BenchError) {
-    do throws(StartRefusal) { try noteOpened(start) } catch { throw .failed("\(error)") }
+    do throws(StartupError) { try noteOpened(start) } catch { throw .failed("\(error)") }
   }
 
-  /// The steps of `Boot` up to recovery.
-  static func opened(_ path: String) throws(BenchError) -> TakenDirectory {
-    do throws(StartRefusal) {
+  /// Runs the steps of `Boot` that precede recovery.
+  static func opened(_ path: String) throws(BenchError) -> AcquiredDirectory {
+    do throws(StartupError) {
       let files = try DataDirectory(path: path)
       let identity = try files.checkIdentity(
         cluster: KilledNode.cluster, clusterID: KilledNode.clusterID, node: KilledNode.node)
-      return TakenDirectory(files: files, identity: identity, start: try files.take(identity))
+      return AcquiredDirectory(files: files, identity: identity, start: try files.acquire(identity))
     } catch { throw .failed("\(error)") }
   }
 }

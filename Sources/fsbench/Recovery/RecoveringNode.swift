@@ -6,11 +6,11 @@ import Server
 import Store
 import Tables
 
-/// A node that starts on the data of a killed one: what `Boot` calls before it listens, then turns of the server's loop, with
-/// files for a disk and without peers and clients. No checkpoint that it orders is carried out, only the page file grows: the
-/// next start finds the same.
+/// A node that starts from the data of a killed node. It runs the steps of `Boot` before listening and then the server
+/// loop, on real files but without peers or clients. Checkpoints are not carried out (the page file only grows), so the
+/// next start finds the same data.
 final class RecoveringNode {
-  /// Turns without progress before it is said that none will come.
+  /// The number of turns without progress after which recovery counts as stalled.
   private static let idleTurnsMax = 10_000
 
   private enum Operation {
@@ -25,7 +25,7 @@ final class RecoveringNode {
   private let ring: Ring
   private let pages: OpenFile
   private let node: Node
-  /// The clock is put forward where the loop would wait for time to pass: the wait for an election is not measured.
+  /// Whether to advance the clock instead of sleeping, which excludes the election timeout from the measurement.
   private let skipsWaits: Bool
   private var skipped = Nanoseconds.zero
   private var now: Instant
@@ -36,7 +36,7 @@ final class RecoveringNode {
   private var lastToken: UInt64 = 0
   private var answers: [(status: UInt16, body: [UInt8])] = []
 
-  /// Finds the log's end, reads all of it, and makes the node.
+  /// Finds the end of the log, reads the whole log and creates the node.
   init(_ killed: KilledNode, skipsWaits: Bool) throws(BenchError) {
     self.killed = killed
     self.skipsWaits = skipsWaits
@@ -49,30 +49,30 @@ final class RecoveringNode {
     let settings = NodeSettings(
       clusterName: "fsbench", clusterID: KilledNode.clusterID, node: KilledNode.node,
       addresses: [(KilledNode.node, "127.0.0.1:1")], version: Boot.version, seed: 1)
-    do throws(OpenRefusal) {
+    do throws(OpenError) {
       node = try Node.open(
         settings, identity: taken.identity, start: taken.start, files: taken.files,
         storeLimits: RecoveringNode.limits(killed), journalSettings: killed.journalSettings, now: now)
-    } catch { throw .failed("\(taken.files.refusal(error))") }
+    } catch { throw .failed("\(taken.files.startupError(error))") }
     try taken.count(found: node.durableSequence)
     taken.files.clean()
     taken.files.endRecovery()
   }
 
-  /// The start's first block was ordered. The segments after it a server makes beside its other work; here they are made when nothing
-  /// else is under way.
+  /// Whether the first block of this start has been submitted. A server prepares later segments in the background; here
+  /// they are prepared when the node is idle.
   private var hasStarted = false
   private var unmade: [SegmentPreparation] = []
 
-  /// The kernel has memory of ours as long as an operation is under way.
+  /// Waits for all operations, because the kernel still uses their buffers.
   deinit {
     while !inFlight.isEmpty {
       for completion in ring.wait(until: nil) { inFlight[completion.token] = nil }
     }
   }
 
-  /// Three eighths of the frames may be dirty before a checkpoint begins; half-full pages need twice the log, and over a large store
-  /// each row of the log may change a page of its own.
+  /// Sizes the store so that no checkpoint starts, which happens when three eighths of the frames are dirty. Half-full
+  /// pages take twice the size of the log, and in a large store each logged row may dirty a different page.
   private static func limits(_ killed: KilledNode) -> StoreLimits {
     let frames = max(Int(killed.logBytes) / Store.pageBytes * 8, min(killed.storedRows, killed.rows * 4)) + 8192
     var limits = StoreLimits(framesMax: frames, pagesMax: 64 << 20)
@@ -82,27 +82,27 @@ final class RecoveringNode {
     return limits
   }
 
-  /// Memory of the rows' pages.
+  /// The memory used by pages.
   var pageBytes: Int { node.storeStatistics.frameBytes }
 
-  /// Until the log says that this start is on record: then a server listens.
+  /// Runs until the log has recorded this start, which is when a server would begin listening.
   func begin() throws(BenchError) {
     try turns { node.isOpen && events.isEmpty }
     if let start = node.openedStart { try lock.note(start) }
   }
 
-  /// Of the table's shard.
+  /// The replica of the table's shard.
   private var rows: ReplicaView? { node.view(of: LogDriver.shard) }
   private var applied: LogIndex { rows?.appliedIndex ?? .zero }
 
-  /// Until all that was logged is applied.
+  /// Runs until all logged entries are applied.
   func apply() throws(BenchError) {
     try turns { applied >= killed.lastIndex }
     let (found, logged) = (rows?.totals.rows ?? 0, UInt64(killed.rows + killed.storedRows))
-    guard found == logged else { throw .failed("\(found) rows are back, \(logged) were logged") }
+    guard found == logged else { throw .failed("\(found) rows were recovered, \(logged) were logged") }
   }
 
-  /// Asks for a row of the checkpoint, until the answer is there.
+  /// Reads a checkpointed row and waits for the reply.
   func readStoredRow(_ number: Int) throws(BenchError) {
     let key = StoredRows.key(number, of: killed.storedRows)
     let request = Request(
@@ -113,7 +113,7 @@ final class RecoveringNode {
     let (status, body) = answers.removeLast()
     let text = String(decoding: body, as: UTF8.self)
     guard status == 200, text.contains(String(decoding: key, as: UTF8.self)) else {
-      throw .failed("a stored row is not read: \(status) \(text)")
+      throw .failed("could not read a stored row: \(status) \(text)")
     }
   }
 
@@ -126,11 +126,11 @@ final class RecoveringNode {
       try wait()
       try work()
       (idle, before) = (applied > before ? 0 : idle + 1, applied)
-      guard idle < RecoveringNode.idleTurnsMax else { throw .failed("recovery stands still at \(applied)") }
+      guard idle < RecoveringNode.idleTurnsMax else { throw .failed("recovery stalled at \(applied)") }
     }
   }
 
-  /// Until something has completed or is due.
+  /// Waits for a completion or the next deadline.
   private func wait() throws(BenchError) {
     let isIdle = inFlight.isEmpty && events.isEmpty && node.nextDeadline > now + .milliseconds(5)
     if isIdle, let order = unmade.popLast() { return try make(order) }
@@ -176,7 +176,7 @@ final class RecoveringNode {
       try BenchError.system { () throws(SystemError) in try pages.file.preallocate(bytes) }
       events.append(.checkpoint(.grown))
     case .shrink: events.append(.checkpoint(.shrunk))
-    case .writePage, .sync, .awaitLog, .writeSuperblock, .awaitRoom, .finished, .failed: break
+    case .writePage, .sync, .awaitLog, .writeSuperblock, .awaitDiskSpace, .finished, .failed: break
     }
   }
 
@@ -194,7 +194,7 @@ final class RecoveringNode {
       ring.read(descriptor, into: memory.buffer.bytes, at: order.offset, token: token)
     case .prepare(let order): if hasStarted { unmade.append(order) } else { try make(order) }
     case .remove, .persisted, .loaded, .loadFailed, .opened, .closed, .failed:
-      preconditionFailure("nothing is freed, and the node keeps what the journal says to it")
+      preconditionFailure("no segment is freed, and the node consumes the journal's other effects")
     }
   }
 
@@ -246,7 +246,7 @@ final class RecoveringNode {
   }
 }
 
-/// Memory of a read, alive as long as it.
+/// The buffer of a read, which lives as long as the read.
 final class IOMemory {
   let buffer: AlignedBuffer
   init(_ count: Int) { buffer = AlignedBuffer(count: count) }

@@ -2,28 +2,28 @@ import Foundation
 import Primitives
 import Ring
 
-/// Seconds since it was made: by the clock on the wall, as a start waits for its disk too, and of the processor.
-private struct Watch {
+/// A stopwatch for CPU time and for wall-clock time, which includes waiting for the disk.
+private struct Stopwatch {
   private let began = bootTime()
-  private let processorBegan = Watch.processorTime()
+  private let cpuBegan = Stopwatch.cpuTime()
 
   var seconds: Double { Double((bootTime() - began).rawValue) / 1e9 }
-  var processorSeconds: Double { Watch.processorTime() - processorBegan }
+  var cpuSeconds: Double { Stopwatch.cpuTime() - cpuBegan }
 
-  private static func processorTime() -> Double {
+  private static func cpuTime() -> Double {
     var time = timespec()
     clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time)
     return Double(time.tv_sec) + Double(time.tv_nsec) / 1e9
   }
 }
 
-/// Results of all rounds: the large log, the small rows, LMDB, the large store, in turn.
+/// Collects the results of all rounds. Each round runs the large log, the small rows, LMDB and the large store.
 final class RecoveryComparison {
   private struct Start {
     var openSeconds: Double
     var applySeconds: Double
-    var processorSeconds: Double
-    /// The process's peak, and what of it is pages.
+    var cpuSeconds: Double
+    /// The peak memory of the process, and the part used by pages.
     var memoryBytes: UInt64
     var pageBytes: Int
     var seconds: Double { openSeconds + applySeconds }
@@ -34,11 +34,11 @@ final class RecoveryComparison {
     var opened: Double
     var listens: Double
     var answered: Double
-    var processorSeconds: Double
+    var cpuSeconds: Double
   }
 
   private static let largeRowBytes = 1024
-  /// Log behind the large store's checkpoint.
+  /// The size of the log after the large store's checkpoint.
   private static let smallLogMiB = 10
 
   private let logName: String
@@ -59,15 +59,15 @@ final class RecoveryComparison {
     large = try KilledNode(
       under: directory, rows: many, valueBytes: Self.largeRowBytes - Rows.keyBytes, logBytes: logMiB << 20)
     rows = Rows(count: count, seed: 18, isText: true)
-    // A row's command and its share of an entry take less than 100 bytes beside the row.
+    // The command and entry overhead is less than 100 bytes per row.
     small = try KilledNode(
       under: directory, rows: rows, valueBytes: Rows.valueBytes, logBytes: UInt64(count) * 256 + 1 << 20)
-    precondition(small.rows == count, "the log has room for all rows")
+    precondition(small.rows == count, "the log must hold all rows")
     let few = Rows(count: Self.smallLogMiB << 10, seed: 19, isText: true)
     stored = try KilledNode(
       under: directory, stored: storeMiB << 10, rows: few, valueBytes: Self.largeRowBytes - Rows.keyBytes,
       logBytes: UInt64(Self.smallLogMiB) << 20)
-    // A node that is killed had grown its page file for the pages of all its rows.
+    // Start once to grow the page file, as a killed node would already have done.
     for killed in [large, small] { _ = try start(killed) }
   }
 
@@ -75,56 +75,56 @@ final class RecoveryComparison {
     mebibytes % 1024 == 0 ? "\(mebibytes / 1024)GiB" : "\(mebibytes)MiB"
   }
 
-  /// A node that was started and stopped before its checkpoint leaves what it found: so each round finds the same.
+  /// Runs one round. Nodes stop before their first checkpoint, so every round recovers the same data.
   func round(_ machine: Machine, _ library: LMDBLibrary, _ place: String) throws(BenchError) {
     largeStarts.append(try machine.measure { () throws(BenchError) in try start(large) })
     smallStarts.append(try machine.measure { () throws(BenchError) in try start(small) })
     reference.append(
       try machine.measure { () throws(BenchError) in
         let engine = try LMDBEngine(library: library, under: place, rows: rows.count)
-        let watch = Watch()
+        let watch = Stopwatch()
         try engine.insert(rows)
         return watch.seconds
       })
     servings.append(try machine.measure { () throws(BenchError) in try serve() })
   }
 
-  /// By the clock on the wall, with the wait for the election, as a client of the cluster sees it.
+  /// Measures startup as a client sees it: in wall-clock time and including the election timeout.
   private func serve() throws(BenchError) -> Serving {
-    let watch = Watch()
+    let watch = Stopwatch()
     let node = try RecoveringNode(stored, skipsWaits: false)
     let opened = watch.seconds
     try node.begin()
     let listens = watch.seconds
     try node.readStoredRow(stored.storedRows / 2)
     return Serving(
-      opened: opened, listens: listens, answered: watch.seconds, processorSeconds: watch.processorSeconds)
+      opened: opened, listens: listens, answered: watch.seconds, cpuSeconds: watch.cpuSeconds)
   }
 
   private func start(_ killed: KilledNode) throws(BenchError) -> Start {
     PeakMemory.reset()
-    let opening = Watch()
+    let opening = Stopwatch()
     let node = try RecoveringNode(killed, skipsWaits: true)
     var start = Start(
-      openSeconds: opening.seconds, applySeconds: 0, processorSeconds: opening.processorSeconds, memoryBytes: 0,
+      openSeconds: opening.seconds, applySeconds: 0, cpuSeconds: opening.cpuSeconds, memoryBytes: 0,
       pageBytes: 0)
     try node.begin()
-    let applying = Watch()
+    let applying = Stopwatch()
     try node.apply()
     start.applySeconds = applying.seconds
-    start.processorSeconds += applying.processorSeconds
+    start.cpuSeconds += applying.cpuSeconds
     (start.memoryBytes, start.pageBytes) = (PeakMemory.bytes, node.pageBytes)
     return start
   }
 
-  var figures: [Figure] {
+  var measurements: [BenchMeasurement] {
     let count = Double(rows.count)
     return [
-      Figure(name: logName, value: largeStarts.map(\.seconds).median, unit: .seconds),
-      Figure(
+      BenchMeasurement(name: logName, value: largeStarts.map(\.seconds).median, unit: .seconds),
+      BenchMeasurement(
         name: "recovery/rows-100/lmdb", value: smallStarts.map { count / $0.seconds }.median, unit: .perSecond,
         reference: .init(name: "lmdb", value: reference.map { count / $0 }.median)),
-      Figure(name: storeName, value: servings.map(\.answered).median, unit: .seconds),
+      BenchMeasurement(name: storeName, value: servings.map(\.answered).median, unit: .seconds),
     ]
   }
 
@@ -132,14 +132,14 @@ final class RecoveryComparison {
     [
       remark("rows of 1 KiB", large, largeStarts) + memory, remark("rows of 100 bytes", small, smallStarts),
       String(
-        format: "%d stored rows of 1 KiB, %d in the log: read in %.3f s, listens after %.3f s, answers after %.3f s, "
-          + "%.3f s of processor",
+        format: "%d stored rows of 1 KiB, %d in the log: read in %.3f s, ready after %.3f s, first reply after %.3f s, "
+          + "%.3f s of CPU",
         stored.storedRows, stored.rows, servings.map(\.opened).median, servings.map(\.listens).median,
-        servings.map(\.answered).median, servings.map(\.processorSeconds).median),
+        servings.map(\.answered).median, servings.map(\.cpuSeconds).median),
     ]
   }
 
-  /// Of the first start: later ones find memory that those before them left to the process.
+  /// The memory use of the first start. Later starts reuse memory that the process already holds.
   private var memory: String {
     guard let first = largeStarts.first else { return "" }
     return "; at most \(first.memoryBytes >> 20) MiB of memory, \(first.pageBytes >> 20) MiB of it pages"
@@ -148,7 +148,7 @@ final class RecoveryComparison {
   private func remark(_ what: String, _ killed: KilledNode, _ starts: [Start]) -> String {
     "\(killed.rows) \(what), \(killed.logBytes >> 20) MiB of log: "
       + String(
-        format: "read and applied in %.2f s, the rest applied in %.2f s, %.2f s of processor",
-        starts.map(\.openSeconds).median, starts.map(\.applySeconds).median, starts.map(\.processorSeconds).median)
+        format: "read and applied in %.2f s, the rest applied in %.2f s, %.2f s of CPU",
+        starts.map(\.openSeconds).median, starts.map(\.applySeconds).median, starts.map(\.cpuSeconds).median)
   }
 }

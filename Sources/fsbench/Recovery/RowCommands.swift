@@ -1,7 +1,7 @@
 import Primitives
 import Tables
 
-/// Rows as the commands that a node makes of PUTs, for a table with a text for the key and one for the value.
+/// Encodes rows as the commands that a node creates for PUT requests. The table has a text key and a text value.
 final class RowCommands {
   static let table = "rows"
   private static let description = """
@@ -15,29 +15,29 @@ final class RowCommands {
 
   init(valueBytes: Int) throws(BenchError) {
     var description: TableDescription
-    do throws(Refusal) { description = try TableDescription.parse(Array(RowCommands.description.utf8)) } catch {
+    do throws(Rejection) { description = try TableDescription.parse(Array(RowCommands.description.utf8)) } catch {
       throw RowCommands.failure(error)
     }
     self.description = description
-    // What the shard's first table is given when the command is applied.
-    description.id = .firstOfUsers
+    // The ID that the first table gets when the command is applied.
+    description.id = .firstUserTable
     table = Table(description)
     body = Array("{\"value\":\"".utf8) + [UInt8](repeating: UInt8(ascii: "v"), count: valueBytes) + Array("\"}".utf8)
   }
 
-  /// Makes the table, in the system's shard.
-  func createTable(_ founder: TableHome.Founder) -> [UInt8] {
-    writer.createTable(description, founders: [founder])
+  /// Returns the system shard command that creates the table.
+  func createTable(_ initialVoter: InitialPlacement.InitialVoter) -> [UInt8] {
+    writer.createTable(description, initialVoters: [initialVoter])
     return writer.bytes
   }
 
-  /// `key` is letters and digits.
+  /// Returns a put command. `key` must consist of letters and digits.
   func put(_ key: UnsafeRawBufferPointer) throws(BenchError) -> [UInt8] {
-    do throws(Refusal) {
-      try body.withBytes { json throws(Refusal) in try writer.put(table, path: key, json: json) }
+    do throws(Rejection) {
+      try body.withBytes { json throws(Rejection) in try writer.put(table, path: key, json: json) }
       return writer.bytes
     } catch { throw RowCommands.failure(error) }
   }
 
-  private static func failure(_ refusal: Refusal) -> BenchError { .failed("a row is refused: \(refusal)") }
+  private static func failure(_ rejection: Rejection) -> BenchError { .failed("a row was rejected: \(rejection)") }
 }

@@ -6,8 +6,8 @@ import Ring
 import Store
 import Tables
 
-/// Fills the page file of a formatted lane, by the node's own commands and the store's own checkpoints. Keys rise, so pages are
-/// full and each is written once.
+/// Fills the page file of a formatted lane, using the node's commands and the store's checkpoints. Keys are ascending,
+/// so pages are full and each is written once.
 final class StoredRows {
   /// 512 MiB of pages, of which three eighths may be dirty.
   private static let framesMax = 32_768
@@ -16,7 +16,7 @@ final class StoredRows {
   private let store: Store
   private let system = ShardMachine(shard: Node.systemShard)
   private let machine: ShardMachine
-  private let founder: TableHome.Founder
+  private let initialVoter: InitialPlacement.InitialVoter
   private let file: OpenFile
   private let ring: Ring
   private let buffer = AlignedBuffer(count: Store.pageBytes)
@@ -29,11 +29,11 @@ final class StoredRows {
     ring = try BenchError.ring(entries: 64)
     store = try StoredRows.open(file, identity)
     machine = ShardMachine(commands.table, shard: commands.table.id.shard)
-    founder = TableHome.Founder(node: identity.node, incarnation: identity.incarnation)
+    initialVoter = InitialPlacement.InitialVoter(node: identity.node, incarnation: identity.incarnation)
     try loading { () throws(PageMissing) in try system.restore(store) }
   }
 
-  /// The kernel has pages of ours as long as a write is under way.
+  /// Waits for all writes, because the kernel still uses their pages.
   deinit {
     while writesInFlight > 0 { writesInFlight -= ring.wait(until: nil).count }
   }
@@ -44,7 +44,7 @@ final class StoredRows {
       _ = try file.file.read(into: superblocks.bytes, at: 0)
       return try file.file.size()
     }
-    do throws(StoreRefusal) {
+    do throws(StoreError) {
       return try Store(
         superblocks: UnsafeRawBufferPointer(rebasing: superblocks.readOnly[..<Store.pageBytes]),
         UnsafeRawBufferPointer(rebasing: superblocks.readOnly[Store.pageBytes...]), fileBytes: size,
@@ -52,15 +52,15 @@ final class StoredRows {
     } catch { throw .failed("the page file cannot be opened: \(error)") }
   }
 
-  /// The key of one of `count` stored rows: 16 letters and digits, rising with the number and spread over all keys.
+  /// Returns the key of one of `count` stored rows: 16 hex digits that increase with `number` and span the key space.
   static func key(_ number: Int, of count: Int) -> [UInt8] {
     let value = UInt64(number) * (UInt64.max / UInt64(count))
     return (0..<16).map { digits[Int(value >> UInt64(60 - 4 * $0) & 15)] }
   }
 
-  /// Makes the table, puts so many rows and makes them durable. Returns the index that the checkpoint says is applied.
-  func fill(_ count: Int, _ commands: RowCommands, _ founders: Raft.Configuration) throws(BenchError) -> LogIndex {
-    try apply(commands.createTable(founder), LogIndex(1), system)
+  /// Creates the table, inserts `count` rows and checkpoints them. Returns the checkpoint's applied index.
+  func fill(_ count: Int, _ commands: RowCommands, _ initialVoters: Raft.Configuration) throws(BenchError) -> LogIndex {
+    try apply(commands.createTable(initialVoter), LogIndex(1), system)
     try preparing { () throws(PrepareFailure) in try store.prepareShard(machine.shard) }
     store.createShard(machine.shard)
     store.endWrite()
@@ -70,16 +70,19 @@ final class StoredRows {
       if store.statistics.dirtyPages > Self.framesMax / 4 { try checkpoint() }
     }
     let last = LogIndex(UInt64(count))
-    try record(LogIndex(1), system, founders)
-    try record(last, machine, founders)
+    try record(LogIndex(1), system, initialVoters)
+    try record(last, machine, initialVoters)
     try checkpoint()
     return last
   }
 
-  private func record(_ applied: LogIndex, _ machine: ShardMachine, _ founders: Raft.Configuration) throws(BenchError) {
+  private func record(_ applied: LogIndex, _ machine: ShardMachine, _ initialVoters: Raft.Configuration)
+    throws(BenchError)
+  {
     let record = ReplicaRecord(
       appliedIndex: applied, appliedTerm: applied == .zero ? .zero : LogDriver.term,
-      presentVersion: Self.version(applied), totals: machine.totals, configurationIndex: .zero, configuration: founders,
+      presentVersion: Self.version(applied), totals: machine.totals, configurationIndex: .zero,
+      configuration: initialVoters,
       hardState: HardState(term: LogDriver.term))
     try preparing { () throws(PrepareFailure) in try store.prepareShard(machine.shard) }
     store.setMetadata(machine.shard, record.encoded())
@@ -101,7 +104,7 @@ final class StoredRows {
   private func preparing(_ body: () throws(PrepareFailure) -> Void) throws(BenchError) {
     while true {
       do throws(PrepareFailure) { return try body() } catch {
-        guard case .missing(let missing) = error else { throw .failed("the store has no room: \(error)") }
+        guard case .missing(let missing) = error else { throw .failed("the store is full: \(error)") }
         try load(missing)
       }
     }
@@ -114,7 +117,7 @@ final class StoredRows {
   }
 
   private func load(_ missing: PageMissing) throws(BenchError) {
-    let order = store.loadOrder(for: missing)
+    let order = store.pageRead(for: missing)
     _ = try BenchError.system { () throws(SystemError) in
       try file.file.read(into: buffer.bytes, at: order.fileOffset)
     }
@@ -155,7 +158,7 @@ final class StoredRows {
       }
       store.step(.superblockWritten, into: &orders)
     case .finished: isCheckpointing = false
-    case .shrink, .awaitRoom, .failed: throw .failed("the disk has no room for the rows: \(order)")
+    case .shrink, .awaitDiskSpace, .failed: throw .failed("not enough disk space for the rows: \(order)")
     }
   }
 

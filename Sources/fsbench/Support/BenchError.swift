@@ -2,17 +2,17 @@ import ArgumentParser
 import Foundation
 import Ring
 
-/// Why there are no figures.
+/// The reason why a benchmark produced no measurements.
 enum BenchError: Error, CustomStringConvertible {
   /// A reference is not installed.
   case missing(String, package: String)
-  /// The options cannot be followed.
+  /// The options are invalid.
   case usage(String)
-  /// Something did not do what it was asked to do.
+  /// An operation failed.
   case failed(String)
 
   init(_ error: SystemError) { self = .failed(error.description) }
-  init(_ refusal: RingRefusal) { self = .failed("\(refusal)\n\(refusal.remedy)") }
+  init(_ error: RingError) { self = .failed("\(error)\n\(error.remedy)") }
 
   var description: String {
     switch self {
@@ -29,10 +29,10 @@ enum BenchError: Error, CustomStringConvertible {
   }
 }
 
-/// Standard error, for all that is not a figure.
+/// Prints to standard error, which carries everything except measurements.
 func note(_ text: String) { FileHandle.standardError.write(Data("\(text)\n".utf8)) }
 
-/// Runs a command's body; its error becomes a line and an exit code.
+/// Runs a command's body and converts its error into a message and an exit code.
 func reportingErrors(_ body: () throws(BenchError) -> Void) throws {
   do throws(BenchError) { try body() } catch {
     note("fsbench: \(error)")
@@ -41,12 +41,12 @@ func reportingErrors(_ body: () throws(BenchError) -> Void) throws {
 }
 
 extension BenchError {
-  /// Calls of the edge, with their errors as ours.
+  /// Runs system calls and converts their errors.
   static func system<R: ~Copyable>(_ body: () throws(SystemError) -> R) throws(BenchError) -> R {
     do throws(SystemError) { return try body() } catch { throw BenchError(error) }
   }
 
   static func ring(entries: Int) throws(BenchError) -> Ring {
-    do throws(RingRefusal) { return try Ring(entries: entries) } catch { throw BenchError(error) }
+    do throws(RingError) { return try Ring(entries: entries) } catch { throw BenchError(error) }
   }
 }

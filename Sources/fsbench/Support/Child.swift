@@ -1,13 +1,15 @@
 import Foundation
 
-/// A program that runs beside us. Not Foundation's `Process`: with some 1 400 descriptors open that one reads behind the end of a
-/// directory's buffer (`findMaximumOpenFromProcSelfFD` copies whole `dirent`s), which the address sanitizer takes for what it is.
+/// A child process. Foundation's `Process` is not used because, with about 1 400 open descriptors, it reads past the
+/// end of a directory buffer (`findMaximumOpenFromProcSelfFD` copies whole `dirent`s), which the address sanitizer
+/// reports.
 final class Child {
   private let pid: pid_t
-  /// As waitpid gave it, once it has ended.
+  /// The status from waitpid, once the process has exited.
   private var status: Int32?
 
-  /// `output` is its standard output; nil: nobody reads what it says, also not its errors. It has no other descriptor of ours: they are opened to be closed then.
+  /// Starts the process with `output` as its standard output. If `output` is nil, both output and errors are discarded.
+  /// The child inherits no other descriptors, because they are all close-on-exec.
   init(_ path: String, _ arguments: [String], output: Int32? = nil) throws(BenchError) {
     var actions = posix_spawn_file_actions_t()
     posix_spawn_file_actions_init(&actions)
@@ -27,8 +29,8 @@ final class Child {
     self.pid = pid
   }
 
-  /// The processor time of all children that have ended and were waited for.
-  static var processorSeconds: Double {
+  /// The CPU time of all children that have been reaped.
+  static var cpuSeconds: Double {
     var usage = rusage()
     getrusage(__rusage_who_t(RUSAGE_CHILDREN.rawValue), &usage)
     return [usage.ru_utime, usage.ru_stime].reduce(0) { $0 + Double($1.tv_sec) + Double($1.tv_usec) / 1e6 }
@@ -36,7 +38,7 @@ final class Child {
 
   var isRunning: Bool { reap(WNOHANG) == nil }
 
-  /// Waits for its end: the exit code, or 128 and the signal.
+  /// Waits for the process to exit. Returns its exit code, or 128 plus the signal number.
   func wait() -> Int32 {
     guard let status = reap(0) else { return 128 }
     let signal = status & 0x7F

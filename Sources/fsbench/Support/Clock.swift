@@ -1,18 +1,15 @@
 import Glibc
 
-/// What a measurement's time is.
+/// The clock used for a measurement.
 enum Clock {
-  /// This thread's processor time: what else the machine does changes it least. For tasks that wait for nothing.
-  case processor
-  /// Processor time of all threads, the kernel's that work for this process included.
-  case allProcessors
+  /// This thread's CPU time, which is least affected by other load. For tasks that never block.
+  case cpu
   /// For tasks that wait for the disk.
   case wall
 
   private var id: clockid_t {
     switch self {
-    case .processor: CLOCK_THREAD_CPUTIME_ID
-    case .allProcessors: CLOCK_PROCESS_CPUTIME_ID
+    case .cpu: CLOCK_THREAD_CPUTIME_ID
     case .wall: CLOCK_MONOTONIC
     }
   }

@@ -1,6 +1,6 @@
 import Foundation
 
-/// The reference for the disk: fio, run on a file that is already written, with the same pattern as ours.
+/// The disk reference: runs fio with the same access pattern on a fully written file.
 struct Fio {
   enum Pattern: String { case randomRead = "randread", randomWrite = "randwrite", sequentialWrite = "write" }
 
@@ -17,15 +17,15 @@ struct Fio {
   init() throws(BenchError) { program = try Program("fio", package: "fio") }
   init(_ program: Program) { self.program = program }
 
-  /// Whether the machine keeps huge pages for who asks (`sysctl vm.nr_hugepages=16`). Then fio's memory is of them, like ours: a
-  /// disk may be much faster with memory in one piece than with single pages.
+  /// Whether the machine has reserved huge pages (`sysctl vm.nr_hugepages=16`). If so, fio uses them, as FileStore
+  /// does. A disk can be much faster with physically contiguous buffers.
   static var hasHugePages: Bool {
     guard let facts = try? String(contentsOfFile: "/proc/meminfo", encoding: .utf8) else { return false }
     let free = facts.split(separator: "\n").first { $0.hasPrefix("HugePages_Free:") }
     return free?.split(separator: " ").last.flatMap { Int($0) } ?? 0 >= 8
   }
 
-  /// Operations past the page cache, through io_uring; writes are durable each (O_DSYNC).
+  /// Runs direct I/O through io_uring. Every write is durable (O_DSYNC).
   func run(
     _ pattern: Pattern, file: String, blockBytes: Int = 4096, depth: Int, seconds: Double
   ) throws(BenchError) -> Result {
@@ -64,7 +64,7 @@ struct Fio {
   private func decode(_ data: Data, _ pattern: Pattern) throws(BenchError) -> Result {
     let output: Output
     do { output = try JSONDecoder().decode(Output.self, from: data) } catch {
-      throw .failed("fio's output is not understood: \(error)")
+      throw .failed("could not parse fio's output: \(error)")
     }
     guard let job = output.jobs.first, job.error == 0 else { throw .failed("fio reports an error") }
     let side = pattern == .randomRead ? job.read : job.write

@@ -1,7 +1,7 @@
-/// Times of operations as a histogram: each is counted in a bucket, none is kept, so that a run may last. Count, mean
-/// and maximum are exact. A percentile is never below the time that it stands for, and at most 1/128 above it.
+/// A latency histogram of constant size, suitable for long runs. The count, mean and maximum are exact. A percentile is
+/// never below the true value and at most 1/128 above it.
 ///
-///     0 … 255 ns     a bucket for each
+///     0 … 255 ns     one bucket per nanosecond
 ///     256 … 511 ns   128 buckets of 2 ns
 ///     512 … 1023 ns  128 buckets of 4 ns, and so on for each doubling
 struct Latencies {
@@ -27,7 +27,7 @@ struct Latencies {
   /// Seconds.
   var maximum: Double { Double(highest) / 1e9 }
 
-  /// Seconds; of no times, zero. The smallest time that `share` of all times do not exceed (nearest rank).
+  /// Returns the nearest-rank percentile in seconds, or zero if the histogram is empty.
   func percentile(_ share: Double) -> Double {
     let rank = min(UInt64(count), max(1, UInt64((share * Double(count)).rounded(.up))))
     var seen: UInt64 = 0

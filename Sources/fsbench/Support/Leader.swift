@@ -21,7 +21,7 @@ private struct Shards: Decodable {
   var nodes: [Node]
 }
 
-/// Where a table's rows are led.
+/// The leader of a table's shard.
 struct TableLeader {
   var shard: UInt64
   var node: String
@@ -31,7 +31,8 @@ struct TableLeader {
 }
 
 extension Client {
-  /// The node that leads the table, reached as the client's first one is. A table that was just made has a leader soon.
+  /// Returns the table's leader, with the same scheme as the client's first endpoint. Retries briefly, because a new
+  /// table may not have a leader yet.
   func findLeader(of table: String) throws(ClientError) -> TableLeader {
     for _ in 0..<100 {
       let answer = try send(ClientRequest(.get, "/v1/shards?table=\(table)"))
@@ -44,10 +45,10 @@ extension Client {
       }
       usleep(50_000)
     }
-    throw .configuration("nobody leads the table \(table)")
+    throw .configuration("table \(table) has no leader")
   }
 
-  /// Where each of the tables is led, of one with several shards its first. Waits likewise.
+  /// Returns the leader of each table's first shard. Retries like `findLeader`.
   func findLeaders(of tables: [String]) throws(ClientError) -> [Endpoint] {
     for _ in 0..<100 {
       let answer = try send(ClientRequest(.get, "/v1/shards"))

@@ -1,20 +1,20 @@
 import Foundation
 
-/// What the machine did meanwhile: time that the host took, and load.
+/// Tracks CPU steal and load average during a benchmark.
 final class Machine {
-  /// Beyond this share of stolen time a round does not count.
+  /// A round with a higher fraction of CPU steal is discarded.
   static let stealMax = 0.05
-  /// So many times a round is repeated before its figure is taken as it is.
+  /// The number of retries after which a round is accepted despite CPU steal.
   static let repeatsMax = 5
 
   private(set) var repeats = 0
-  private(set) var spoiled = 0
+  private(set) var noisyRounds = 0
   private let startLoad = Machine.load()
   private let ticks: () -> Ticks
 
   init(ticks: @escaping () -> Ticks = Ticks.now) { self.ticks = ticks }
 
-  /// Runs one round of one side, again when the host stole too much of it.
+  /// Runs one round of one system, and retries if there was too much CPU steal.
   func measure<R>(_ body: () throws(BenchError) -> R) throws(BenchError) -> R {
     for _ in 0..<Machine.repeatsMax {
       let before = ticks()
@@ -22,13 +22,13 @@ final class Machine {
       if ticks().steal(since: before) <= Machine.stealMax { return result }
       repeats += 1
     }
-    spoiled += 1
+    noisyRounds += 1
     return try body()
   }
 
   var summary: String {
-    var text = "load average \(startLoad) before, \(Machine.load()) after; \(repeats) rounds repeated for stolen time"
-    if spoiled > 0 { text += "; \(spoiled) taken in spite of it" }
+    var text = "load average \(startLoad) before, \(Machine.load()) after; \(repeats) rounds repeated for CPU steal"
+    if noisyRounds > 0 { text += "; \(noisyRounds) accepted despite it" }
     return text
   }
 
@@ -58,14 +58,14 @@ struct Ticks {
   }
 }
 
-/// A directory that goes when its owner goes.
+/// A temporary directory that is deleted when this object is released.
 final class Scratch {
   let path: String
 
   init(under parent: String) throws(BenchError) {
     var template = Array("\(parent)/fsbench.XXXXXX".utf8CString)
     guard let made = mkdtemp(&template) else {
-      throw .usage("\(parent): \(String(cString: strerror(errno))); name another --directory")
+      throw .usage("\(parent): \(String(cString: strerror(errno))); specify another --directory")
     }
     path = String(cString: made)
   }

@@ -3,7 +3,7 @@ struct MetricsPage {
   /// `name{label="value",…} number`, and `name number`.
   private let samples: [(sample: Substring, value: Double)]
 
-  // By bytes: a page is read beside what it tells of, and by characters that took milliseconds.
+  // Parse bytes: parsing characters took milliseconds, which disturbed the run being measured.
   init(_ text: String) {
     samples = text.utf8.split(separator: UInt8(ascii: "\n")).compactMap { line in
       guard line.first != UInt8(ascii: "#"), let space = line.lastIndex(of: UInt8(ascii: " ")) else { return nil }
@@ -11,7 +11,7 @@ struct MetricsPage {
     }
   }
 
-  /// The sum over all samples of a name that carry these labels (`key="value"`); zero without one.
+  /// Returns the sum of all samples with this name and these labels (`key="value"`), or zero if there are none.
   func total(_ name: String, _ labels: String...) -> Double {
     samples.reduce(0) { sum, one in
       let sample = one.sample.utf8

@@ -1,9 +1,9 @@
 import Foundation
 import Synchronization
 
-/// Where figures go, a line at a time: to standard output.
+/// Writes measurements to standard output, line by line.
 enum Output {
-  /// Keeps the lines instead, for whoever runs a command inside a process of his own.
+  /// Captures the lines instead, for tests that run a command in-process.
   final class Capture: Sendable {
     private let written = Mutex<[String]>([])
     fileprivate func add(_ line: String) { written.withLock { $0.append(line) } }

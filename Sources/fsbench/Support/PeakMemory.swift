@@ -1,8 +1,8 @@
 import Foundation
 
-/// The most memory that this process had, as the kernel counts it (VmHWM).
+/// The peak resident memory of this process (VmHWM).
 enum PeakMemory {
-  /// Counts from now on. A kernel that refuses leaves the peak of the whole run, which is never too little.
+  /// Resets the peak. If the kernel does not allow this, the peak of the whole run remains, which is an upper bound.
   static func reset() {
     guard let file = FileHandle(forWritingAtPath: "/proc/self/clear_refs") else { return }
     try? file.write(contentsOf: Data("5".utf8))

@@ -2,11 +2,11 @@ import FileStoreClient
 import Foundation
 import Ring
 
-/// One GET by HTTP/1.0 in plain text: for the metrics of others, who speak it all.
+/// A minimal unencrypted HTTP/1.0 GET, for reading the metrics of other systems.
 enum PlainHTTP {
   static func get(_ endpoint: Endpoint, _ path: String) throws(BenchError) -> String {
     let address: SocketAddress
-    do throws(SocketAddress.Refusal) { address = try SocketAddress(endpoint.authority) } catch {
+    do throws(SocketAddress.ParseError) { address = try SocketAddress(endpoint.authority) } catch {
       throw .usage("\(error)")
     }
     let socket = try BenchError.system { () throws(SystemError) in try Sockets.connectBlocking(to: address) }
@@ -18,7 +18,7 @@ enum PlainHTTP {
       throw .failed("\(endpoint)\(path): \(systemText(errno))")
     }
     guard let body = body(of: try read(socket, "\(endpoint)\(path)")) else {
-      throw .failed("\(endpoint)\(path) is not answered with 200")
+      throw .failed("\(endpoint)\(path) did not return status 200")
     }
     return body
   }
@@ -27,7 +27,7 @@ enum PlainHTTP {
     var (all, part) = ([UInt8](), [UInt8](repeating: 0, count: 64 << 10))
     while true {
       let count = recv(socket, &part, part.count, 0)
-      // Seen without any signal, while a ring of this thread had operations open.
+      // EINTR also occurs without a signal while this thread's ring has operations in flight.
       if count < 0, errno == EINTR { continue }
       guard count >= 0 else { throw .failed("\(what): \(systemText(errno))") }
       if count == 0 { return all }
@@ -35,7 +35,7 @@ enum PlainHTTP {
     }
   }
 
-  /// What follows the empty line of an answer with status 200.
+  /// Returns the body of a response with status 200, or nil.
   static func body(of answer: [UInt8]) -> String? {
     let text = String(decoding: answer, as: UTF8.self)
     guard text.prefix(12).hasSuffix(" 200"), let head = text.range(of: "\r\n\r\n") else { return nil }

@@ -1,6 +1,6 @@
 import Foundation
 
-/// A program of the system that a measurement needs.
+/// An external program that a benchmark needs.
 struct Program {
   let path: String
 
@@ -15,18 +15,19 @@ struct Program {
     self.path = path
   }
 
-  /// Runs it to its end; what it wrote to standard output.
+  /// Runs the program to completion and returns its standard output.
   func output(_ arguments: [String]) throws(BenchError) -> Data {
     let pipe = Pipe()
     let child = try Child(path, arguments, output: pipe.fileHandleForWriting.fileDescriptor)
     try? pipe.fileHandleForWriting.close()
     let data = pipe.fileHandleForReading.readDataToEndOfFile()
     let code = child.wait()
-    guard code == 0 else { throw .failed("\(path) ended with \(code)") }
+    guard code == 0 else { throw .failed("\(path) exited with status \(code)") }
     return data
   }
 
-  /// Starts it beside us. It ends with us, however we end (setpriv of util-linux, which Debian always has).
+  /// Starts the program in the background. It is killed when this process exits for any reason (using setpriv from
+  /// util-linux, which Debian always has).
   func background(_ arguments: [String]) throws(BenchError) -> Child {
     try Child("/usr/bin/setpriv", ["--pdeathsig", "KILL", path] + arguments)
   }

@@ -3,47 +3,48 @@ import Foundation
 
 /// Options of every command.
 struct ReportOptions: ParsableArguments {
-  @Flag(help: "Print one JSON object a line instead of a table.") var json = false
-  @Flag(help: "Exit 1 when a bar of the bars file is missed.") var check = false
-  @Option(help: ArgumentHelp("The file of bars.", valueName: "file")) var bars = "Docs/Bars.json"
+  @Flag(help: "Print one JSON object per line instead of a table.") var json = false
+  @Flag(help: "Exit with 1 if a threshold is missed.") var check = false
+  @Option(help: ArgumentHelp("The thresholds file.", valueName: "file")) var thresholds = "Docs/Thresholds.json"
 }
 
-/// Options of every command that compares.
+/// Options of every command that has a reference.
 struct RoundsOptions: ParsableArguments {
-  @Option(help: ArgumentHelp("Rounds of ours and the reference in turn.", valueName: "count")) var rounds = 5
+  @Option(help: ArgumentHelp("Rounds that alternate between FileStore and the reference.", valueName: "count"))
+  var rounds = 5
 
   func validate() throws {
-    guard (1...100).contains(rounds) else { throw ValidationError("--rounds is between 1 and 100.") }
+    guard (1...100).contains(rounds) else { throw ValidationError("--rounds must be between 1 and 100.") }
   }
 }
 
-/// Prints figures, and compares them with the bars.
+/// Prints measurements and checks them against the thresholds.
 struct Report {
   let options: ReportOptions
-  /// What all names of the command's figures begin with.
+  /// The common prefix of the command's measurement names.
   let prefix: String
   let machine: Machine
 
-  /// - Throws: `.failed` when a bar is missed and `--check` is given.
-  func print(_ figures: [Figure], remarks: [String]) throws(BenchError) {
-    for figure in figures where options.json { Output.line(figure.json) }
-    if !options.json { printTable(figures, remarks: remarks) }
+  /// - Throws: `.failed` if `--check` is given and a threshold is missed.
+  func print(_ measurements: [BenchMeasurement], remarks: [String]) throws(BenchError) {
+    for measurement in measurements where options.json { Output.line(measurement.json) }
+    if !options.json { printTable(measurements, remarks: remarks) }
     note(machine.summary)
     guard options.check else { return }
-    let missed = try Bars(path: options.bars).missed(by: figures, prefix: prefix)
+    let missed = try Thresholds(path: options.thresholds).missed(by: measurements, prefix: prefix)
     if !missed.isEmpty { throw .failed("missed:\n" + missed.map { "  \($0)" }.joined(separator: "\n")) }
-    note("All bars of \(prefix)… are reached.")
+    note("All \(prefix)… thresholds are met.")
   }
 
-  private func printTable(_ figures: [Figure], remarks: [String]) {
-    let width = max(24, (figures.map(\.name.count).max() ?? 0) + 1)
+  private func printTable(_ measurements: [BenchMeasurement], remarks: [String]) {
+    let width = max(24, (measurements.map(\.name.count).max() ?? 0) + 1)
     Output.line(pad("", width) + row("FileStore", "reference", "", "ratio"))
-    for figure in figures {
-      let reference = figure.reference.map { figure.readable($0.value) } ?? ""
-      let ratio = figure.ratio.map { String(format: "%.2f", $0) } ?? ""
+    for measurement in measurements {
+      let reference = measurement.reference.map { measurement.readable($0.value) } ?? ""
+      let ratio = measurement.ratio.map { String(format: "%.2f", $0) } ?? ""
       Output.line(
-        pad(figure.name, width)
-          + row(figure.readable(figure.value), reference, figure.reference?.name ?? "", ratio))
+        pad(measurement.name, width)
+          + row(measurement.readable(measurement.value), reference, measurement.reference?.name ?? "", ratio))
     }
     for remark in remarks { Output.line(remark) }
   }

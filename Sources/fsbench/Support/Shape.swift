@@ -1,4 +1,4 @@
-/// Connections and, on each, requests in flight: `16x16`.
+/// The number of connections and of requests in flight on each, such as `16x16`.
 struct Shape: Hashable, CustomStringConvertible {
   var connections: Int
   var streams: Int
@@ -7,14 +7,14 @@ struct Shape: Hashable, CustomStringConvertible {
 
   init(connections: Int, streams: Int) { (self.connections, self.streams) = (connections, streams) }
 
-  /// `16x16`; nil for anything else.
+  /// Parses a shape such as `16x16`.
   init?(_ text: some StringProtocol) {
     let numbers = text.split(separator: "x", omittingEmptySubsequences: false).map { Int($0) ?? 0 }
     guard numbers.count == 2, (1...1000).contains(numbers[0]), (1...100).contains(numbers[1]) else { return nil }
     (connections, streams) = (numbers[0], numbers[1])
   }
 
-  /// `1x1,16x16`; nil when one of them is none, or there is none.
+  /// Parses a list such as `1x1,16x16`. Returns nil if the list is empty or an element is invalid.
   static func list(_ text: String) -> [Shape]? {
     let parts = text.split(separator: ",", omittingEmptySubsequences: false)
     let shapes = parts.compactMap { Shape($0) }

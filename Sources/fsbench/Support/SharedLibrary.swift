@@ -1,6 +1,6 @@
 import Glibc
 
-/// A library of C that is looked for at run time: nobody has to install it to build this program or to use the rest of it.
+/// A C library loaded at run time, so that it is not needed to build fsbench or to run its other commands.
 struct SharedLibrary {
   private let name: String
   private let handle: UnsafeMutableRawPointer
@@ -10,7 +10,7 @@ struct SharedLibrary {
     (self.name, self.handle) = (name, handle)
   }
 
-  /// A function, as the type that is asked for: `@convention(c)`, and as the library's header has it.
+  /// Returns a function. `T` must be a `@convention(c)` type that matches the library's header.
   func symbol<T>(_ symbol: String) throws(BenchError) -> T {
     guard let found = dlsym(handle, symbol) else { throw .failed("\(name) has no \(symbol)") }
     return unsafeBitCast(found, to: T.self)

@@ -1,15 +1,15 @@
 import FileStoreClient
 import Transport
 
-/// Many tables of one column of text, by number.
+/// A numbered set of tables, each with one text column.
 struct ManyTables {
   let count: Int
-  let place: FileStorePlace
+  let place: FileStoreTarget
 
   static func name(_ number: Int) -> String { "fsbench_many_\(number)" }
 }
 
-/// One piece of text for each table, made before the load begins.
+/// One precomputed string per table.
 private struct Texts {
   private let bytes: [[UInt8]]
   private let buffer = OutputBuffer()
@@ -24,7 +24,7 @@ private struct Texts {
   }
 }
 
-/// `POST /v1/tables`. One that is there already will do.
+/// `POST /v1/tables`. An existing table counts as success.
 final class CreateTable: Call {
   private let tables: ManyTables
   private let bodies: Texts
@@ -42,9 +42,9 @@ final class CreateTable: Call {
     return bodies[item]
   }
 
-  func check(_ answer: ResponseView, to item: UInt64) throws(WrongAnswer) {
+  func check(_ answer: ResponseView, to item: UInt64) throws(UnexpectedResponse) {
     guard answer.status != 201, answer.status != 409 else { return }
-    throw WrongAnswer("status \(answer.status): \(String(decoding: answer.body.prefix(300), as: UTF8.self))")
+    throw UnexpectedResponse("status \(answer.status): \(String(decoding: answer.body.prefix(300), as: UTF8.self))")
   }
 }
 
@@ -53,7 +53,8 @@ final class PutIntoTable: Call {
   private let tables: ManyTables
   private let paths: Texts
 
-  /// - Parameter isSpread: each request into another table; else all into the first one, with as many keys.
+  /// - Parameter isSpread: If true, each request writes to a different table. Otherwise all write to the first table,
+  ///   using the same number of keys.
   init(_ tables: ManyTables, isSpread: Bool) {
     self.tables = tables
     paths = Texts(tables.count) { "/v1/tables/\(ManyTables.name(isSpread ? $0 : 0))/rows/\($0)" }
@@ -65,8 +66,8 @@ final class PutIntoTable: Call {
     return ("{}" as StaticString).bytes
   }
 
-  func check(_ answer: ResponseView, to item: UInt64) throws(WrongAnswer) {
+  func check(_ answer: ResponseView, to item: UInt64) throws(UnexpectedResponse) {
     guard answer.status != 200, answer.status != 201 else { return }
-    throw WrongAnswer("status \(answer.status): \(String(decoding: answer.body.prefix(300), as: UTF8.self))")
+    throw UnexpectedResponse("status \(answer.status): \(String(decoding: answer.body.prefix(300), as: UTF8.self))")
   }
 }

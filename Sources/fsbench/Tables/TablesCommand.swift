@@ -4,17 +4,19 @@ import Foundation
 import Primitives
 import Transport
 
-/// `fsbench tables`: what tables cost that nobody uses, and writes that are spread over many.
+/// `fsbench tables`: measures the cost of idle tables and of writes spread over many tables.
 struct TablesCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "tables",
-    abstract: "What thousands of idle tables cost, and writes into many tables beside writes into one.",
+    abstract: "Measure the cost of thousands of idle tables, and of writing to many tables.",
     discussion: """
-      Each table has a Raft group of its own. First the nodes rest, then the tables are made (they stay), then the nodes rest \
-      again: tables/idle/cpu is the share of a processor that the busiest node uses meanwhile, its reference the share before; \
-      tables/idle/bytes what each replica has added to a node's memory. Then rounds of writes of one row each, into one table \
-      after the other and into one table alone, each sent to the node that leads its table: tables/write/CxM, and \
-      tables/write/log-blocks, those that the voters of --table together write in a second.
+      Each table has its own Raft group. The nodes are measured while idle, before and after the tables are created. \
+      The tables are not deleted. tables/idle/cpu is the fraction of one CPU that the busiest node uses, with the \
+      earlier value as the reference. tables/idle/bytes is the memory that each replica adds to a node.
+
+      Each round then compares single-row writes spread over many tables with writes to one table. Every write goes to \
+      its table's leader. tables/write/CxM is the write rate, and tables/write/log-blocks is the total number of log \
+      blocks per second that the voters of --table write.
       """)
 
   @OptionGroup var report: ReportOptions
@@ -22,24 +24,24 @@ struct TablesCommand: ParsableCommand {
   @OptionGroup(title: "Cluster") var cluster: FileStoreOptions
   @Option(help: ArgumentHelp("Processes of the nodes, separated by commas.", valueName: "pids")) var filestorePids:
     String
-  @Option(help: ArgumentHelp("How many tables are made.", valueName: "count")) var tables = 5000
-  @Option(help: ArgumentHelp("How many of them are written to.", valueName: "count")) var active = 1000
+  @Option(help: ArgumentHelp("Number of tables to create.", valueName: "count")) var tables = 5000
+  @Option(help: ArgumentHelp("Number of tables to write to.", valueName: "count")) var active = 1000
   @Option(
-    help: ArgumentHelp("How long the nodes rest each time; 0: idle tables are not measured.", valueName: "seconds"))
+    help: ArgumentHelp("Length of each idle period; 0 skips the idle measurements.", valueName: "seconds"))
   var rest = 10.0
   @Option(help: ArgumentHelp("Length of one run of writes.", valueName: "seconds")) var seconds = 3.0
   @Option(help: ArgumentHelp("Connections x streams.", valueName: "shape")) var shape = "16x16"
 
   func validate() throws {
     guard (1...100_000).contains(tables), (1...tables).contains(active) else {
-      throw ValidationError("--tables is between 1 and 100000, --active not above it.")
+      throw ValidationError("--tables must be between 1 and 100000, and --active must not exceed it.")
     }
     guard rest == 0 || rest >= 10, rest <= 600, seconds >= 0.1, seconds <= 60 else {
-      throw ValidationError("--rest is 0 or between 10 and 600, --seconds between 0.1 and 60.")
+      throw ValidationError("--rest must be 0 or between 10 and 600, --seconds between 0.1 and 60.")
     }
-    guard Shape.list(shape)?.count == 1 else { throw ValidationError("--shape is one such as 16x16.") }
+    guard Shape.list(shape)?.count == 1 else { throw ValidationError("--shape must be a shape such as 16x16.") }
     guard KeysSystemsOptions.numbers(filestorePids)?.isEmpty == false else {
-      throw ValidationError("--filestore-pids are numbers, separated by commas.")
+      throw ValidationError("--filestore-pids must be numbers, separated by commas.")
     }
   }
 
@@ -50,17 +52,17 @@ struct TablesCommand: ParsableCommand {
       let system = try address.open(processes: KeysSystemsOptions.numbers(filestorePids) ?? [])
       let load = TablesLoad(
         system, tls: try cluster.makeTLS(), shape: Shape.list(shape)?.first ?? Shape(connections: 1, streams: 1))
-      let place = FileStorePlace(endpoint: system.endpoint, token: address.token, table: address.table)
+      let place = FileStoreTarget(endpoint: system.endpoint, token: address.token, table: address.table)
       let all = ManyTables(count: tables, place: place)
-      var figures = rest == 0 ? [try load.create(all)] : try load.idle(all, seconds: rest)
+      var measurements = rest == 0 ? [try load.create(all)] : try load.idle(all, seconds: rest)
       for _ in 0..<repetition.rounds {
         try machine.measure { () throws(BenchError) in
           try load.round(ManyTables(count: active, place: place), seconds: seconds)
         }
       }
-      figures += load.figures
+      measurements += load.measurements
       try Report(options: report, prefix: "tables/", machine: machine).print(
-        figures,
+        measurements,
         remarks: [load.remark])
     }
   }
@@ -79,7 +81,7 @@ final class TablesLoad {
   private let shape: Shape
   private var spread: [Run] = []
   private var single: [Run] = []
-  /// How many of the active tables each node led in the last round.
+  /// The number of active tables that each node led in the last round.
   private var led: [Int] = []
   private var moved = 0
 
@@ -87,48 +89,48 @@ final class TablesLoad {
     (self.system, self.tls, self.shape) = (system, tls, shape)
   }
 
-  // MARK: idle
+  // MARK: Idle tables
 
-  func create(_ tables: ManyTables) throws(BenchError) -> Figure {
-    note("making \(tables.count) tables")
+  func create(_ tables: ManyTables) throws(BenchError) -> BenchMeasurement {
+    note("creating \(tables.count) tables")
     var plan = LoadPlan(shape: Shape(connections: 1, streams: 32), amount: .requests(tables.count))
     plan.secondsMax = 600
     let made = try Load(system.endpoint, tls: tls, plan: plan).run(CreateTable(tables), .sequence(0))
-    note(String(format: "made in %.1f s", made.seconds))
-    return Figure(name: "tables/created", value: made.perSecond, unit: .perSecond)
+    note(String(format: "created in %.1f s", made.seconds))
+    return BenchMeasurement(name: "tables/created", value: made.perSecond, unit: .perSecond)
   }
 
-  func idle(_ tables: ManyTables, seconds: Double) throws(BenchError) -> [Figure] {
+  func idle(_ tables: ManyTables, seconds: Double) throws(BenchError) -> [BenchMeasurement] {
     let (cpuBefore, memoryBefore) = (try share(seconds), try memory())
     let created = try create(tables)
-    // What was begun with them ends: elections, the spreading of leaders, checkpoints, quiescence.
+    // Wait for the follow-up work to finish: elections, leader balancing, checkpoints and quiescence.
     pause(20)
     let cpu = try share(seconds)
     let bytes = (try memory() - memoryBefore) / Double(tables.count)
     return [
       created,
-      Figure(
+      BenchMeasurement(
         name: "tables/idle/cpu", value: cpu, unit: .number,
-        reference: Figure.Reference(name: "without", value: cpuBefore)),
-      Figure(name: "tables/idle/bytes", value: bytes, unit: .number),
+        reference: BenchMeasurement.Reference(name: "without", value: cpuBefore)),
+      BenchMeasurement(name: "tables/idle/bytes", value: bytes, unit: .number),
     ]
   }
 
-  /// Of one processor, at the busiest node.
+  /// Returns the CPU use of the busiest node, as a fraction of one CPU.
   private func share(_ seconds: Double) throws(BenchError) -> Double {
     func times() throws(BenchError) -> [Double] {
-      try system.processes.map { (process) throws(BenchError) in try Counting.processorTime([process]) }
+      try system.processes.map { (process) throws(BenchError) in try Counting.cpuTime([process]) }
     }
     let before = try times()
     pause(seconds)
     return (zip(try times(), before).map(-).max() ?? 0) / seconds
   }
 
-  /// Resident bytes, the mean of the nodes.
+  /// Returns the mean resident memory of the nodes, in bytes.
   private func memory() throws(BenchError) -> Double {
     var sum = 0.0
     for process in system.processes {
-      guard let bytes = Counting.residentBytes(process) else { throw .failed("there is no process \(process)") }
+      guard let bytes = Counting.residentBytes(process) else { throw .failed("no such process: \(process)") }
       sum += bytes
     }
     return sum / Double(system.processes.count)
@@ -136,9 +138,9 @@ final class TablesLoad {
 
   private func pause(_ seconds: Double) { Thread.sleep(forTimeInterval: seconds) }
 
-  // MARK: writes
+  // MARK: Writes
 
-  /// Who comes first alternates.
+  /// Runs one round. The two loads take turns going first.
   func round(_ tables: ManyTables, seconds: Double) throws(BenchError) {
     for isSpread in spread.count % 2 == 0 ? [true, false] : [false, true] {
       let names = (0..<(isSpread ? tables.count : 1)).map(ManyTables.name)
@@ -151,7 +153,7 @@ final class TablesLoad {
       let result = try Load(routes.endpoints, tls: tls, plan: plan).run(
         PutIntoTable(tables, isSpread: isSpread), .routed(routes))
       let after = try system.metricsOfVoters()
-      // Of all voters: how many blocks one of them writes depends on whether it leads the one table.
+      // Sum over all voters, because a node's block count depends on whether it leads the single table.
       let blocks = zip(after, before).map { $0.total(Self.blocksMetric) - $1.total(Self.blocksMetric) }.reduce(0, +)
       moved += zip(leaders, try system.leaders(of: names)).count { $0 != $1 }
       let run = Run(perSecond: result.perSecond, blocksPerSecond: blocks / result.seconds)
@@ -160,23 +162,23 @@ final class TablesLoad {
   }
 
   var remark: String {
-    "Active tables by the node that led them and got their writes: \(led.map(String.init).joined(separator: ", "))."
+    "Active tables per leader: \(led.map(String.init).joined(separator: ", "))."
       + (moved > 0 ? " \(moved) leaders moved during a run, and writes were forwarded to them." : "")
   }
 
-  var figures: [Figure] {
-    func figure(_ name: String, _ value: (Run) -> Double) -> Figure {
-      Figure(
+  var measurements: [BenchMeasurement] {
+    func measurement(_ name: String, _ value: (Run) -> Double) -> BenchMeasurement {
+      BenchMeasurement(
         name: "tables/write/\(name)", value: spread.map(value).median, unit: .perSecond,
-        reference: Figure.Reference(name: "one table", value: single.map(value).median))
+        reference: BenchMeasurement.Reference(name: "one table", value: single.map(value).median))
     }
-    return [figure("\(shape)") { $0.perSecond }, figure("log-blocks") { $0.blocksPerSecond }]
+    return [measurement("\(shape)") { $0.perSecond }, measurement("log-blocks") { $0.blocksPerSecond }]
   }
 }
 
 extension Counting {
-  /// What is resident of a process (VmRSS) but for its program's files: the kernel drops those and reads them again as it likes, by
-  /// megabytes.
+  /// Returns a process's resident memory (VmRSS) without file-backed pages, which the kernel drops and reloads by the
+  /// megabyte.
   static func residentBytes(_ process: Int32) -> Double? {
     let status = (try? String(contentsOfFile: "/proc/\(process)/status", encoding: .utf8)) ?? ""
     let lines = status.split(separator: "\n").filter { $0.hasPrefix("RssAnon:") || $0.hasPrefix("RssShmem:") }

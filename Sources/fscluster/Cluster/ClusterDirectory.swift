@@ -2,19 +2,19 @@ import Foundation
 import Primitives
 import Ring
 
-/// The directory of a cluster with nodes on this machine, and where things stand in it.
+/// The directory of a cluster that has nodes on this machine.
 ///
-///     DIR/cluster.yaml                          name, id, addresses
-///     DIR/ca/nodes.pem nodes.key                CA of the nodes' certificates; clients verify servers by nodes.pem
-///     DIR/ca/clients.pem clients.key            CA of the clients' certificates; its key signs tokens
-///     DIR/client/admin.pem admin.key            a client certificate of the user admin
-///     DIR/n1/config.yaml node.pem node.key      a node's settings and identity
-///     DIR/n1/data/ log pid                      what it keeps, writes and is
-///     DIR/n4/joining                            of a node that is no voter yet: the incarnation of its data
+///     DIR/cluster.yaml                          name, ID and addresses
+///     DIR/ca/nodes.pem nodes.key                node CA; clients verify servers with nodes.pem
+///     DIR/ca/clients.pem clients.key            client CA; its key also signs tokens
+///     DIR/client/admin.pem admin.key            client certificate of the user admin
+///     DIR/n1/config.yaml node.pem node.key      a node's configuration and identity
+///     DIR/n1/data/ log pid                      its data directory, log file and pid file
+///     DIR/n4/joining                            marks a node that is not a voter yet; holds its data's incarnation
 struct ClusterDirectory {
   static let standard = "./filestore"
 
-  /// Absolute, symbolic links resolved: it is compared with the arguments of running processes.
+  /// The absolute path with symbolic links resolved, because it is compared with the arguments of running processes.
   let path: String
   let file: ClusterFile
 
@@ -24,8 +24,8 @@ struct ClusterDirectory {
     let description = url.appendingPathComponent("cluster.yaml")
     guard let text = try? String(contentsOf: description, encoding: .utf8) else {
       throw .usage(
-        "there is no cluster in \(path)",
-        next: "Make one with `fscluster init`, or name its directory with --directory.")
+        "no cluster found in \(path)",
+        next: "Create one with `fscluster init`, or specify its directory with --directory.")
     }
     file = try ClusterFile.parse(text)
   }
@@ -39,30 +39,31 @@ struct ClusterDirectory {
   var adminCertificate: String { inside("client/admin.pem") }
   var adminKey: String { inside("client/admin.key") }
 
-  func joiningMark(of node: String) -> String { inside(node, "joining") }
+  func joiningMarker(of node: String) -> String { inside(node, "joining") }
 
-  /// Nodes here that are to join and are no voters yet, as far as is known here.
+  /// The nodes in this directory that are marked as joining. The cluster may already have made them voters.
   var joiningNodes: [String] {
     let names = (try? FileSystem.list(path)) ?? []
-    return names.filter { NodeID(name: $0) != nil && FileSystem.exists(joiningMark(of: $0)) }
+    return names.filter { NodeID(name: $0) != nil && FileSystem.exists(joiningMarker(of: $0)) }
       .sorted { ($0.count, $0) < ($1.count, $1) }
   }
 
-  /// This directory, with a node at `address` in `cluster.yaml`; nil: without it. Other commands may have changed that since it was read, or do so now.
-  func describing(_ node: String, at address: String?) throws(CommandError) -> ClusterDirectory {
+  /// Sets the address of `node` in `cluster.yaml`, or removes the node if `address` is nil, and returns the updated
+  /// directory. The file is reread under a lock, because other commands may also change it.
+  func settingNode(_ node: String, at address: String?) throws(CommandError) -> ClusterDirectory {
     let lock = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
     defer { if lock >= 0 { close(lock) } }
-    guard lock >= 0, flock(lock, LOCK_EX) == 0 else { throw Self.unwritten(SystemError("flock", path)) }
+    guard lock >= 0, flock(lock, LOCK_EX) == 0 else { throw Self.writeError(SystemError("flock", path)) }
     var changed = try ClusterDirectory(path).file
     changed.nodes[node] = address
     do throws(SystemError) {
       try FileSystem.replace(inside("cluster.yaml"), with: Array(changed.yaml.utf8), mode: 0o644)
-    } catch { throw Self.unwritten(error) }
+    } catch { throw Self.writeError(error) }
     return try ClusterDirectory(path)
   }
 
-  private static func unwritten(_ error: SystemError) -> CommandError {
-    .failed("cluster.yaml cannot be written: \(error)", next: "Repeat the command when it can.")
+  private static func writeError(_ error: SystemError) -> CommandError {
+    .failed("cannot write cluster.yaml: \(error)", next: "Fix the cause and retry.")
   }
 
   func process(of node: String) -> NodeProcess {
@@ -75,17 +76,17 @@ struct ClusterDirectory {
     return try NodeAddress(text)
   }
 
-  /// The nodes to work on: those named, in the cluster's order, or all of them.
+  /// Returns the named nodes in the cluster's order, or all nodes if `named` is empty.
   func nodes(_ named: [String]) throws(CommandError) -> [String] {
     for name in named where file.nodes[name] == nil { throw unknown(name) }
     return file.nodeNames.filter { named.isEmpty || named.contains($0) }
   }
 
   private func unknown(_ node: String) -> CommandError {
-    .usage("the cluster in \(path) has no node `\(node)`", next: "It has \(file.nodeNames.joined(separator: ", ")).")
+    .usage("node `\(node)` does not exist in \(path)", next: "Known nodes: \(file.nodeNames.joined(separator: ", ")).")
   }
 
-  /// As the node's settings say; where `init` put it, without them.
+  /// Returns the node's configured data directory, or the one that `init` creates if none is configured.
   func data(of node: String) -> String {
     guard let text = try? String(contentsOfFile: inside(node, "config.yaml"), encoding: .utf8),
       let data = NodeConfiguration.paths(text).data
@@ -98,7 +99,7 @@ struct ClusterDirectory {
     return NodeConfiguration.isInsecure(text)
   }
 
-  /// `https://127.0.0.1:7101`; `http` for a node whose settings say `insecure: true`.
+  /// Returns a URL such as `https://127.0.0.1:7101`. The scheme is `http` for a node with `insecure: true`.
   func endpoint(of node: String) throws(CommandError) -> String {
     "\(isInsecure(node) ? "http" : "https")://\(try address(of: node))"
   }

@@ -1,23 +1,23 @@
 /// `HOST:PORT` as given by `--node`: a host name, an IPv4 address or an IPv6 address in brackets.
 struct NodeAddress: Hashable, CustomStringConvertible {
-  /// Without brackets.
+  /// The host, without brackets.
   let host: String
   let port: UInt16
 
   init(_ text: String) throws(CommandError) {
-    let refusal = CommandError.usage(
-      "`\(text)` is no address of a node", next: "Write HOST:PORT, for instance 127.0.0.1:7101 or [::1]:7101.")
+    let invalid = CommandError.usage(
+      "`\(text)` is not a valid node address", next: "Use HOST:PORT, for example 127.0.0.1:7101 or [::1]:7101.")
     guard let colon = text.lastIndex(of: ":"), let port = UInt16(text[text.index(after: colon)...]), port > 0 else {
-      throw refusal
+      throw invalid
     }
     var host = text[..<colon]
     if host.hasPrefix("["), host.hasSuffix("]") {
       host = host.dropFirst().dropLast()
-      guard host.contains(":") else { throw refusal }
+      guard host.contains(":") else { throw invalid }
     } else if host.contains(":") {
-      throw refusal
+      throw invalid
     }
-    guard !host.isEmpty, host.utf8.count <= 253, host.utf8.allSatisfy(NodeAddress.isHostByte) else { throw refusal }
+    guard !host.isEmpty, host.utf8.count <= 253, host.utf8.allSatisfy(NodeAddress.isHostByte) else { throw invalid }
     self.host = String(host)
     self.port = port
   }

@@ -9,7 +9,7 @@ struct NodeConfiguration {
 
   var yaml: String {
     var text = """
-      # Settings of the node \(node); `filestored --check --config` on this file prints all of them with their defaults.
+      # Settings of node \(node). `filestored --check --config FILE` prints all settings, including defaults.
       cluster: "\(cluster)"
       node: \(node)
       address: "\(nodes.first { $0.name == node }?.address ?? "")"
@@ -29,8 +29,8 @@ struct NodeConfiguration {
     (["peers:"] + nodes.map { "  \($0.name): \"\($0.address)\"" }).joined(separator: "\n")
   }
 
-  /// The same settings with other peers: where they stand, up to the next line that is not indented. Nil: they do not stand as a
-  /// setting of that form.
+  /// Returns `yaml` with its `peers:` block replaced. The block ends at the next unindented line. Returns nil if the
+  /// peers are not written in that form.
   static func replacingPeers(_ yaml: String, by nodes: [(name: String, address: String)]) -> String? {
     var lines = yaml.split(separator: "\n", omittingEmptySubsequences: false).map(String.init)
     guard let first = lines.firstIndex(where: { $0.hasPrefix("peers:") }) else { return nil }
@@ -44,7 +44,7 @@ struct NodeConfiguration {
     return read?.count == nodes.count && nodes.allSatisfy { read?[$0.name] == $0.address } ? text : nil
   }
 
-  /// The paths of a configuration file that this program needs, as they are written.
+  /// Returns the configured paths that this program needs, exactly as they are written.
   static func paths(_ yaml: String) -> (data: String?, encryptionKeyFile: String?) {
     struct Part: Codable {
       var data: String?
@@ -58,13 +58,13 @@ struct NodeConfiguration {
     return (part?.data, part?.encryptionKeyFile.flatMap { $0 == "none" ? nil : $0 })
   }
 
-  /// Where the node of this file listens.
+  /// Returns the configured listen address.
   static func address(_ yaml: String) -> String? {
     struct Part: Codable { var address: String? }
     return (try? YAMLDecoder().decode(Part.self, from: yaml))?.address
   }
 
-  /// Whether the node of this file speaks plain text. Other settings are filestored's business.
+  /// Returns whether the node is configured for plaintext. Validating the other settings is left to filestored.
   static func isInsecure(_ yaml: String) -> Bool {
     struct Part: Codable { var insecure: Bool? }
     return (try? YAMLDecoder().decode(Part.self, from: yaml))?.insecure ?? false

@@ -1,13 +1,13 @@
 import Foundation
 
-/// A node's process: the pid file, what `/proc` says about it, start and end.
+/// Finds a node's process through its pid file and `/proc`, starts it, and waits for it to exit.
 struct NodeProcess {
   let configuration: String
   let pidFile: String
   let log: String
 
-  /// The process of this node, or nil. A pid file may be older than the machine's last boot, so the number counts only
-  /// when that process runs with this node's configuration file.
+  /// Returns the node's pid, or nil if it is not running. A pid file may predate the last reboot, so the pid counts
+  /// only if that process was started with this node's configuration file.
   func running() -> Int32? {
     guard let text = try? String(contentsOfFile: pidFile, encoding: .utf8),
       let pid = Int32(text.trimmingCharacters(in: .whitespacesAndNewlines)), pid > 1, runs(pid)
@@ -19,13 +19,13 @@ struct NodeProcess {
     NodeProcess.isAlive(pid) && NodeProcess.commandLine(pid).contains(configuration)
   }
 
-  /// The arguments of a process; empty when there is none, or when it is not ours to see.
+  /// Returns the arguments of a process; empty if it does not exist or is not visible to this user.
   static func commandLine(_ pid: Int32) -> [String] {
     guard let bytes = FileManager.default.contents(atPath: "/proc/\(pid)/cmdline") else { return [] }
     return bytes.split(separator: 0).map { String(decoding: $0, as: UTF8.self) }
   }
 
-  /// A process that has ended but was not waited for by its parent does not count.
+  /// Returns whether the process exists and is not a zombie.
   static func isAlive(_ pid: Int32) -> Bool {
     guard let text = try? String(contentsOfFile: "/proc/\(pid)/stat", encoding: .utf8),
       let name = text.lastIndex(of: ")")
@@ -34,7 +34,7 @@ struct NodeProcess {
     return state != "Z" && state != "X"
   }
 
-  /// Starts `filestored` in a session of its own; its output goes to the end of the log file. It outlives this command.
+  /// Starts `filestored` in its own session, so that it outlives this command. Its output is appended to the log file.
   func start(program: String) throws(CommandError) -> Int32 {
     var actions = posix_spawn_file_actions_t()
     var attributes = posix_spawnattr_t()
@@ -50,19 +50,19 @@ struct NodeProcess {
     let newSession: Int16 = 0x80  // POSIX_SPAWN_SETSID
     posix_spawnattr_setflags(&attributes, newSession)
 
-    keepDescriptorsToOurselves()
+    setCloseOnExec()
     let pid = try spawn(program, ["filestored", "--config", configuration], &actions, &attributes)
     do {
       try Data("\(pid)\n".utf8).write(to: URL(fileURLWithPath: pidFile), options: .atomic)
     } catch {
       kill(pid, SIGTERM)
-      throw .failed("\(pidFile) cannot be written: \(error.localizedDescription)")
+      throw .failed("cannot write \(pidFile): \(error.localizedDescription)")
     }
     return pid
   }
 
-  /// A node must not hold open what this command was started with, such as a pipe to whoever waits for its end.
-  private func keepDescriptorsToOurselves() {
+  /// Prevents the node from inheriting this command's descriptors, such as a pipe that the caller reads until EOF.
+  private func setCloseOnExec() {
     for name in (try? FileManager.default.contentsOfDirectory(atPath: "/proc/self/fd")) ?? [] {
       if let descriptor = Int32(name), descriptor > 2 { _ = fcntl(descriptor, F_SETFD, FD_CLOEXEC) }
     }
@@ -78,13 +78,13 @@ struct NodeProcess {
     var pid: pid_t = 0
     let code = posix_spawn(&pid, program, &actions, &attributes, pointers, environ)
     guard code == 0 else {
-      throw .failed("\(program) cannot be started: \(String(cString: strerror(code)))")
+      throw .failed("cannot start \(program): \(String(cString: strerror(code)))")
     }
     return pid
   }
 
-  /// Waits until the process is gone, for at most `seconds`. True: it is gone. Reaps it when it is a child.
-  static func awaitEnd(_ pid: Int32, seconds: Double) -> Bool {
+  /// Waits up to `seconds` for the process to exit, and returns whether it did. Reaps the process if it is a child.
+  static func waitForExit(_ pid: Int32, seconds: Double) -> Bool {
     let end = Monotonic.now() + seconds
     while true {
       var status: Int32 = 0
@@ -95,14 +95,14 @@ struct NodeProcess {
     }
   }
 
-  /// The last lines of the log, for a node that did not come up.
+  /// Returns the last lines of the log, to explain why a node did not start.
   func lastLines(_ count: Int = 5) -> [String] {
     guard let text = try? String(contentsOfFile: log, encoding: .utf8) else { return [] }
     return text.split(separator: "\n").suffix(count).map(String.init)
   }
 }
 
-/// Elapsed seconds by CLOCK_BOOTTIME, for waiting and for rates.
+/// Elapsed seconds on CLOCK_BOOTTIME, for deadlines and rates.
 enum Monotonic {
   static func now() -> Double {
     var time = timespec()

@@ -1,23 +1,23 @@
 import ArgumentParser
 
-/// `fscluster dump --data DIR`: the rows that a stopped node holds, without a cluster.
+/// `fscluster dump --data DIR`: prints the rows of a stopped node. It needs no running cluster.
 struct Dump: ParsableCommand {
   static let configuration = CommandConfiguration(
-    abstract: "Print the rows of a stopped node as NDJSON, as its newest checkpoint holds them.",
+    abstract: "Print the rows in a stopped node's newest checkpoint as NDJSON.",
     discussion: """
-      What the newest durable checkpoint holds is printed, in the order of the keys, and nothing else: the log behind it may \
-      hold writes that were acknowledged, and others that never were; only a majority of the nodes knows which. How far the \
-      log goes on is said on standard error. A node writes a checkpoint after 64 MiB of log.
+      Prints the rows of the newest durable checkpoint in key order. Log entries after the checkpoint are not applied: \
+      they may include both acknowledged and unacknowledged writes, and only a quorum can tell them apart. Their range \
+      is reported on standard error. A node writes a checkpoint after every 64 MiB of log.
 
-      With --table a line is a row; without, {"table":NAME,"row":{…}} for the rows of all tables of users. Older versions \
-      that the history keeps are no rows. Each page is checked before its rows are printed; rows in damaged pages are \
-      missing, and the exit code is 1 then. Changes nothing in the data directory.
+      With --table, each line is a row. Without it, each line is {"table":NAME,"row":{…}} and all user tables are \
+      printed. Old row versions (MVCC history) are omitted. Each page is verified before its rows are printed; rows in \
+      damaged pages are skipped, and the exit code is 1. The data directory is not modified.
       """)
 
   @OptionGroup var stopped: StoppedDataOptions
-  @Option(help: ArgumentHelp("Only this table; system tables (fs_tables, …) too.", valueName: "name")) var table:
+  @Option(help: ArgumentHelp("Print only this table, which may be a system table.", valueName: "name")) var table:
     String?
-  @Argument(help: "The file; - writes to standard output.") var file = "-"
+  @Argument(help: "The output file; - writes to standard output.") var file = "-"
 
   func run() throws(CommandError) {
     let data = try stopped.open()
@@ -27,10 +27,10 @@ struct Dump: ParsableCommand {
     guard result.damage.isEmpty else {
       for line in result.damage { Console.note(line) }
       throw .failed(
-        "\(Humane.count(result.rows, "row")) printed, others are lost: \(Humane.count(result.damage.count, "damaged place"))",
-        next: "fscluster verify --data \(stopped.data) shows all of them; the rows are on the other nodes.")
+        "dump is incomplete: \(Humane.count(result.rows, "row")) printed, \(Humane.count(result.damage.count, "error"))",
+        next: "See `fscluster verify --data \(stopped.data)`. Other nodes have the missing rows.")
     }
-    Console.note("\(Humane.count(result.rows, "row")) of checkpoint \(result.epoch)")
-    for line in result.behind { Console.note(line) }
+    Console.note("\(Humane.count(result.rows, "row")) from checkpoint \(result.epoch)")
+    for line in result.logNotes { Console.note(line) }
   }
 }

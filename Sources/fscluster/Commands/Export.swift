@@ -6,7 +6,7 @@ import Tables
 /// `fscluster export TABLE FILE|-`: writes all rows of a table to a file, in key order.
 struct Export: ParsableCommand {
   static let configuration = CommandConfiguration(
-    abstract: "Export all rows of a table, in the order of their keys.",
+    abstract: "Export all rows of a table, in key order.",
     discussion: """
       The rows come from one snapshot, which stays pinned while the export runs; writes continue meanwhile. The file appears \
       under its name only when it is complete. See Docs/Import-export.md.
@@ -17,10 +17,10 @@ struct Export: ParsableCommand {
   }
 
   @Argument(help: "The table.") var table: String
-  @Argument(help: "The file; - writes to standard output.") var file: String
+  @Argument(help: "The output file; - writes to standard output.") var file: String
   @Option(help: "The file's format. By default csv for *.csv and *.tsv, and otherwise ndjson.") var format: Format?
   @OptionGroup var fields: FieldOptions
-  @Option(help: ArgumentHelp("Rows in a page, at most 10000.", valueName: "number")) var page = 5000
+  @Option(help: ArgumentHelp("Rows per page, at most 10000.", valueName: "number")) var page = 5000
   @Option(
     help: ArgumentHelp("How long the snapshot stays pinned if the export is killed or suspended.", valueName: "time"))
   var lease = "60s"
@@ -28,7 +28,7 @@ struct Export: ParsableCommand {
   @OptionGroup var connection: ConnectionOptions
 
   func validate() throws {
-    guard (1...10_000).contains(page) else { throw ValidationError("--page is between 1 and 10000.") }
+    guard (1...10_000).contains(page) else { throw ValidationError("--page must be between 1 and 10000.") }
   }
 
   private struct Summary: Codable {
@@ -49,7 +49,8 @@ struct Export: ParsableCommand {
     let configuration = try connection.clientConfiguration()
     let cluster = try Cluster(configuration)
     let path = URLText.tablePath(table)
-    let shape = try TableShape.parse(cluster.send(ClientRequest(.get, path)).body, source: "the answer to GET \(path)")
+    let shape = try TableShape.parse(
+      cluster.send(ClientRequest(.get, path)).body, source: "the response to GET \(path)")
     let writer = isCSV ? CSVWriter(shape, dialect: dialect) : nil
     let output = try ExportFile(file)
     let summary = try SnapshotLease.withSnapshot(
@@ -77,7 +78,7 @@ struct Export: ParsableCommand {
       try fetchPage(cursor, of: snapshot, from: cluster).withBytes { (body) throws(CommandError) in
         let members = JSONPart(body).members
         guard let rows = members.first(where: { $0.name == "rows" })?.value.elements else {
-          throw .failed("the server sent a page without rows", next: "Is the server of another version?")
+          throw .failed("the server sent a page without rows", next: "The server may be running a different version.")
         }
         for row in rows {
           if let writer { try writer.append(row, to: &lines) } else { lines.append(contentsOf: row.text) }
@@ -98,7 +99,7 @@ struct Export: ParsableCommand {
     var request = ClientRequest(.get, URLText.tablePath(table) + "/rows" + query)
     request.headers = [Header("fs-read", "snapshot=\(snapshot)")]
     request.timeoutMilliseconds = 60_000
-    let response = try cluster.answer(request)
+    let response = try cluster.response(to: request)
     guard let problem = response.problem else { return response.body }
     guard problem.code == "snapshot-too-old" else { throw Cluster.error(problem) }
     throw .failed(

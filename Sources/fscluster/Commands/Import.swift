@@ -33,22 +33,22 @@ struct Import: ParsableCommand {
   var schema: String?
   @Flag(help: "With --create: the cluster splits the table by size and load.") var autoSplit = false
   @Option(help: ArgumentHelp("Requests in flight.", valueName: "number")) var writers = 16
-  @Option(help: ArgumentHelp("The most rows in one request.", valueName: "number")) var batch = 1000
+  @Option(help: ArgumentHelp("Maximum rows per request.", valueName: "number")) var batch = 1000
   @Flag(help: "Continue an interrupted import of the same file.") var resume = false
   @Option(help: ArgumentHelp("Write rejected rows to this file.", valueName: "file")) var rejects: String?
   @Option(help: ArgumentHelp("Write each acknowledged key with its line to this file.", valueName: "file"))
   var acked: String?
   @Flag(help: "Print the result as JSON.") var json = false
-  @OptionGroup var connection: PlaceOptions
+  @OptionGroup var connection: LocationOptions
 
   func validate() throws {
-    guard (1...256).contains(writers) else { throw ValidationError("--writers is between 1 and 256.") }
-    guard (1...1000).contains(batch) else { throw ValidationError("--batch is between 1 and 1000.") }
+    guard (1...256).contains(writers) else { throw ValidationError("--writers must be between 1 and 256.") }
+    guard (1...1000).contains(batch) else { throw ValidationError("--batch must be between 1 and 1000.") }
     if resume, file == "-" { throw ValidationError("--resume needs a file; standard input cannot be read again.") }
     if create, key == nil, schema == nil { throw ValidationError("--create needs --key COLUMNS or --schema FILE.") }
-    if !create, key != nil || schema != nil { throw ValidationError("--key and --schema belong to --create.") }
-    if autoSplit, !create { throw ValidationError("--auto-split belongs to --create.") }
-    if key != nil, schema != nil { throw ValidationError("--schema names the key; leave --key out.") }
+    if !create, key != nil || schema != nil { throw ValidationError("--key and --schema require --create.") }
+    if autoSplit, !create { throw ValidationError("--auto-split requires --create.") }
+    if key != nil, schema != nil { throw ValidationError("--key cannot be combined with --schema.") }
     if !fileFormat.isDelimited, header != nil || columns != nil {
       throw ValidationError("--header, --no-header and --columns do not apply to \(fileFormat.rawValue).")
     }
@@ -80,7 +80,7 @@ struct Import: ParsableCommand {
       (target, earlier) = (try fetchTable(cluster), nil)
     }
     guard let target else {
-      throw .usage("there is no table `\(table)`", next: "Add --create --key COLUMN to create it from the file.")
+      throw .usage("table `\(table)` does not exist", next: "Add --create --key COLUMN to create it from the file.")
     }
     if let earlier, earlier.complete { return try finish(ImportSummary(table: table, earlier: earlier)) }
     if fileFormat.isDelimited, source.columns == nil {
@@ -122,14 +122,14 @@ struct Import: ParsableCommand {
     return error
   }
 
-  /// Nil if the table does not exist.
+  /// Returns nil if the table does not exist.
   private func fetchTable(_ cluster: Cluster) throws(CommandError) -> Table? {
-    let response = try cluster.answer(ClientRequest(.get, URLText.tablePath(table)))
+    let response = try cluster.response(to: ClientRequest(.get, URLText.tablePath(table)))
     if let problem = response.problem {
       guard problem.code == "table-not-found" else { throw Cluster.error(problem) }
       return nil
     }
-    do throws(Refusal) { return Table(try TableDescription.parse(response.body)) } catch {
+    do throws(Rejection) { return Table(try TableDescription.parse(response.body)) } catch {
       throw .usage("cannot import into `\(table)`: \(error.detail)")
     }
   }
@@ -143,9 +143,9 @@ struct Import: ParsableCommand {
         JSONValue.object(members.filter { $0.name != "auto_split" } + [.init(name: "auto_split", value: .bool(true))])
         .bytes
     }
-    var request = ClientRequest(.post, "/v1/tables", body: body, mayRepeat: true)
+    var request = ClientRequest(.post, "/v1/tables", body: body, isSafeToRetry: true)
     request.headers = [Header("content-type", "application/json")]
-    if let problem = try cluster.answer(request).problem, problem.code != "table-exists" {
+    if let problem = try cluster.response(to: request).problem, problem.code != "table-exists" {
       throw Cluster.error(problem)
     }
   }
@@ -153,7 +153,7 @@ struct Import: ParsableCommand {
   private func readSchema(_ path: String) throws(CommandError) -> [UInt8] {
     guard let bytes = FileManager.default.contents(atPath: path) else { throw .usage("cannot read \(path)") }
     guard try Name(TableShape.parse(Array(bytes), source: path).name) == Name(table) else {
-      throw .usage("\(path) describes another table than `\(table)`", next: "Change its name or the command's.")
+      throw .usage("\(path) describes a table other than `\(table)`", next: "Make the two table names match.")
     }
     return Array(bytes)
   }

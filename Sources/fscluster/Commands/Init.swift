@@ -3,29 +3,29 @@ import Foundation
 import Primitives
 import Transport
 
-/// `fscluster init`: makes a cluster on this machine: authorities, certificates, formatted data, settings of each node.
+/// `fscluster init`: creates a local cluster: CAs, certificates, and each node's configuration and data directory.
 struct Init: ParsableCommand {
   static let configuration = CommandConfiguration(
-    abstract: "Make a cluster of three nodes: certificates, settings and formatted data.",
+    abstract: "Create a three-node cluster: certificates, configuration and data directories.",
     discussion: """
       Example: fscluster init --name demo --node 127.0.0.1:7101 --node 127.0.0.1:7102 --node 127.0.0.1:7103
 
-      DIR must not exist. Afterwards: fscluster start --directory DIR
+      DIR must not exist. Then start the cluster with: fscluster start --directory DIR
       """)
 
   @Argument(help: ArgumentHelp("Directory of the new cluster (default: ./filestore).", valueName: "dir"))
   var place: String?
-  @Option(help: ArgumentHelp("The same as an option, as the other commands have it.", valueName: "dir"))
+  @Option(help: ArgumentHelp("Alternative to the <dir> argument.", valueName: "dir"))
   var directory: String?
   @Option(help: ArgumentHelp("Name of the cluster.", valueName: "name")) var name = "filestore"
   @Option(
     name: .customLong("node"),
-    help: ArgumentHelp("HOST:PORT of a node; three of them: n1, n2, n3.", valueName: "address"))
+    help: ArgumentHelp("HOST:PORT of a node. Repeat for n1, n2 and n3.", valueName: "address"))
   var addresses: [String] = []
-  @Flag(help: "Plain text instead of TLS; only for tests, only on loopback addresses.") var insecure = false
+  @Flag(help: "Disable TLS. Only for tests on loopback addresses.") var insecure = false
   @Flag(help: "Print the result as JSON.") var json = false
 
-  private struct Made: Codable {
+  private struct Created: Codable {
     var directory: String
     var name: String
     var id: String
@@ -33,7 +33,7 @@ struct Init: ParsableCommand {
   }
 
   func validate() throws {
-    if place != nil, directory != nil { throw ValidationError("The directory is named twice.") }
+    if place != nil, directory != nil { throw ValidationError("Specify the directory only once.") }
   }
 
   func run() throws(CommandError) {
@@ -43,15 +43,15 @@ struct Init: ParsableCommand {
     try maker.make()
     if json {
       let nodes = plan.file.nodes
-      Console.out(Console.json(Made(directory: maker.path, name: name, id: plan.file.id, nodes: nodes)))
+      Console.out(Console.json(Created(directory: maker.path, name: name, id: plan.file.id, nodes: nodes)))
     } else {
-      Console.out("cluster \(name) with the nodes \(plan.file.nodeNames.joined(separator: ", ")) made in \(directory)")
-      Console.out("start it with: fscluster start --directory \(directory)")
+      Console.out("Created cluster \(name) in \(directory) with nodes \(plan.file.nodeNames.joined(separator: ", ")).")
+      Console.out("Start it with: fscluster start --directory \(directory)")
     }
   }
 }
 
-/// What is to be made, checked.
+/// The validated description of a cluster to create.
 struct ClusterPlan {
   let file: ClusterFile
   let addresses: [NodeAddress]
@@ -61,15 +61,15 @@ struct ClusterPlan {
     try ClusterFile.checkName(name)
     guard texts.count == 3 else {
       throw .usage(
-        "a cluster is made with three nodes, not \(texts.count)",
-        next: "Give --node ADDRESS three times, for instance --node 127.0.0.1:7101.")
+        "a new cluster needs three nodes, not \(texts.count)",
+        next: "Pass --node ADDRESS three times, for example --node 127.0.0.1:7101.")
     }
     var addresses: [NodeAddress] = []
     for text in texts {
       let address = try NodeAddress(text)
-      guard !addresses.contains(address) else { throw .usage("two nodes cannot have the address \(address)") }
+      guard !addresses.contains(address) else { throw .usage("duplicate node address \(address)") }
       guard !insecure || address.isLoopback else {
-        throw .usage("--insecure is for loopback addresses only, not \(address)", next: "Leave --insecure out.")
+        throw .usage("--insecure requires loopback addresses, not \(address)", next: "Omit --insecure.")
       }
       addresses.append(address)
     }
@@ -82,11 +82,11 @@ struct ClusterPlan {
   }
 }
 
-/// Makes the directory of a plan, all of it or nothing: it grows under another name and is renamed at the end.
+/// Creates a cluster's directory atomically: it is built under a temporary name and then renamed.
 struct ClusterMaker {
   let plan: ClusterPlan
   let path: String
-  private var growing: String { path + ".making" }
+  private var stagingPath: String { path + ".making" }
 
   init(plan: ClusterPlan, path: String) {
     self.plan = plan
@@ -95,43 +95,45 @@ struct ClusterMaker {
 
   func make() throws(CommandError) {
     guard access(path, F_OK) != 0 else {
-      throw .usage("\(path) exists", next: "Name another directory, or remove it if its data is not needed.")
+      throw .usage("\(path) already exists", next: "Choose another directory, or remove it if its data is not needed.")
     }
-    try? FileManager.default.removeItem(atPath: growing)
+    try? FileManager.default.removeItem(atPath: stagingPath)
     do throws(CommandError) {
       try directory("")
       try makeIdentities()
       for node in plan.file.nodeNames { try makeNode(node) }
-      try DataFormat(plan: plan).format { growing + "/\($0)/data" }
+      try DataFormat(plan: plan).format { stagingPath + "/\($0)/data" }
       try write("cluster.yaml", plan.file.yaml, mode: 0o644)
     } catch {
-      try? FileManager.default.removeItem(atPath: growing)
+      try? FileManager.default.removeItem(atPath: stagingPath)
       throw error
     }
-    guard rename(growing, path) == 0 else {
-      throw .failed("\(path) cannot be made: \(String(cString: strerror(errno)))")
+    guard rename(stagingPath, path) == 0 else {
+      throw .failed("cannot create \(path): \(String(cString: strerror(errno)))")
     }
     sync()
   }
 
-  /// The two authorities and what they sign.
+  /// Creates the two CAs and the certificates that they sign.
   private func makeIdentities() throws(CommandError) {
     try directory("/ca")
     try directory("/client")
-    do throws(TLSRefusal) {
+    do throws(TLSError) {
       let nodes = try CertificateAuthority(name: "FileStore \(plan.file.name) nodes")
       let clients = try CertificateAuthority(name: "FileStore \(plan.file.name) clients")
-      try nodes.credentials.write(certificateFile: growing + "/ca/nodes.pem", keyFile: growing + "/ca/nodes.key")
-      try clients.credentials.write(certificateFile: growing + "/ca/clients.pem", keyFile: growing + "/ca/clients.key")
+      try nodes.credentials.write(
+        certificateFile: stagingPath + "/ca/nodes.pem", keyFile: stagingPath + "/ca/nodes.key")
+      try clients.credentials.write(
+        certificateFile: stagingPath + "/ca/clients.pem", keyFile: stagingPath + "/ca/clients.key")
       try clients.issueClient(user: "admin", validity: .days(3650)).write(
-        certificateFile: growing + "/client/admin.pem", keyFile: growing + "/client/admin.key")
+        certificateFile: stagingPath + "/client/admin.pem", keyFile: stagingPath + "/client/admin.key")
       for (index, address) in plan.addresses.enumerated() {
         let node = NodeID(UInt32(index + 1))
-        guard mkdir(growing + "/\(node)", 0o700) == 0 else { throw TLSRefusal("\(node)", "mkdir failed") }
+        guard mkdir(stagingPath + "/\(node)", 0o700) == 0 else { throw TLSError("\(node)", "mkdir failed") }
         try nodes.issueNode(cluster: plan.file.id, id: node, hosts: [address.host]).write(
-          certificateFile: growing + "/\(node)/node.pem", keyFile: growing + "/\(node)/node.key")
+          certificateFile: stagingPath + "/\(node)/node.pem", keyFile: stagingPath + "/\(node)/node.key")
       }
-    } catch { throw .failed("the certificates cannot be made: \(error)") }
+    } catch { throw .failed("cannot create the certificates: \(error)") }
   }
 
   private func makeNode(_ node: String) throws(CommandError) {
@@ -142,15 +144,15 @@ struct ClusterMaker {
   }
 
   private func directory(_ name: String) throws(CommandError) {
-    guard mkdir(growing + name, 0o700) == 0 else {
-      throw .usage("\(growing + name) cannot be made: \(String(cString: strerror(errno)))")
+    guard mkdir(stagingPath + name, 0o700) == 0 else {
+      throw .usage("cannot create \(stagingPath + name): \(String(cString: strerror(errno)))")
     }
   }
 
   private func write(_ name: String, _ text: String, mode: Int) throws(CommandError) {
     guard
       FileManager.default.createFile(
-        atPath: growing + "/" + name, contents: Data(text.utf8), attributes: [.posixPermissions: mode])
-    else { throw .failed("\(growing)/\(name) cannot be written") }
+        atPath: stagingPath + "/" + name, contents: Data(text.utf8), attributes: [.posixPermissions: mode])
+    else { throw .failed("cannot write \(stagingPath)/\(name)") }
   }
 }

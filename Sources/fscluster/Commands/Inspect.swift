@@ -1,10 +1,10 @@
 import ArgumentParser
 
-/// `fscluster inspect --data DIR`: the files of a stopped node, read and judged, never changed.
+/// `fscluster inspect --data DIR`: describes and checks the files of a stopped node, without modifying them.
 struct Inspect: ParsableCommand {
   static let configuration = CommandConfiguration(
-    abstract: "Show the files of a stopped node: superblocks, shards, log. Exit code 1: something is damaged.",
-    discussion: "Reads every page that the newest superblock leads to, and every block of the log; changes nothing.")
+    abstract: "Show a stopped node's superblocks, shards and log. Exits with 1 if data is damaged.",
+    discussion: "Reads every page reachable from the newest superblock, and every log block. Modifies nothing.")
 
   @OptionGroup var stopped: StoppedDataOptions
   @Flag(help: "List every block of the log with its records.") var blocks = false
@@ -19,8 +19,8 @@ struct Inspect: ParsableCommand {
     }
     guard report.damage.isEmpty else {
       throw .failed(
-        Humane.count(report.damage.count, "damaged place"),
-        next: "Keep a copy of the directory before anything else is done.")
+        "data is damaged at \(Humane.count(report.damage.count, "location"))",
+        next: "Make a copy of the data directory before you try to repair it.")
     }
   }
 }

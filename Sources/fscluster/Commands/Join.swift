@@ -1,32 +1,31 @@
 import ArgumentParser
 import FileStoreClient
 
-/// `fscluster join`: a new node on this machine for a cluster that runs.
+/// `fscluster join`: adds a node on this machine to a running cluster.
 struct Join: ParsableCommand {
   static let configuration = CommandConfiguration(
-    abstract: "Add a node of this machine to the cluster; waits until it votes, then until no shard is left to move.",
+    abstract: "Add a node on this machine to the cluster, and wait for shards to rebalance.",
     discussion: """
-      Makes the node's directory, tells the other nodes of it, starts it, and has it get all data. Repeated before it has said \
-      "joined", it goes on where it was. With --name of a node that lost its data, that one is built anew; its data \
-      directory must be empty or away.
+      Creates the node's directory, registers the node with the cluster, starts it, and waits until it is a voter. If \
+      the command is interrupted before it prints "joined", run it again to resume. To rebuild a node that lost its \
+      data, pass its --name; its data directory must be empty or absent.
 
-      On a machine that has nothing of the cluster: --via, --token, --address and --data.
+      On a machine without the cluster's directory, use --via, --token, --address and --data.
       """)
 
   @Option(
-    help: ArgumentHelp("Where it is reached (default: host of the first node, next free port).", valueName: "address"))
+    help: ArgumentHelp("The node's address (default: first node's host, next free port).", valueName: "address"))
   var address: String?
-  @Option(help: ArgumentHelp("Its name (default: the next that no node ever had).", valueName: "node")) var name:
-    String?
+  @Option(help: ArgumentHelp("The node's name (default: the next unused name).", valueName: "node")) var name: String?
   @Flag(
     help:
-      "Make it and tell the others, no more: its settings can be changed before the command is repeated without this.")
+      "Only create and register the node. Edit its configuration, then rerun without --prepare.")
   var prepare = false
-  @Option(help: ArgumentHelp("A node of the cluster that has ca/nodes.key: HOST:PORT.", valueName: "address"))
+  @Option(help: ArgumentHelp("HOST:PORT of a cluster node that has ca/nodes.key.", valueName: "address"))
   var via: String?
-  @Option(help: ArgumentHelp("With --via: made by `fscluster token --join` (else FS_TOKEN).", valueName: "token"))
+  @Option(help: ArgumentHelp("With --via: from `fscluster token --join` (default: FS_TOKEN).", valueName: "token"))
   var token: String?
-  @Option(help: ArgumentHelp("With --via: an empty directory for all that the node has.", valueName: "dir"))
+  @Option(help: ArgumentHelp("With --via: an empty directory for the node's files.", valueName: "dir"))
   var data: String?
   @Option(help: "What to wait for. Shards move to the node either way.") var until = Goal.balanced
   @OptionGroup var wait: WaitOptions
@@ -39,14 +38,14 @@ struct Join: ParsableCommand {
     var address: String
     var directory: String
     var pid: Int32?
-    /// `voter`; nil when it is only prepared.
+    /// `voter`, or nil if the node was only prepared.
     var member: String?
   }
 
   func validate() throws {
     guard via != nil || token != nil || data != nil else { return }
     guard via != nil, address != nil, data != nil, local.directory == nil else {
-      throw ValidationError("--via, --token, --address and --data go together, and without --directory.")
+      throw ValidationError("--via, --token, --address and --data must be used together, without --directory.")
     }
   }
 
@@ -64,11 +63,11 @@ struct Join: ParsableCommand {
     let joiner = try Joiner(directory, name: name, address: address)
     guard !prepare else { return try show(prepared(joiner)) }
     let entered = try joiner.enter()
-    let order = MemberOrder(add: entered.node)
-    if let index = try joiner.members.begin(order) {
-      try ChangeWait(members: joiner.members, order: order, seconds: wait.seconds).end(of: index)
+    let request = MembershipRequest(add: entered.node)
+    if let index = try joiner.members.begin(request) {
+      try ChangeWait(members: joiner.members, request: request, seconds: wait.seconds).end(of: index)
     }
-    entered.directory.noteJoined(entered.node)
+    entered.directory.clearJoiningMarker(entered.node)
     show(
       Joined(
         node: entered.node, address: entered.address, directory: directory.inside(entered.node), pid: entered.pid,
@@ -87,9 +86,10 @@ struct Join: ParsableCommand {
   private func show(_ joined: Joined) {
     if local.json { return Console.out(Console.json(joined)) }
     guard joined.member != nil else {
-      Console.out("\(joined.node)  \(joined.address)  is made in \(joined.directory) and known to the other nodes")
+      Console.out("\(joined.node)  \(joined.address)  created in \(joined.directory) and registered")
       return Console.out(
-        "go on with: " + (via == nil ? "fscluster join --name \(joined.node)" : "the same without --prepare"))
+        "Continue with: " + (via == nil ? "fscluster join --name \(joined.node)" : "the same command without --prepare")
+      )
     }
     Console.out("\(joined.node)  \(joined.address)  joined\(joined.pid.map { "  pid \($0)" } ?? "")")
   }

@@ -4,18 +4,18 @@ import Primitives
 import Ring
 import Sealing
 
-/// `fscluster keys`: the keys by which nodes of this machine encrypt their data.
+/// `fscluster keys`: manages the encryption keys of local nodes.
 struct Keys: ParsableCommand {
   static let configuration = CommandConfiguration(
-    abstract: "Look at and change the keys by which nodes encrypt their data.", subcommands: [List.self, Rotate.self])
+    abstract: "List or rotate the keys that encrypt nodes' data.", subcommands: [List.self, Rotate.self])
 
   /// `fscluster keys list [NODE…]`
   struct List: ParsableCommand {
     static let configuration = CommandConfiguration(
-      abstract: "Show the data keys of nodes of this machine, and the master keys that wrap them.",
-      discussion: "The file of a node's setting encryption-key-file must hold each master key that is shown.")
+      abstract: "List the data keys of local nodes, and the master keys that wrap them.",
+      discussion: "A node's encryption-key-file must contain every master key listed for it.")
 
-    @Argument(help: "Nodes; all of the directory if none is named.") var nodes: [String] = []
+    @Argument(help: "The nodes (default: all in the directory).") var nodes: [String] = []
     @OptionGroup var local: LocalOptions
 
     func run() throws(CommandError) {
@@ -29,14 +29,14 @@ struct Keys: ParsableCommand {
   /// `fscluster keys rotate [NODE…]`
   struct Rotate: ParsableCommand {
     static let configuration = CommandConfiguration(
-      abstract: "Let running nodes of this machine take up their files of master keys, and a new data key each.",
+      abstract: "Make running local nodes reload their master keys and switch to a new data key.",
       discussion: """
-        Each node reads the file of its setting encryption-key-file again (SIGHUP), wraps its data keys by the first key \
-        there, and encrypts what it writes from now on with a new data key. Reads and writes go on. What was written before \
-        stays under the old data keys, which the node keeps.
+        Each node rereads its encryption-key-file (SIGHUP), wraps its data keys with the first master key in that \
+        file, and encrypts new writes with a new data key. Reads and writes continue during the rotation. Existing \
+        data stays encrypted with the old data keys, which the node retains.
         """)
 
-    @Argument(help: "Nodes; all of the directory if none is named.") var nodes: [String] = []
+    @Argument(help: "The nodes (default: all in the directory).") var nodes: [String] = []
     @OptionGroup var local: LocalOptions
 
     func run() throws(CommandError) {
@@ -45,7 +45,7 @@ struct Keys: ParsableCommand {
       for node in named { try Self.check(node, directory) }
       var rotated: [NodeKeys] = []
       for node in named { rotated.append(try Self.rotate(node, directory)) }
-      local.print(rotated) { "keys changed: \($0.text)" }
+      local.print(rotated) { "keys rotated: \($0.text)" }
     }
 
     private static func check(_ node: String, _ directory: ClusterDirectory) throws(CommandError) {
@@ -56,7 +56,7 @@ struct Keys: ParsableCommand {
       }
       guard directory.process(of: node).running() != nil else {
         throw .usage(
-          "\(node) does not run", next: "Start it; a start takes up the file of master keys too.")
+          "\(node) is not running", next: "Start it. A node also loads its master keys at startup.")
       }
     }
 
@@ -67,7 +67,7 @@ struct Keys: ParsableCommand {
       let process = directory.process(of: node)
       guard let pid = process.running(), kill(pid, SIGHUP) == 0 else {
         throw .failed(
-          "\(node) cannot be signalled: \(String(cString: strerror(errno)))",
+          "cannot signal \(node): \(String(cString: strerror(errno)))",
           next: "Run the command as the user who started the node, or as root.")
       }
       let end = Monotonic.now() + secondsMax
@@ -75,32 +75,33 @@ struct Keys: ParsableCommand {
         usleep(20_000)
         let now = try NodeKeys(node, directory)
         guard now != before else { continue }
-        // The node does the same, and perhaps has not yet: an old master key may be thrown away after this.
+        // The node syncs the directory too, but may not have done so yet, and the operator may discard the old master
+        // key as soon as this command returns.
         do throws(SystemError) { try FileSystem.synchronizeDirectory(directory.data(of: node)) } catch {
           throw .failed("the keys of \(node) may not be durable: \(error)", next: "Keep both master keys.")
         }
         return now
       }
       throw .failed(
-        (["\(node) did not change its keys within \(Int(secondsMax)) s"] + process.lastLines(2)).joined(
+        (["\(node) did not rotate its keys within \(Int(secondsMax)) s"] + process.lastLines(2)).joined(
           separator: "\n"),
-        next: "Its log says why: \(process.log).")
+        next: "See its log: \(process.log).")
     }
   }
 }
 
-/// What a node's file `keys` says without any key. Empty where nothing is encrypted.
+/// The key IDs in a node's `keys` file, which are readable without a master key. Empty if not encrypted.
 struct NodeKeys: Codable, Equatable {
   struct Key: Codable, Equatable {
     var id: String
-    /// The master key that wraps it.
+    /// The master key that wraps this data key.
     var master: String
   }
 
   var node: String
-  /// Oldest first.
+  /// The data keys, oldest first.
   var keys: [Key] = []
-  /// What is written now is plain.
+  /// Whether new data is written unencrypted.
   var plain = false
 
   init(_ node: String, _ directory: ClusterDirectory) throws(CommandError) {
@@ -108,21 +109,21 @@ struct NodeKeys: Codable, Equatable {
     let path = directory.data(of: node) + "/keys"
     guard FileManager.default.fileExists(atPath: path) else { return }
     guard let bytes = FileManager.default.contents(atPath: path) else {
-      throw .usage("\(path) cannot be read", next: "Run the command as the user who runs the node.")
+      throw .usage("cannot read \(path)", next: "Run the command as the user who runs the node.")
     }
     do throws(DecodeError) {
       let table = try KeyTable(decoding: Array(bytes))
       keys = table.keys.map { Key(id: keyName($0.id), master: keyName($0.master)) }
       plain = table.isPlain
     } catch {
-      throw .failed("\(path) cannot be read: \(error.message)", next: "Restore the file from a copy of the directory.")
+      throw .failed("cannot read \(path): \(error.message)", next: "Restore the file from a copy of the directory.")
     }
   }
 
   var text: String {
-    guard let last = keys.last else { return "\(node)  nothing is encrypted" }
+    guard let last = keys.last else { return "\(node)  not encrypted" }
     let masters = Set(keys.map(\.master)).sorted().joined(separator: ", ")
-    let now = plain ? "writes plain" : "writes with the data key \(last.id)"
-    return "\(node)  \(now)  of \(Humane.count(keys.count, "data key"))  wrapped by the master key \(masters)"
+    let now = plain ? "writing unencrypted" : "writing with data key \(last.id)"
+    return "\(node)  \(now)  (\(Humane.count(keys.count, "data key")), wrapped by master key \(masters))"
   }
 }

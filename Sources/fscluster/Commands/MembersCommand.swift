@@ -1,12 +1,12 @@
 import ArgumentParser
 import Foundation
 
-/// `fscluster members`: who votes, who is coming and going, and the change under way; `--cancel` gives that up.
+/// `fscluster members`: shows the members and any membership change in progress. `--cancel` cancels that change.
 struct MembersCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "members", abstract: "Show who has replicas and votes, and a change under way; or give that up.")
+    commandName: "members", abstract: "List the cluster's members, or cancel a membership change.")
 
-  @Flag(help: "Give up the change under way; the members stay as they were.") var cancel = false
+  @Flag(help: "Cancel the membership change in progress.") var cancel = false
   @Flag(help: "Print the result as JSON.") var json = false
   @OptionGroup var connection: ConnectionOptions
 
@@ -28,52 +28,52 @@ struct MembersCommand: ParsableCommand {
       try directory.addresses(of: directory.joiningNodes)
     }
     let members = try Members(connection.clientConfiguration(), avoiding: joining ?? [])
-    if cancel { try giveUp(members) }
-    let sight = try members.look()
-    json ? Console.out(Console.json(report(sight))) : MembersCommand.lines(sight).forEach(Console.out)
+    if cancel { try cancelChange(members) }
+    let view = try members.fetchView()
+    json ? Console.out(Console.json(report(view))) : MembersCommand.lines(view).forEach(Console.out)
   }
 
-  private func giveUp(_ members: Members) throws(CommandError) {
+  private func cancelChange(_ members: Members) throws(CommandError) {
     guard try members.cancel() else {
-      throw .usage("no change of members is under way", next: "`fscluster members` shows who they are.")
+      throw .usage("no membership change is in progress", next: "See `fscluster members`.")
     }
     let end = Monotonic.now() + 10
-    while try members.look().change != nil {
+    while try members.fetchView().change != nil {
       guard Monotonic.now() < end else {
-        throw .failed("the change of members is still under way after 10 s", next: "See `fscluster members`.")
+        throw .failed("the membership change is still in progress after 10 s", next: "See `fscluster members`.")
       }
       usleep(50_000)
     }
   }
 
-  private func report(_ sight: MemberSight) -> Report {
-    let members = sight.nodes.map {
+  private func report(_ view: MembershipView) -> Report {
+    let members = view.nodes.map {
       Report.Member(
-        id: $0.id, address: $0.address, state: $0.state, member: $0.member, entriesBehind: sight.entriesBehind($0.id))
+        id: $0.id, address: $0.address, state: $0.state, member: $0.member, entriesBehind: view.entriesBehind($0.id))
     }
-    return Report(members: members, change: sight.change)
+    return Report(members: members, change: view.change)
   }
 
-  static func lines(_ sight: MemberSight) -> [String] {
+  static func lines(_ view: MembershipView) -> [String] {
     var table = [["node", "address", "state", "member", "entries behind"]]
-    for node in sight.nodes {
-      let behind = sight.entriesBehind(node.id).map { Humane.count(Int($0)) } ?? "-"
+    for node in view.nodes {
+      let behind = view.entriesBehind(node.id).map { Humane.count(Int($0)) } ?? "-"
       table.append([node.id, node.address, node.state, node.member ?? "-", behind])
     }
-    return Humane.table(table, right: [4]) + ["", words(sight.change)]
+    return Humane.table(table, right: [4]) + ["", describe(view.change)]
   }
 
-  /// A change in words.
-  static func words(_ change: NodeList.Change?) -> String {
-    guard let change else { return "No change of members is under way." }
+  /// Describes a membership change for the operator.
+  static func describe(_ change: NodeList.Change?) -> String {
+    guard let change else { return "No membership change is in progress." }
     let voters = change.voters.joined(separator: ", ")
     let state =
       switch change.state {
-      case "joint": "old and new voters decide together"
-      case "tables": "\(Humane.count(Int(change.tablesLeft ?? 0), "shard")) still to follow"
-      default: "those who join get the data"
+      case "joint": "in joint consensus"
+      case "tables": "\(Humane.count(Int(change.tablesLeft ?? 0), "shard")) left to move"
+      default: "joining nodes are catching up"
       }
-    return "A change of members is under way: \(voters) are to vote; \(state)."
+    return "A membership change is in progress (new voters: \(voters)): \(state)."
       + (change.obstacle.map { " \($0)." } ?? "")
   }
 }

@@ -1,80 +1,82 @@
 import ArgumentParser
 import Node
 
-/// `fscluster remove NODE`: the node has no replica any more, and the others forget it.
+/// `fscluster remove NODE`: moves all replicas off a node and removes it from the node directory.
 struct Remove: ParsableCommand {
   static let configuration = CommandConfiguration(
-    abstract: "Take a node out of the cluster, whether it runs or not.",
+    abstract: "Remove a node from the cluster, whether or not it is running.",
     discussion: """
-      The other nodes stop counting on it. If it is in the directory of a cluster on this machine, its process is stopped and \
-      cluster.yaml forgets it; its own directory stays. Repeated, it goes on where it was.
+      Moves the node's replicas to other members and removes it from the cluster. If the node belongs to a local \
+      cluster directory, its process is stopped and it is removed from cluster.yaml; its files are not deleted. If the \
+      command is interrupted, run it again to resume.
       """)
 
-  @Argument(help: "The node that is to go.") var node: String
+  @Argument(help: "The node to remove.") var node: String
   @Flag(help: "Show the shards that would move, and change nothing.") var plan = false
-  @Flag(help: "Do not ask, though fewer than three members are left.") var yes = false
+  @Flag(help: "Do not ask for confirmation if fewer than three members would remain.") var yes = false
   @Flag(help: "Print the result as JSON.") var json = false
   @OptionGroup var wait: WaitOptions
   @OptionGroup var connection: ConnectionOptions
 
   func run() throws(CommandError) {
-    let place = try MemberPlace(connection, about: node)
+    let place = try MemberConnection(connection, about: node)
     let members = place.members
     try place.check(node)
-    if plan { return try showPlan(members.cluster, place.sight) }
-    if place.sight.node(node)?.member == "voter", place.sight.voters.count <= 3, !yes {
-      let danger = "without \(node) the cluster survives no failure of a node"
-      let refusal = CommandError.usage(danger, next: "Give --yes, or keep three members: `fscluster replace \(node)`.")
-      try Console.confirm(by: node, "Type \(node) to confirm: \(danger).", elsewhere: refusal)
+    if plan { return try showPlan(members.cluster, place.view) }
+    if place.view.node(node)?.member == "voter", place.view.voters.count <= 3, !yes {
+      let danger = "without \(node), the cluster cannot tolerate a node failure"
+      let unconfirmed = CommandError.usage(
+        danger, next: "Pass --yes, or use `fscluster replace \(node)` to keep three members.")
+      try Console.confirm(by: node, "Type \(node) to confirm: \(danger).", orThrow: unconfirmed)
     }
-    if let known = place.sight.node(node), known.member != nil || place.sight.change?.isDecided == true {
-      let order = MemberOrder(remove: node)
-      if let index = try members.begin(order) {
-        try ChangeWait(members: members, order: order, seconds: wait.seconds).end(of: index)
+    if let known = place.view.node(node), known.member != nil || place.view.change?.isDecided == true {
+      let request = MembershipRequest(remove: node)
+      if let index = try members.begin(request) {
+        try ChangeWait(members: members, request: request, seconds: wait.seconds).end(of: index)
       }
     }
-    let left = try Leaving(members: members, directory: place.directory).finish(node)
+    let left = try NodeRemoval(members: members, directory: place.directory).finish(node)
     if json { return Console.out(Console.json(left)) }
     for line in left.lines { Console.out(line) }
     try place.warn(members)
   }
 
-  private func showPlan(_ cluster: Cluster, _ sight: MemberSight) throws(CommandError) {
+  private func showPlan(_ cluster: Cluster, _ view: MembershipView) throws(CommandError) {
     struct Plan: Encodable {
       var node: String
       var shards: [ShardLine]
       var bytes: UInt64
-      /// That one node needs to send them.
+      /// The time that a single node would need to send the shards.
       var seconds: Double
-      /// Shards that only a member could take that is away. One that is short of room is not seen here.
+      /// Shards whose only possible destinations are unavailable members. Lack of disk space is not considered.
       var unplaceable: [UInt64]
     }
     let shards = try ShardLine.all(cluster).filter { $0.mayHaveReplica(on: node) }
     let bytes = shards.compactMap(\.bytes).reduce(0, +)
     let seconds = Double(bytes) / Double(NodeLimits().snapshotBytesPerSecond)
     let stuck = shards.filter { shard in
-      let others = sight.voters.filter { voter in !shard.mayHaveReplica(on: voter.id) }
+      let others = view.voters.filter { voter in !shard.mayHaveReplica(on: voter.id) }
       return !others.isEmpty && others.allSatisfy { $0.state != "up" }
     }.map(\.id)
     let plan = Plan(node: node, shards: shards, bytes: bytes, seconds: seconds, unplaceable: stuck)
     if json { return Console.out(Console.json(plan)) }
     for line in ShardLine.table(shards) + [""] { Console.out(line) }
     Console.out(
-      "\(Humane.count(shards.count, "shard")) with \(Humane.bytes(bytes)) of rows would leave \(node). Nothing was changed."
+      "\(Humane.count(shards.count, "shard")) with \(Humane.bytes(bytes)) of rows would move off \(node). Nothing was changed."
     )
-    Console.out("Each is copied to a member that does not have it; where there is none, it has one replica less.")
-    if !stuck.isEmpty { Console.out("The members that could take these are away: \(stuck). See `fscluster status`.") }
+    Console.out("Each shard is copied to a member without a replica of it. If there is none, it loses a replica.")
+    if !stuck.isEmpty { Console.out("No available member can take shards \(stuck). See `fscluster status`.") }
     Console.out(
-      "One node would send that in \(Humane.seconds(seconds)) at the default catch-up-rate; the removal itself tells how long it has left."
+      "Estimated transfer time from one node at the default catch-up-rate: \(Humane.seconds(seconds))."
     )
   }
 }
 
-/// Where a change of members is asked for that is about one node: never at that node.
-struct MemberPlace {
-  /// Nil: the cluster was found otherwise.
+/// The connection for a membership change that concerns one node. Requests are never sent to that node.
+struct MemberConnection {
+  /// Nil if the cluster was not specified by a directory.
   let directory: ClusterDirectory?
-  let sight: MemberSight
+  let view: MembershipView
   let members: Members
 
   init(_ connection: ConnectionOptions, about node: String) throws(CommandError) {
@@ -85,30 +87,31 @@ struct MemberPlace {
       try directory.addresses(of: [node] + directory.joiningNodes)
     }
     let first = try Members(configuration, avoiding: avoided ?? [])
-    sight = try first.look()
-    let known = try sight.node(node).map { known throws(CommandError) in try NodeAddress(known.hostAndPort) }
+    view = try first.fetchView()
+    let known = try view.node(node).map { known throws(CommandError) in try NodeAddress(known.hostAndPort) }
     members = try known.map { known throws(CommandError) in try first.avoiding([known]) } ?? first
   }
 
-  /// A node that there is, and that no change brings just now.
+  /// Throws unless the node exists and is not currently joining.
   func check(_ node: String) throws(CommandError) {
-    guard let known = sight.node(node) else {
+    guard let known = view.node(node) else {
       if directory?.file.nodes[node] != nil { return }
-      throw .usage("there is no node `\(node)`", next: "There are \(sight.nodes.map(\.id).joined(separator: ", ")).")
+      throw .usage(
+        "node `\(node)` does not exist", next: "Known nodes: \(view.nodes.map(\.id).joined(separator: ", ")).")
     }
     guard known.member != "joining", known.member != "learner" else {
       throw .usage(
-        "\(node) is joining just now",
-        next: "Give that up first, with `fscluster members --cancel`, or wait for its end.")
+        "\(node) is still joining",
+        next: "Wait for the join to finish, or cancel it with `fscluster members --cancel`.")
     }
   }
 
-  /// Says so when the members that are left tolerate nothing any more.
+  /// Warns if the remaining members cannot tolerate a failure.
   func warn(_ members: Members) throws(CommandError) {
-    let voters = try members.look().voters.count
+    let voters = try members.fetchView().voters.count
     guard voters < 3 else { return }
     Console.note(
-      "\(Humane.count(voters, "voting member")) left: the cluster survives no failure of a node. `fscluster join` adds one."
+      "warning: \(Humane.count(voters, "voter")) left, so no node failure is tolerated. Add one with `fscluster join`."
     )
   }
 }

@@ -1,20 +1,20 @@
 import ArgumentParser
 
-/// `fscluster replace NODE`: another node in its place, by one change of members.
+/// `fscluster replace NODE`: replaces a node with another in a single membership change.
 struct Replace: ParsableCommand {
   static let configuration = CommandConfiguration(
-    abstract: "Put another node in the place of one, whether that one runs or not.",
+    abstract: "Replace a node, whether or not it is running.",
     discussion: """
-      Without --with it makes a new node on this machine, as `fscluster join` does. The node that goes counts until the other one \
-      has all data. Repeated, it goes on where it was.
+      Without --with, creates a new node on this machine, like `fscluster join`. The old node remains a voter until \
+      the new one has caught up. If the command is interrupted, run it again to resume.
       """)
 
-  @Argument(help: "The node that is to go.") var node: String
+  @Argument(help: "The node to replace.") var node: String
   @Option(
     name: .customLong("with"),
-    help: ArgumentHelp("The node that comes: one that was prepared, or the name of a new one.", valueName: "node"))
+    help: ArgumentHelp("The replacement: a prepared node, or the name of a new one.", valueName: "node"))
   var successor: String?
-  @Option(help: ArgumentHelp("Where a new node is reached (default: as for join).", valueName: "address"))
+  @Option(help: ArgumentHelp("The new node's address (default: as for join).", valueName: "address"))
   var address: String?
   @OptionGroup var wait: WaitOptions
   @OptionGroup var local: LocalOptions
@@ -23,36 +23,39 @@ struct Replace: ParsableCommand {
     var node: String
     var address: String
     var pid: Int32?
-    var replaced: Leaving.Left
+    var replaced: NodeRemoval.Removed
   }
 
   func validate() throws {
     if node == successor {
-      throw ValidationError("A node that lost its data joins anew: fscluster join --name \(node).")
+      throw ValidationError("To rebuild a node that lost its data, run `fscluster join --name \(node)`.")
     }
   }
 
   func run() throws(CommandError) {
     let directory = try ClusterDirectory.named(local.directory)
     try directory.checkIsNotAlone(node)
-    let sight = try Members(directory, avoiding: [node]).look()
-    guard let leaving = sight.node(node)?.member, leaving == "voter" || leaving == "leaving" else {
+    let view = try Members(directory, avoiding: [node]).fetchView()
+    guard let leaving = view.node(node)?.member, leaving == "voter" || leaving == "leaving" else {
       throw .usage(
-        "\(node) is no member",
-        next: "`fscluster remove \(node)` waits for its shards, and has it forgotten; see `fscluster members`.")
+        "\(node) is not a member",
+        next: "To finish an earlier removal, run `fscluster remove \(node)`. See `fscluster members`.")
     }
-    // A join that went on by itself after its command had ended: that node is nobody's successor.
+    // A join may have completed after its command exited. Clear its marker, so that it is not taken for the
+    // replacement.
     if leaving == "voter" {
-      for joined in directory.joiningNodes where sight.node(joined)?.member == "voter" { directory.noteJoined(joined) }
+      for joined in directory.joiningNodes where view.node(joined)?.member == "voter" {
+        directory.clearJoiningMarker(joined)
+      }
     }
     let joiner = try Joiner(directory, name: successor, address: address, avoiding: [node])
     let entered = try joiner.enter()
-    let order = MemberOrder(add: entered.node, remove: node)
-    if let index = try joiner.members.begin(order) {
-      try ChangeWait(members: joiner.members, order: order, seconds: wait.seconds).end(of: index)
+    let request = MembershipRequest(add: entered.node, remove: node)
+    if let index = try joiner.members.begin(request) {
+      try ChangeWait(members: joiner.members, request: request, seconds: wait.seconds).end(of: index)
     }
-    entered.directory.noteJoined(entered.node)
-    let left = try Leaving(members: joiner.members, directory: entered.directory).finish(node)
+    entered.directory.clearJoiningMarker(entered.node)
+    let left = try NodeRemoval(members: joiner.members, directory: entered.directory).finish(node)
     show(Replaced(node: entered.node, address: entered.address, pid: entered.pid, replaced: left))
   }
 

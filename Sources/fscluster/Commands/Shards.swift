@@ -1,13 +1,13 @@
 import ArgumentParser
 import Tables
 
-/// `fscluster shards [TABLE]`: where the rows are.
+/// `fscluster shards [TABLE]`: lists shards and their placement.
 struct Shards: ParsableCommand {
   static let configuration = CommandConfiguration(
-    abstract: "Show the shards of tables, with leaders, replicas, size and load.",
-    discussion: "A replica in brackets gets its copy, and does not vote yet.")
+    abstract: "List shards with their leaders, replicas, size and load.",
+    discussion: "A replica in parentheses is still receiving its data and does not vote yet.")
 
-  @Argument(help: "Only those of this table.") var table: String?
+  @Argument(help: "List only the shards of this table.") var table: String?
   @Flag(help: "Print the result as JSON.") var json = false
   @OptionGroup var connection: ConnectionOptions
 
@@ -23,10 +23,10 @@ struct Shards: ParsableCommand {
 struct Split: ParsableCommand {
   static let configuration = CommandConfiguration(abstract: "Split a shard in two.")
 
-  @Argument(help: "Number of the shard.") var shard: UInt64
+  @Argument(help: "The shard ID.") var shard: UInt64
   @Option(
     parsing: .unconditional,
-    help: ArgumentHelp("The first key of the new shard, or its first values, as in a path.", valueName: "key"))
+    help: ArgumentHelp("The new shard's first key or key prefix, written as in a URL path.", valueName: "key"))
   var at: String
   @OptionGroup var options: JobOptions
 
@@ -35,9 +35,9 @@ struct Split: ParsableCommand {
 
 /// `fscluster merge SHARD`
 struct Merge: ParsableCommand {
-  static let configuration = CommandConfiguration(abstract: "Have a shard take in the one behind it.")
+  static let configuration = CommandConfiguration(abstract: "Merge a shard with the next one.")
 
-  @Argument(help: "Number of the shard that stays.") var shard: UInt64
+  @Argument(help: "The ID of the first shard, which absorbs the next.") var shard: UInt64
   @OptionGroup var options: JobOptions
 
   func run() throws(CommandError) { try options.perform("/v1/shards/\(shard)/merge") }
@@ -47,9 +47,9 @@ struct Merge: ParsableCommand {
 struct Move: ParsableCommand {
   static let configuration = CommandConfiguration(abstract: "Move a replica of a shard to another node.")
 
-  @Argument(help: "Number of the shard.") var shard: UInt64
-  @Option(help: ArgumentHelp("A node that has a replica.", valueName: "node")) var from: String
-  @Option(help: ArgumentHelp("A node that has none.", valueName: "node")) var to: String
+  @Argument(help: "The shard ID.") var shard: UInt64
+  @Option(help: ArgumentHelp("The node that has the replica.", valueName: "node")) var from: String
+  @Option(help: ArgumentHelp("A node without a replica of the shard.", valueName: "node")) var to: String
   @OptionGroup var options: JobOptions
 
   func run() throws(CommandError) { try options.perform("/v1/shards/\(shard)/move", ["from": from, "to": to]) }

@@ -3,28 +3,30 @@ import FileStoreClient
 import Foundation
 import Ring
 
-/// `fscluster start [NODE…]`: starts nodes of this machine and waits until they serve.
+/// `fscluster start [NODE…]`: starts local nodes and waits until they are ready.
 struct Start: ParsableCommand {
-  static let configuration = CommandConfiguration(abstract: "Start nodes of this machine; waits until they serve.")
+  static let configuration = CommandConfiguration(abstract: "Start local nodes and wait until they are ready.")
 
-  @Argument(help: "Nodes to start; all of the directory if none is named.") var nodes: [String] = []
+  @Argument(help: "Nodes to start (default: all in the directory).") var nodes: [String] = []
   @OptionGroup var local: LocalOptions
 
   func run() throws(CommandError) {
     let directory = try ClusterDirectory.named(local.directory)
     let started = try NodeStarter(directory: directory).start(directory.nodes(nodes))
-    local.print(started) { "\($0.node)  \($0.address)  \($0.wasRunning ? "was running" : "started")  pid \($0.pid)" }
+    local.print(started) {
+      "\($0.node)  \($0.address)  \($0.wasRunning ? "already running" : "started")  pid \($0.pid)"
+    }
   }
 }
 
-/// Options of the commands that work on a directory.
+/// The options of commands that work on a cluster directory.
 struct LocalOptions: ParsableArguments {
   @Option(help: ArgumentHelp("Directory of the cluster (default: ./filestore).", valueName: "dir"))
   var directory: String?
 
   @Flag(help: "Print the result as JSON.") var json = false
 
-  /// Prints one line a value, or all of them as one JSON array.
+  /// Prints one line per value, or all values as one JSON array.
   func print<T: Encodable>(_ values: [T], _ line: (T) -> String) {
     if json {
       Console.out(Console.json(values))
@@ -34,7 +36,7 @@ struct LocalOptions: ParsableArguments {
   }
 }
 
-/// A node that runs.
+/// A running node.
 struct StartedNode: Codable, Equatable {
   var node: String
   var address: String
@@ -42,15 +44,15 @@ struct StartedNode: Codable, Equatable {
   var wasRunning: Bool
 }
 
-/// Starts nodes and waits for their readiness.
+/// Starts nodes and waits until they are ready.
 struct NodeStarter {
-  /// For all nodes together: they need each other to become ready.
+  /// One timeout covers all nodes, because they need each other to become ready.
   static let readySeconds = 30.0
 
-  /// What is waited for: a node that is to join serves only when the others have taken it in.
+  /// The state to wait for. A joining node responds at once, but is ready only after it has become a member.
   enum Milestone: String {
     case serving = "/readyz"
-    case answering = "/healthz"
+    case responding = "/healthz"
   }
 
   let directory: ClusterDirectory
@@ -73,7 +75,7 @@ struct NodeStarter {
     return started
   }
 
-  /// `filestored` stands beside this program.
+  /// Returns the path of `filestored`, which must be in the same directory as this program.
   static func program() throws(CommandError) -> String {
     let own = (try? FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self/exe")) ?? CommandLine.arguments[0]
     let path = URL(fileURLWithPath: own).deletingLastPathComponent().appendingPathComponent("filestored").path
@@ -83,35 +85,35 @@ struct NodeStarter {
     return path
   }
 
-  /// Binds the node's address for a moment: the kernel knows best whether a node could.
+  /// Briefly binds the node's address, which is the most reliable test of whether the node can listen on it.
   func checkPort(of node: String) throws(CommandError) {
     let address = try directory.address(of: node)
     let socket: SocketAddress
-    do throws(SocketAddress.Refusal) { socket = try SocketAddress(address.description) } catch {
-      throw .usage("\(node) cannot start: \(error)")
+    do throws(SocketAddress.ParseError) { socket = try SocketAddress(address.description) } catch {
+      throw .usage("cannot start \(node): \(error)")
     }
-    do throws(SystemError) { _ = try Listener(socket) } catch { throw NodeStarter.refusal(node, address, error) }
+    do throws(SystemError) { _ = try Listener(socket) } catch { throw NodeStarter.listenError(node, address, error) }
   }
 
-  /// Why nobody on this machine could listen there now; nil also when the host's name is not found.
-  static func obstacle(_ address: NodeAddress) -> SystemError? {
+  /// Returns the error from listening on `address`; nil if listening succeeds or the host name does not resolve.
+  static func bindError(_ address: NodeAddress) -> SystemError? {
     guard let socket = try? SocketAddress(address.description) else { return nil }
     do throws(SystemError) { _ = try Listener(socket) } catch { return error }
     return nil
   }
 
-  func isAnswering(_ node: String) throws(CommandError) -> Bool {
-    try lacks(.answering, node, Cluster(directory.clientConfiguration(identity: .none))) == nil
+  func isResponding(_ node: String) throws(CommandError) -> Bool {
+    try pendingReason(.responding, node, Cluster(directory.clientConfiguration(identity: .none))) == nil
   }
 
-  static func refusal(_ node: String, _ address: NodeAddress, _ error: SystemError) -> CommandError {
+  static func listenError(_ node: String, _ address: NodeAddress, _ error: SystemError) -> CommandError {
     guard error.isAddressInUse else {
-      return .usage("\(node) cannot listen on \(address): \(error)", next: "Is it an address of this machine?")
+      return .usage("\(node) cannot listen on \(address): \(error)", next: "The address must belong to this machine.")
     }
     let holder = PortHolder.find(port: address.port)?.description ?? "a process of another user (root can see which)"
     return .usage(
-      "\(node) cannot start: \(address) is taken by \(holder)",
-      next: "Stop that process, or make the cluster with other addresses.")
+      "cannot start \(node): \(address) is in use by \(holder)",
+      next: "Stop that process, or create the cluster with other addresses.")
   }
 
   private func awaitAll(_ milestone: Milestone, _ nodes: [StartedNode]) throws(CommandError) {
@@ -122,21 +124,21 @@ struct NodeStarter {
     while true {
       var still: [StartedNode] = []
       for node in waiting {
-        guard NodeProcess.isAlive(node.pid), NodeProcess.awaitEnd(node.pid, seconds: 0) == false else {
-          throw died(node)
+        guard NodeProcess.isAlive(node.pid), NodeProcess.waitForExit(node.pid, seconds: 0) == false else {
+          throw exitError(node)
         }
-        reasons[node.node] = lacks(milestone, node.node, cluster)
+        reasons[node.node] = pendingReason(milestone, node.node, cluster)
         if reasons[node.node] != nil { still.append(node) }
       }
       waiting = still
       if waiting.isEmpty { return }
-      guard Monotonic.now() < end else { throw late(waiting, reasons) }
+      guard Monotonic.now() < end else { throw timeoutError(waiting, reasons) }
       usleep(50_000)
     }
   }
 
-  /// Nil when the node is so far; otherwise what it says.
-  private func lacks(_ milestone: Milestone, _ node: String, _ cluster: Cluster) -> String? {
+  /// Returns why the node has not reached `milestone`, or nil if it has.
+  private func pendingReason(_ milestone: Milestone, _ node: String, _ cluster: Cluster) -> String? {
     var request = ClientRequest(.get, milestone.rawValue)
     request.endpoint = directory.file.nodeNames.firstIndex(of: node)
     request.retries = false
@@ -150,26 +152,26 @@ struct NodeStarter {
     } catch { return error.description }
   }
 
-  private func died(_ node: StartedNode) -> CommandError {
+  private func exitError(_ node: StartedNode) -> CommandError {
     let process = directory.process(of: node.node)
     return .failed(
-      "\(node.node) ended right after its start",
+      "\(node.node) exited during startup",
       next: "Its log (\(process.log)) ends with:\n" + process.lastLines().map { "  " + $0 }.joined(separator: "\n"))
   }
 
   private func advice(_ nodes: [StartedNode]) -> String {
     guard let joining = nodes.first(where: { directory.joiningNodes.contains($0.node) })?.node else {
-      return "A node serves once a majority of the nodes is up"
+      return "A node becomes ready once a quorum is up"
     }
-    return "\(joining) has not joined yet: go on with `fscluster join --name \(joining)`"
+    return "\(joining) has not joined yet: continue with `fscluster join --name \(joining)`"
   }
 
-  private func late(_ nodes: [StartedNode], _ reasons: [String: String]) -> CommandError {
+  private func timeoutError(_ nodes: [StartedNode], _ reasons: [String: String]) -> CommandError {
     let names = nodes.map(\.node).joined(separator: ", ")
     let reason = nodes.compactMap { reasons[$0.node] }.first.map { ": \($0)" } ?? ""
     return .failed(
       "not ready after \(Int(NodeStarter.readySeconds)) s: \(names)\(reason)",
-      next: "It keeps running. \(advice(nodes)); see `fscluster status` and "
+      next: "The nodes are still running. \(advice(nodes)); see `fscluster status` and "
         + nodes.map { directory.process(of: $0.node).log }.joined(separator: ", ") + ".")
   }
 }

@@ -1,14 +1,14 @@
 import ArgumentParser
 import Foundation
 
-/// `fscluster stop [NODE…]`: ends nodes of this machine.
+/// `fscluster stop [NODE…]`: stops local nodes.
 struct Stop: ParsableCommand {
   static let configuration = CommandConfiguration(
-    abstract: "Stop nodes of this machine.",
-    discussion: "A node hands its leadership over and answers what it has begun, for at most 30 s (SIGTERM).")
+    abstract: "Stop local nodes.",
+    discussion: "Sends SIGTERM. A node transfers leadership and finishes its requests, for at most 30 s.")
 
-  @Argument(help: "Nodes to stop; all of the directory if none is named.") var nodes: [String] = []
-  @Flag(help: "Kill them at once (SIGKILL). No acknowledged write is lost.") var force = false
+  @Argument(help: "Nodes to stop (default: all in the directory).") var nodes: [String] = []
+  @Flag(help: "Kill the nodes immediately (SIGKILL). No acknowledged write is lost.") var force = false
   @OptionGroup var local: LocalOptions
 
   func run() throws(CommandError) {
@@ -17,24 +17,24 @@ struct Stop: ParsableCommand {
     local.print(stopped) { node in
       node.pid.map { "\(node.node)  stopped  (was pid \($0))" } ?? "\(node.node)  was not running here"
     }
-    // A directory also names nodes of other machines: only who is asked for by name has to be stopped.
+    // A directory may also list nodes on other machines, so it is an error only if an explicitly named node still runs.
     let starter = NodeStarter(directory: directory)
     for node in stopped where node.pid == nil && nodes.contains(node.node) {
-      guard try starter.isAnswering(node.node) else { continue }
+      guard try starter.isResponding(node.node) else { continue }
       throw .failed(
-        "\(node.node) runs, and `fscluster start` did not start it from this directory",
-        next: "Stop it where it was started, for instance by systemctl stop.")
+        "\(node.node) is running, but was not started from this directory by `fscluster start`",
+        next: "Stop it where it was started, for example with systemctl stop.")
     }
   }
 }
 
-/// `fscluster restart [NODE…]`: one node after the other, so that the cluster goes on serving.
+/// `fscluster restart [NODE…]`: restarts nodes one at a time, so that the cluster stays available.
 struct Restart: ParsableCommand {
   static let configuration = CommandConfiguration(
-    abstract: "Restart nodes of this machine, one after the other.")
+    abstract: "Restart local nodes one at a time.")
 
-  @Argument(help: "Nodes to restart; all of the directory if none is named.") var nodes: [String] = []
-  @Flag(help: "Kill them at once (SIGKILL) instead of asking.") var force = false
+  @Argument(help: "Nodes to restart (default: all in the directory).") var nodes: [String] = []
+  @Flag(help: "Kill the nodes (SIGKILL) instead of shutting them down gracefully.") var force = false
   @OptionGroup var local: LocalOptions
 
   func run() throws(CommandError) {
@@ -50,14 +50,14 @@ struct Restart: ParsableCommand {
   }
 }
 
-/// A node that does not run any more; `pid` is nil when it did not before.
+/// A stopped node. `pid` is nil if it was not running.
 struct StoppedNode: Codable, Equatable {
   var node: String
   var pid: Int32?
 }
 
 struct NodeStopper {
-  /// The node's own limit is 30 s.
+  /// Slightly longer than the node's own shutdown timeout of 30 s.
   static let graceSeconds = 35.0
 
   let directory: ClusterDirectory
@@ -71,10 +71,10 @@ struct NodeStopper {
       stopped.append(StoppedNode(node: node, pid: pid))
     }
     for node in stopped {
-      if let pid = node.pid, !NodeProcess.awaitEnd(pid, seconds: NodeStopper.graceSeconds) {
+      if let pid = node.pid, !NodeProcess.waitForExit(pid, seconds: NodeStopper.graceSeconds) {
         throw .failed(
-          "\(node.node) (pid \(pid)) did not end within \(Int(NodeStopper.graceSeconds)) s",
-          next: "Kill it with `fscluster stop \(node.node) --force`; nothing acknowledged is lost.")
+          "\(node.node) (pid \(pid)) did not exit within \(Int(NodeStopper.graceSeconds)) s",
+          next: "Kill it with `fscluster stop \(node.node) --force`. No acknowledged write is lost.")
       }
       unlink(directory.process(of: node.node).pidFile)
     }
@@ -84,7 +84,7 @@ struct NodeStopper {
   private func signal(_ pid: Int32, of node: String) throws(CommandError) {
     guard kill(pid, force ? SIGKILL : SIGTERM) == 0 || errno == ESRCH else {
       throw .failed(
-        "\(node) (pid \(pid)) cannot be stopped: \(String(cString: strerror(errno)))",
+        "cannot stop \(node) (pid \(pid)): \(String(cString: strerror(errno)))",
         next: "Run the command as the user who started the node, or as root.")
     }
   }

@@ -1,11 +1,11 @@
 import ArgumentParser
 
-/// Which data directory of a stopped node, for the commands that read one.
+/// The options of commands that read the data directory of a stopped node.
 struct StoppedDataOptions: ParsableArguments {
   @Option(help: ArgumentHelp("The node's data directory (DIR/n1/data).", valueName: "dir")) var data: String
   @Option(
     help: ArgumentHelp(
-      "Master keys of encrypted data; else those that config.yaml beside the directory names.", valueName: "file"))
+      "The master key file for encrypted data (default: from the node's config.yaml).", valueName: "file"))
   var encryptionKeyFile: String?
 
   func open() throws(CommandError) -> StoppedData { try StoppedData(data, keyFile: encryptionKeyFile) }

@@ -1,13 +1,14 @@
 import ArgumentParser
 
-/// `fscluster verify --data DIR`: everything that a stopped node holds, read, compared, never changed.
+/// `fscluster verify --data DIR`: checks all files of a stopped node for corruption, without modifying them.
 struct Verify: ParsableCommand {
   static let configuration = CommandConfiguration(
-    abstract: "Check the files of a stopped node. Exit code 0: sound, 1: something was found.",
+    abstract: "Check a stopped node's files for corruption. Exits with 1 if a problem is found.",
     discussion: """
-      Reads all pages that both superblocks lead to, every row, the bitmaps, the whole log as a start would that began at \
-      either checkpoint, and the list of starts. Compares checksums, counts, the state hash, and whose directory it is. \
-      Changes nothing. Each finding names file and offset. A torn write at the log's end, as a crash leaves it, is no finding.
+      Reads all pages reachable from both superblocks, every row, the bitmaps, the boot records, and the whole log as \
+      recovery from either checkpoint would. Checks checksums, counts, the state hash and the directory's identity. \
+      Modifies nothing. Each problem is reported with its file and offset. A torn write at the end of the log is \
+      normal after a crash and is not a problem.
       """)
 
   @OptionGroup var stopped: StoppedDataOptions
@@ -22,8 +23,8 @@ struct Verify: ParsableCommand {
     }
     guard result.isSound else {
       throw .failed(
-        Humane.count(result.findings.count, "finding"),
-        next: "Keep a copy of the directory before anything else is done.")
+        "verification found \(Humane.count(result.findings.count, "problem"))",
+        next: "Make a copy of the data directory before you try to repair it.")
     }
   }
 }

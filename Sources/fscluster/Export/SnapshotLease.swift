@@ -41,7 +41,7 @@ final class SnapshotLease: Sendable {
     defer { close(signals) }
     do throws(CommandError) {
       guard signals >= 0, let stop = try? WakeUp() else { throw .failed("too many open files") }
-      let snapshot = try KeptSnapshot.keep(cluster, for: "\(seconds)s").snapshot
+      let snapshot = try PinnedSnapshot.pin(cluster, for: "\(seconds)s").snapshot
       let lease = SnapshotLease(snapshot: snapshot, seconds: seconds, stop: stop)
       Thread.detachNewThread { lease.maintain(try? Cluster(configuration), signals: signals, onFailure: onFailure) }
       defer {
@@ -90,8 +90,8 @@ final class SnapshotLease: Sendable {
 
   /// Errors are ignored. A snapshot that is not released expires, and one that is not renewed makes the next read fail.
   private func send(_ method: ClientRequest.Method, body: String = "", to cluster: Cluster?) {
-    var request = ClientRequest(method, "/v1/snapshots/\(snapshot)", body: Array(body.utf8), mayRepeat: true)
+    var request = ClientRequest(method, "/v1/snapshots/\(snapshot)", body: Array(body.utf8), isSafeToRetry: true)
     request.timeoutMilliseconds = Self.timeoutMilliseconds
-    _ = try? cluster?.answer(request)
+    _ = try? cluster?.response(to: request)
   }
 }

@@ -198,7 +198,7 @@ final class Importer {
     var request = ClientRequest(.post, "/v1/batch", body: body)
     request.headers = [Header("content-type", "application/json")]
     request.timeoutMilliseconds = ImportSettings.timeoutMilliseconds
-    request.takesEffectOnce = true
+    request.usesIdempotencyKey = true
     request.table = parser.table.name
     var path: [UInt8] = []
     let firstKey = chunk.rows[queue.rows[queue.rows.startIndex]].parsed.key

@@ -1,8 +1,8 @@
 import Foundation
 import Tables
 
-/// A table as import and export need to know it: part of the description that the API gives. Everything else in it is the
-/// server's business, so that a newer server's tables can be imported too.
+/// The part of a table description that import and export need. Other fields are ignored, so that the tables of a newer
+/// server can be imported too.
 struct TableShape: Equatable, Codable {
   struct Column: Equatable, Codable {
     var name: String
@@ -26,7 +26,7 @@ struct TableShape: Equatable, Codable {
     do {
       return try JSONDecoder().decode(TableShape.self, from: Data(body))
     } catch {
-      throw .usage("\(source) is no description of a table: \(error)", next: "Docs/API.md shows one.")
+      throw .usage("\(source) is not a valid table description: \(error)", next: "See Docs/API.md.")
     }
   }
 }

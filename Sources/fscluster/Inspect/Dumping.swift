@@ -5,18 +5,18 @@ import Raft
 import Store
 import Tables
 
-/// What `dump` printed.
+/// A summary of what `dump` printed.
 struct DumpResult {
   var epoch: UInt64
   var rows = 0
-  /// Places whose rows, if there were any, are not among them.
+  /// Damaged or absent data whose rows, if any, were not printed.
   var damage: [String] = []
-  /// Where the log goes on.
-  var behind: [String] = []
+  /// Notes about log entries after the checkpoint.
+  var logNotes: [String] = []
 }
 
 extension StoppedData {
-  /// Hands out the rows of the newest checkpoint, some lines at a time.
+  /// Passes the rows of the newest checkpoint to `write`, in batches of lines.
   func dump(
     table: String?, to write: ([UInt8]) throws(CommandError) -> Void
   ) throws(CommandError) -> DumpResult {
@@ -37,14 +37,14 @@ extension StoppedData {
     var result = DumpResult(epoch: superblock.epoch.rawValue, rows: printer.rows)
     result.damage = report.findings.map { "lane-0/pages: \($0)" } + printer.wrong
     if result.damage.isEmpty, let table, !printer.isFound {
-      throw .usage("there is no table `\(table)` in this checkpoint", next: "Without --table all tables are printed.")
+      throw .usage("table `\(table)` does not exist in this checkpoint", next: "Omit --table to print all tables.")
     }
     result.damage += absentShards(report, printer.catalog, of: table)
-    result.behind = logBehind(report, superblock.identity)
+    result.logNotes = describeLogTail(report, superblock.identity)
     return result
   }
 
-  /// Of all tables or of one: the shards whose rows this node does not have.
+  /// Returns a message for each shard of `table` (of any table, if nil) that has no replica on this node.
   private func absentShards(_ report: VerifyReport, _ catalog: Catalog, of table: String?) -> [String] {
     let held = Set(
       report.shards.filter {
@@ -55,7 +55,7 @@ extension StoppedData {
       else {
         return nil
       }
-      return "shard \(shard.id.rawValue) of table \(Humane.printable(name)) is not on this node: dump another one too"
+      return "shard \(shard.id.rawValue) of table \(Humane.printable(name)) is not on this node; dump another node too"
     }
   }
 
@@ -68,20 +68,21 @@ extension StoppedData {
         if found.epoch >= newest?.epoch ?? Epoch(0) { newest = found }
       } catch {
         if case .version(let version) = error {
-          throw .usage("\(path)/lane-0/pages has format version \(version)", next: "Use the program that wrote it.")
+          throw .usage(
+            "\(path)/lane-0/pages has format version \(version)", next: "Use the FileStore version that wrote it.")
         }
         problems.append(error.message)
       }
     }
     guard let newest else {
-      throw .usage("\(path)/lane-0/pages is not read: \(problems.joined(separator: "; "))")
+      throw .usage("cannot read \(path)/lane-0/pages: \(problems.joined(separator: "; "))")
     }
-    for problem in problems { Console.note("one superblock is damaged (\(problem)); the other one is used") }
+    for problem in problems { Console.note("one superblock is damaged (\(problem)); using the other one") }
     return newest
   }
 
-  /// How far the log goes on behind the checkpoint. A log that cannot be read is for `verify` to tell.
-  private func logBehind(_ report: VerifyReport, _ identity: StoreIdentity) -> [String] {
+  /// Describes how far the log extends past the checkpoint. Diagnosing an unreadable log is left to `verify`.
+  private func describeLogTail(_ report: VerifyReport, _ identity: StoreIdentity) -> [String] {
     var checkpoints: [ShardCheckpoint] = []
     for shard in report.shards where !shard.shard.isIncoming {
       guard let record = try? ReplicaRecord(decoding: shard.metadata) else { continue }
@@ -89,24 +90,24 @@ extension StoppedData {
         ShardCheckpoint(shard: shard.shard, appliedIndex: record.appliedIndex, hardState: record.hardState))
     }
     let journal = JournalIdentity(directory: identity.directory, lane: identity.lane, boot: .max)
-    do throws(JournalRefusal) {
+    do throws(JournalError) {
       let recovered = try recoverJournal(self, identity: journal, checkpoints: checkpoints, entriesBytesMax: 0)
       return checkpoints.compactMap { checkpoint in
         guard let log = recovered.shards.first(where: { $0.shard == checkpoint.shard }) else { return nil }
         if let installed = log.installed {
           return
-            "the log says that a snapshot through entry \(installed.index) takes the place of this state: start the node "
-            + "once, and dump again"
+            "this checkpoint is superseded by a snapshot through entry \(installed.index); start the node "
+            + "once, then dump again"
         }
         let last = log.lastIndex
         guard last > checkpoint.appliedIndex else { return nil }
-        return "the log goes on with entries \(checkpoint.appliedIndex.next) to \(last), which are not printed"
+        return "log entries \(checkpoint.appliedIndex.next) to \(last) follow the checkpoint and are not included"
       }
-    } catch { return ["the log behind it is damaged: \(error.text)"] }
+    } catch { return ["the log after the checkpoint is damaged: \(error.text)"] }
   }
 }
 
-/// Turns entries of the tree into lines.
+/// Converts tree entries to NDJSON lines.
 private struct RowLines {
   private let only: String?
   private var audit = StateAudit()
@@ -119,7 +120,7 @@ private struct RowLines {
 
   var catalog: Catalog { audit.catalog }
 
-  /// The table that was asked for is there.
+  /// Whether the requested table exists.
   var isFound: Bool { only.map { audit.catalog.table(named: $0) != nil } ?? true }
 
   mutating func take(_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer, of shard: ShardID) {
@@ -129,7 +130,9 @@ private struct RowLines {
         return
       }
       let catalog = audit.catalog
-      let isOwn = sources.takes(key.dropFirst(StateKey.rowPrefixBytes), from: shard) { catalog.shard($0)?.table == id }
+      let isOwn = sources.isAuthoritative(key.dropFirst(StateKey.rowPrefixBytes), from: shard) {
+        catalog.shard($0)?.table == id
+      }
       if isOwn { append(table, key, value) }
     case .history: break
     case .wrong(let text): if wrong.count < 1000 { wrong.append("lane-0/pages: \(text)") }

@@ -6,11 +6,11 @@ import Raft
 import Sealing
 import Store
 
-/// What `inspect` found.
+/// The result of `inspect`.
 struct InspectReport: Codable {
   struct Superblock: Codable {
     var slot: Int
-    /// Nil: it cannot be read, `problem` says why.
+    /// Nil if the superblock is unreadable; `problem` then has the reason.
     var epoch: UInt64?
     var pages: UInt32?
     var problem: String?
@@ -33,11 +33,12 @@ struct InspectReport: Codable {
     var file: String
     var bytes: UInt64
     var blocks: Int
-    /// Of the blocks' sequence numbers and boot numbers.
+    /// The range of the blocks' sequence numbers, followed by their highest boot number.
     var firstSequence: UInt64?
     var lastSequence: UInt64?
     var lastBoot: UInt64?
-    /// Offsets of blocks that are not whole: the torn end of a crash, remains of an earlier use, or damage.
+    /// The offsets of incomplete blocks: a write torn by a crash, leftovers from the segment's previous use, or
+    /// corruption.
     var broken: [UInt64] = []
     /// Only with `--blocks`.
     var list: [Block]?
@@ -54,9 +55,9 @@ struct InspectReport: Codable {
     var records: [String]
   }
 
-  /// What a start of the node would find.
+  /// What recovery would find if the node started now.
   struct Log: Codable {
-    /// Where the last crash cut off a write; nothing acknowledged was lost there.
+    /// Where the last crash tore a write. No acknowledged write was lost there.
     var tornTail: String?
     var lastIndexes: [String]
   }
@@ -66,7 +67,7 @@ struct InspectReport: Codable {
     var node: String
     var incarnation: String
     var directory: String
-    /// Of the last start; 0 before the first.
+    /// The boot number of the last start; 0 before the first.
     var boot: UInt64
   }
 
@@ -77,7 +78,7 @@ struct InspectReport: Codable {
   var pagesReached = 0
   var segments: [Segment] = []
   var log: Log?
-  /// Places that do not hold what they should: file, offset and reason.
+  /// The file, offset and reason of each corruption.
   var damage: [String] = []
 }
 
@@ -89,15 +90,15 @@ extension StoppedData {
     let newest = readSuperblocks(&report, boots)
     if let newest { readPages(newest, &report) }
     for (name, file) in segments { readSegment(name, file, listingBlocks, &report) }
-    if let newest { judgeLog(newest.identity, boots, &report) }
+    if let newest { checkLog(newest.identity, boots, &report) }
     if let lostKey {
-      report.damage.append("keys: the data key \(keyName(lostKey)), with which something is encrypted, is not there")
+      report.damage.append("keys: data key \(keyName(lostKey)) is in use but missing")
     }
     return report
   }
 
-  /// Reads the log as a start of the node would, which tells a torn end from damage.
-  private func judgeLog(_ identity: StoreIdentity, _ boots: Boots?, _ report: inout InspectReport) {
+  /// Reads the log as recovery would, which distinguishes a torn tail from corruption.
+  private func checkLog(_ identity: StoreIdentity, _ boots: Boots?, _ report: inout InspectReport) {
     let journal = JournalIdentity(
       directory: identity.directory, lane: identity.lane, boot: (boots?.last?.number ?? 0) + 1)
     let checkpoints = report.shards.filter { !ShardID($0.shard).isIncoming }.map { shard in
@@ -105,7 +106,7 @@ extension StoppedData {
         shard: ShardID(shard.shard), appliedIndex: LogIndex(shard.appliedIndex ?? 0),
         hardState: HardState(term: Term(shard.term ?? 0), vote: nil))
     }
-    do throws(JournalRefusal) {
+    do throws(JournalError) {
       let recovered = try recoverJournal(
         self, identity: journal, checkpoints: checkpoints, opened: boots?.opened)
       report.log = InspectReport.Log(
@@ -114,12 +115,12 @@ extension StoppedData {
     } catch { report.damage.append("lane-0/log: \(Self.text(error))") }
   }
 
-  private static func text(_ refusal: JournalRefusal) -> String {
-    let (file, offset) = refusal.place
-    return name(of: file) + (offset.map { ", offset \($0)" } ?? "") + ": " + refusal.text
+  private static func text(_ error: JournalError) -> String {
+    let (file, offset) = error.place
+    return name(of: file) + (offset.map { ", offset \($0)" } ?? "") + ": " + error.text
   }
 
-  /// Returns the newest that can be read.
+  /// Returns the newest readable superblock.
   private func readSuperblocks(_ report: inout InspectReport, _ boots: Boots?) -> Superblock? {
     var newest: Superblock?
     for slot in 0..<2 {
@@ -151,7 +152,7 @@ extension StoppedData {
         let isBegun = shard.shard.isIncoming && shard.metadata.isEmpty
         if !isBegun { entry.fill(try ReplicaRecord(decoding: shard.metadata)) }
       } catch {
-        report.damage.append("lane-0/pages: the record of shard \(shard.shard.rawValue): \(error.message)")
+        report.damage.append("lane-0/pages: replica record of shard \(shard.shard.rawValue): \(error.message)")
       }
       report.shards.append(entry)
     }
@@ -162,13 +163,13 @@ extension StoppedData {
   ) {
     var segment = InspectReport.Segment(file: name, bytes: file.bytes, blocks: 0, list: listingBlocks ? [] : nil)
     let place = "lane-0/log/\(name)"
-    do throws(JournalRefusal) {
+    do throws(JournalError) {
       for part in try inspectSegment(self, file: file) {
         switch part {
         case .block(let block):
           segment.add(block)
           if block.isMalformed {
-            report.damage.append("\(place), offset \(block.offset): no writer writes such a block")
+            report.damage.append("\(place), offset \(block.offset): malformed block")
           }
         case .badBlock(let offset, _), .unknownVersion(let offset, _): segment.broken.append(offset)
         }
@@ -213,7 +214,7 @@ extension InspectReport.Segment {
   }
 
   private static func text(_ record: InspectedRecord) -> String {
-    let part = record.isFirstFragment && record.isLastFragment ? "" : ", a part of \(record.total)"
+    let part = record.isFirstFragment && record.isLastFragment ? "" : ", fragment of \(record.total)"
     return "\(record.kind) shard \(record.shard.rawValue) index \(record.index.rawValue) term \(record.term.rawValue)"
       + " (\(record.bytes) bytes\(part))"
   }
@@ -224,7 +225,7 @@ extension InspectReport {
     var lines = ["data directory \(data)"]
     if let identity {
       lines.append("cluster \(identity.cluster)  node \(identity.node)  incarnation \(identity.incarnation)")
-      lines.append("directory \(identity.directory)  starts so far \(identity.boot)")
+      lines.append("directory \(identity.directory)  boots \(identity.boot)")
     }
     let newest = superblocks.compactMap(\.epoch).max()
     for superblock in superblocks {
@@ -234,7 +235,7 @@ extension InspectReport {
       lines.append("superblock \(superblock.slot): \(text ?? superblock.problem ?? "")")
     }
     for shard in shards { lines += text(shard) }
-    lines.append("\(pagesReached) pages reached from the newest superblock")
+    lines.append("\(pagesReached) pages reachable from the newest superblock")
     lines += logLines
     lines.append(damage.isEmpty ? "No damage found." : "Damage:")
     return lines + damage.map { "- " + $0 }
@@ -243,7 +244,7 @@ extension InspectReport {
   private func text(_ shard: Shard) -> [String] {
     let id = ShardID(shard.shard)
     let name =
-      id.isIncoming ? "snapshot of shard \(shard.shard & ~(1 << 63)), not yet in its place" : "shard \(shard.shard)"
+      id.isIncoming ? "snapshot of shard \(shard.shard & ~(1 << 63)), not yet installed" : "shard \(shard.shard)"
     return [
       "\(name): \(shard.rows) entries, \(Humane.bytes(shard.bytes)), tree of height \(shard.height)",
       "  applied index \(shard.appliedIndex ?? 0) of term \(shard.appliedTerm ?? 0), state hash \(shard.stateHash ?? "-")",
@@ -253,12 +254,12 @@ extension InspectReport {
   }
 
   private var logLines: [String] {
-    guard !segments.isEmpty else { return ["log: no segment yet"] }
+    guard !segments.isEmpty else { return ["log: no segments"] }
     var lines = ["log: \(segments.count) segments, \(Humane.bytes(segments.reduce(0) { $0 + $1.bytes }))"]
     for segment in segments {
       let range = segment.firstSequence.map { "sequences \($0) to \(segment.lastSequence ?? $0)" } ?? "empty"
       lines.append("  \(segment.file)  \(Humane.bytes(segment.bytes))  \(segment.blocks) blocks  \(range)")
-      for offset in segment.broken { lines.append("    offset \(offset)  not whole") }
+      for offset in segment.broken { lines.append("    offset \(offset)  incomplete block") }
       for block in segment.list ?? [] {
         lines.append(
           "    offset \(block.offset)  \(block.kind)  \(block.length) bytes  sequence \(block.sequence)  boot \(block.boot)"
@@ -268,7 +269,7 @@ extension InspectReport {
     }
     if let log {
       lines += log.lastIndexes.map { "  " + $0 }
-      if let tail = log.tornTail { lines.append("  torn end of the last crash at \(tail)") }
+      if let tail = log.tornTail { lines.append("  torn write from the last crash at \(tail)") }
     }
     return lines
   }

@@ -3,8 +3,8 @@ import Primitives
 import Store
 import Tables
 
-/// Which shard of a checkpoint speaks for a row. During a merge, and where one of two neighbours lags, two of them have it: then it is the
-/// newer one of those whose span has its key.
+/// Decides which shard of a checkpoint is authoritative for a row. Two shards can hold the same row during a merge, or
+/// when one of two neighbours lags. The newer of the shards whose span contains the key wins.
 struct RowSources {
   struct Copy {
     let shard: ShardID
@@ -13,12 +13,12 @@ struct RowSources {
   }
 
   private let copies: [ShardID: Copy]
-  /// The shard that was last asked about.
+  /// A cache for the most recently queried shard.
   private var current: (shard: ShardID, own: ShardSpan, newer: [ShardSpan])?
 
   init(copies: [Copy]) {
     var copies = copies
-    // A frozen shard still has its rows. They change no more, though its version may.
+    // A frozen shard still holds its rows. They no longer change, although the shard's version may.
     for index in copies.indices where copies[index].span.isFrozen {
       (copies[index].span.isFrozen, copies[index].version) = (false, .zero)
     }
@@ -34,8 +34,10 @@ struct RowSources {
       })
   }
 
-  /// Whether the row of this encoded key is to be taken from this shard. Fast for the rows of one shard after another.
-  mutating func takes(_ key: some Collection<UInt8>, from shard: ShardID, isOfSameTable: (ShardID) -> Bool) -> Bool {
+  /// Returns whether `shard` is authoritative for the encoded key. Fast if the calls are grouped by shard.
+  mutating func isAuthoritative(_ key: some Collection<UInt8>, from shard: ShardID, isOfSameTable: (ShardID) -> Bool)
+    -> Bool
+  {
     if current?.shard != shard {
       guard let own = copies[shard] else { return true }
       let newer = copies.values.filter {

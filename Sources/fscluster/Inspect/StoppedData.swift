@@ -6,35 +6,36 @@ import Primitives
 import Sealing
 import Store
 
-/// A data directory that no process uses, opened for reading.
+/// The data directory of a stopped node, opened for reading.
 final class StoppedData {
   let path: String
-  // All have a value before anything is refused: only then does `deinit` close and free what a refused one has opened.
+  // All properties have initial values, so that `deinit` runs and releases resources even if `init` throws.
   private var lock: Int32 = -1
   private var pages: Int32 = -1
   private(set) var segments: [(name: String, file: JournalFile)] = []
   private var sealer: Sealer?
-  /// Whose blocks they are: from the superblock that was read last.
+  /// The directory ID that log blocks must carry, from the most recently read superblock.
   private var directoryID: UInt64?
-  /// A data key that something is encrypted with and that the file `keys` does not hold.
+  /// The ID of a data key that is in use but missing from the `keys` file.
   private(set) var lostKey: UInt32?
-  /// Plain bytes of the block read last.
+  /// The plaintext of the most recently read block.
   private let openedBlock = UnsafeMutableRawBufferPointer.allocate(
     byteCount: JournalFormat.blockBytesMax, alignment: 16)
   private var segmentDescriptors: [UInt32: Int32] = [:]
 
   private var lanePath: String { path + "/lane-0" }
 
-  /// Refuses a directory that a node uses: its files change while they are read.
-  /// - Parameter keyFile: the master keys of an encrypted one; nil: what `config.yaml` beside the directory names.
+  /// Opens a data directory. Throws if a node is using it, because the files would change while they are read.
+  /// - Parameter keyFile: The master key file of an encrypted directory. Nil selects the one named by the `config.yaml`
+  ///   next to the directory.
   init(_ path: String, keyFile: String? = nil) throws(CommandError) {
     self.path = path
     guard access(path + "/lane-0/pages", F_OK) == 0 else {
-      throw .usage("\(path) is no data directory of a node", next: "Name one that holds lane-0/pages (DIR/n1/data).")
+      throw .usage("\(path) is not a node's data directory", next: "It must contain lane-0/pages (DIR/n1/data).")
     }
     sealer = try StoppedData.sealer(path, keyFile: keyFile)
     lock = fs_open(path + "/LOCK", O_RDWR | O_CLOEXEC, 0)
-    // The kernel turns the file system of a failing disk to read-only.
+    // The kernel remounts the file system of a failing disk read-only.
     let isReadOnly = lock < 0 && errno == EROFS
     if isReadOnly { lock = fs_open(path + "/LOCK", O_RDONLY | O_CLOEXEC, 0) }
     guard lock >= 0 || errno == ENOENT else { throw StoppedData.unreadable(path + "/LOCK") }
@@ -65,13 +66,13 @@ final class StoppedData {
   private static func sealer(_ path: String, keyFile: String?) throws(CommandError) -> Sealer? {
     guard FileManager.default.fileExists(atPath: path + "/keys") else { return nil }
     guard let keyFile = keyFile ?? configuredKeyFile(path) else {
-      throw .usage("\(path) is encrypted", next: "Name the file with its master key: --encryption-key-file FILE.")
+      throw .usage("\(path) is encrypted", next: "Specify its master key with --encryption-key-file FILE.")
     }
     guard let keys = FileManager.default.contents(atPath: path + "/keys") else { throw unreadable(path + "/keys") }
     guard let text = FileManager.default.contents(atPath: keyFile) else { throw unreadable(keyFile) }
     var status = stat()
     guard stat(keyFile, &status) == 0 else { throw unreadable(keyFile) }
-    do throws(KeyRefusal) {
+    do throws(KeyError) {
       let masters = try MasterKeys(Array(text), mode: status.st_mode & 0o7777, path: keyFile)
       let keyring = try Keyring(
         Array(keys), masters: masters, directory: nil, path: path + "/keys", keyFile: keyFile)
@@ -79,7 +80,7 @@ final class StoppedData {
     } catch { throw .usage(error.description) }
   }
 
-  /// The setting in the node's configuration file, when it stands where `init` writes it.
+  /// Returns the key file named in the node's configuration file, if that file is where `init` puts it.
   private static func configuredKeyFile(_ path: String) -> String? {
     let parent = URL(fileURLWithPath: path).deletingLastPathComponent()
     let file = parent.appendingPathComponent("config.yaml")
@@ -95,7 +96,7 @@ final class StoppedData {
   }
 
   private static func unreadable(_ path: String) -> CommandError {
-    .usage("\(path) cannot be read: \(String(cString: strerror(errno)))")
+    .usage("cannot read \(path): \(String(cString: strerror(errno)))")
   }
 
   private static func size(_ descriptor: Int32) -> UInt64 {
@@ -105,7 +106,7 @@ final class StoppedData {
 
   var pagesBytes: UInt64 { StoppedData.size(pages) }
 
-  /// False when the file ends before, or cannot be read.
+  /// Fills `target` from the file. Returns false on a short read or an error.
   static func fill(_ target: UnsafeMutableRawBufferPointer, from descriptor: Int32, at offset: UInt64) -> Bool {
     var done = 0
     while done < target.count {
@@ -120,27 +121,29 @@ final class StoppedData {
 
   func page(_ page: PageID, into target: UnsafeMutableRawBufferPointer) -> Bool {
     guard StoppedData.fill(target, from: pages, at: page.fileOffset) else { return false }
-    // The superblocks are plain.
+    // Superblocks are not encrypted.
     guard page.rawValue >= 2 else { return true }
     note(SealedForm.page.keyID(of: UnsafeRawBufferPointer(target)))
     sealer?.openInPlace(.page, target)
     return true
   }
 
-  /// The starts of the node that it has recorded; nil before the first one.
+  /// Returns the node's boot records, or nil if it has never started.
   func boots() throws(DecodeError) -> Boots? {
     guard FileManager.default.fileExists(atPath: path + "/boots") else { return nil }
-    guard let bytes = FileManager.default.contents(atPath: path + "/boots") else { throw .invalid("it cannot be read") }
+    guard let bytes = FileManager.default.contents(atPath: path + "/boots") else {
+      throw .invalid("file is unreadable")
+    }
     return try Boots(decoding: Array(bytes))
   }
 
-  /// The superblock in the file's first or second page.
+  /// Returns the superblock in the file's first or second page.
   func superblock(_ slot: Int) throws(SuperblockProblem) -> Superblock {
     let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: Store.pageBytes, alignment: 4096)
     defer { buffer.deallocate() }
-    guard page(PageID(UInt32(slot)), into: buffer) else { throw .field("the file ends before it") }
+    guard page(PageID(UInt32(slot)), into: buffer) else { throw .field("file is truncated") }
     let superblock = try Superblock.decode(UnsafeRawBufferPointer(buffer))
-    guard superblock.slot == PageID(UInt32(slot)) else { throw .field("a superblock in the other's place") }
+    guard superblock.slot == PageID(UInt32(slot)) else { throw .field("superblock is in the wrong slot") }
     directoryID = superblock.identity.directory
     return superblock
   }
@@ -161,7 +164,7 @@ extension StoppedData: JournalSource {
     switch sealer.open(.block, block, into: target) {
     case .plain: return block
     case .opened: return UnsafeRawBufferPointer(target)
-    case .refused: return nil
+    case .rejected: return nil
     }
   }
 
@@ -172,7 +175,7 @@ extension StoppedData: JournalSource {
   }
 }
 
-/// Hands pages to `verifyStore`.
+/// Supplies pages to `verifyStore`.
 struct StoppedPages: PageSource {
   let data: StoppedData
   mutating func read(_ page: PageID, into buffer: UnsafeMutableRawBufferPointer) -> Bool {

@@ -6,13 +6,13 @@ import Sealing
 import Store
 import Tables
 
-/// What `verify` found: everything that a stopped node's directory holds, read and compared.
+/// The result of `verify`.
 struct Verification: Codable {
-  /// Something that is not as it must be.
+  /// A corruption or inconsistency.
   struct Finding: Codable, Equatable {
-    /// Below the data directory.
+    /// The path, relative to the data directory.
     var file: String
-    /// In bytes; nil when it is the file as a whole.
+    /// The byte offset, or nil if the finding concerns the whole file.
     var offset: UInt64?
     var text: String
 
@@ -21,17 +21,17 @@ struct Verification: Codable {
 
   var data: String
   var identity: InspectReport.Identity?
-  /// Checkpoints that were read in full: those of both superblocks, the newest first.
+  /// The epochs of the checkpoints that were read in full, one per superblock, newest first.
   var epochs: [UInt64] = []
   var pages = 0
-  /// Entries of shards: rows and what the history keeps.
+  /// The number of entries in all shards: rows and MVCC history.
   var entries = 0
   var segments = 0
   var blocks: UInt64 = 0
-  /// Where the last crash cut off a write; that is no damage.
+  /// Where the last crash tore a write. This is not corruption.
   var tornTail: String?
   var findings: [Finding] = []
-  /// What is as it must be, and good to know.
+  /// Informational messages that do not indicate a problem.
   var notes: [String] = []
 
   var isSound: Bool { findings.isEmpty }
@@ -44,8 +44,8 @@ struct Verification: Codable {
     lines.append("checkpoints \(epochs.map(String.init).joined(separator: ", ")): \(Humane.count(pages, "page")), ")
     lines[lines.count - 1] += "\(entries) entries"
     lines.append("log: \(Humane.count(segments, "segment")), \(Humane.count(Int(blocks), "block"))")
-    if let tornTail { lines.append("torn end of the last crash at \(tornTail): nothing acknowledged stood there") }
-    return lines + notes + (isSound ? ["Sound."] : ["Findings:"] + findings.map { "- " + $0.line })
+    if let tornTail { lines.append("torn write from the last crash at \(tornTail); no acknowledged data was lost") }
+    return lines + notes + (isSound ? ["No problems found."] : ["Problems:"] + findings.map { "- " + $0.line })
   }
 
   fileprivate mutating func find(_ file: String, _ offset: UInt64?, _ text: String) {
@@ -69,14 +69,14 @@ extension StoppedData {
       verifyLog(superblock.identity, checkpoints, boots, &result)
     }
     if let lostKey {
-      result.find("keys", nil, "the data key \(keyName(lostKey)), with which something is encrypted, is not there")
+      result.find("keys", nil, "data key \(keyName(lostKey)) is in use but missing")
     }
     return result
   }
 
   // MARK: Superblocks, boots
 
-  /// The newest first. Refuses a file that is not ours or of another version.
+  /// Returns the valid superblocks, newest first. Throws if the file is not a page file or has another format version.
   private func goodSuperblocks(_ result: inout Verification) throws(CommandError) -> [Superblock] {
     var good: [Superblock] = []
     var foreign = 0
@@ -84,16 +84,17 @@ extension StoppedData {
       do throws(SuperblockProblem) { good.append(try superblock(slot)) } catch {
         if case .version(let version) = error {
           throw .usage(
-            "\(path)/\(Self.pagesFile) has format version \(version)", next: "Use the program that wrote it.")
+            "\(path)/\(Self.pagesFile) has format version \(version)", next: "Use the FileStore version that wrote it.")
         }
         if error == .magic { foreign += 1 }
         result.find(Self.pagesFile, PageID(UInt32(slot)).fileOffset, "superblock: \(error.message)")
       }
     }
-    if foreign == 2 { throw .usage("\(path)/\(Self.pagesFile) is no page file of FileStore") }
+    if foreign == 2 { throw .usage("\(path)/\(Self.pagesFile) is not a FileStore page file") }
     good.sort { $0.epoch > $1.epoch }
     if good.count == 2, good[0].identity != good[1].identity {
-      result.find(Self.pagesFile, good[1].slot.fileOffset, "superblock: of another directory than its sibling")
+      result.find(
+        Self.pagesFile, good[1].slot.fileOffset, "superblock: directory identity differs from the other superblock")
       good.removeLast()
     }
     return good
@@ -102,7 +103,9 @@ extension StoppedData {
   private func verifyBoots(_ identity: StoreIdentity?, _ result: inout Verification) -> Boots? {
     do throws(DecodeError) {
       guard let boots = try boots() else { return nil }
-      if let identity, boots.directory != identity.directory { result.find("boots", nil, "it is of another directory") }
+      if let identity, boots.directory != identity.directory {
+        result.find("boots", nil, "file belongs to another data directory")
+      }
       return boots
     } catch {
       result.find("boots", nil, error.message)
@@ -112,12 +115,12 @@ extension StoppedData {
 
   // MARK: Pages
 
-  /// Reads all that a superblock leads to. Returns where its shards' logs go on.
+  /// Verifies all pages reachable from a superblock. Returns the log position of each shard at that checkpoint.
   private func verifyPages(_ superblock: Superblock, _ result: inout Verification) -> [ShardCheckpoint] {
     let needed = UInt64(superblock.pageCount) * UInt64(Store.pageBytes)
     if pagesBytes < needed {
       result.find(
-        Self.pagesFile, pagesBytes, "the file ends here, epoch \(superblock.epoch.rawValue) has \(needed) bytes")
+        Self.pagesFile, pagesBytes, "file is truncated; epoch \(superblock.epoch.rawValue) needs \(needed) bytes")
     }
     var source = StoppedPages(data: self)
     let audit = CheckpointAudit(&source, superblock)
@@ -134,26 +137,28 @@ extension StoppedData {
     return audit.logStarts
   }
 
-  /// What this directory is to the shard, if it is no member of it.
+  /// Explains why this directory is not a member of the shard. Returns nil if it is one.
   private func standing(of me: Member, in configuration: Configuration) -> String? {
     if configuration.contains(me) { return nil }
-    if !configuration.isKnown { return "it is to join, and knows of no members yet" }
+    if !configuration.isKnown { return "the node is joining and does not know the membership yet" }
     let members = configuration.members
-    if members.contains(where: { $0.node == me.node }) { return "another directory of \(me.node) has its place" }
-    return "it was removed from the members, \(members.map(\.node.description).joined(separator: ", "))"
+    if members.contains(where: { $0.node == me.node }) {
+      return "another incarnation of \(me.node) has replaced this one"
+    }
+    return "the node was removed; the members are \(members.map(\.node.description).joined(separator: ", "))"
   }
 
   // MARK: Log
 
-  /// Reads the log as a start would that begins at these checkpoints.
+  /// Reads the log as recovery from these checkpoints would.
   private func verifyLog(
     _ identity: StoreIdentity, _ checkpoints: [ShardCheckpoint], _ boots: Boots?, _ result: inout Verification
   ) {
-    // Of a list that is damaged the number is not known; that was found already.
+    // If the `boots` file is corrupt, the boot number is unknown. That was already reported.
     let isListLost = boots == nil && result.findings.contains { $0.file == "boots" }
     let boot = isListLost ? .max : (boots?.last?.number ?? 0) + 1
     let journal = JournalIdentity(directory: identity.directory, lane: identity.lane, boot: boot)
-    do throws(JournalRefusal) {
+    do throws(JournalError) {
       let recovered = try recoverJournal(
         self, identity: journal, checkpoints: checkpoints, opened: boots?.opened, entriesBytesMax: 0)
       result.blocks = max(result.blocks, recovered.blockCount)
@@ -176,8 +181,8 @@ extension VerifyFinding {
   }
 }
 
-extension JournalRefusal {
-  /// File and offset; nil when it is the file as a whole.
+extension JournalError {
+  /// The file and offset of the error. The offset is nil if the error concerns the whole file.
   var place: (file: UInt32, offset: UInt64?) {
     switch self {
     case .damage(let damage):
@@ -190,22 +195,22 @@ extension JournalRefusal {
     }
   }
 
-  /// Why a start would refuse the log.
+  /// Why recovery would reject the log.
   var text: String {
     switch self {
     case .damage(let damage):
       switch damage.kind {
-      case .lostBlock: "block \(damage.sequence) was durable and is gone"
-      case .malformed: "a record says what no writer writes"
+      case .lostBlock: "block \(damage.sequence) was durable but is missing"
+      case .malformed: "malformed record"
       case .lostEntries: "entries are missing"
-      case .shortFile: "the file was cut short there"
-      case .missingFile: "the file is missing, and the log may go on in it"
-      case .missingStart: "the last start began its log in it, and that is not there"
+      case .shortFile: "file is truncated"
+      case .missingFile: "file is missing, and the log may continue in it"
+      case .missingStart: "the start block of the last boot is missing"
       }
-    case .foreign: "it belongs to another data directory"
-    case .unknownVersion(_, let version): "format version \(version)"
-    case .bootNotRaised(_, let found): "written by start \(found), which `boots` does not know"
-    case .unreadable: "it cannot be read"
+    case .foreign: "file belongs to another data directory"
+    case .unknownVersion(_, let version): "unsupported format version \(version)"
+    case .bootNotRaised(_, let found): "written by boot \(found), which is not recorded in `boots`"
+    case .unreadable: "file is unreadable"
     }
   }
 }

@@ -1,86 +1,86 @@
 import ArgumentParser
 import Foundation
 
-/// How long a command waits for the end of a change of members, or of a job.
+/// How long a command waits for a membership change or a job to finish.
 struct WaitOptions: ParsableArguments {
-  @Option(help: ArgumentHelp("How long to wait for the end: 90s, 10m, 2h.", valueName: "time"))
+  @Option(help: ArgumentHelp("How long to wait for completion: 90s, 10m or 2h.", valueName: "time"))
   var timeout = "10m"
 
   var seconds: Double { Double(Lifetime.seconds(timeout) ?? 0) }
 
   func validate() throws {
     guard Lifetime.seconds(timeout) != nil else {
-      throw ValidationError("`\(timeout)` is no length of time: write 90s, 10m or 2h.")
+      throw ValidationError("`\(timeout)` is not a valid duration. Use 90s, 10m or 2h.")
     }
   }
 }
 
-/// Waits until a change of members has come to its end, and tells meanwhile how far it is. The change does not need this: whoever
-/// leads goes on with it.
+/// Waits for a membership change to finish, and shows its progress. The leader drives the change whether or not a
+/// command is waiting.
 struct ChangeWait {
   let members: Members
-  let order: MemberOrder
+  let request: MembershipRequest
   let seconds: Double
 
-  /// `index`: where the change begins in the log.
+  /// Waits for the change that starts at log index `index`.
   func end(of index: UInt64) throws(CommandError) {
     var (ticker, forecast) = (Ticker(), Forecast())
     defer { ticker.clear() }
     let deadline = Monotonic.now() + seconds
     while true {
       let state: String
-      switch seen() {
-      case .success(let sight) where sight.change == nil && sight.isAsNew(as: index):
-        guard order.isReached(sight) else { throw givenUp }
+      switch tryFetchView() {
+      case .success(let view) where view.change == nil && view.includesEntry(as: index):
+        guard request.isReached(view) else { throw cancelledError }
         return
-      case .success(let sight):
-        let seconds = sight.change?.tablesLeft.flatMap { forecast.secondsLeft($0, at: Monotonic.now()) }
-        state = words(sight) + (seconds.map { ", about \(Humane.seconds($0)) more" } ?? "")
+      case .success(let view):
+        let seconds = view.change?.tablesLeft.flatMap { forecast.secondsLeft($0, at: Monotonic.now()) }
+        state = describe(view) + (seconds.map { ", about \(Humane.seconds($0)) left" } ?? "")
       case .failure(let error): state = error.message
       }
       ticker.show(state)
-      guard Monotonic.now() < deadline else { throw late(state) }
+      guard Monotonic.now() < deadline else { throw timeoutError(state) }
       usleep(100_000)
     }
   }
 
-  /// A leader may just be elected: that nobody answers is no reason to end.
-  private func seen() -> Result<MemberSight, CommandError> {
-    do throws(CommandError) { return .success(try members.look()) } catch { return .failure(error) }
+  /// Fetches the membership. A failure does not end the wait, because an election may be in progress.
+  private func tryFetchView() -> Result<MembershipView, CommandError> {
+    do throws(CommandError) { return .success(try members.fetchView()) } catch { return .failure(error) }
   }
 
-  /// How far it is.
-  private func words(_ sight: MemberSight) -> String {
-    guard let change = sight.change else { return "the change has begun" }
-    if change.state == "joint" { return "the voters of before and those to be decide together" }
+  /// Describes the progress of the change.
+  private func describe(_ view: MembershipView) -> String {
+    guard let change = view.change else { return "the change has started" }
+    if change.state == "joint" { return "in joint consensus" }
     if change.isDecided {
       return change.obstacle ?? "\(Humane.count(Int(change.tablesLeft ?? 0), "shard")) left to move"
     }
-    guard let node = order.add else { return "the others have to be heard from" }
+    guard let node = request.add else { return "waiting for the other nodes" }
     if let snapshot = try? members.limits(of: node).first(where: { $0.contains("snapshot comes") }) { return snapshot }
-    guard let behind = sight.entriesBehind(node) else { return "\(node) does not answer" }
-    return "\(node) learns, \(Humane.count(Int(behind))) entries of the log behind"
+    guard let behind = view.entriesBehind(node) else { return "\(node) is not responding" }
+    return "\(node) is catching up, \(Humane.count(Int(behind))) log entries behind"
   }
 
-  private var givenUp: CommandError {
+  private var cancelledError: CommandError {
     .failed(
-      "the change of members was given up",
-      next: "See `fscluster members`, and repeat the command if it is still wanted.")
+      "the membership change was cancelled",
+      next: "See `fscluster members`. Run the command again to retry.")
   }
 
-  private func late(_ state: String) -> CommandError {
+  private func timeoutError(_ state: String) -> CommandError {
     .failed(
-      "the change of members is not done after \(Humane.seconds(seconds)): \(state)",
-      next: "It goes on by itself: `fscluster status` shows how far it is, the same command waits again, "
-        + "`fscluster members --cancel` gives it up until only the shards are left to move.")
+      "the membership change did not finish after \(Humane.seconds(seconds)): \(state)",
+      next: "It continues in the background: see `fscluster status`, or rerun this command to keep waiting. "
+        + "`fscluster members --cancel` cancels it, unless only shard moves remain.")
   }
 }
 
-/// When something will be done, if it goes on as fast as it has since it was first seen.
+/// Estimates the remaining time from the average rate since the first observation.
 struct Forecast {
   private var first: (left: UInt64, at: Double)?
 
-  /// Nil until some of it is done. More than there was at first is a new beginning.
+  /// Returns nil until there has been progress. The estimate restarts if `left` exceeds its first value.
   mutating func secondsLeft(_ left: UInt64, at now: Double) -> Double? {
     guard let first, left <= first.left else {
       first = (left, now)
@@ -90,7 +90,7 @@ struct Forecast {
   }
 }
 
-/// What is going on, on standard error: a line that is drawn over on a terminal, one every five seconds elsewhere.
+/// Shows progress on standard error: one line that is redrawn on a terminal, and otherwise a line every five seconds.
 struct Ticker {
   private let isTerminal = Console.errorIsTerminal && Console.capture == nil
   private var shownAt = Monotonic.now()

@@ -2,17 +2,17 @@ import Foundation
 import Primitives
 import Ring
 
-/// Brings a new node of this machine so far that it can become a member. Each step may have been done before.
+/// Prepares a new local node to become a member. Every step is idempotent.
 ///
-///     directory ─► address book ─► cluster.yaml ─► process
+///     directory ─► node directory entry ─► cluster.yaml ─► process
 struct Joiner {
-  /// A node that can become a member.
+  /// A node that is ready to become a member.
   struct Entered {
-    /// With the node in it.
+    /// The cluster directory, including the new node.
     var directory: ClusterDirectory
     var node: String
     var address: String
-    /// Nil: it runs on another machine.
+    /// Nil if the node runs on another machine.
     var pid: Int32?
   }
 
@@ -20,36 +20,36 @@ struct Joiner {
   let members: Members
   let plan: JoinPlan
 
-  /// `leaving`: nodes that go at the same time, and are not asked.
+  /// `leaving` names nodes that are removed by the same change. No requests are sent to them.
   init(
     _ directory: ClusterDirectory, name: String?, address: String?, avoiding leaving: [String] = []
   ) throws(CommandError) {
     self.directory = directory
     members = try Members(directory, avoiding: leaving + (name.map { [$0] } ?? []))
-    let sight = try members.look()
-    let planner = JoinPlanner(directory: directory, sight: sight, recorded: try members.recordedNodes())
+    let view = try members.fetchView()
+    let planner = JoinPlanner(directory: directory, view: view, recorded: try members.recordedNodes())
     plan = try planner.plan(name: name, address: address)
-    if let change = sight.change, !change.isDecided, !change.voters.contains(plan.name) { throw Members.busy(change) }
+    if let change = view.change, !change.isDecided, !change.voters.contains(plan.name) { throw Members.busy(change) }
     if plan.state != .elsewhere, directory.process(of: plan.name).running() == nil,
-      let obstacle = NodeStarter.obstacle(plan.address),
-      !obstacle.isAddressUnknown, try !isAnswering(directory)
+      let obstacle = NodeStarter.bindError(plan.address),
+      !obstacle.isAddressUnknown, try !isResponding(directory)
     {
-      throw NodeStarter.refusal(plan.name, plan.address, obstacle)
+      throw NodeStarter.listenError(plan.name, plan.address, obstacle)
     }
   }
 
-  /// Makes the node and has it known, without starting it.
+  /// Creates the node and registers it with the cluster, without starting it.
   func prepare() throws(CommandError) -> ClusterDirectory {
     if plan.state == .elsewhere { return directory }
     let maker = NodeMaker(directory: directory, plan: plan)
     let incarnation = try maker.make()
-    if plan.state == .begun, !plan.isTakenIn, try maker.namePeers(directory.inside(plan.name, "config.yaml")) {
-      // It read others when it was started.
+    if plan.state == .begun, !plan.isAdmitted, try maker.updatePeers(directory.inside(plan.name, "config.yaml")) {
+      // The running process was started with an outdated list of peers.
       _ = try NodeStopper(directory: directory, force: false).stop([plan.name])
     }
     try members.record(plan.name, at: plan.address, incarnation)
     guard directory.file.nodes[plan.name] != plan.address.description else { return directory }
-    return try directory.describing(plan.name, at: plan.address.description)
+    return try directory.settingNode(plan.name, at: plan.address.description)
   }
 
   func enter() throws(CommandError) -> Entered {
@@ -61,28 +61,28 @@ struct Joiner {
   private func started(_ directory: ClusterDirectory) throws(CommandError) -> Int32? {
     let isRunning = directory.process(of: plan.name).running() != nil
     if !isRunning {
-      if try isAnswering(directory) { return nil }
-      if NodeStarter.obstacle(plan.address)?.isAddressUnknown == true { throw elsewhere }
+      if try isResponding(directory) { return nil }
+      if NodeStarter.bindError(plan.address)?.isAddressUnknown == true { throw elsewhere }
     }
-    return try NodeStarter(directory: directory).start([plan.name], until: .answering).first?.pid
+    return try NodeStarter(directory: directory).start([plan.name], until: .responding).first?.pid
   }
 
-  /// It runs, on whatever machine.
-  private func isAnswering(_ directory: ClusterDirectory) throws(CommandError) -> Bool {
+  /// Returns whether the node is running, on any machine.
+  private func isResponding(_ directory: ClusterDirectory) throws(CommandError) -> Bool {
     guard directory.file.nodes[plan.name] != nil else { return false }
-    return try NodeStarter(directory: directory).isAnswering(plan.name)
+    return try NodeStarter(directory: directory).isResponding(plan.name)
   }
 
   private var elsewhere: CommandError {
     .failed(
-      "\(plan.name) is made and known to the others; it has to be started on the machine of \(plan.address)",
+      "\(plan.name) was created and registered, but must be started on the host of \(plan.address)",
       next:
-        "Copy \(directory.inside(plan.name)), ca/nodes.pem and ca/clients.pem there, start it, and repeat the command "
+        "Copy \(directory.inside(plan.name)), ca/nodes.pem and ca/clients.pem there, start it, and run the command again "
         + "with --name \(plan.name).")
   }
 }
 
 extension ClusterDirectory {
-  /// The node is a member: its data are no longer nobody's loss.
-  func noteJoined(_ node: String) { unlink(joiningMark(of: node)) }
+  /// Removes the `joining` marker. The node is now a member, so its data is no longer disposable.
+  func clearJoiningMarker(_ node: String) { unlink(joiningMarker(of: node)) }
 }

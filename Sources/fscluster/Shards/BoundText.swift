@@ -1,8 +1,9 @@
 import Foundation
 import Tables
 
-/// The bound of a shard, written as a key in a path. `Table.appendPath` takes whole keys only, and a bound may end anywhere. From a
-/// decimal on, or from a value of fixed width that is cut short, the encoding (Docs/Formats-tables.md) is shown in hex.
+/// Formats a shard boundary like a key in a URL path. `Table.appendPath` accepts only whole keys, but a boundary may
+/// end anywhere. From a decimal or a truncated fixed-width value onward, the encoding (Docs/Formats-tables.md) is shown
+/// in hex.
 enum BoundText {
   static func text(_ bound: [UInt8], types: [String]) -> String {
     var rest = bound[...]

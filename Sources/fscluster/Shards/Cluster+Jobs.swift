@@ -2,27 +2,28 @@ import ArgumentParser
 import FileStoreClient
 import Foundation
 
-// Jobs are begun, looked at and waited for. None needs the command that began it: whoever leads goes on with it.
+// Starting, listing and waiting for jobs. The leader drives a job, independently of the command that started it.
 
 extension Cluster {
-  func jobs(ended: Bool = false) throws(CommandError) -> [JobAnswer] {
-    struct List: Decodable { var jobs, events: [JobAnswer]? }
+  func jobs(ended: Bool = false) throws(CommandError) -> [JobInfo] {
+    struct List: Decodable { var jobs, events: [JobInfo]? }
     let list = try decode(List.self, ended ? "/v1/events" : "/v1/jobs")
     return list.jobs ?? list.events ?? []
   }
 
-  /// An order whose answer is lost is not sent again: a second merge would take in one more shard.
-  func orderJob(_ method: ClientRequest.Method, _ path: String, _ fields: [String: String] = [:]) throws(CommandError)
-    -> JobAnswer
+  /// Sends a job request. It is not retried if the response is lost, because a second merge would absorb another shard.
+  func sendJobRequest(_ method: ClientRequest.Method, _ path: String, _ fields: [String: String] = [:])
+    throws(CommandError)
+    -> JobInfo
   {
     var request = ClientRequest(method, path, body: fields.isEmpty ? [] : Array(Console.json(fields).utf8))
     request.timeoutMilliseconds = 10_000
-    return try Cluster.decode(JobAnswer.self, send(request).body, of: path)
+    return try Cluster.decode(JobInfo.self, send(request).body, of: path)
   }
 
-  /// The job when it has ended, or when `isEnough` holds. That nobody answers for a while is no reason to end.
-  func wait(for begun: JobAnswer, seconds: Double, or isEnough: () -> Bool = { false }) throws(CommandError)
-    -> JobAnswer
+  /// Returns the job once it has ended or `isEnough` returns true. Temporary request failures do not end the wait.
+  func wait(for begun: JobInfo, seconds: Double, or isEnough: () -> Bool = { false }) throws(CommandError)
+    -> JobInfo
   {
     var ticker = Ticker()
     defer { ticker.clear() }
@@ -34,31 +35,31 @@ extension Cluster {
       let mayEnd = isEnough()
       let state: String
       do throws(CommandError) {
-        job = try Cluster.decode(JobAnswer.self, send(request).body, of: request.path)
-        state = "it waits for \(job.waitsFor ?? "nothing")"
+        job = try Cluster.decode(JobInfo.self, send(request).body, of: request.path)
+        state = "waiting for \(job.waitsFor ?? "nothing")"
       } catch { state = error.message }
       if job.isOver || mayEnd { return job }
       ticker.show("job \(job.id): \(state)")
       guard Monotonic.now() < deadline else {
         throw .failed(
-          "job \(job.id) is not done after \(Humane.seconds(seconds)): \(state)",
+          "job \(job.id) did not finish after \(Humane.seconds(seconds)): \(state)",
           next:
-            "It goes on by itself: see `fscluster jobs explain \(job.id)`, or give it up with `fscluster jobs cancel \(job.id)`."
+            "It continues in the background. See `fscluster jobs explain \(job.id)` or `fscluster jobs cancel \(job.id)`."
         )
       }
       usleep(100_000)
     }
   }
 
-  /// Until the answer to `request`, which lists the jobs under way, says that nothing is left to move, and `node` has not fallen silent.
-  /// `deadline` is of `Monotonic`.
+  /// Waits until the cluster is balanced and `node` is responsive. `request` must list the running jobs, and `deadline`
+  /// is a `Monotonic` time.
   func waitForBalance(with node: String, asking request: ClientRequest, until deadline: Double) throws(CommandError) {
     var (ticker, request) = (Ticker(), request)
     defer { ticker.clear() }
     request.timeoutMilliseconds = 5000
     while true {
-      var (state, isFinal) = ("no node answers", false)
-      if let response = try? answer(request) {
+      var (state, isFinal) = ("no node is responding", false)
+      if let response = try? self.response(to: request) {
         if let problem = response.problem {
           (state, isFinal) = (problem.detail, problem.retry == .never)
         } else {
@@ -66,33 +67,35 @@ extension Cluster {
           let isSilent = ["down", "dead"].contains(running.state(of: node))
           if running.balanced, !isSilent {
             ticker.clear()
-            return running.passedOver.forEach { Console.note("\($0.node) is \($0.state): more may move when it is up") }
+            return running.passedOver.forEach {
+              Console.note("\($0.node) is \($0.state); more shards may move when it is up")
+            }
           }
-          state = isSilent ? "\(node) does not answer" : running.progress
+          state = isSilent ? "\(node) is not responding" : running.progress
         }
       }
-      ticker.show("balancing, which goes on without this command too: \(state)")
+      ticker.show("rebalancing (safe to interrupt): \(state)")
       guard !isFinal, Monotonic.now() < deadline else {
         throw .failed(
-          "\(node) has joined, and the cluster is not seen balanced: \(state)",
-          next: "Do not repeat the command: it goes on by itself, see `fscluster status` and `fscluster jobs`.")
+          "\(node) has joined, but rebalancing has not finished: \(state)",
+          next: "Do not rerun the command. Rebalancing continues: see `fscluster status` and `fscluster jobs`.")
       }
       usleep(200_000)
     }
   }
 }
 
-/// What the commands that wait for a job have in common.
+/// The options of commands that wait for a job.
 struct JobOptions: ParsableArguments {
   @Flag(help: "Print the job as JSON.") var json = false
   @OptionGroup var wait: WaitOptions
   @OptionGroup var connection: ConnectionOptions
 
-  /// Begins a job and sees it to its end.
+  /// Starts a job and waits for it to finish.
   func perform(_ path: String, _ fields: [String: String] = [:]) throws(CommandError) {
     let cluster = try Cluster(connection.clientConfiguration())
-    let job = try cluster.wait(for: cluster.orderJob(.post, path, fields), seconds: wait.seconds)
+    let job = try cluster.wait(for: cluster.sendJobRequest(.post, path, fields), seconds: wait.seconds)
     Console.out(json ? Console.json(job) : job.line)
-    guard job.state == "done" else { throw job.givenUp }
+    guard job.state == "done" else { throw job.cancelledError }
   }
 }

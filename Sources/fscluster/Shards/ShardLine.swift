@@ -1,10 +1,10 @@
 import Tables
 
-/// A shard for people: where it is, and what its leader says of it.
+/// One row of `fscluster shards`: a shard's placement and the statistics that its leader reports.
 struct ShardLine: Encodable {
   var id: UInt64
   var table: String
-  /// As in a path; nil in a table's first shard.
+  /// The start key, formatted as in a URL path; nil for a table's first shard.
   var start: String?
   var leader: String?
   var replicas: [ShardList.Shard.Replica]?
@@ -12,7 +12,7 @@ struct ShardLine: Encodable {
   var requestsPerSecond: UInt64?
   var note: String?
 
-  /// Of one table, or of all but the system's.
+  /// Returns the shards of `table`, or all shards except the system shard.
   static func all(_ cluster: Cluster, of table: String? = nil) throws(CommandError) -> [ShardLine] {
     struct TableList: Decodable { var tables: [TableShape] }
     let query = table.map { "?table=" + URLText.encoded($0) } ?? ""
@@ -36,7 +36,7 @@ struct ShardLine: Encodable {
     }
   }
 
-  /// True also while the shard's replicas are unknown.
+  /// Returns whether `node` has a replica, or true if the shard's replicas are unknown.
   func mayHaveReplica(on node: String) -> Bool { replicas?.contains { $0.node == node } ?? true }
 
   static func table(_ shards: [ShardLine]) -> [String] {

@@ -2,16 +2,16 @@ import FileStoreClient
 import Foundation
 import Tables
 
-/// `GET /v1/shards`: by table, then in the order of keys.
+/// `GET /v1/shards`, sorted by table and then by key.
 struct ShardList: Decodable {
   struct Shard: Decodable {
     struct Replica: Codable { var node, role: String }
     var id: UInt64
     var table: String
-    /// An encoded key, or its beginning; empty in a table's first shard.
+    /// An encoded key or key prefix; empty for a table's first shard.
     var start: Data
     var leader: String?
-    /// Nil while the cluster does not know them.
+    /// Nil while the cluster does not know the replicas.
     var replicas: [Replica]?
   }
 

@@ -1,19 +1,19 @@
-/// Why a command did not do what it says. Each names what to do next, because that is what its reader needs.
+/// The failure of a command, with a hint about what to do next.
 struct CommandError: Error, Equatable {
-  /// The exit code of the process: 0 is left for success.
+  /// The exit code of the process. 0 is reserved for success.
   enum Outcome: Int32 {
-    /// It was tried and failed.
+    /// The operation was attempted and failed.
     case failed = 1
-    /// Wrong usage or environment; nothing was changed.
+    /// A usage or environment error. Nothing was changed.
     case usage = 2
     /// `status` found the cluster degraded.
     case degraded = 3
   }
 
   var outcome: Outcome
-  /// One sentence, without a capital and without a full stop. Empty: everything was said already.
+  /// The primary message: one lowercase sentence without a period. Empty if the command has already printed everything.
   var message: String
-  /// What to do next.
+  /// A hint about what to do next.
   var next: String?
 
   static func failed(_ message: String, next: String? = nil) -> CommandError {
@@ -24,7 +24,7 @@ struct CommandError: Error, Equatable {
     CommandError(outcome: .usage, message: message, next: next)
   }
 
-  /// The command has printed its findings; only the exit code is left to be told.
+  /// Returns an error that only sets the exit code, for a command that has already printed its findings.
   static func silent(_ outcome: Outcome) -> CommandError {
     CommandError(outcome: outcome, message: "", next: nil)
   }

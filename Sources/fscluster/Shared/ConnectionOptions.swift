@@ -2,12 +2,12 @@ import ArgumentParser
 import FileStoreClient
 import Foundation
 
-/// How a command finds its cluster: `--directory`, or `--endpoints` with `--ca` and an identity, or the environment, or
-/// the directory `./filestore`. The first that is given counts as a whole.
+/// The options that locate a cluster. In order of precedence: `--directory`, `--endpoints` with `--ca` and an identity,
+/// the environment, and the directory `./filestore`.
 struct ConnectionOptions: ParsableArguments {
-  @OptionGroup var place: PlaceOptions
+  @OptionGroup var place: LocationOptions
 
-  @Option(help: ArgumentHelp("The key of --certificate.", valueName: "file"))
+  @Option(help: ArgumentHelp("The private key for --certificate.", valueName: "file"))
   var key: String?
 
   func clientConfiguration() throws(CommandError) -> ClientConfiguration {
@@ -15,43 +15,43 @@ struct ConnectionOptions: ParsableArguments {
   }
 }
 
-/// The same without `--key`, for `import`, where that option names the key of a table.
-struct PlaceOptions: ParsableArguments {
+/// `ConnectionOptions` without `--key`, which `import` uses for a table's primary key.
+struct LocationOptions: ParsableArguments {
   @Option(help: ArgumentHelp("Directory of a cluster on this machine.", valueName: "dir"))
   var directory: String?
 
-  @Option(help: ArgumentHelp("Nodes, separated by commas: https://HOST:PORT (else FS_ENDPOINTS).", valueName: "list"))
+  @Option(help: ArgumentHelp("Comma-separated https://HOST:PORT URLs (default: FS_ENDPOINTS).", valueName: "list"))
   var endpoints: String?
 
-  @Option(help: ArgumentHelp("Certificate of the CA of the nodes (else FS_CA).", valueName: "file"))
+  @Option(help: ArgumentHelp("The node CA's certificate (default: FS_CA).", valueName: "file"))
   var ca: String?
 
-  @Option(help: ArgumentHelp("A token, as `fscluster token` prints it (else FS_TOKEN).", valueName: "token"))
+  @Option(help: ArgumentHelp("A token from `fscluster token` (default: FS_TOKEN).", valueName: "token"))
   var token: String?
 
   @Option(help: ArgumentHelp("A client certificate, instead of a token.", valueName: "file"))
   var certificate: String?
 
-  @Option(help: ArgumentHelp("The key of --certificate, where --key means another.", valueName: "file"))
+  @Option(help: ArgumentHelp("The private key for --certificate (alternative to --key).", valueName: "file"))
   var certificateKey: String?
 
-  /// The settings of a client for the cluster.
+  /// Returns the client configuration for the cluster.
   func clientConfiguration(
     key: String? = nil, environment: [String: String] = ProcessInfo.processInfo.environment
   ) throws(CommandError) -> ClientConfiguration {
     if let directory = try localDirectory(environment: environment) { return try local(directory, key) }
     if let list = endpoints ?? environment["FS_ENDPOINTS"] { return try remote(list, key, environment) }
     throw .usage(
-      "no cluster is named",
-      next: "Give --directory DIR, or --endpoints, --ca and --token, or set FS_ENDPOINTS, FS_CA and FS_TOKEN.")
+      "no cluster specified",
+      next: "Pass --directory DIR, or --endpoints, --ca and --token, or set FS_ENDPOINTS, FS_CA and FS_TOKEN.")
   }
 
-  /// The directory by which the cluster is found; nil when it is found otherwise, or not at all.
+  /// Returns the cluster's directory, or nil if the cluster is specified in another way or not at all.
   func localDirectory(
     environment: [String: String] = ProcessInfo.processInfo.environment
   ) throws(CommandError) -> ClusterDirectory? {
     if directory != nil, endpoints != nil {
-      throw .usage("--directory and --endpoints are two ways to say the same", next: "Give one of them.")
+      throw .usage("--directory and --endpoints cannot be combined", next: "Use only one of them.")
     }
     if let directory { return try ClusterDirectory(directory) }
     guard endpoints == nil, environment["FS_ENDPOINTS"] == nil,
@@ -72,18 +72,18 @@ struct PlaceOptions: ParsableArguments {
     var nodes: [Endpoint] = []
     for text in list.split(separator: ",") {
       guard let endpoint = Endpoint(text) else {
-        throw .usage("`\(text)` is no endpoint", next: "Write https://HOST:PORT, several separated by commas.")
+        throw .usage("`\(text)` is not a valid endpoint", next: "Use https://HOST:PORT, with commas between nodes.")
       }
       nodes.append(endpoint)
     }
-    guard !nodes.isEmpty else { throw .usage("no endpoint is named", next: "Give --endpoints https://HOST:PORT.") }
+    guard !nodes.isEmpty else { throw .usage("no endpoints specified", next: "Pass --endpoints https://HOST:PORT.") }
     let authority = ca ?? environment["FS_CA"]
     if authority == nil, nodes.contains(where: \.isSecure) {
-      throw .usage("the CA of the nodes is not named", next: "Give --ca FILE or set FS_CA (DIR/ca/nodes.pem).")
+      throw .usage("no CA certificate specified", next: "Pass --ca FILE or set FS_CA (DIR/ca/nodes.pem).")
     }
     guard let identity = try certificateIdentity(key) ?? (token ?? environment["FS_TOKEN"]).map({ .token($0) }) else {
       throw .usage(
-        "no identity is given", next: "Give --token (or FS_TOKEN), made by `fscluster token --user NAME`.")
+        "no credentials specified", next: "Pass --token or set FS_TOKEN. `fscluster token --user NAME` issues a token.")
     }
     return ClientConfiguration(endpoints: nodes, authority: authority, identity: identity)
   }
@@ -91,7 +91,7 @@ struct PlaceOptions: ParsableArguments {
   private func certificateIdentity(_ key: String?) throws(CommandError) -> ClientIdentity? {
     guard let certificate else { return nil }
     guard let key = key ?? certificateKey else {
-      throw .usage("the key of --certificate is not named", next: "Give --key FILE.")
+      throw .usage("--certificate requires a private key", next: "Pass --key FILE.")
     }
     return .certificate(file: certificate, key: key)
   }
@@ -100,7 +100,8 @@ struct PlaceOptions: ParsableArguments {
 extension ClusterDirectory {
   var isInsecure: Bool { file.nodeNames.contains { isInsecure($0) } }
 
-  /// Plain text carries no certificate: a token takes its place, for half a day, since a change of members may be long.
+  /// Returns the admin identity. A plaintext connection carries no certificate, so it uses a token instead. The token
+  /// is valid for 12 hours, because a membership change can take long.
   func adminIdentity() throws(CommandError) -> ClientIdentity {
     guard isInsecure else { return .certificate(file: adminCertificate, key: adminKey) }
     return .token(try issueToken(user: "admin", seconds: 43_200).0)
@@ -110,19 +111,19 @@ extension ClusterDirectory {
     var endpoints: [Endpoint] = []
     for node in file.nodeNames {
       let text = try endpoint(of: node)
-      guard let endpoint = Endpoint(text) else { throw .usage("cluster.yaml: `\(text)` is no endpoint") }
+      guard let endpoint = Endpoint(text) else { throw .usage("cluster.yaml: `\(text)` is not a valid endpoint") }
       endpoints.append(endpoint)
     }
     return ClientConfiguration(endpoints: endpoints, authority: nodeAuthority, identity: identity)
   }
 
-  /// For commands that work on a directory: the one named, or the standard one.
+  /// Opens the cluster directory at `path`, or the default one.
   static func named(_ path: String?) throws(CommandError) -> ClusterDirectory {
     try ClusterDirectory(path ?? standard)
   }
 }
 
-/// A client, with errors as this program tells them.
+/// A client that reports failures as `CommandError`.
 struct Cluster {
   let client: Client
 
@@ -132,15 +133,15 @@ struct Cluster {
     } catch { throw .usage("\(error)") }
   }
 
-  /// The answer to a request that must succeed.
+  /// Sends a request, and throws unless it succeeds.
   func send(_ request: ClientRequest) throws(CommandError) -> ClientResponse {
-    let response = try answer(request)
+    let response = try self.response(to: request)
     if let problem = response.problem { throw Cluster.error(problem) }
     return response
   }
 
-  /// Any answer.
-  func answer(_ request: ClientRequest) throws(CommandError) -> ClientResponse {
+  /// Sends a request, and returns the response whatever its status.
+  func response(to request: ClientRequest) throws(CommandError) -> ClientResponse {
     do throws(ClientError) {
       return try client.send(request)
     } catch {
@@ -150,8 +151,9 @@ struct Cluster {
 
   private static func advice(_ error: ClientError) -> String {
     switch error {
-    case .untrusted: "Does --ca (or FS_CA) name the cluster's ca/nodes.pem, and is --certificate one of its clients?"
-    default: "Is the cluster running? `fscluster status` and the nodes' logs tell more."
+    case .untrusted:
+      "Check that --ca (or FS_CA) is the cluster's ca/nodes.pem, and that the cluster issued --certificate."
+    default: "Check that the cluster is running. See `fscluster status` and the node logs."
     }
   }
 
@@ -163,13 +165,14 @@ struct Cluster {
     do {
       return try JSONDecoder().decode(type, from: Data(body))
     } catch {
-      throw .failed("the answer to \(path) was not understood: \(error)", next: "Is the server of another version?")
+      throw .failed(
+        "cannot parse the response from \(path): \(error)", next: "The server may be running a different version.")
     }
   }
 
   static func error(_ problem: ClientProblem) -> CommandError {
-    var message = "the server refused (\(problem.status) \(problem.code))"
-    if let id = problem.requestID { message += ", request \(id)" }
+    var message = "the server rejected the request (\(problem.status) \(problem.code))"
+    if let id = problem.requestID { message += ", request ID \(id)" }
     return .failed(message, next: problem.detail)
   }
 }

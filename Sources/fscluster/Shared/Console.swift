@@ -3,7 +3,7 @@ import Synchronization
 
 /// The two output streams. Results go to standard output, everything else to standard error.
 enum Console {
-  /// Keeps what is written instead, for whoever runs a command inside a process of his own.
+  /// Collects the output instead of printing it, for callers that run a command in their own process.
   final class Capture: Sendable {
     private let written = Mutex<[Int32: [UInt8]]>([:])
 
@@ -21,7 +21,7 @@ enum Console {
   static func out(_ line: String) { write(Array((line + "\n").utf8), to: 1) }
   static func note(_ line: String) { write(Array((line + "\n").utf8), to: 2) }
 
-  /// All bytes, however often the kernel takes only some. A closed pipe ends the process by SIGPIPE, as it should.
+  /// Writes all bytes, continuing after short writes. A closed pipe deliberately ends the process with SIGPIPE.
   static func write(_ bytes: [UInt8], to descriptor: Int32) {
     if let capture { return capture.add(bytes, descriptor) }
     var done = 0
@@ -35,22 +35,23 @@ enum Console {
 
   static var errorIsTerminal: Bool { isatty(2) == 1 }
 
-  /// Before a dangerous change: has `word` typed on a terminal, and throws `refusal` where there is none.
-  static func confirm(by word: String, _ question: String, elsewhere refusal: CommandError) throws(CommandError) {
-    guard isatty(0) == 1, errorIsTerminal, capture == nil else { throw refusal }
+  /// Asks the operator to confirm a dangerous change by typing `word`. Throws `noTerminalError` if there is no
+  /// terminal.
+  static func confirm(by word: String, _ question: String, orThrow noTerminalError: CommandError) throws(CommandError) {
+    guard isatty(0) == 1, errorIsTerminal, capture == nil else { throw noTerminalError }
     note(question)
     guard readLine() == word else { throw .usage("not confirmed: nothing was changed") }
   }
   static var outputIsTerminal: Bool { isatty(1) == 1 }
 
-  /// Columns of the terminal behind standard error; 80 when it does not tell.
+  /// The width of the terminal on standard error, or 80 if it is unknown.
   static var width: Int {
     var size = winsize()
     guard ioctl(2, UInt(TIOCGWINSZ), &size) == 0, size.ws_col > 20 else { return 80 }
     return Int(size.ws_col)
   }
 
-  /// A value as JSON, keys sorted and in snake case, on one line.
+  /// Encodes a value as one line of JSON, with sorted snake-case keys.
   static func json(_ value: some Encodable) -> String {
     let encoder = JSONEncoder()
     encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
@@ -60,9 +61,9 @@ enum Console {
   }
 }
 
-/// Numbers and times as people read them.
+/// Formats numbers, durations and tables for people.
 enum Humane {
-  /// `1234567` as `1 234 567`.
+  /// Formats `1234567` as `1 234 567`.
   static func count(_ number: Int) -> String {
     let digits = String(number.magnitude)
     var text = ""
@@ -73,7 +74,7 @@ enum Humane {
     return number < 0 ? "-" + text : text
   }
 
-  /// `1 line`, `2 345 lines`.
+  /// Formats a count with its noun: `1 line`, `2 345 lines`.
   static func count(_ number: Int, _ noun: String) -> String { "\(count(number)) \(noun)\(number == 1 ? "" : "s")" }
 
   static func bytes(_ number: UInt64) -> String {
@@ -87,7 +88,7 @@ enum Humane {
     return unit == 0 ? "\(number) B" : String(format: "%.1f %@", value, units[unit])
   }
 
-  /// `75` as `1 min 15 s`.
+  /// Formats `75` as `1 min 15 s`.
   static func seconds(_ seconds: Double) -> String {
     if seconds < 60 { return String(format: seconds < 10 ? "%.1f s" : "%.0f s", seconds) }
     let whole = Int(seconds.rounded())
@@ -102,7 +103,7 @@ enum Humane {
     }.joined()
   }
 
-  /// Columns padded to their widest cell, two spaces between; `right` names the columns of numbers.
+  /// Aligns rows in columns that are two spaces apart. `right` lists the columns to right-align.
   static func table(_ rows: [[String]], right: Set<Int> = []) -> [String] {
     let rows = rows.map { $0.map(printable) }
     let columns = rows.map(\.count).max() ?? 0

@@ -1,10 +1,10 @@
-/// Progress of a long command on standard error: a bar that is drawn over on a terminal, a line every five seconds
-/// elsewhere.
+/// Shows the progress of a long command on standard error: a bar that is redrawn on a terminal, and otherwise a line
+/// every five seconds.
 ///
 ///     importing packages  [############----------------]  43 %  27 311 rows  8 912 rows/s  4.1 s left
 struct Progress {
   let title: String
-  /// What is counted, in the plural.
+  /// The name of the counted items, in the plural.
   let unit: String
   let isTerminal: Bool
   private let started: Double
@@ -19,7 +19,7 @@ struct Progress {
     drawn = now
   }
 
-  /// Shows where things stand, if it is time to. `share` is between 0 and 1, nil when the end is not known.
+  /// Shows the progress if an update is due. `share` is between 0 and 1, or nil if the total is unknown.
   mutating func update(count: Int, share: Double?, now: Double = Monotonic.now()) {
     guard now - drawn >= (isTerminal ? 0.1 : 5) else { return }
     drawn = now
@@ -33,7 +33,7 @@ struct Progress {
     }
   }
 
-  /// Rows a second over the last updates.
+  /// Returns the items per second over the recent updates.
   private func rate(_ now: Double, _ count: Int) -> Double {
     let (time, earlier) = window.count > 1 ? window[0] : (started, 0)
     return now > time ? Double(count - earlier) / (now - time) : 0
@@ -45,14 +45,14 @@ struct Progress {
     let elapsed = now - started
     if share > 0.01, share < 1 { facts += "  \(Humane.seconds(elapsed / share * (1 - share))) left" }
     let percent = "\(Int(share * 100)) %"
-    let room = min(40, width - title.count - facts.count - percent.count - 10)
-    guard isTerminal, room >= 8 else { return "\(title)  \(percent)  \(facts)" }
-    let full = Int(Double(room) * min(max(share, 0), 1))
-    let bar = String(repeating: "#", count: full) + String(repeating: "-", count: room - full)
+    let barWidth = min(40, width - title.count - facts.count - percent.count - 10)
+    guard isTerminal, barWidth >= 8 else { return "\(title)  \(percent)  \(facts)" }
+    let full = Int(Double(barWidth) * min(max(share, 0), 1))
+    let bar = String(repeating: "#", count: full) + String(repeating: "-", count: barWidth - full)
     return "\(title)  [\(bar)]  \(percent)  \(facts)"
   }
 
-  /// Takes the bar away, so that other lines can be written.
+  /// Erases the bar, so that other lines can be written.
   func clear() {
     if isTerminal { Console.write(Array("\r\u{1B}[K".utf8), to: 2) }
   }

@@ -11,13 +11,13 @@ static uint64_t allocations;
 __attribute__((noinline)) void fs_budget_counted(void (*work)(void *context), void *context) {
   is_counting = 1;
   work(context);
-  // Behind the call, which therefore is no jump: valgrind would take that for the return.
+  // This store prevents a tail call, which valgrind would mistake for the return.
   is_counting = 0;
 }
 
 uint64_t fs_budget_allocations(void) { return allocations; }
 
-// The program's definitions take the place of glibc's, also for the libraries that it loads. Sanitizers have their own.
+// These definitions override glibc's, including in loaded libraries. Sanitizers have their own.
 #if !__has_feature(address_sanitizer) && !__has_feature(thread_sanitizer)
 
 void *__libc_malloc(size_t size);

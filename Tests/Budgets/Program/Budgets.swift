@@ -1,24 +1,25 @@
 import ArgumentParser
 import BudgetMeter
 
-/// # budgets: the hot paths, each to be run so many times under valgrind
+/// # budgets: runs the hot paths under valgrind
 ///
-/// **What it is for.** Instructions and allocations of one operation do not depend on what else the machine does, so a
-/// change that makes a path dearer is seen in a test, by the machine and not by a feeling. `Tests/Budgets/run` runs each
-/// path under callgrind and `judge.py` compares it with `budgets.json`.
+/// **Purpose.** The instruction and allocation counts of an operation do not depend on other load on the machine, so a
+/// test can reliably detect a change that makes a path more expensive. `Tests/Budgets/run` runs each path under
+/// callgrind, and `judge.py` compares the counts with `budgets.json`.
 ///
-/// **How it works.** A path (`HotPath`) prepares its state, runs some operations uncounted until every list has its
-/// memory, then as many as asked for. What is the product's work in an operation runs inside `Meter`; everything else
-/// (clients, other nodes, disks) outside of it is not counted. Time is virtual: a turn takes 25 µs.
+/// **How it works.** A path (`HotPath`) prepares its state, warms up until all buffers are allocated, and then runs the
+/// requested number of operations. Only the work inside `Meter` is counted; clients, other nodes and disks run outside
+/// it. Time is virtual, and a turn takes 25 µs.
 ///
-/// **What is real.** All code between the bytes of a client's socket and its answer, for GET: the ring, connections,
-/// TLS, HTTP/2, authorization, routing, node, tables, store. For PUT and followers: the node with all below it, three of
-/// them, by payloads as links carry them. One unloaded turn for each event, so the costs of a turn are in every figure.
+/// **What is measured.** For GET, all code from the client's socket to the response: the ring, connections, TLS,
+/// HTTP/2, authorization, routing, node, tables and store. For PUT and followers, the node and all layers below it,
+/// with three nodes exchanging the same payloads as real links. Each event gets its own turn, so every measurement
+/// includes the overhead of a turn.
 ///
-/// **What is left out.** The loop of `Server` is repeated here in a few lines (`Edge`), without its files and links: so
-/// the driver's side of log writes and the framing and encryption between nodes are not counted, nor checkpoints, page
-/// misses, new segments, handshakes and the first check of a token. The kernel's work is never counted. All is measured
-/// with warm memory; caches and branches have no cost here.
+/// **What is not measured.** `Edge` is a reduced copy of the `Server` loop without files and peer links. The counts
+/// therefore exclude the driver's part of log writes, framing and encryption between nodes, checkpoints, page misses,
+/// new segments, handshakes and the first verification of a token. Kernel work is never counted, and neither are cache
+/// misses or branch mispredictions.
 @main
 struct Budgets: ParsableCommand {
   static let configuration = CommandConfiguration(
@@ -26,7 +27,7 @@ struct Budgets: ParsableCommand {
 
   @Argument(help: "The path.") var path: String?
   @Option(help: "How many operations are counted.") var operations: Int?
-  @Flag(help: "Name the paths, one a line.") var list = false
+  @Flag(help: "List the paths, one per line.") var list = false
 
   func run() throws {
     if list {
@@ -34,10 +35,10 @@ struct Budgets: ParsableCommand {
       return
     }
     guard let entry = PathEntry.all.first(where: { $0.name == path }) else {
-      throw ValidationError("Name one of the paths: \(PathEntry.all.map(\.name).joined(separator: ", ")).")
+      throw ValidationError("Specify one of these paths: \(PathEntry.all.map(\.name).joined(separator: ", ")).")
     }
     let hot = entry.make()
-    // Lives as long as the process: a connection may go only when the kernel uses nothing of it any more.
+    // Leak the path, because a connection must not be freed while the kernel still uses its buffers.
     _ = Unmanaged.passRetained(hot as AnyObject)
     let count = operations ?? entry.operations
     for _ in 0..<entry.warmUp { hot.operate(Meter(isCounting: false)) }

@@ -4,7 +4,7 @@ import Raft
 import Store
 import Tables
 
-/// A batch of 100 rows in JSON, made into a command.
+/// Converts a JSON batch of 100 rows into a command.
 final class BatchPath: HotPath {
   let units = 100
   private let catalog: Catalog
@@ -14,14 +14,14 @@ final class BatchPath: HotPath {
   init() {
     let store = emptyStore(frames: 256)
     let machine = ShardMachine(shard: FilledStore.shard)
-    certainly("an empty catalog") { () throws(PageMissing) in try machine.restore(store) }
+    mustSucceed("an empty catalog") { () throws(PageMissing) in try machine.restore(store) }
     var writer = CommandWriter()
     writer.createTable(
-      certainly("the table is well described") { () throws(Refusal) in
+      mustSucceed("parsing the table description") { () throws(Rejection) in
         try TableDescription.parse(Items.createTable(Items.table(0)))
       },
-      founders: [TableHome.Founder(node: NodeID(1), incarnation: Incarnation(1))])
-    certainly("the table is made") { () throws(PrepareFailure) in
+      initialVoters: [InitialPlacement.InitialVoter(node: NodeID(1), incarnation: Incarnation(1))])
+    mustSucceed("creating the table") { () throws(PrepareFailure) in
       _ = try writer.bytes.withBytes { raw throws(PrepareFailure) in
         try machine.apply(raw, version: Timestamp(1), store: store)
       }
@@ -31,8 +31,8 @@ final class BatchPath: HotPath {
 
   func operate(_ count: Meter) {
     count {
-      certainly("the batch is well formed") { () throws(Refusal) in
-        try json.withBytes { raw throws(Refusal) in try writer.batch(json: raw, catalog: catalog) }
+      mustSucceed("the batch is well formed") { () throws(Rejection) in
+        try json.withBytes { raw throws(Rejection) in try writer.batch(json: raw, catalog: catalog) }
       }
     }
     expect(writer.bytes.count > units * 80, "every row is in the command")
@@ -76,7 +76,7 @@ final class DecodePath: HotPath {
 
   func operate(_ count: Meter) {
     var found: [PeerMessage] = []
-    count { found = certainly("it is a message") { () throws(DecodeError) in try PeerMessage.decodeAll(payload) } }
+    count { found = mustSucceed("it is a message") { () throws(DecodeError) in try PeerMessage.decodeAll(payload) } }
     expect(found == [message], "the message is decoded")
   }
 }

@@ -1,14 +1,14 @@
 import Primitives
 import Transport
 
-/// Who the client is, and both ends of TLS.
+/// The client's identity and both TLS contexts.
 struct Credential {
   let server: TLSContext
   let client: TLSContext
 
-  /// Certificates of nodes are made anew by each run: only handshakes look at them.
+  /// Generates new node certificates on each run. Only handshakes use them, so they do not affect the counts.
   init() {
-    (server, client) = certainly("certificates are made") { () throws(TLSRefusal) in
+    (server, client) = mustSucceed("certificates are made") { () throws(TLSError) in
       let nodes = try CertificateAuthority(name: "budgets nodes")
       let node = try nodes.issueNode(cluster: Trio.clusterID, id: NodeID(1))
       let authority = PEMSource.text(nodes.credentials.certificate)
@@ -20,14 +20,14 @@ struct Credential {
     }
   }
 
-  /// A token as `fscluster token` makes it, until 2100. The same in each run, since HPACK's cost depends on its letters;
-  /// its key was thrown away.
+  /// A token in the format of `fscluster token`, valid until 2100. It is fixed because HPACK's cost depends on its
+  /// characters. Its signing key was discarded.
   static let bearer =
     "Bearer fst1.eyJzdWIiOiJ3cml0ZXIiLCJhdWQiOiI1YTFkN2MwZTliM2Y0MjY4OGQwNGM2ZjFhMmUzN2I5MCIsImV4cCI6NDEw"
     + "MjQ0NDgwMCwianRpIjoiYzNkMmExOTA4ZjdlNmQ1YyJ9.MEYCIQCQ6bOO3vWtMlGMWbM3H5OYpj1tUofoYEoR9hm1Td31ogIhAME"
     + "_byGYVa_R7gUWIWhxbrm2AOuBPkHgSYfXU68QMt0P"
 
-  /// The authority that signed it.
+  /// The authority that signed the token.
   static let authority = Array(
     """
     -----BEGIN CERTIFICATE-----

@@ -5,7 +5,7 @@ import Ring
 import Server
 import Transport
 
-/// The edge of the leader of a `Trio` toward clients, as `Boot` puts it together, and `Server`'s loop around it.
+/// The client-facing edge of a `Trio`'s leader, assembled as in `Boot`, with a copy of the `Server` loop.
 final class Edge {
   private let trio: Trio
   private let leader: Machine
@@ -15,12 +15,12 @@ final class Edge {
   private var events: [NodeEvent] = []
   private var sleepsUntil = Instant.zero
 
-  /// `context` nil: plain text.
+  /// If `context` is nil, connections are unencrypted.
   init(_ trio: Trio, context: TLSContext?) {
     self.trio = trio
     leader = trio.leader
-    ring = certainly("io_uring") { () throws(RingRefusal) in try Ring(entries: 64) }
-    let verifier = certainly("the authority") { () throws(TLSRefusal) in
+    ring = mustSucceed("io_uring") { () throws(RingError) in try Ring(entries: 64) }
+    let verifier = mustSucceed("the authority") { () throws(TLSError) in
       try TokenVerifier(authority: .text(Credential.authority), cluster: Trio.clusterID)
     }
     let hello = Hello(
@@ -30,20 +30,19 @@ final class Edge {
     clients = Clients(
       ring: ring, node: leader.node, inbox: inbox, log: Logger(label: "budgets") { _ in SwiftLogNoOpLogHandler() },
       limits: EdgeLimits(), context: context, scratch: TransportScratch(),
-      answers: Answers(prefix: "n1-1", addresses: []), authenticator: Authenticator(verifier, node: leader.node),
+      responder: Responder(prefix: "n1-1", addresses: []), authenticator: Authenticator(verifier, node: leader.node),
       arrivals: arrivals)
   }
 
   func accept(_ descriptor: Int32) {
-    clients.beginTurn(trio.nextMoment())
+    clients.beginTurn(trio.nextTime())
     clients.accepted(descriptor, isMore: true)
   }
 
-  /// What `Server.run` does between one sleep and the next, but for files and links. It does not sleep: what has
-  /// completed is taken.
+  /// Runs one turn of `Server.run`, without files and peer links. It polls for completions instead of sleeping.
   func turn() {
     let completions = ring.wait(until: .zero)
-    let now = trio.nextMoment()
+    let now = trio.nextTime()
     clients.beginTurn(now)
     for completion in completions { complete(completion) }
     clients.sweep()

@@ -3,8 +3,8 @@ import Glibc
 import Primitives
 import Transport
 
-/// GETs of rows over HTTP/2 with a token, from the bytes of a socket to the bytes in the socket: the turn in which the
-/// requests come and are answered, and the one that learns that the answers are sent.
+/// Authenticated GETs over HTTP/2, from socket to socket. Covers the turn that receives and answers the requests, and
+/// the turn that sees the send complete.
 final class GetPath: HotPath {
   let units: Int
   private let trio = Trio()
@@ -34,7 +34,7 @@ final class GetPath: HotPath {
       edge.turn()
     }
     client.read()
-    client.expectAnswers(units)
+    client.expectResponses(units)
     trio.settle()
   }
 }
@@ -53,7 +53,7 @@ final class Client {
     connection.start()
   }
 
-  /// Exchanges greetings until nothing more comes.
+  /// Completes the handshake.
   func open(_ turn: () -> Void) {
     for _ in 0..<20 {
       write()
@@ -94,12 +94,12 @@ final class Client {
       expect(answer?.status == 200 && (answer?.body.count ?? 0) > 100, "the answer is the row")
       connection.http2.release(handle)
       answered += 1
-    default: fatalError("a connection that only gets answers: \(event)")
+    default: fatalError("unexpected connection event: \(event)")
     }
   }
 
-  /// So many answers came since the last call.
-  func expectAnswers(_ count: Int) {
+  /// Checks that `count` responses have arrived since the last call.
+  func expectResponses(_ count: Int) {
     expect(answered == count, "\(answered) answers of \(count)")
     answered = 0
   }

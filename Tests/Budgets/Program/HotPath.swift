@@ -1,16 +1,16 @@
 import BudgetMeter
 
-/// One path of the product's code, prepared so that it can be run again and again.
+/// A code path of the product, prepared so that it can run repeatedly.
 protocol HotPath: AnyObject {
-  /// How many of its units one operation does: the commands of an entry, the rows of a page.
+  /// The number of units per operation, such as the commands in an entry or the rows in a page.
   var units: Int { get }
 
-  /// One operation: what is the product's work goes through `count`, what surrounds it does not. Traps when the outcome is
-  /// not the expected one, so that no refusal is measured for a result.
+  /// Runs one operation, passing only the product's work to `count`. Traps on an unexpected outcome, so that an error
+  /// path is never measured by mistake.
   func operate(_ count: Meter)
 }
 
-/// Where work is counted, or only done.
+/// Runs work, and counts it unless the path is warming up.
 struct Meter {
   let isCounting: Bool
 
@@ -25,10 +25,10 @@ struct Meter {
   }
 }
 
-/// A path by its name on the command line and in budgets.json.
+/// A path and its name on the command line and in budgets.json.
 struct PathEntry {
   let name: String
-  /// What a figure is for one of.
+  /// The unit that the counts refer to.
   let unit: String
   let warmUp: Int
   let operations: Int
@@ -60,12 +60,12 @@ struct PathEntry {
   }
 }
 
-/// What cannot fail here; a failure ends the program with its words.
-func certainly<T, Failure: Error>(_ what: String, _ body: () throws(Failure) -> T) -> T {
+/// Runs an operation that must not fail. A failure ends the program with `what` and the error.
+func mustSucceed<T, Failure: Error>(_ what: String, _ body: () throws(Failure) -> T) -> T {
   do throws(Failure) { return try body() } catch { fatalError("\(what): \(error)") }
 }
 
-/// Ends the program with the words when something is not as expected. (What a precondition says is not kept in release.)
+/// Ends the program with a message unless `condition` holds. `precondition` would drop the message in release builds.
 func expect(_ condition: Bool, _ words: @autoclosure () -> String) {
   if !condition { fatalError(words()) }
 }

@@ -1,7 +1,7 @@
 import Node
 import Primitives
 
-/// The rows that paths work on: a key of 11 bytes, a row of about 100.
+/// The rows that the paths use, with 11-byte keys and about 100 bytes each.
 enum Items {
   static let count = 2000
 
@@ -29,7 +29,7 @@ enum Items {
 
   static func body(_ number: Int) -> [UInt8] { Array(row(number).utf8) }
 
-  /// A batch that puts the items `from` and so many behind it.
+  /// Returns a batch that puts `count` items starting at `from`.
   static func batch(from: Int, count: Int) -> [UInt8] {
     let operations = (from..<from + count).map { number in
       "{\"op\":\"put\",\"table\":\"items\",\"key\":\"\(String(decoding: key(number), as: UTF8.self))\","

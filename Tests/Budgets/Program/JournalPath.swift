@@ -2,8 +2,8 @@ import Journal
 import Primitives
 import Raft
 
-/// 64 entries of 100 bytes, each an order of its own, in one block: from the orders to the block, and from its durable
-/// write to the last order's confirmation.
+/// Appends 64 separate entries of 100 bytes in one block. Covers building the block and confirming all appends after
+/// the durable write.
 final class JournalPath: HotPath {
   let units = 64
   private static let shard = ShardID(1)
@@ -14,7 +14,7 @@ final class JournalPath: HotPath {
 
   init() {
     let identity = JournalIdentity(directory: 1, lane: LaneID(0), boot: 1)
-    let recovered = certainly("a journal begins") { () throws(JournalRefusal) in
+    let recovered = mustSucceed("a journal begins") { () throws(JournalError) in
       try recoverJournal(NoFiles(), identity: identity, checkpoints: [])
     }
     journal = Journal(recovered: recovered, identity: identity, settings: JournalSettings())
@@ -28,7 +28,7 @@ final class JournalPath: HotPath {
   func operate(_ count: Meter) {
     let orders = (0..<units).map { _ in nextOrder() }
     count {
-      for order in orders { journal.append(shard: JournalPath.shard, order: order) }
+      for order in orders { journal.append(shard: JournalPath.shard, request: order) }
       journal.flush(at: JournalPath.now, into: &effects)
     }
     let completions = takeCompletions()
@@ -40,11 +40,11 @@ final class JournalPath: HotPath {
     effects.removeAll()
   }
 
-  private func nextOrder() -> PersistOrder {
+  private func nextOrder() -> PersistRequest {
     appended += 1
     let payload = [UInt8](repeating: UInt8(truncatingIfNeeded: appended), count: 100)
     let entry = Entry(index: LogIndex(appended), term: Term(1), kind: .command, payload: payload)
-    return PersistOrder(id: appended, hardState: appended == 1 ? HardState(term: Term(1)) : nil, entries: [entry])
+    return PersistRequest(id: appended, hardState: appended == 1 ? HardState(term: Term(1)) : nil, entries: [entry])
   }
 
   private func takeCompletions() -> [JournalEvent] {

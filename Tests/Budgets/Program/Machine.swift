@@ -4,24 +4,25 @@ import Primitives
 import Raft
 import Store
 
-/// A node of `Trio` with what it ordered. Its log takes every write and is never read back; its pages stay in memory.
+/// A node of `Trio` and its pending effects. Its log accepts every write and is never read back. Its pages stay in
+/// memory.
 final class Machine {
   let node: Node
   let id: NodeID
   private let pages: [UInt8]
   var effects = NodeEffects()
-  /// Until when a loop around the node would sleep.
+  /// The time until which the node's event loop would sleep.
   private(set) var sleepsUntil = Instant.zero
 
-  init(_ identity: StoreIdentity, _ founders: Configuration, _ now: Instant) {
+  init(_ identity: StoreIdentity, _ initialVoters: Configuration, _ now: Instant) {
     id = identity.node
-    let pages = formatLane(identity: identity, founders: founders)
+    let pages = formatLane(identity: identity, initialVoters: initialVoters)
     self.pages = pages
     let settings = NodeSettings(
       clusterName: "budgets", clusterID: Trio.clusterID, node: identity.node,
-      addresses: founders.voters.map { (node: $0.node, address: "\($0.node):7100") }, version: "0",
+      addresses: initialVoters.voters.map { (node: $0.node, address: "\($0.node):7100") }, version: "0",
       seed: UInt64(identity.node.rawValue))
-    node = certainly("a fresh lane opens") { () throws(OpenRefusal) in
+    node = mustSucceed("a fresh lane opens") { () throws(OpenError) in
       try Node.open(
         settings, identity: identity, start: NumberedStart(Boots.Boot(number: 1, nonce: 1)), files: FreshFiles(pages),
         storeLimits: StoreLimits(framesMax: 4096, pagesMax: 16384), journalSettings: JournalSettings(), now: now)
@@ -29,7 +30,8 @@ final class Machine {
     turn([], now)
   }
 
-  /// One turn as the server's loop makes it: a tick when due, what was told, the end, and a look at the next deadline.
+  /// Runs one turn as the server does: a tick if due, the events, the end of the turn and a query for the next
+  /// deadline.
   func turn(_ events: [NodeEvent], _ now: Instant) {
     if now >= node.nextDeadline { node.step(.tick, at: now, into: &effects) }
     for event in events { node.step(event, at: now, into: &effects) }
@@ -37,15 +39,15 @@ final class Machine {
     sleepsUntil = node.nextDeadline
   }
 
-  // MARK: - Orders
+  // MARK: - Effects
 
-  var hasOrders: Bool {
+  var hasEffects: Bool {
     expect(effects.failed == nil, "nothing fails")
     return !effects.journal.isEmpty || !effects.checkpoint.isEmpty || !effects.sends.isEmpty
       || !effects.pageReads.isEmpty
   }
 
-  /// Performs orders to the disk, and tells the node of each in a turn of its own.
+  /// Performs the disk effects and delivers each completion in its own turn.
   func complete(at now: Instant) {
     for event in takeCompletions() { turn([event], now) }
     let reads = effects.pageReads
@@ -59,24 +61,24 @@ final class Machine {
     }
   }
 
-  /// What the disk has to say of the log's orders.
+  /// Returns the completions for the pending journal effects.
   func takeCompletions() -> [NodeEvent] {
     let completions = effects.journal.map { order -> NodeEvent in
       switch order {
       case .write(let write): return .journal(.written(write.id))
       case .prepare(let order): return .journal(.segmentReady(file: order.file))
-      default: fatalError("a young log only writes: \(order)")
+      default: fatalError("unexpected journal effect: \(order)")
       }
     }
     effects.journal.removeAll(keepingCapacity: true)
     return completions + takeGrowth()
   }
 
-  /// The page file grows ahead of need.
+  /// Completes the pending requests to grow the page file.
   private func takeGrowth() -> [NodeEvent] {
     if effects.checkpoint.isEmpty { return [] }
     let grown = effects.checkpoint.map { order -> NodeEvent in
-      guard case .grow = order else { fatalError("no checkpoint begins: \(order)") }
+      guard case .grow = order else { fatalError("unexpected checkpoint effect: \(order)") }
       return .checkpoint(.grown)
     }
     effects.checkpoint.removeAll(keepingCapacity: true)
@@ -89,7 +91,7 @@ final class Machine {
     return sends
   }
 
-  /// The replies so far are as many as expected, each with the status.
+  /// Checks that there are `count` replies, all with the given status.
   func expectReplies(_ count: Int, _ status: UInt16) {
     expect(effects.replies.count == count, "as many replies as requests")
     for (_, reply) in effects.replies {

@@ -1,8 +1,8 @@
 import Node
 import Primitives
 
-/// PUT of rows on the leader, from requests to replies: its turns with the requests, with its own durable write, and with
-/// each follower's acknowledgement. The rows are there and are replaced.
+/// PUTs that replace existing rows, measured on the leader from request to reply. Covers the turns for the requests,
+/// the leader's durable write and each follower's acknowledgement.
 final class PutPath: HotPath {
   let units: Int
   private let trio: Trio
@@ -29,13 +29,13 @@ final class PutPath: HotPath {
   }
 
   private func counted(_ leader: Machine, _ events: [NodeEvent], _ count: Meter) {
-    let now = trio.nextMoment()
+    let now = trio.nextTime()
     count { leader.turn(events, now) }
   }
 }
 
-/// A follower: its turns with the leader's payload and with its own durable write, which make an acknowledgement. The
-/// payload says that the entry before is committed, so that one is applied.
+/// A follower's turns for the leader's payload and for its own durable write, which produce an acknowledgement. The
+/// payload commits the previous entry, so applying that entry is included.
 final class FollowerPath: HotPath {
   let units: Int
   private let trio: Trio
@@ -45,7 +45,7 @@ final class FollowerPath: HotPath {
 
   func operate(_ count: Meter) {
     let (leader, follower) = (trio.leader, trio.followers[0])
-    leader.turn(trio.puts(units, from: number), trio.nextMoment())
+    leader.turn(trio.puts(units, from: number), trio.nextTime())
     number += units
     for (to, payload) in leader.takeSends() {
       guard to == follower.id else {
@@ -63,11 +63,11 @@ final class FollowerPath: HotPath {
   }
 
   private func deliver(_ answers: [(to: NodeID, payload: [UInt8])], from: NodeID, to leader: Machine) {
-    for (_, answer) in answers { leader.turn([.received(from: from, payload: answer)], trio.nextMoment()) }
+    for (_, answer) in answers { leader.turn([.received(from: from, payload: answer)], trio.nextTime()) }
   }
 
   private func counted(_ follower: Machine, _ events: [NodeEvent], _ count: Meter) {
-    let now = trio.nextMoment()
+    let now = trio.nextTime()
     count { follower.turn(events, now) }
   }
 }
@@ -84,7 +84,7 @@ final class ScanPath: HotPath {
     query.start = Items.key(number * 7 % (Items.count - units))
     query.limit = Array("\(units)".utf8)
     number += 1
-    let (event, now) = (trio.request(.scan(query)), trio.nextMoment())
+    let (event, now) = (trio.request(.scan(query)), trio.nextTime())
     count { leader.turn([event], now) }
     leader.expectReplies(1, 200)
     trio.settle()
@@ -92,7 +92,7 @@ final class ScanPath: HotPath {
 }
 
 extension Trio {
-  /// Requests to put so many items, each into the next table.
+  /// Returns `count` put requests, spread round-robin over the tables.
   func puts(_ count: Int, from first: Int) -> [NodeEvent] {
     (first..<first + count).map { number in
       // Spread over the table.
@@ -102,11 +102,11 @@ extension Trio {
     }
   }
 
-  /// Lets a follower take a payload and write it; what it answers.
+  /// Has a follower receive and persist a payload, and returns its replies.
   func acknowledge(_ payload: [UInt8], by follower: NodeID) -> [(to: NodeID, payload: [UInt8])] {
-    guard let machine = machines.first(where: { $0.id == follower }) else { fatalError("\(follower) is no node") }
-    machine.turn([.received(from: leader.id, payload: payload)], nextMoment())
-    machine.complete(at: nextMoment())
+    guard let machine = machines.first(where: { $0.id == follower }) else { fatalError("\(follower) is not a node") }
+    machine.turn([.received(from: leader.id, payload: payload)], nextTime())
+    machine.complete(at: nextTime())
     return machine.takeSends()
   }
 }

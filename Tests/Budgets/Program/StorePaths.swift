@@ -2,12 +2,12 @@ import Primitives
 import Store
 import Tables
 
-/// A store in memory with 100 000 rows under random keys of 16 bytes, values of 100 bytes. No checkpoint begins.
+/// An in-memory store with 100 000 rows of random 16-byte keys and 100-byte values. It never checkpoints.
 final class FilledStore {
   static let shard = ShardID(1)
   static let rows = 100_000
   let store = emptyStore(frames: 16_384)
-  /// Keys one behind the other; those behind the first `rows` are not in the store.
+  /// All keys, concatenated. Only the first `rows` keys are in the store.
   private let keys: [UInt64]
   private let value = [UInt8](repeating: 7, count: 100)
 
@@ -19,7 +19,7 @@ final class FilledStore {
 
   func insert(_ number: Int) {
     withKey(number) { key in
-      certainly("there is room") { () throws(PrepareFailure) in
+      mustSucceed("the store has space") { () throws(PrepareFailure) in
         try store.prepareWrite(FilledStore.shard, key, valueCount: value.count)
       }
       value.withUnsafeBytes { store.put(FilledStore.shard, key, $0) }
@@ -29,7 +29,7 @@ final class FilledStore {
 
   func read(_ number: Int) {
     withKey(number) { key in
-      let value = certainly("all is in memory") { () throws(PageMissing) in try store.get(FilledStore.shard, key) }
+      let value = mustSucceed("all is in memory") { () throws(PageMissing) in try store.get(FilledStore.shard, key) }
       expect(value?.count == 100, "the row is there")
     }
   }
@@ -39,7 +39,7 @@ final class FilledStore {
   }
 }
 
-/// A new row at a random place; splits are in it.
+/// Inserts a row at a random position, including page splits.
 final class StoreInsertPath: HotPath {
   let units = 1
   private let filled = FilledStore(extra: 20_000)
@@ -51,7 +51,7 @@ final class StoreInsertPath: HotPath {
   }
 }
 
-/// Rows in rising order, a chunk of them at a time, behind those that are there.
+/// Appends chunks of rows in ascending key order.
 final class StoreLoadPath: HotPath {
   let units = 1_000
   private let store = emptyStore(frames: 16_384)
@@ -77,7 +77,9 @@ final class StoreLoadPath: HotPath {
     number += UInt64(units)
     rows.withUnsafeBufferPointer { rows in
       count {
-        certainly("there is room") { () throws(AppendFailure) in try store.prepareAppend(FilledStore.shard, rows) }
+        mustSucceed("the store has space") { () throws(AppendFailure) in
+          try store.prepareAppend(FilledStore.shard, rows)
+        }
         store.append(FilledStore.shard, rows)
         store.endWrite()
       }
@@ -85,7 +87,7 @@ final class StoreLoadPath: HotPath {
   }
 }
 
-/// A row that is there, at a random place.
+/// Reads a random existing row.
 final class StoreReadPath: HotPath {
   let units = 1
   private let filled = FilledStore(extra: 0)
@@ -97,7 +99,7 @@ final class StoreReadPath: HotPath {
   }
 }
 
-/// The next row in key order, its key and value looked at; leaves are crossed on the way.
+/// Reads the key and value of consecutive rows, across leaf boundaries.
 final class StoreScanPath: HotPath {
   let units = 100
   private let filled = FilledStore(extra: 0)
@@ -105,8 +107,8 @@ final class StoreScanPath: HotPath {
 
   init() {
     let store = filled.store
-    cursor = certainly("all is in memory") { () throws(PageMissing) in try store.cursor(FilledStore.shard) }
-    certainly("all is in memory") { () throws(PageMissing) in _ = try cursor.first() }
+    cursor = mustSucceed("all is in memory") { () throws(PageMissing) in try store.cursor(FilledStore.shard) }
+    mustSucceed("all is in memory") { () throws(PageMissing) in _ = try cursor.first() }
   }
 
   func operate(_ count: Meter) {
@@ -117,9 +119,9 @@ final class StoreScanPath: HotPath {
     expect(bytes == units * 116, "a row has a key of 16 bytes and a value of 100")
   }
 
-  /// Bytes of the row.
+  /// Advances the cursor and returns the size of the row.
   private func step() -> Int {
-    certainly("all is in memory") { () throws(PageMissing) in
+    mustSucceed("all is in memory") { () throws(PageMissing) in
       let row = try cursor.row()
       expect(try cursor.next(), "fewer rows are walked than there are")
       return row.key.count + row.value.count
@@ -132,16 +134,16 @@ func emptyStore(frames: Int) -> Store {
   let identity = StoreIdentity(
     cluster: Array(1...16), node: NodeID(1), lane: LaneID(0), incarnation: Incarnation(1), directory: 1)
   let (first, second) = Store.format(identity: identity)
-  let store = certainly("a fresh store opens") { () throws(StoreRefusal) in
-    try first.withBytes { one throws(StoreRefusal) in
-      try second.withBytes { two throws(StoreRefusal) in
+  let store = mustSucceed("a fresh store opens") { () throws(StoreError) in
+    try first.withBytes { one throws(StoreError) in
+      try second.withBytes { two throws(StoreError) in
         try Store(
           superblocks: one, two, fileBytes: UInt64(first.count + second.count), identity: identity,
           limits: StoreLimits(framesMax: frames, pagesMax: UInt32(4 * frames)))
       }
     }
   }
-  certainly("a fresh store has room") { () throws(PrepareFailure) in try store.prepareShard(FilledStore.shard) }
+  mustSucceed("a fresh store has space") { () throws(PrepareFailure) in try store.prepareShard(FilledStore.shard) }
   store.createShard(FilledStore.shard)
   store.endWrite()
   return store

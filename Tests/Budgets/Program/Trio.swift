@@ -4,10 +4,10 @@ import Primitives
 import Raft
 import Store
 
-/// Three nodes in memory, one of which leads and has the items. Time moves by the turns that they take.
+/// Three in-memory nodes that hold the items. Time advances with each turn.
 ///
-/// Disks complete when `complete` is called, payloads arrive when a path hands them over: so a path decides what is
-/// counted.
+/// Disk operations complete only when `complete` is called, and payloads arrive only when a path delivers them. A path
+/// thus controls what is counted.
 final class Trio {
   static let clusterID = "5a1d7c0e9b3f42688d04c6f1a2e37b90"
 
@@ -16,15 +16,15 @@ final class Trio {
   private var requests: UInt64 = 0
   let tables: Int
 
-  /// - Parameter tables: all but the first have one row.
+  /// - Parameter tables: The number of tables. All but the first have one row.
   init(tables: Int = 1) {
     self.tables = tables
     let identities = (1...UInt32(3)).map { Trio.identity($0) }
-    let founders = Configuration(voters: identities.map { Member(node: $0.node, incarnation: $0.incarnation) })
-    for identity in identities { machines.append(Machine(identity, founders, now)) }
+    let initialVoters = Configuration(voters: identities.map { Member(node: $0.node, incarnation: $0.incarnation) })
+    for identity in identities { machines.append(Machine(identity, initialVoters, now)) }
     settle()
     for machine in machines {
-      for other in machines where other !== machine { machine.turn([.linkOpened(other.id)], nextMoment()) }
+      for other in machines where other !== machine { machine.turn([.linkOpened(other.id)], nextTime()) }
     }
     elect()
     fill()
@@ -36,40 +36,40 @@ final class Trio {
       directory: UInt64(node) * 1000)
   }
 
-  /// The moment of the next turn.
-  func nextMoment() -> Instant {
+  /// Advances the clock and returns the time of the next turn.
+  func nextTime() -> Instant {
     now = now + .microseconds(25)
     return now
   }
 
   var leader: Machine {
-    guard let leader = machines.first(where: { $0.node.isLeader }) else { fatalError("nobody leads") }
+    guard let leader = machines.first(where: { $0.node.isLeader }) else { fatalError("there is no leader") }
     return leader
   }
 
-  /// That every table has.
+  /// The number of rows that every table has.
   var rowsEach: Int { tables == 1 ? Items.count : 1 }
 
   var followers: [Machine] { machines.filter { !$0.node.isLeader } }
 
-  /// A request of a client, ready to be told.
+  /// Returns the event for a client request.
   func request(_ operation: Operation) -> NodeEvent {
     requests += 1
     return .requested(Request(id: RequestID(requests), deadline: now + .seconds(10), operation: operation))
   }
 
-  /// Completes disks and delivers payloads until nobody orders anything more.
+  /// Completes disk operations and delivers payloads until no effects remain.
   func settle() {
-    while machines.contains(where: { $0.hasOrders }) {
+    while machines.contains(where: { $0.hasEffects }) {
       for machine in machines { deliver(machine) }
     }
   }
 
   private func deliver(_ machine: Machine) {
-    machine.complete(at: nextMoment())
+    machine.complete(at: nextTime())
     for (to, payload) in machine.takeSends() {
       for target in machines where target.id == to {
-        target.turn([.received(from: machine.id, payload: payload)], nextMoment())
+        target.turn([.received(from: machine.id, payload: payload)], nextTime())
       }
     }
   }
@@ -81,7 +81,7 @@ final class Trio {
       settle()
       if let leader = machines.first(where: { $0.node.isLeader }), leader.node.raft.canServeRead(at: now) { return }
     }
-    fatalError("nobody was elected in ten seconds")
+    fatalError("no leader was elected in ten seconds")
   }
 
   private func fill() {
@@ -90,7 +90,7 @@ final class Trio {
       write(.createTable(body: Items.createTable(Items.table(number))), 201)
       write(.put(RowPath(table: Items.table(number), key: Items.key(0)), body: Items.body(0), .none), 201)
     }
-    // Past the small segment in which the log begins: a change of segments is no part of a path.
+    // Write past the small initial log segment, so that no path includes a segment switch.
     repeat {
       for from in stride(from: 0, to: Items.count, by: 500) {
         write(.batch(body: Items.batch(from: from, count: 500)), 200)
@@ -100,7 +100,7 @@ final class Trio {
 
   private func write(_ operation: Operation, _ status: UInt16) {
     let leader = leader
-    leader.turn([request(operation)], nextMoment())
+    leader.turn([request(operation)], nextTime())
     settle()
     leader.expectReplies(1, status)
   }

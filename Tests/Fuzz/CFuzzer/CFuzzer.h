@@ -1,4 +1,4 @@
-// What libFuzzer and the address sanitizer give to a program that is linked with them, and a file in memory.
+// Declarations for libFuzzer, the address sanitizer's hooks, and in-memory files.
 
 #include <stddef.h>
 #include <stdint.h>
@@ -12,5 +12,5 @@ int __sanitizer_install_malloc_and_free_hooks(
 
 size_t __sanitizer_get_allocated_size(const volatile void *block);
 
-/// Linux's, which the C library shows only to those who ask for GNU's extensions.
+/// A Linux call that glibc declares only with _GNU_SOURCE.
 int memfd_create(const char *name, unsigned flags);

@@ -3,7 +3,7 @@ import Raft
 
 @testable import Journal
 
-/// The files of a journal in memory.
+/// In-memory journal files.
 final class LogFiles: JournalSource {
   var content: [UInt32: [UInt8]]
 
@@ -21,7 +21,7 @@ final class LogFiles: JournalSource {
   }
 }
 
-/// A journal on files in memory; every order is performed at once.
+/// A journal on in-memory files. Every I/O request completes immediately.
 final class LogWriter {
   static let directory: UInt64 = 0xD1CE
   let files: LogFiles
@@ -51,7 +51,7 @@ final class LogWriter {
   var lastID: PersistID { nextID - 1 }
 
   func append(_ shard: UInt64, hardState: HardState? = nil, _ entries: [Entry] = []) {
-    journal.append(shard: ShardID(shard), order: PersistOrder(id: nextID, hardState: hardState, entries: entries))
+    journal.append(shard: ShardID(shard), request: PersistRequest(id: nextID, hardState: hardState, entries: entries))
     nextID += 1
     turn()
   }
@@ -93,10 +93,10 @@ final class LogWriter {
   }
 }
 
-/// A log with all that a log may hold: two shards, entries that were overwritten, one in fragments over two segments, a
-/// freed segment that is used again, a restart, seals. And what it says.
+/// A log and its expected contents. It uses every feature of the format: two shards, overwritten entries, an entry
+/// fragmented across two segments, a recycled segment, a restart and seals.
 struct LogImage: Sendable {
-  /// A block of the log, in the order of the chain.
+  /// A log block. Blocks are listed in chain order.
   struct Block: Sendable {
     let file: UInt32
     let offset: Int
@@ -124,12 +124,12 @@ struct LogImage: Sendable {
   }
 
   private static func recovered(_ files: LogFiles, boot: UInt64) -> RecoveredJournal {
-    do throws(JournalRefusal) {
+    do throws(JournalError) {
       return try recoverJournal(files, identity: LogWriter.identity(boot: boot), checkpoints: checkpoints(boot: boot))
-    } catch { fatalError("a log that was just written is read: \(error)") }
+    } catch { fatalError("cannot read a freshly written log: \(error)") }
   }
 
-  /// What the store would hold at this start.
+  /// Returns the checkpoints that the store would hold at the given boot.
   static func checkpoints(boot: UInt64) -> [ShardCheckpoint] {
     boot == 1
       ? [] : [ShardCheckpoint(shard: ShardID(1), appliedIndex: LogIndex(3), hardState: HardState(term: Term(1)))]
@@ -159,7 +159,7 @@ struct LogImage: Sendable {
     return entry
   }
 
-  /// All whole blocks of the files, by sequence.
+  /// Returns all complete blocks in the files, ordered by sequence number.
   private static func blocks(of files: [UInt32: [UInt8]]) -> [Block] {
     var found: [(sequence: UInt64, block: Block)] = []
     for (file, bytes) in files {

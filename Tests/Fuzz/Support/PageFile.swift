@@ -2,7 +2,7 @@ import Primitives
 
 @testable import Store
 
-/// A page file in memory. Pages are shared with the file that it was copied from until they are written.
+/// An in-memory page file. Copies share their pages until they are written.
 struct PageFile: PageSource {
   var pages: [[UInt8]]
   let identity: StoreIdentity
@@ -15,7 +15,7 @@ struct PageFile: PageSource {
     self.identity = identity
   }
 
-  /// An empty one.
+  /// Creates an empty page file.
   init() {
     let (first, second) = Store.format(identity: PageFile.identity)
     self.init(first + second)
@@ -31,32 +31,32 @@ struct PageFile: PageSource {
 
   // MARK: Stores
 
-  func open(framesMax: Int = 2048) throws(StoreRefusal) -> Store {
+  func open(framesMax: Int = 2048) throws(StoreError) -> Store {
     var limits = StoreLimits(framesMax: framesMax, pagesMax: 20_000)
     limits.growPages = 4
     limits.memory = FramePool.memory
-    return try pages[0].withBytes { first throws(StoreRefusal) in
-      try pages[1].withBytes { second throws(StoreRefusal) in
+    return try pages[0].withBytes { first throws(StoreError) in
+      try pages[1].withBytes { second throws(StoreError) in
         try Store(superblocks: first, second, fileBytes: byteCount, identity: identity, limits: limits)
       }
     }
   }
 
-  /// Answers a miss of `store`.
+  /// Loads the page that `store` is missing.
   func load(_ missing: PageMissing, into store: Store) throws(PageDamage) {
-    let order = store.loadOrder(for: missing)
+    let order = store.pageRead(for: missing)
     guard Int(order.page.rawValue) < pages.count else { throw PageDamage(page: order.page, reason: .notAPage) }
     try pages[Int(order.page.rawValue)].withBytes { raw throws(PageDamage) in try store.pageLoaded(order, raw) }
   }
 
-  /// Runs `body` until it misses nothing.
+  /// Retries `body` until no page is missing.
   func reading<T>(_ store: Store, _ body: () throws(PageMissing) -> T) throws(PageDamage) -> T {
     while true {
       do throws(PageMissing) { return try body() } catch { try load(error, into: store) }
     }
   }
 
-  /// The same for what prepares a change. Nil: the store has no room.
+  /// Like `reading`, for a body that prepares a change. Returns nil if the store is out of space.
   func preparing<T>(_ store: Store, _ body: () throws(PrepareFailure) -> T) throws(PageDamage) -> T? {
     while true {
       do throws(PrepareFailure) { return try body() } catch {
@@ -66,7 +66,7 @@ struct PageFile: PageSource {
     }
   }
 
-  /// One checkpoint of `store`, from its beginning to its end.
+  /// Runs one complete checkpoint of `store`.
   mutating func checkpoint(_ store: Store) {
     var orders: [CheckpointEffect] = []
     store.beginCheckpoint(into: &orders)
@@ -75,7 +75,7 @@ struct PageFile: PageSource {
     }
   }
 
-  /// Performs an order of a checkpoint; returns what to report.
+  /// Performs one checkpoint request, and returns the result to report.
   mutating func perform(
     _ order: CheckpointEffect, bytes: (PageID) -> UnsafeRawBufferPointer
   ) -> CheckpointEvent? {
@@ -95,13 +95,13 @@ struct PageFile: PageSource {
       pages[Int(page.rawValue)] = Array(bytes(page))
       return .superblockWritten
     case .finished: return nil
-    case .awaitRoom: fatalError("memory has room for a checkpoint")
+    case .awaitDiskSpace: fatalError("an in-memory checkpoint ran out of space")
     case .failed(let fault): fatalError("a checkpoint in memory failed: \(fault)")
     }
   }
 }
 
-/// Chunks of frames that every run's store uses again: to get 2 MiB anew for each run would cost more than the run.
+/// Frame chunks that are reused by every run's store. Allocating 2 MiB would cost more than the run itself.
 enum FramePool {
   nonisolated(unsafe) private static var free: [UnsafeMutableRawPointer] = []
   private static let chunkBytes = FrameArenas.chunkFrames * Page.byteCount

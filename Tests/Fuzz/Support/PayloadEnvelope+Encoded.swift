@@ -3,7 +3,7 @@ import Primitives
 @testable import Node
 
 extension PayloadEnvelope {
-  /// As it stands before the messages of a payload.
+  /// Returns the encoding that precedes the messages of a payload.
   func encoded() -> [UInt8] {
     var writer = ByteWriter()
     Self.reserve(in: &writer)

@@ -5,7 +5,7 @@ import Store
 
 @testable import Tables
 
-/// A shard with a few tables and rows, opened from an image that is made once, and what a node does around it.
+/// A shard with a few tables and rows, opened from a shared image, and the node logic needed to drive it.
 final class Shard {
   static let id = Node.systemShard
 
@@ -21,18 +21,18 @@ final class Shard {
       store = try file.open()
       machine = ShardMachine(shard: Shard.id, totals: Shard.image.totals)
       try file.reading(store) { () throws(PageMissing) in try machine.restore(store) }
-    } catch { fatalError("the image opens: \(error)") }
+    } catch { fatalError("cannot open the image: \(error)") }
   }
 
   private init(empty file: PageFile) {
     self.file = file
     version = 0
-    do { store = try file.open() } catch { fatalError("the image opens: \(error)") }
+    do { store = try file.open() } catch { fatalError("cannot open the image: \(error)") }
   }
 
   func table(_ name: [UInt8]) -> Table? { name.withBytes { machine.catalog.table(named: $0) } }
 
-  /// Applies one command; nil when the store has no room for it.
+  /// Applies one command. Returns nil if the store is out of space.
   @discardableResult
   func apply(_ command: [UInt8]) -> Tables.Reply? {
     version += 1
@@ -45,14 +45,14 @@ final class Shard {
     }
   }
 
-  /// Answers one read.
+  /// Executes one read.
   func read(_ request: [UInt8]) -> (outcome: ReadOutcome, json: [UInt8]) {
     var json: [UInt8] = []
     var progress = ReadProgress()
     let outcome = request.withBytes { raw in
       missingNothing { () throws(PageDamage) in
         try file.reading(store) { () throws(PageMissing) in
-          try machine.read(raw, present: Timestamp(version), store: store, progress: &progress, into: &json)
+          try machine.read(raw, latestVersion: Timestamp(version), store: store, progress: &progress, into: &json)
         }
       }
     }
@@ -68,14 +68,14 @@ final class Shard {
   }
 
   private func missingNothing<T>(_ body: () throws(PageDamage) -> T) -> T {
-    do throws(PageDamage) { return try body() } catch { fatalError("the image is good: \(error)") }
+    do throws(PageDamage) { return try body() } catch { fatalError("the image is corrupt: \(error)") }
   }
 }
 
-// MARK: What must hold of every shard
+// MARK: Invariants
 
 extension Shard {
-  /// The totals and the catalog in memory are what the tree says.
+  /// Checks that the in-memory totals and catalog match the tree.
   func checkInvariants() {
     var totals = ShardTotals()
     let catalog = missingNothing { () throws(PageDamage) in
@@ -86,12 +86,12 @@ extension Shard {
         return other.catalog
       }
     }
-    require(totals == machine.totals, "the totals are what the tree says")
+    require(totals == machine.totals, "the totals match the tree")
     require(
       catalog.allTables.map(\Table.description) == machine.catalog.allTables.map(\Table.description)
-        && catalog.homes == machine.catalog.homes && catalog.revoked == machine.catalog.revoked
+        && catalog.placements == machine.catalog.placements && catalog.revoked == machine.catalog.revoked
         && catalog.nodes == machine.catalog.nodes && catalog.nextTable == machine.catalog.nextTable,
-      "the catalog is what the tree says")
+      "the catalog matches the tree")
   }
 
   private func countedTotals() throws(PageMissing) -> ShardTotals {
@@ -120,7 +120,7 @@ extension Shard {
     var version: UInt64
   }
 
-  /// Columns of every type; keys of every type that a key may have; and a plain one with rows for scans.
+  /// Tables with every column type and every key type, and a simple table with rows for scans.
   private static let tables = [
     #"{"name":"all","columns":[{"name":"k","type":"text"},{"name":"n","type":"int64"},{"name":"t","type":"text"},"#
       + #"{"name":"b","type":"bool","nullable":true},{"name":"i","type":"int64","nullable":true,"default":7},"#
@@ -135,17 +135,17 @@ extension Shard {
   ]
 
   private static let image: Image = {
-    let founders = Configuration(voters: [Member(node: NodeID(1), incarnation: PageFile.identity.incarnation)])
-    let shard = Shard(empty: PageFile(formatLane(identity: PageFile.identity, founders: founders)))
+    let initialVoters = Configuration(voters: [Member(node: NodeID(1), incarnation: PageFile.identity.incarnation)])
+    let shard = Shard(empty: PageFile(formatLane(identity: PageFile.identity, initialVoters: initialVoters)))
     do {
       try shard.fill()
-    } catch { fatalError("the tables of the image: \(error)") }
+    } catch { fatalError("cannot create the image's tables: \(error)") }
     var file = shard.file
     file.checkpoint(shard.store)
     return Image(file: file, totals: shard.machine.totals, version: shard.version)
   }()
 
-  private func fill() throws(Refusal) {
+  private func fill() throws(Rejection) {
     var writer = CommandWriter()
     for table in Shard.tables {
       writer.createTable(try TableDescription.parse(utf8(table)))
@@ -165,12 +165,13 @@ extension Shard {
 }
 
 extension CommandWriter {
-  /// Of a table whose shard begins on one node.
+  /// Creates a table whose shard is initially placed on one node.
   mutating func createTable(_ description: TableDescription) {
-    createTable(description, founders: [TableHome.Founder(node: NodeID(1), incarnation: Incarnation(258))])
+    createTable(
+      description, initialVoters: [InitialPlacement.InitialVoter(node: NodeID(1), incarnation: Incarnation(258))])
   }
 
-  fileprivate mutating func batch(operations: String, catalog: Catalog) throws(Refusal) {
-    try utf8(operations).withBytes { raw throws(Refusal) in try batch(json: raw, catalog: catalog) }
+  fileprivate mutating func batch(operations: String, catalog: Catalog) throws(Rejection) {
+    try utf8(operations).withBytes { raw throws(Rejection) in try batch(json: raw, catalog: catalog) }
   }
 }

@@ -5,8 +5,8 @@ import Store
 
 @testable import Node
 
-/// One node of three, on files in memory. The other two vote for it and acknowledge what it sends, as long as they are not
-/// made to say something else.
+/// One node of a three-node cluster, on in-memory files. Unless the input overrides them, its two simulated peers vote
+/// for it and acknowledge its messages.
 final class SoloNode {
   let files = LaneInMemory()
   let node: Node
@@ -28,20 +28,20 @@ final class SoloNode {
     var limits = StoreLimits(framesMax: 512, pagesMax: 2048)
     limits.growPages = 64
     limits.memory = FramePool.memory
-    do throws(OpenRefusal) {
+    do throws(OpenError) {
       node = try Node.open(
         NodeSettings(
           clusterName: "fuzz", clusterID: "00", node: NodeID(1), addresses: SoloNode.addresses, version: "0", seed: 1),
         identity: PageFile.identity, start: NumberedStart(Boots.Boot(number: 1, nonce: 1)), files: files,
         storeLimits: limits,
         journalSettings: journal, now: now)
-    } catch { fatalError("a new node opens: \(error)") }
+    } catch { fatalError("cannot open a new node: \(error)") }
     settle()
-    for other in SoloNode.addresses.dropFirst() { tell(.linkOpened(other.node)) }
+    for other in SoloNode.addresses.dropFirst() { deliver(.linkOpened(other.node)) }
   }
 
-  /// Tells a fact and performs all that follows.
-  func tell(_ event: NodeEvent) {
+  /// Delivers an event and performs all resulting effects.
+  func deliver(_ event: NodeEvent) {
     node.step(event, at: now, into: &effects)
     settle()
   }
@@ -50,15 +50,15 @@ final class SoloNode {
     let end = now + length
     while now < end {
       now = min(end, max(now + .milliseconds(1), min(node.nextDeadline, now + .seconds(1))))
-      tell(.tick)
+      deliver(.tick)
     }
   }
 
-  /// A payload of node `from`.
+  /// Delivers a payload from node `from`.
   func receive(_ messages: [UInt8], from: UInt32) {
     sequence += 1
     let envelope = PayloadEnvelope(incarnation: Incarnation(2), session: 1 << 24 | 1, sequence: sequence).encoded()
-    tell(.received(from: NodeID(from), payload: envelope + messages))
+    deliver(.received(from: NodeID(from), payload: envelope + messages))
   }
 
   func receive(_ message: PeerMessage, from: UInt32) {
@@ -81,7 +81,7 @@ final class SoloNode {
     }
   }
 
-  // MARK: Orders
+  // MARK: Effects
 
   private func perform(_ orders: NodeEffects) -> [NodeEvent] {
     var events = orders.journal.compactMap { perform($0) } + orders.checkpoint.compactMap { perform($0) }
@@ -91,7 +91,7 @@ final class SoloNode {
       }
     }
     for (to, payload) in orders.sends {
-      for answer in answers(to: payload, by: to) { events.append(.received(from: to, payload: answer)) }
+      for reply in followerReplies(to: payload, by: to) { events.append(.received(from: to, payload: reply)) }
     }
     return events
   }
@@ -119,15 +119,15 @@ final class SoloNode {
     files.file.perform(order) { node.bytes(of: $0) }.map { .checkpoint($0) }
   }
 
-  // MARK: The others
+  // MARK: Peers
 
-  /// What an honest follower answers.
-  private func answers(to payload: [UInt8], by node: NodeID) -> [[UInt8]] {
+  /// Returns the replies of a correct follower.
+  private func followerReplies(to payload: [UInt8], by node: NodeID) -> [[UInt8]] {
     guard let messages = try? PeerMessage.decodeAll(payload, from: PayloadEnvelope.byteCount) else {
-      fatalError("a node sends what nodes can read")
+      fatalError("the node sent an undecodable payload")
     }
     return messages.compactMap { message in
-      guard case .raft(let raft) = message, let body = answer(to: raft.body) else { return nil }
+      guard case .raft(let raft) = message, let body = reply(to: raft.body) else { return nil }
       var writer = ByteWriter()
       sequence += 1
       let envelope = PayloadEnvelope(incarnation: Incarnation(2), session: 1 << 24 | 1, sequence: sequence)
@@ -138,7 +138,7 @@ final class SoloNode {
     }
   }
 
-  private func answer(to body: RaftMessage.Body) -> RaftMessage.Body? {
+  private func reply(to body: RaftMessage.Body) -> RaftMessage.Body? {
     switch body {
     case .preVote: return .preVoteReply(granted: true)
     case .vote: return .voteReply(granted: true)
@@ -151,14 +151,14 @@ final class SoloNode {
   }
 }
 
-/// The files of a lane. What is written is durable at once.
+/// In-memory lane files. Writes are durable immediately.
 final class LaneInMemory: LaneFiles {
   var file: PageFile
   var segments: [UInt32: [UInt8]] = [:]
 
   init() {
-    let founders = Configuration(voters: (1...3).map { SoloNode.member($0) })
-    file = PageFile(formatLane(identity: PageFile.identity, founders: founders))
+    let initialVoters = Configuration(voters: (1...3).map { SoloNode.member($0) })
+    file = PageFile(formatLane(identity: PageFile.identity, initialVoters: initialVoters))
   }
 
   var pagesBytes: UInt64 { file.byteCount }

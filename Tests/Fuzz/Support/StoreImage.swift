@@ -2,15 +2,15 @@ import Primitives
 
 @testable import Store
 
-/// A page file with two checkpoints: small rows over several leaves, long values in overflow pages, an empty shard. With what
-/// its shard holds at each checkpoint, and where each pointer stands.
+/// A page file with two checkpoints: small rows across several leaves, long values in overflow pages, and an empty
+/// shard. Also records the rows at each checkpoint and the location of every pointer.
 struct StoreImage: Sendable {
   struct Row: Equatable, Sendable {
     var key: [UInt8]
     var value: [UInt8]
   }
 
-  /// A pointer on page `holder` at `offset`; parents come before children.
+  /// A pointer at `offset` in page `holder`. Parents are listed before their children.
   struct PointerPlace: Sendable {
     var holder: Int
     var offset: Int
@@ -20,7 +20,7 @@ struct StoreImage: Sendable {
   static let shared = StoreImage()
 
   let file: PageFile
-  /// By epoch of the checkpoint.
+  /// The rows at each checkpoint, by epoch.
   let rows: [Epoch: [Row]]
   let pointers: [PointerPlace]
 
@@ -37,17 +37,17 @@ struct StoreImage: Sendable {
       file = builder.file
       rows = [older.epoch: older.rows, newer.epoch: newer.rows]
       pointers = PointerFinder.all(in: builder.file)
-    } catch { fatalError("the image is made: \(error)") }
+    } catch { fatalError("cannot build the image: \(error)") }
   }
 }
 
-/// Makes the image, and remembers what is in it.
+/// Builds the image and records its contents.
 private struct StoreBuilder {
   private(set) var file = PageFile()
   private let store: Store
   private var model: [[UInt8]: [UInt8]] = [:]
 
-  init() throws(StoreRefusal) {
+  init() throws(StoreError) {
     store = try file.open()
     for shard in [StoreImage.shard, ShardID(9)] {
       change { () throws(PrepareFailure) in try store.prepareShard(shard) }
@@ -58,7 +58,9 @@ private struct StoreBuilder {
   }
 
   private func change(_ prepare: () throws(PrepareFailure) -> Void) {
-    do throws(PageDamage) { _ = try file.preparing(store, prepare) } catch { fatalError("the image is good: \(error)") }
+    do throws(PageDamage) { _ = try file.preparing(store, prepare) } catch {
+      fatalError("the image is corrupt: \(error)")
+    }
   }
 
   private func key(_ number: Int) -> [UInt8] { utf8("key-\(10_000 + number)") }
@@ -95,7 +97,7 @@ private struct StoreBuilder {
   }
 }
 
-/// Walks over a page file that is known to be good and collects where its pointers stand.
+/// Walks a valid page file and collects the locations of its pointers.
 private struct PointerFinder {
   private let file: PageFile
   private var found: [StoreImage.PointerPlace] = []
@@ -116,7 +118,7 @@ private struct PointerFinder {
     }
   }
 
-  /// The subtree under the pointer at `offset`; `record` looks into the value of each leaf's record.
+  /// Visits the subtree under the pointer at `offset`, and calls `record` for the value of each leaf record.
   private mutating func tree(
     holder: Int, at offset: Int, level: Int, record: (inout PointerFinder, _ page: Int, _ value: Int) -> Void
   ) {
@@ -132,7 +134,7 @@ private struct PointerFinder {
     }
   }
 
-  /// Where the records of a tree page are.
+  /// Returns the offsets of a tree page's records.
   private func records(_ page: Int) -> [Int] {
     (0..<Int(number(page, 16) & 0xFFFF)).map { Int(number(page, Page.headerCount + 8 * $0) & 0xFFFF) }
   }
@@ -142,7 +144,7 @@ private struct PointerFinder {
     if height > 0 { tree(holder: page, at: value, level: height - 1) { $0.row($1, $2) } }
   }
 
-  /// A row whose value lies elsewhere lists the pages that hold it.
+  /// Collects a row's pointers to overflow pages, if it has any.
   private mutating func row(_ page: Int, _ value: Int) {
     let place = records(page).first { $0 + 4 + Int(number(page, $0) & 0xFFFF) == value } ?? 0
     guard number(page, place + 2) & 0x8000 != 0 else { return }

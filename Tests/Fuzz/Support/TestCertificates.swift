@@ -2,7 +2,7 @@ import Primitives
 
 @testable import Transport
 
-/// A cluster's authorities, made once a process.
+/// A cluster's CAs, created once per process.
 enum TestCertificates {
   private struct Made {
     let server: TLSContext
@@ -11,7 +11,7 @@ enum TestCertificates {
   }
 
   nonisolated(unsafe) private static let made: Made = {
-    do throws(TLSRefusal) {
+    do throws(TLSError) {
       let nodes = try CertificateAuthority(name: "nodes")
       let clients = try CertificateAuthority(name: "clients")
       let node = try nodes.issueNode(cluster: "c1", id: NodeID(1))
@@ -23,7 +23,7 @@ enum TestCertificates {
           )),
         tokens: try TokenAuthority(key: .text(clients.credentials.key)),
         verifier: try TokenVerifier(authority: .text(clients.credentials.certificate), cluster: "c1"))
-    } catch { fatalError("certificates are made: \(error)") }
+    } catch { fatalError("cannot create certificates: \(error)") }
   }()
 
   static var server: TLSContext { made.server }

@@ -7,9 +7,9 @@ extension FuzzTarget {
   static let batch = FuzzTarget("batch", memory: MemoryBound(base: 4 << 20, perInputByte: 1024)) { input in
     let shard = Shard()
     var writer = CommandWriter()
-    do throws(Refusal) {
-      try input.bytes.withBytes { raw throws(Refusal) in try writer.batch(json: raw, catalog: shard.machine.catalog) }
-    } catch { return checkRefusal(error) }
+    do throws(Rejection) {
+      try input.bytes.withBytes { raw throws(Rejection) in try writer.batch(json: raw, catalog: shard.machine.catalog) }
+    } catch { return checkRejection(error) }
     _ = writer.bytes.withBytes { shard.machine.missingPages(for: $0, store: shard.store) }
     let before = shard.machine.totals
     guard let reply = shard.apply(writer.bytes) else { return }
@@ -19,17 +19,17 @@ extension FuzzTarget {
       Tables.Reply.appendResults(outcomes, to: &json)
       checkJSON(json)
     case .batchFailed(_, let outcome):
-      require(outcome != .malformed, "a batch that we made is understood")
+      require(outcome != .malformed, "a generated batch is well-formed")
       require(shard.machine.totals == before, "a failed batch changes nothing")
-    default: fatalError("a batch is answered as one, not \(reply)")
+    default: fatalError("unexpected reply to a batch: \(reply)")
     }
     shard.checkInvariants()
     let other = Shard()
-    require(other.apply(writer.bytes) == reply, "two replicas answer the same")
-    require(other.machine.totals == shard.machine.totals, "two replicas that apply the same are equal")
+    require(other.apply(writer.bytes) == reply, "two replicas give the same reply")
+    require(other.machine.totals == shard.machine.totals, "two replicas that apply the same command are equal")
   }
 
-  /// Commands as they stand in the log, each behind its length in two bytes: what a follower applies unseen.
+  /// Commands in their log encoding, each with a two-byte length prefix. A follower applies these without validation.
   static let command = FuzzTarget(
     "command", memory: MemoryBound(base: 4 << 20, perInputByte: 1024), seeds: { commandSeeds() }
   ) { input in
@@ -40,11 +40,11 @@ extension FuzzTarget {
       _ = command.withBytes { shard.machine.missingPages(for: $0, store: shard.store) }
       let (before, changes) = (shard.machine.totals, shard.machine.changes)
       guard let reply = shard.apply(command) else { return }
-      if reply.refusal(table: nil) != nil, reply.isAboutRows, command.withBytes({ OnceView($0) != nil }) {
+      if reply.rejection(table: nil) != nil, reply.isRowOutcome, command.withBytes({ IdempotentWriteView($0) != nil }) {
         let after = shard.machine.totals
-        require(after.rows == before.rows && after.history == before.history, "a refusal leaves only its record")
-      } else if reply.refusal(table: nil) != nil {
-        require(shard.machine.totals == before && shard.machine.changes == changes, "a refusal changes nothing")
+        require(after.rows == before.rows && after.history == before.history, "a rejection leaves only its record")
+      } else if reply.rejection(table: nil) != nil {
+        require(shard.machine.totals == before && shard.machine.changes == changes, "a rejection changes nothing")
       }
       checkReplyIsReadBack(reply)
     }
@@ -54,37 +54,37 @@ extension FuzzTarget {
   private static func checkReplyIsReadBack(_ reply: Tables.Reply) {
     do throws(DecodeError) {
       let again = try decode(reply.encoded()) { reader throws(DecodeError) in try Tables.Reply(from: &reader) }
-      require(again == reply, "a reply is read as it was written")
-    } catch { fatalError("a reply of ours cannot be read: \(error.message)") }
+      require(again == reply, "a reply survives a round trip")
+    } catch { fatalError("cannot decode an encoded reply: \(error.message)") }
   }
 
   private static func commandSeeds() -> [[UInt8]] {
     let shard = Shard()
     var writer = CommandWriter()
     var (commands, staged) = ([[UInt8]](), [[UInt8]]())
-    do throws(Refusal) {
+    do throws(Rejection) {
       writer.createTable(
         try TableDescription.parse(
           utf8(#"{"name":"x","columns":[{"name":"k","type":"uuid"}],"primary_key":["k"]}"#)))
       commands.append(writer.bytes)
       for json in batchTexts {
-        try utf8(json).withBytes { raw throws(Refusal) in
+        try utf8(json).withBytes { raw throws(Rejection) in
           try writer.batch(json: raw, catalog: shard.machine.catalog)
         }
         commands.append(writer.bytes)
-        writer.makeOnce(IdempotencyKey(user: "ada", key: [65]), keepMilliseconds: 5, bytesMax: 1000)
+        writer.makeIdempotent(IdempotencyKey(user: "ada", key: [65]), ttlMilliseconds: 5, bytesMax: 1000)
         commands.append(writer.bytes)
         staged.append(framedCommands(of: try writer.takeBatch(partOperations: 1)))
       }
       writer.expire(elapsed: 5)
       commands.append(writer.bytes)
-      try writer.revoke(Revocation(.token, "ab"), expires: Moment(microseconds: 5))
+      try writer.revoke(Revocation(.token, "ab"), expires: DateTime(microseconds: 5))
       commands.append(writer.bytes)
       try writer.pin(owner: "ada", milliseconds: 1000)
       commands.append(writer.bytes)
       try writer.setNode(NodeRecord(node: NodeID(4), incarnation: Incarnation(68), address: "n4:7100"))
       commands.append(writer.bytes)
-    } catch { fatalError("a seed is refused: \(error)") }
+    } catch { fatalError("a seed was rejected: \(error)") }
     for table in shard.machine.catalog.userTables {
       writer.dropTable(table.id)
       let drop = writer.bytes
@@ -100,7 +100,7 @@ extension FuzzTarget {
       make(&writer)
       all += framed(writer.bytes)
     }
-    for part in 0..<batch.partCount { add { $0.stage(part: part, of: batch, keepMilliseconds: 5) } }
+    for part in 0..<batch.partCount { add { $0.stage(part: part, of: batch, ttlMilliseconds: 5) } }
     for part in 0..<batch.partCount { add { $0.check(part: part, of: batch) } }
     add { $0.conclude(batch) }
     for part in 0..<batch.partCount { add { $0.write(part: part, of: batch) } }

@@ -5,7 +5,7 @@ import Tables
 @testable import Server
 
 extension FuzzTarget {
-  /// Calls of gRPC: a byte that chooses the method, then its message. The table has a column of each type, named as that.
+  /// gRPC calls: a byte that selects the method, then its message. The table has one column per type, named after it.
   static let grpc = FuzzTarget("grpc", memory: MemoryBound(base: 1 << 20, perInputByte: 256), seeds: callSeeds) {
     input in
     var input = input
@@ -17,7 +17,7 @@ extension FuzzTarget {
       _ = try? Reflection.answer(message)
       do throws(Problem) {
         checkTranslated(try JSONRequest(method, ProtoMessage(message, known: method.knownFields), callTypes))
-      } catch { require(error.retry == .never, "a refusal is the client's to mend") }
+      } catch { require(error.retry == .never, "a rejection is a client error") }
     }
   }
 }
@@ -26,12 +26,12 @@ private func checkTranslated(_ request: JSONRequest) {
   require(request.target.utf8.allSatisfy { $0 > 0x20 && $0 < 0x7F }, "a target is percent-encoded")
   request.withHead(metadata: RequestHead(), milliseconds: 1) { head in
     require(head.body.isEmpty || head.body.count == 2 || !JSONPart(head.body).members.isEmpty, "a body is an object")
-    if case .refused(_, let allow) = Router.route(head) { require(allow == nil, "no message leads to another path") }
+    if case .rejected(_, let allow) = Router.route(head) { require(allow == nil, "a message cannot change the route") }
     guard head.method == .put else { return }
-    // Decimals and uuids that are none have no message.
+    // Invalid decimals and UUIDs cannot be converted to a message.
     guard let row = try? callTypes.message(row: JSONPart(head.body)) else { return }
     let again = row.bytes.withUnsafeBytes { try? callTypes.json(row: ProtoMessage($0)) }
-    require(again == request.body, "a row comes back as it was")
+    require(again == request.body, "a row survives a round trip")
   }
 }
 
@@ -45,7 +45,7 @@ private let callTypes: RowTypes = {
   let json = utf8(
     #"{"bool":true,"int64":-1,"float64":0.5,"decimal":"1.5","timestamp":"2025-01-31T00:00:00Z","json":[{"a":1}]}"#)
   guard let row = json.withUnsafeBytes({ try? callTypes.message(row: JSONPart($0)) }) else {
-    fatalError("the row is of its table")
+    fatalError("the seed row does not match its table")
   }
   let key = ProtoWriter { key in for field in [5, 6] { key.add(1, ProtoWriter { $0.add(field, "a,b") }) } }
   let table = ProtoWriter { $0.add(1, "t") }.bytes

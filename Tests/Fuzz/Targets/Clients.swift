@@ -3,18 +3,18 @@ import Primitives
 @testable import Transport
 
 extension FuzzTarget {
-  /// What a server sends to a client of ours.
+  /// The bytes that a server sends to our HTTP/2 client.
   ///
-  ///     kind      1     0 bytes as they come, 1 frames of HTTP/2
-  ///     piece     1     received in pieces of so many bytes
+  ///     kind      1     0 raw bytes, 1 HTTP/2 frames
+  ///     chunk     1     the input is received in chunks of this many bytes
   static let http2Client = FuzzTarget(
     "http2-client", memory: MemoryBound(base: 4 << 20, perInputByte: 1024), seeds: { http2ClientSeeds() }
   ) { input in
     var input = input
-    let (kind, piece) = (input.byte() % 2, Int(input.byte()))
+    let (kind, chunk) = (input.byte() % 2, Int(input.byte()))
     let bytes = kind == 1 ? frame(4, 0, 0) + frames(&input) : input.rest()
     var server = HostileServer()
-    for piece in pieces(bytes, of: piece) { server.send(Array(piece)) }
+    for chunk in chunks(bytes, of: chunk) { server.send(Array(chunk)) }
     server.finish()
   }
 
@@ -32,7 +32,7 @@ extension FuzzTarget {
   }
 }
 
-/// Three requests of a client, and whatever the server says to them.
+/// A client with three requests in flight, which receives arbitrary responses.
 private struct HostileServer {
   private let session: HTTP2ClientSession
   private var open: Set<StreamHandle> = []
@@ -46,7 +46,7 @@ private struct HostileServer {
     for (number, body) in [[], utf8("abc"), []].enumerated() {
       head.request(body.isEmpty ? .get : .put, authority: "127.0.0.1:7101", path: "/v1/tables/t/rows/\(number)")
       guard let handle = body.withUnsafeBytes({ session.submit(head, body: $0, streamed: number == 2) }) else {
-        fatalError("a new session takes requests")
+        fatalError("a new session rejected a request")
       }
       open.insert(handle)
     }
@@ -64,13 +64,13 @@ private struct HostileServer {
     while let event = session.nextEvent() {
       switch event {
       case .response(let handle):
-        guard let response = session.response(handle) else { fatalError("a response that was told is there") }
+        guard let response = session.response(handle) else { fatalError("an announced response is missing") }
         _ = (response.status, response.header("etag"), response.trailer("fs-cursor"))
         end(handle)
       case .failed(let handle, let failure):
-        require(!failure.description.isEmpty, "a failure says what it is")
+        require(!failure.description.isEmpty, "a failure has a description")
         end(handle)
-      case .head(let handle): require(open.contains(handle), "an answer begins while its request is open")
+      case .head(let handle): require(open.contains(handle), "a response starts while its request is open")
       case .body(let handle):
         if let response = session.response(handle) { session.consume(handle, response.body.count / 2 + 1) }
       case .draining: break
@@ -87,6 +87,6 @@ private struct HostileServer {
     session.connectionEnded()
     takeEvents()
     require(open.isEmpty, "every request ends")
-    require(session.openRequests == 0, "nothing is left of requests that were released")
+    require(session.openRequests == 0, "released requests leave no state")
   }
 }

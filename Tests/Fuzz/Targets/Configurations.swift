@@ -1,7 +1,8 @@
 @testable import Server
 
 extension FuzzTarget {
-  /// A node's settings: lines `FILESTORED_NAME=value` are its environment, lines `--name=value` its flags, all others its file.
+  /// A node's settings. `FILESTORED_NAME=value` lines are its environment, `--name=value` lines are its flags, and all
+  /// other lines are its configuration file.
   static let configuration = FuzzTarget(
     "configuration", inputBytesMax: 2048, memory: MemoryBound(base: 4 << 20, perInputByte: 4096)
   ) { input in
@@ -25,29 +26,29 @@ extension FuzzTarget {
     _ file: String, _ environment: [(name: String, value: String)], _ flags: [(Setting, String)]
   ) {
     var raw = RawSettings()
-    do throws(ConfigurationRefusal) {
+    do throws(ConfigurationError) {
       try raw.readYAML(file, path: "/etc/filestored.yaml")
       raw.readEnvironment(environment)
       for (setting, value) in flags { raw.readFlag(setting, value) }
       let configuration = try Configuration(raw)
       require(configuration.peers.contains { $0.node == configuration.node }, "a node is among its peers")
-      checkIsAFileAgain(configuration)
+      checkRoundTrip(configuration)
     } catch {
-      require(!error.lines.isEmpty && !error.lines.contains(""), "a refusal says what is wrong")
+      require(!error.lines.isEmpty && !error.lines.contains(""), "an error has a message")
     }
   }
 
-  /// The effective settings, as they are shown, are a file that says the same.
-  private static func checkIsAFileAgain(_ configuration: Configuration) {
+  /// Checks that the printed effective settings parse to the same configuration.
+  private static func checkRoundTrip(_ configuration: Configuration) {
     var raw = RawSettings()
-    do throws(ConfigurationRefusal) {
+    do throws(ConfigurationError) {
       try raw.readYAML(configuration.text, path: "copy.yaml")
       let again = try Configuration(raw)
       require(values(again) == values(configuration), "`\(configuration.text)` says what it shows")
-    } catch { fatalError("settings that are shown are refused: \(error) of `\(configuration.text)`") }
+    } catch { fatalError("printed settings were rejected: \(error) in `\(configuration.text)`") }
   }
 
-  /// Each value, without where it comes from.
+  /// Returns each value without its source.
   private static func values(_ configuration: Configuration) -> [String] {
     [
       configuration.cluster, "\(configuration.node)", configuration.address, configuration.data, configuration.ca,

@@ -5,16 +5,16 @@ import Primitives
 @testable import Transport
 
 extension FuzzTarget {
-  /// An accepted connection, from its first byte: HTTP/2, HTTP/1.1, another node, TLS.
+  /// An accepted connection from its first byte: HTTP/2, HTTP/1.1, the peer protocol or TLS.
   ///
-  ///     kind      1     0 bytes as they come, 1 frames of HTTP/2 behind its preface, 2 frames of a node behind theirs, 3 TLS
-  ///     piece     1     received in pieces of so many bytes
-  ///     answers   1     how requests are answered: a bit each, from the lowest
+  ///     kind      1     0 raw bytes, 1 HTTP/2 frames after the preface, 2 peer frames after the preface, 3 TLS
+  ///     chunk     1     the input is received in chunks of this many bytes
+  ///     responses 1     how to respond to requests: one bit each, lowest first
   static let connection = FuzzTarget(
     "connection", memory: MemoryBound(base: 4 << 20, perInputByte: 1024), seeds: { connectionSeeds() }
   ) { input in
     var input = input
-    let (kind, piece, answers) = (input.byte() % 4, Int(input.byte()), input.byte())
+    let (kind, chunk, responsePattern) = (input.byte() % 4, Int(input.byte()), input.byte())
     let budget = BodyBudget(limitBytes: 4096)
     let bytes =
       switch kind {
@@ -22,10 +22,10 @@ extension FuzzTarget {
       case 2: utf8("filestore-peer/1\n") + input.rest()
       default: input.rest()
       }
-    var client = HostileClient(kind == 3 ? TestCertificates.server : nil, budget, answers: answers)
-    for piece in pieces(bytes, of: piece) { client.send(Array(piece)) }
+    var client = HostileClient(kind == 3 ? TestCertificates.server : nil, budget, responsePattern: responsePattern)
+    for chunk in chunks(bytes, of: chunk) { client.send(Array(chunk)) }
     client.finish()
-    require(budget.usedBytes == 0, "all bodies are given back when the connection has gone")
+    require(budget.usedBytes == 0, "a closed connection releases all body memory")
   }
 
   private static func connectionSeeds() -> [[UInt8]] {
@@ -52,27 +52,27 @@ extension FuzzTarget {
   }
 }
 
-/// Drives a server's connection, and checks that it speaks of each request as it should.
+/// Drives a server connection, and checks the events that it reports for each request.
 private struct HostileClient {
   private let connection: ServerConnection
   private let head = HeaderBlock()
   private var now = Instant(nanoseconds: 1_000_000_000)
-  private var answers: UInt8
-  /// Requests that were announced and are neither answered nor closed.
+  private var responsePattern: UInt8
+  /// Requests that were announced and have not been answered or closed.
   private var open: Set<StreamHandle> = []
   private var hasEnded = false
 
-  init(_ context: TLSContext?, _ budget: BodyBudget, answers: UInt8) {
+  init(_ context: TLSContext?, _ budget: BodyBudget, responsePattern: UInt8) {
     var limits = HTTPLimits()
     (limits.streamsMax, limits.headerBytesMax, limits.bodyBytesMax) = (8, 1024, 2048)
     limits.discardBytesMax = 4096
     connection = ServerConnection(context, scratch: TransportScratch(), limits: limits, budget: budget)
-    self.answers = answers
+    self.responsePattern = responsePattern
   }
 
   mutating func send(_ bytes: [UInt8]) {
     now = now + .milliseconds(1)
-    // The reader of frames looks at what it was given until it has taken all of it.
+    // The frame reader borrows its input until it has consumed all of it.
     bytes.withUnsafeBytes { raw in
       connection.receive(raw, at: now)
       takeEvents()
@@ -87,7 +87,7 @@ private struct HostileClient {
 
   private mutating func takeOutput() {
     while let bytes = connection.takeOutput() {
-      require(bytes.count > 0, "what is to be sent are bytes")
+      require(bytes.count > 0, "pending output is not empty")
       var rest = connection.didSend(bytes.count / 2)
       while let more = rest { rest = connection.didSend(more.count) }
       takeEvents()
@@ -96,69 +96,69 @@ private struct HostileClient {
 
   private mutating func takeEvents() {
     while let event = connection.nextEvent() {
-      require(!hasEnded, "nothing comes behind the end")
+      require(!hasEnded, "no event follows the end")
       switch event {
       case .opened: break
       case .http(let event): take(event)
       case .frames: while connection.nextFrame() != nil {}
       case .failed, .ended:
-        // Streams that were announced are told as closed once the end is known.
+        // Announced streams are reported as closed after the end of the connection.
         hasEnded = connection.session == nil
       }
     }
   }
 
   private mutating func take(_ event: ServerSession.Event) {
-    guard let session = connection.session else { fatalError("an event of HTTP has its session") }
+    guard let session = connection.session else { fatalError("HTTP event without a session") }
     switch event {
     case .request(let handle):
       require(open.insert(handle).inserted, "a request is announced once")
       answer(handle, session)
-    case .refused(let handle, _):
+    case .rejected(let handle, _):
       require(open.insert(handle).inserted, "a request is announced once")
       respond(handle, session, status: 413)
     case .expectsContinue(let handle):
-      guard answers & 1 == 1 else { return session.sendContinue(handle) }
+      guard responsePattern & 1 == 1 else { return session.sendContinue(handle) }
       session.declineBody(handle)
       respond(handle, session, status: 401)
-    case .closed(let handle, _): require(open.remove(handle) != nil, "only what is open is closed")
+    case .closed(let handle, _): require(open.remove(handle) != nil, "only an open request is closed")
     case .drained(let handle): require(session.isOpen(handle), "only an open stream is drained")
-    case .part: fatalError("no path is duplex here")
+    case .part: fatalError("unexpected duplex request")
     }
   }
 
   private mutating func answer(_ handle: StreamHandle, _ session: ServerSession) {
-    guard let view = session.request(handle) else { fatalError("a request that was announced is there") }
+    guard let view = session.request(handle) else { fatalError("an announced request is missing") }
     _ = Router.timeoutMilliseconds(RequestHead(view))
     _ = Router.route(RequestHead(view))
-    answers = answers >> 1 | answers << 7
-    switch answers & 7 {
+    responsePattern = responsePattern >> 1 | responsePattern << 7
+    switch responsePattern & 7 {
     case 0: respond(handle, session, status: 200)
     case 1 where view.allowsStreaming: stream(handle, session)
     case 2:
       session.reset(handle)
       open.remove(handle)
-    case 3: break  // later, or never
+    case 3: break  // respond later, or never
     default: respond(handle, session, status: 204)
     }
   }
 
   private mutating func respond(_ handle: StreamHandle, _ session: ServerSession, status: Int) {
-    head.answer(status)
+    head.beginResponse(status)
     let body = [UInt8](repeating: 65, count: 3000)
-    require(body.withUnsafeBytes { session.respond(handle, head, body: $0) }, "an open request takes its answer")
-    require(!body.withUnsafeBytes { session.respond(handle, head, body: $0) }, "and no second one")
+    require(body.withUnsafeBytes { session.respond(handle, head, body: $0) }, "an open request accepts its response")
+    require(!body.withUnsafeBytes { session.respond(handle, head, body: $0) }, "a second response is rejected")
     open.remove(handle)
   }
 
   private mutating func stream(_ handle: StreamHandle, _ session: ServerSession) {
-    head.answer(200)
-    require(session.respondStreaming(handle, head), "an open request takes its answer")
-    let piece = [UInt8](repeating: 66, count: 70_000)
-    require(piece.withUnsafeBytes { session.write(handle, $0) } != nil, "an answer that goes on takes more")
+    head.beginResponse(200)
+    require(session.respondStreaming(handle, head), "an open request accepts its response")
+    let chunk = [UInt8](repeating: 66, count: 70_000)
+    require(chunk.withUnsafeBytes { session.write(handle, $0) } != nil, "a streaming response accepts more data")
     head.clear()
     head.add("fs-cursor", "abc")
-    require(session.finish(handle, trailers: head), "an answer that goes on can end")
+    require(session.finish(handle, trailers: head), "a streaming response can finish")
     open.remove(handle)
   }
 
@@ -167,6 +167,6 @@ private struct HostileClient {
     takeOutput()
     connection.inputEnded()
     takeEvents()
-    require(open.isEmpty, "what was announced is answered or closed")
+    require(open.isEmpty, "every announced request is answered or closed")
   }
 }

@@ -6,20 +6,20 @@ import Primitives
 extension FuzzTarget {
   /// The requests of one HTTP/1.1 connection.
   ///
-  ///     piece     1     the second run receives the input in pieces of this many bytes
+  ///     chunk     1     the second run receives the input in chunks of this many bytes
   ///     rest            the bytes of the connection
   ///
-  /// The requests and responses must not depend on how the input is split, and accepted requests must parse to the same requests when
-  /// they are serialized again with plain framing.
+  /// The requests and responses must not depend on how the input is split, and accepted requests must parse to the same
+  /// requests when they are serialized again with plain framing.
   static let http1 = FuzzTarget(
     "http1", memory: MemoryBound(base: 1 << 20, perInputByte: 256), seeds: { http1Seeds.map { [1] + utf8($0) } }
   ) { input in
     var input = input
-    let (piece, bytes) = (Int(input.byte()), input.rest())
+    let (chunk, bytes) = (Int(input.byte()), input.rest())
     let whole = Transcript([bytes[...]])
-    require(whole == Transcript(pieces(bytes, of: piece)), "the result does not depend on how the input is split")
+    require(whole == Transcript(chunks(bytes, of: chunk)), "the result does not depend on how the input is split")
     let again = Transcript(whole.requests.map { $0[...] }, headerBytesMax: 2048)
-    require(again.requests == whole.requests && again.refusal == nil, "accepted requests survive a round trip")
+    require(again.requests == whole.requests && again.rejection == nil, "accepted requests survive a round trip")
   }
 
   private static let http1Seeds = [
@@ -35,17 +35,17 @@ extension FuzzTarget {
 private struct Transcript: Equatable {
   /// Each accepted request, serialized with `content-length`.
   var requests: [[UInt8]] = []
-  var refusal: ServerSession.Refusal?
+  var rejection: ServerSession.RejectionReason?
   var output: [UInt8] = []
 
-  init(_ pieces: some Sequence<some Sequence<UInt8>>, headerBytesMax: Int = 1024) {
+  init(_ chunks: some Sequence<some Sequence<UInt8>>, headerBytesMax: Int = 1024) {
     var limits = HTTPLimits()
     (limits.headerBytesMax, limits.bodyBytesMax) = (headerBytesMax, 512)
     let budget = BodyBudget(limitBytes: 4096)
     let session = HTTP1ServerSession(limits: limits, budget: budget)
     let (head, buffer) = (HeaderBlock(), OutputBuffer())
-    for piece in pieces {
-      Array(piece).withUnsafeBytes { session.receive($0, at: .zero) }
+    for chunk in chunks {
+      Array(chunk).withUnsafeBytes { session.receive($0, at: .zero) }
       while true {
         while let event = session.nextEvent() { take(event, session, head) }
         session.produce(into: buffer)
@@ -54,24 +54,24 @@ private struct Transcript: Equatable {
       }
     }
     output = Array(buffer.bytes)
-    require(refusal == nil || session.isFinished, "a refusal ends the connection")
+    require(rejection == nil || session.isFinished, "a rejection ends the connection")
     session.connectionEnded()
     require(budget.usedBytes == 0 && session.waitingBytes == 0, "all memory is returned to the budgets")
   }
 
   private mutating func take(_ event: ServerSession.Event, _ session: ServerSession, _ head: HeaderBlock) {
-    require(refusal == nil, "nothing follows a refusal")
+    require(rejection == nil, "nothing follows a rejection")
     switch event {
     case .request(let handle):
       guard let view = session.request(handle) else { fatalError("an announced request is available") }
       _ = Router.route(RequestHead(view))
       requests.append(Self.serialize(view))
-      head.answer(200)
+      head.beginResponse(200)
       require(session.respond(handle, head), "a request accepts its response")
-    case .refused(let handle, let reason):
-      refusal = reason
-      head.answer(400)
-      require(session.respond(handle, head), "a refused request accepts its response")
+    case .rejected(let handle, let reason):
+      rejection = reason
+      head.beginResponse(400)
+      require(session.respond(handle, head), "a rejected request accepts its response")
     // Whether the body is still outstanding depends on the split, so no interim response is sent.
     case .expectsContinue: break
     case .closed, .drained, .part: fatalError("unexpected event \(event)")

@@ -3,7 +3,7 @@ import Primitives
 @testable import Transport
 
 extension FuzzTarget {
-  /// Tokens: a line with a token as a client sends it, then what a signed token says.
+  /// Tokens: a line with a token as a client sends it, followed by the claims of a signed token.
   static let token = FuzzTarget(
     "token", inputBytesMax: 2500, memory: MemoryBound(base: 1 << 20, perInputByte: 256)
   ) { input in
@@ -12,30 +12,30 @@ extension FuzzTarget {
     let claims = input.rest()
     do throws(TokenFailure) {
       _ = try line.withBytes { raw throws(TokenFailure) in try TestCertificates.verifier.verify(raw, now: 1) }
-      fatalError("a token that nobody signed is refused")
-    } catch { require(!error.description.isEmpty, "a refusal says what is wrong") }
+      fatalError("an unsigned token was accepted")
+    } catch { require(!error.description.isEmpty, "an error has a message") }
     for part in line.split(separator: 46) { checkBase64(Array(part)) }
     do throws(TokenFailure) { checkClaims(try TokenText.read(claims)) } catch {}
   }
 
   private static func checkBase64(_ text: [UInt8]) {
     guard let bytes = text.withUnsafeBytes({ Base64URL.decode($0) }) else { return }
-    require(Base64URL.encode(bytes) == text, "bytes have one text")
+    require(Base64URL.encode(bytes) == text, "base64url has a unique encoding")
   }
 
   private static func checkClaims(_ claims: TokenClaims) {
     do throws(TokenFailure) {
-      require(try TokenText.read(TokenText.write(claims)) == claims, "claims are read as they were written")
-    } catch { fatalError("claims of ours are read: \(error)") }
+      require(try TokenText.read(TokenText.write(claims)) == claims, "claims survive a round trip")
+    } catch { fatalError("cannot decode encoded claims: \(error)") }
   }
 
-  /// Certificates: PEM as it stands in a file; behind a zero byte, DER that is put into PEM.
+  /// Certificates: the contents of a PEM file, or a zero byte followed by DER, which is wrapped in PEM.
   static let certificate = FuzzTarget(
     "certificate", memory: MemoryBound(base: 2 << 20, perInputByte: 256)
   ) { input in
     let isDER = input.bytes.first == 0
     let pem = isDER ? armoured(Array(input.bytes.dropFirst())) : input.bytes
-    do throws(TLSRefusal) {
+    do throws(TLSError) {
       switch try certificateIdentity(.text(pem)) {
       case .none: break
       case .client(let user, let serial, _):
@@ -43,9 +43,9 @@ extension FuzzTarget {
       case .node(let cluster, let id, let serial, _):
         require(!cluster.isEmpty && isSerial(serial), "a node has a cluster and a serial")
         let again = parseNodeURI("filestore://\(cluster)/node/\(id)")
-        require(again?.cluster == cluster && again?.id == id, "a node's URI is the same behind its parts")
+        require(again?.cluster == cluster && again?.id == id, "a node's URI survives a round trip through its parts")
       }
-    } catch { require(!error.reason.isEmpty, "a refusal says what is wrong") }
+    } catch { require(!error.reason.isEmpty, "an error has a message") }
   }
 
   private static func isSerial(_ text: String) -> Bool {

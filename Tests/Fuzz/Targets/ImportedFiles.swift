@@ -18,7 +18,7 @@ extension FuzzTarget {
     checkRows(records.map(\.record), dialect)
   }
 
-  /// Records follow each other, have the right line numbers, and are found again by an import that resumes after one of them.
+  /// Checks that records are consecutive, have correct line numbers, and are read again by a resumed import.
   private static func checkPositions(_ records: [(record: SourceRecord, end: FilePosition)], _ file: FileInMemory) {
     var last: UInt64 = 0
     for (number, (record, end)) in records.enumerated() {
@@ -60,7 +60,7 @@ extension FuzzTarget {
       for record in rows { try inference.add(record) }
       var parser = try RowParser(table: table, dialect: dialect, header: header, options: .init())
       for record in rows { check(record, &parser) }
-    } catch { require(!error.message.isEmpty, "an error says what is wrong") }
+    } catch { require(!error.message.isEmpty, "an error has a message") }
   }
 
   /// The server accepts every row that the parser accepts.
@@ -72,14 +72,14 @@ extension FuzzTarget {
     operation.withBytes { bytes in
       guard let row = JSONPart(bytes)["row"]?.text else { fatalError("an operation has a row") }
       var encoder = RowEncoder()
-      do throws(Refusal) {
+      do throws(Rejection) {
         try encoder.appendRow(parser.table, json: row, part: 0..<row.count, key: 0..<key.count, to: &key)
       } catch { require(error.code == .tooLarge, "the server accepts a parsed row") }
     }
   }
 }
 
-/// A file with a descriptor.
+/// An in-memory file with a descriptor.
 private final class FileInMemory {
   let bytes: [UInt8]
   private let dialect: Dialect

@@ -6,8 +6,8 @@ import Raft
 extension FuzzTarget {
   /// Recovery and inspection of a log whose files were edited.
   ///
-  ///     flags     1     bit 0: checksums are made right, bit 1: the chain too.  bits 2-3: which checkpoint.  above: which
-  ///                     file is inspected
+  ///     flags     1     bit 0: recompute checksums; bit 1: also the chain; bits 2-3: the checkpoint;
+  ///                     higher bits: the file to inspect
   ///     edits     …     `LogEdit`
   static let journal = FuzzTarget(
     "journal", inputBytesMax: 512, memory: MemoryBound(base: 24 << 20, perInputByte: 1024), seeds: { journalSeeds() }
@@ -19,12 +19,12 @@ extension FuzzTarget {
     if flags & 1 != 0 { edited.seal(chain: flags & 2 != 0) }
     inspect(edited.files, Int(flags >> 4))
     let checkpoints = checkpoints(flags >> 2 & 3)
-    do throws(JournalRefusal) {
+    do throws(JournalError) {
       let recovered = try recoverJournal(
         edited.files, identity: LogWriter.identity(boot: LogImage.shared.boot), checkpoints: checkpoints)
       checkShards(recovered.shards)
       if flags & 1 == 0 { checkWasWritten(recovered.shards) }
-      checkGoesOn(recovered, edited.files, checkpoints)
+      checkAppendable(recovered, edited.files, checkpoints)
     } catch {}
   }
 
@@ -35,22 +35,22 @@ extension FuzzTarget {
   }
 
   private static func inspect(_ files: LogFiles, _ choice: Int) {
-    do throws(JournalRefusal) {
+    do throws(JournalError) {
       _ = try inspectSegment(files, file: files.files[choice % files.files.count])
-    } catch { fatalError("files in memory are readable: \(error)") }
+    } catch { fatalError("cannot read in-memory files: \(error)") }
   }
 
-  /// Entries follow each other, and terms do not fall.
+  /// Checks that entries are consecutive and that terms never decrease.
   private static func checkShards(_ shards: [RecoveredShard]) {
     for shard in shards {
       for (one, other) in zip(shard.entries, shard.entries.dropFirst()) {
         require(other.index == one.index.next && other.term >= one.term, "entries follow each other")
       }
-      require(shard.entries.last.map { $0.index == shard.lastIndex } ?? true, "the last entry is the last")
+      require(shard.entries.last.map { $0.index == shard.lastIndex } ?? true, "the last entry has the last index")
     }
   }
 
-  /// Rot gives nothing that was not written.
+  /// Checks that corruption never yields an entry that was not written.
   private static func checkWasWritten(_ shards: [RecoveredShard]) {
     for shard in shards {
       let known = LogImage.shared.written[shard.shard.rawValue] ?? []
@@ -60,8 +60,10 @@ extension FuzzTarget {
     }
   }
 
-  /// A log that was recovered is written on, and recovered again as the same with more.
-  private static func checkGoesOn(_ recovered: RecoveredJournal, _ files: LogFiles, _ checkpoints: [ShardCheckpoint]) {
+  /// Checks that a recovered log can be appended to, and then recovers with the old and the new entries.
+  private static func checkAppendable(
+    _ recovered: RecoveredJournal, _ files: LogFiles, _ checkpoints: [ShardCheckpoint]
+  ) {
     let boot = LogImage.shared.boot
     let before = recovered.shards
     let log = LogWriter(files, recovered, boot: boot)
@@ -72,14 +74,14 @@ extension FuzzTarget {
     let entry = Entry(index: shard.lastIndex.next, term: term, kind: .command, payload: [1, 2, 3])
     log.append(1, [entry])
     guard log.persisted == log.lastID else { return }  // the log may be full
-    do throws(JournalRefusal) {
+    do throws(JournalError) {
       let again = try recoverJournal(files, identity: LogWriter.identity(boot: boot + 1), checkpoints: checkpoints)
       for old in before {
         let new = again.shards.first { $0.shard == old.shard }
         let expected = old.entries + (old.shard == ShardID(1) ? [entry] : [])
         require(new?.entries == expected, "\(old.shard) is recovered again as it was")
       }
-    } catch { fatalError("a log that was recovered is recovered again: \(error)") }
+    } catch { fatalError("cannot recover a log a second time: \(error)") }
   }
 
   private static func journalSeeds() -> [[UInt8]] {
@@ -95,7 +97,7 @@ extension FuzzTarget {
   }
 }
 
-/// A change of the image; each begins with the number of the block that it is about.
+/// An edit of the image. Each edit starts with the number of the block to modify.
 private enum LogEdit: UInt8, CaseIterable {
   /// offset u16, mask u8
   case flip
@@ -109,7 +111,7 @@ private enum LogEdit: UInt8, CaseIterable {
   case zero
   /// offset u16, sized bytes
   case write
-  /// pages u8: the file ends so much earlier
+  /// pages u8: truncates the file by this many pages
   case cut
 }
 
@@ -117,7 +119,7 @@ private struct EditedLog {
   let files = LogFiles(LogImage.shared.files)
   private let blocks = LogImage.shared.blocks
 
-  /// Offset and width of the fields of a block's header, and of a record's.
+  /// The offset and width of each field of a block header, and of a record header.
   private static let header: [(Int, Int)] = [
     (8, 2), (10, 1), (12, 4), (16, 8), (24, 8), (32, 2), (36, 4), (40, 8), (48, 8), (56, 8), (64, 8), (72, 8), (80, 4),
     (84, 4),
@@ -167,7 +169,7 @@ private struct EditedLog {
     }
   }
 
-  /// The block's bytes, as far as its file still has them.
+  /// Returns the block's bytes, or the part that is left in a truncated file.
   private func bytes(_ block: LogImage.Block) -> [UInt8] {
     guard let file = files.content[block.file], block.offset < file.count else {
       return [UInt8](repeating: 0, count: block.length)
@@ -183,7 +185,7 @@ private struct EditedLog {
     files.content[block.file]?.replaceSubrange(block.offset..<block.offset + block.length, with: part)
   }
 
-  /// Makes the checksums of all blocks right, and, for the chain, what each says of the one before.
+  /// Recomputes the checksums of all blocks and, if `chain` is set, each block's link to its predecessor.
   func seal(chain: Bool) {
     var previous: UInt32 = 0
     for block in blocks {

@@ -4,9 +4,8 @@ import Primitives
 @testable import Raft
 
 extension FuzzTarget {
-  /// What clients and other nodes ask of a running node, and how they may mislead it: requests and status messages of
-  /// any bytes, Raft's messages with any numbers. (A peer that appends what contradicts itself is not among them: that
-  /// Raft takes for a bug and stops.)
+  /// Inputs to a running node from clients and peers: arbitrary requests and status messages, and Raft messages with
+  /// arbitrary numbers. Self-contradictory appends are excluded, because Raft treats them as a bug and traps.
   static let node = FuzzTarget(
     "node", inputBytesMax: 1024, memory: MemoryBound(base: 16 << 20, perInputByte: 4096), seeds: { nodeSeeds() }
   ) { input in
@@ -36,7 +35,7 @@ extension FuzzTarget {
   }
 }
 
-/// Reads what happens from an input, a step a time.
+/// Decodes the input into events, one step at a time.
 private struct NodeDriver {
   private let solo = SoloNode()
   private var requests: UInt64 = 0
@@ -44,12 +43,12 @@ private struct NodeDriver {
   mutating func step(_ input: inout Input) {
     switch input.byte() % 7 {
     case 0: solo.pass(.milliseconds(10 * UInt64(input.byte())))
-    case 1: mislead(input.sized())
+    case 1: deliverRaftMessage(input.sized())
     case 2: solo.receive(framed(2, input.sized()), from: 2)
     case 3: request(input.sized())
     case 4: solo.receive(framed(max(2, input.byte()), input.sized()), from: 3)
     case 5: append(kind: input.byte(), input.sized())
-    default: solo.tell(input.byte() % 2 == 0 ? .linkClosed(NodeID(2)) : .linkOpened(NodeID(2)))
+    default: solo.deliver(input.byte() % 2 == 0 ? .linkClosed(NodeID(2)) : .linkOpened(NodeID(2)))
     }
   }
 
@@ -61,8 +60,8 @@ private struct NodeDriver {
     return writer.bytes
   }
 
-  /// A message of Raft, but for appends.
-  private func mislead(_ body: [UInt8]) {
+  /// Delivers any Raft message other than an append.
+  private func deliverRaftMessage(_ body: [UInt8]) {
     do throws(DecodeError) {
       let message = try decode(body) { reader throws(DecodeError) in try RaftMessage(from: &reader) }
       if case .append = message.body { return }
@@ -74,11 +73,12 @@ private struct NodeDriver {
     do throws(DecodeError) {
       let operation = try decode(operation) { reader throws(DecodeError) in try Operation(from: &reader) }
       requests += 1
-      solo.tell(.requested(Request(id: RequestID(requests), deadline: solo.now + .seconds(10), operation: operation)))
+      solo.deliver(
+        .requested(Request(id: RequestID(requests), deadline: solo.now + .seconds(10), operation: operation)))
     } catch {}
   }
 
-  /// Node 2 leads the next term and appends one entry to what this node has.
+  /// Makes node 2 the leader of the next term, and has it append one entry to this node's log.
   private mutating func append(kind: UInt8, _ payload: [UInt8]) {
     let raft = solo.node.raft
     guard raft.term.rawValue < 1 << 40 else { return }
@@ -94,7 +94,7 @@ private struct NodeDriver {
     solo.receive(.raft(message), from: 2)
   }
 
-  /// Every request is answered once, by its deadline.
+  /// Checks that every request gets exactly one reply by its deadline.
   func finish() {
     if solo.answered.count < requests { solo.pass(.seconds(11)) }
     for id in 0..<requests {

@@ -4,22 +4,22 @@ import Primitives
 @testable import Transport
 
 extension FuzzTarget {
-  /// The stream of frames from another node, and what is in them: hello, payloads, parts.
+  /// The stream of frames from a peer, and their contents: hello, payloads and parts.
   ///
-  ///     piece     1     received in pieces of so many bytes, compared with all at once
-  ///     parts     …     each: 0 a sized payload whose frame is made right; otherwise so many bytes as they come
+  ///     chunk     1     the chunk size; the result is compared with receiving everything at once
+  ///     parts     …     each is 0 and a length-prefixed payload to frame correctly, or a count and that many raw bytes
   static let peerFrames = FuzzTarget(
     "peer-frames", memory: MemoryBound(base: 256 << 10, perInputByte: 64), seeds: { peerFrameSeeds() }
   ) { input in
     var input = input
-    let piece = Int(input.byte())
+    let chunk = Int(input.byte())
     var stream: [UInt8] = []
     while !input.isAtEnd {
       let count = input.byte()
       stream += count == 0 ? sealedFrame(input.sized()) : input.take(Int(count))
     }
-    let whole = received(stream, pieceBytes: 0)
-    require(whole == received(stream, pieceBytes: piece), "frames are the same however the stream is cut")
+    let whole = received(stream, chunkBytes: 0)
+    require(whole == received(stream, chunkBytes: chunk), "frames do not depend on how the stream is split")
     readLink(whole.frames)
   }
 
@@ -28,11 +28,11 @@ extension FuzzTarget {
     var failure: PeerFrameError?
   }
 
-  private static func received(_ stream: [UInt8], pieceBytes: Int) -> Received {
+  private static func received(_ stream: [UInt8], chunkBytes: Int) -> Received {
     let reader = PeerFrameReader()
     var received = Received()
-    for piece in pieces(stream, of: pieceBytes) {
-      piece.withUnsafeBytes { raw in
+    for chunk in chunks(stream, of: chunkBytes) {
+      chunk.withUnsafeBytes { raw in
         guard received.failure == nil else { return }
         reader.receive(raw)
         do throws(PeerFrameError) {
@@ -43,7 +43,7 @@ extension FuzzTarget {
     return received
   }
 
-  /// Parts are put together as they were cut.
+  /// Checks that parts are reassembled into the original payload.
   private static func readLink(_ frames: [[UInt8]]) {
     var reader = LinkReader()
     var waiting: [UInt8] = []
@@ -56,11 +56,11 @@ extension FuzzTarget {
           let payload = try reader.take(kind, body)
           if kind == .part || kind == .lastPart { waiting += body }
           guard kind == .lastPart || kind == .payload else {
-            return require(payload == nil, "only an end ends a payload")
+            return require(payload == nil, "only the last part completes a payload")
           }
           require(payload == (kind == .payload ? Array(body) : waiting), "a payload is what was sent")
           if kind == .lastPart { waiting = [] }
-        } catch { require(kind == .payload && !waiting.isEmpty, "only a payload inside another one is refused") }
+        } catch { require(kind == .payload && !waiting.isEmpty, "only a payload inside another one is rejected") }
       }
     }
   }

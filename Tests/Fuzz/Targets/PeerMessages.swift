@@ -5,21 +5,22 @@ import Tables
 @testable import Node
 
 extension FuzzTarget {
-  /// A payload of another node: envelope and messages.
+  /// A payload from a peer: an envelope and messages.
   static let peerMessage = FuzzTarget(
     "peer-message", memory: MemoryBound(base: 64 << 10, perInputByte: 128), seeds: { peerMessageSeeds() }
   ) { input in
     let messages: [PeerMessage]
     do throws(DecodeError) {
       let envelope = try PayloadEnvelope(input.bytes)
-      require(Array(input.bytes.prefix(PayloadEnvelope.byteCount)) == envelope.encoded(), "an envelope is as it came")
+      require(
+        Array(input.bytes.prefix(PayloadEnvelope.byteCount)) == envelope.encoded(), "an envelope survives a round trip")
       messages = try PeerMessage.decodeAll(input.bytes, from: PayloadEnvelope.byteCount)
     } catch { return }
     var writer = ByteWriter()
     for message in messages { message.encode(into: &writer) }
     do throws(DecodeError) {
-      require(try PeerMessage.decodeAll(writer.bytes) == messages, "messages are read as they were written")
-    } catch { fatalError("messages of ours cannot be read: \(error.message)") }
+      require(try PeerMessage.decodeAll(writer.bytes) == messages, "messages survive a round trip")
+    } catch { fatalError("cannot decode encoded messages: \(error.message)") }
   }
 
   private static func peerMessageSeeds() -> [[UInt8]] {
@@ -31,7 +32,7 @@ extension FuzzTarget {
     }
   }
 
-  /// One of each kind.
+  /// One message of each kind.
   static let peerMessages: [PeerMessage] =
     raftBodies.map { .raft(raftMessage($0)) } + requests + [
       .statusRequest(id: 4), .statusReply(id: 5, status),
@@ -40,7 +41,8 @@ extension FuzzTarget {
       .forward(
         Node.systemShard, id: 3, remaining: .seconds(1),
         .join(token: "t", .enrol(name: NodeID(4), incarnation: Incarnation(1), address: "h:1", publicKey: "k"))),
-      .forward(ShardID(100), id: 2, remaining: .seconds(1), .steer(ShardID(100), .reshape(.init(.freeze, epoch: 1)))),
+      .forward(
+        ShardID(100), id: 2, remaining: .seconds(1), .steer(ShardID(100), .splitOrMerge(.init(.freeze, epoch: 1)))),
     ] + snapshots.map { .snapshot(Node.systemShard, $0) }
 
   private static let snapshots: [SnapshotMessage] = {

@@ -3,7 +3,8 @@ import Primitives
 @testable import Tables
 
 extension FuzzTarget {
-  /// Reads: a line `scan TABLE`, then a query; or `lookup`, then JSON; or `bytes`, then a read as a leader gets it.
+  /// Reads: a line `scan TABLE` and a query, a line `lookup` and JSON, or a line `bytes` and an encoded read as a
+  /// leader receives it.
   static let read = FuzzTarget(
     "read", memory: MemoryBound(base: 4 << 20, perInputByte: 1024), seeds: { readSeeds() }
   ) { input in
@@ -21,18 +22,18 @@ extension FuzzTarget {
 
   private static func lookup(_ json: [UInt8], _ shard: Shard) {
     var reads = ReadWriter()
-    do throws(Refusal) {
-      try json.withBytes { raw throws(Refusal) in try reads.lookup(json: raw, catalog: shard.machine.catalog) }
-    } catch { return checkRefusal(error) }
+    do throws(Rejection) {
+      try json.withBytes { raw throws(Rejection) in try reads.lookup(json: raw, catalog: shard.machine.catalog) }
+    } catch { return checkRejection(error) }
     let (outcome, answer) = shard.read(reads.bytes)
-    guard case .rows = outcome else { fatalError("a lookup that we made is understood, not answered \(outcome)") }
+    guard case .rows = outcome else { fatalError("unexpected reply to a lookup: \(outcome)") }
     checkJSON(answer)
   }
 
-  /// A read that anybody made: answered, or refused without a byte of JSON.
+  /// Checks that an arbitrary read either succeeds or is rejected without any JSON output.
   private static func answer(_ request: [UInt8], _ shard: Shard) {
     let (outcome, json) = shard.read(request)
-    require(outcome.isSuccess || json.isEmpty, "a refused read prints nothing")
+    require(outcome.isSuccess || json.isEmpty, "a rejected read prints nothing")
   }
 
   private static func readSeeds() -> [[UInt8]] {
@@ -40,21 +41,21 @@ extension FuzzTarget {
     guard let table = shard.table(utf8("all")) else { return [] }
     var reads = ReadWriter()
     var seeds: [[UInt8]] = []
-    do throws(Refusal) {
-      try utf8("a,1").withBytes { path throws(Refusal) in try reads.get(table, path: path) }
+    do throws(Rejection) {
+      try utf8("a,1").withBytes { path throws(Rejection) in try reads.get(table, path: path) }
       seeds.append(reads.bytes)
       try reads.scan(table, ScanParameters())
       seeds.append(reads.bytes)
-      try utf8(#"{"table":"pairs","keys":["k1","x"],"columns":["v"]}"#).withBytes { raw throws(Refusal) in
+      try utf8(#"{"table":"pairs","keys":["k1","x"],"columns":["v"]}"#).withBytes { raw throws(Rejection) in
         try reads.lookup(json: raw, catalog: shard.machine.catalog)
       }
       seeds.append(reads.bytes)
-    } catch { fatalError("a seed is refused: \(error)") }
+    } catch { fatalError("a seed was rejected: \(error)") }
     return seeds.map { utf8("bytes\n") + $0 }
   }
 }
 
-/// A scan by its query. `sealed=HEX` stands for a cursor whose checksum is right.
+/// A scan, built from its query. `sealed=HEX` denotes a cursor with a valid checksum.
 private struct Scan {
   let table: Table
   private var parameters: [String: [UInt8]] = [:]
@@ -79,40 +80,40 @@ private struct Scan {
     return text
   }
 
-  /// Page after page gives the same rows as one page; so does the other order, reversed.
+  /// Checks that a paginated scan and a reverse scan return the same rows as a single page.
   func check(_ shard: Shard) {
     guard let paged = rows(shard, parameters) else { return }
     var whole = parameters
     whole["limit"] = nil
-    require(rows(shard, whole) == paged, "pages of a scan make the scan")
+    require(rows(shard, whole) == paged, "the pages add up to the whole scan")
     guard parameters["cursor"] == nil else { return }
     whole["order"] = utf8(parameters["order"] == utf8("desc") ? "asc" : "desc")
     require(rows(shard, whole)?.reversed() == paged, "a scan in the other order is the same, reversed")
   }
 
-  /// The lines of all pages; nil when the scan is refused.
+  /// Returns the lines of all pages, or nil if the scan is rejected.
   private func rows(_ shard: Shard, _ parameters: [String: [UInt8]]) -> [[UInt8]]? {
     var lines: [[UInt8]] = []
     var asked = parameters
     while true {
       var reads = ReadWriter()
-      do throws(Refusal) { try write(&reads, asked) } catch {
-        checkRefusal(error)
-        require(lines.isEmpty, "a cursor that a scan gave out is taken")
+      do throws(Rejection) { try write(&reads, asked) } catch {
+        checkRejection(error)
+        require(lines.isEmpty, "a cursor returned by a scan is accepted")
         return nil
       }
       let (outcome, json) = shard.read(reads.bytes)
       guard case .rows(let cursor) = outcome else {
-        fatalError("a scan that we made is understood, not answered \(outcome)")
+        fatalError("unexpected reply to a scan: \(outcome)")
       }
       lines += json.split(separator: 10).map { Array($0) }
-      require(lines.count <= 100, "no row comes twice")
+      require(lines.count <= 100, "no row is returned twice")
       guard let cursor else { return lines }
       asked["cursor"] = cursor
     }
   }
 
-  private func write(_ reads: inout ReadWriter, _ asked: [String: [UInt8]]) throws(Refusal) {
+  private func write(_ reads: inout ReadWriter, _ asked: [String: [UInt8]]) throws(Rejection) {
     let names = ["start", "end", "prefix", "limit", "order", "columns", "cursor"]
     var joined: [UInt8] = []
     var places: [Range<Int>?] = []
@@ -120,7 +121,7 @@ private struct Scan {
       places.append(asked[name].map { joined.count..<joined.count + $0.count })
       joined += asked[name] ?? []
     }
-    try joined.withBytes { raw throws(Refusal) in
+    try joined.withBytes { raw throws(Rejection) in
       let parts = places.map { place in place.map { UnsafeRawBufferPointer(rebasing: raw[$0]) } }
       var scan = ScanParameters()
       (scan.start, scan.end, scan.prefix, scan.limit) = (parts[0], parts[1], parts[2], parts[3])

@@ -7,7 +7,7 @@ import Transport
 @testable import Server
 
 extension FuzzTarget {
-  /// Small binary records. The first byte chooses which; some have a checksum at their end, which is made right.
+  /// Small binary records. The first byte selects the record type. A trailing checksum, if any, is recomputed.
   static let record = FuzzTarget(
     "record", memory: MemoryBound(base: 64 << 10, perInputByte: 128), seeds: { recordSeeds() }
   ) { input in
@@ -17,36 +17,36 @@ extension FuzzTarget {
     if kind == 8 { return peers(sealed(bytes)) }
     switch kind % 8 {
     case 0:
-      isTheSame(bytes, addsGoal: true) { (bytes) throws(DecodeError) in
+      checkRoundTrip(bytes, addsGoal: true) { (bytes) throws(DecodeError) in
         try ReplicaRecord(decoding: bytes).encoded()
       }
-    case 1: isTheSame(sealed(bytes)) { (bytes) throws(DecodeError) in try startedAgain(bytes) }
+    case 1: checkRoundTrip(sealed(bytes)) { (bytes) throws(DecodeError) in try startedAgain(bytes) }
     case 2:
-      isTheSame(bytes, addsGoal: true) { (bytes) throws(DecodeError) in
+      checkRoundTrip(bytes, addsGoal: true) { (bytes) throws(DecodeError) in
         try Raft.Configuration(decoding: bytes).encoded()
       }
-    case 3: isTheSame(bytes) { (bytes) throws(DecodeError) in try rebuilt(bytes) }
+    case 3: checkRoundTrip(bytes) { (bytes) throws(DecodeError) in try rebuilt(bytes) }
     case 4: reply(bytes)
     case 5, 6: description(bytes)
-    default: isTheSame(bytes) { (bytes) throws(DecodeError) in try hello(bytes) }
+    default: checkRoundTrip(bytes) { (bytes) throws(DecodeError) in try hello(bytes) }
     }
   }
 
-  /// What is read of these bytes is written as the same bytes, or it is refused. A configuration of the older format gets a byte for
-  /// its goal, and is the same from there on.
-  private static func isTheSame(
+  /// Checks that the bytes are either rejected or re-encoded identically. A configuration in the older format gains a
+  /// byte for its goal, and is stable after that.
+  private static func checkRoundTrip(
     _ bytes: [UInt8], addsGoal: Bool = false, _ again: ([UInt8]) throws(DecodeError) -> [UInt8]
   ) {
     do throws(DecodeError) {
       let written = try again(bytes)
       if addsGoal, written.count == bytes.count + 1 {
-        return require(try again(written) == written, "a record has one spelling: \(written)")
+        return require(try again(written) == written, "a record has a unique encoding: \(written)")
       }
-      require(written == bytes, "a record has one spelling: \(bytes) is not \(written)")
-    } catch { require(!error.message.isEmpty, "a refusal says what is wrong") }
+      require(written == bytes, "a record has a unique encoding: \(bytes) is not \(written)")
+    } catch { require(!error.message.isEmpty, "an error has a message") }
   }
 
-  /// With its CRC-32C behind it.
+  /// Returns the bytes followed by their CRC-32C.
   private static func sealed(_ bytes: [UInt8]) -> [UInt8] {
     var writer = ByteWriter()
     writer.writeBytes(bytes)
@@ -54,17 +54,17 @@ extension FuzzTarget {
     return writer.bytes
   }
 
-  /// The starts of a directory; another one can be added to what was read.
+  /// Decodes a directory's boot records, and checks that another boot can be added.
   private static func startedAgain(_ bytes: [UInt8]) throws(DecodeError) -> [UInt8] {
     let boots = try Boots(decoding: bytes)
     var next = boots
-    require(next.add(nonce: 1).number > boots.last?.number ?? 0, "a start is counted")
-    require((try? Boots(decoding: boots.encoded())) == boots, "it is written as it was read")
-    // The format before is read, and not written.
+    require(next.add(nonce: 1).number > boots.last?.number ?? 0, "the boot number increases")
+    require((try? Boots(decoding: boots.encoded())) == boots, "boot records survive a round trip")
+    // The previous format can be read but not written.
     return bytes[7] == UInt8(ascii: "2") ? bytes : boots.encoded()
   }
 
-  /// The payload of an entry, taken apart and put together again. A builder takes so many bytes only.
+  /// Decodes and re-encodes an entry's payload. A builder accepts only a limited number of bytes.
   private static func rebuilt(_ payload: [UInt8]) throws(DecodeError) -> [UInt8] {
     var cursor = try EntryCursor(payload)
     var builder = EntryBuilder()
@@ -86,8 +86,8 @@ extension FuzzTarget {
     do throws(DecodeError) {
       let reply = try decode(bytes) { reader throws(DecodeError) in try Tables.Reply(from: &reader) }
       let again = try decode(reply.encoded()) { reader throws(DecodeError) in try Tables.Reply(from: &reader) }
-      require(again == reply, "a reply is read as it was written")
-      _ = reply.refusal(table: "t")
+      require(again == reply, "a reply survives a round trip")
+      _ = reply.rejection(table: "t")
     } catch {}
   }
 
@@ -97,27 +97,27 @@ extension FuzzTarget {
       let again = try decode(description.encoded()) { reader throws(DecodeError) in
         try TableDescription(from: &reader)
       }
-      require(again == description, "a description is read as it was written")
+      require(again == description, "a description survives a round trip")
       _ = Table(description)
     } catch {}
   }
 
-  /// The first slot of the file `peers`: what is not sound is an empty memory.
+  /// Decodes the first slot of the `peers` file. A corrupt slot yields an empty `PeerMemory`.
   private static func peers(_ bytes: [UInt8]) {
     var memory = PeerMemory(file: bytes)
     require(memory.records.count <= PeerMemory.countMax, "the list of peers is bounded")
     let again = PeerMemory(file: memory.nextWrite.bytes)
     memory.generation += 1
-    require(again == memory || memory.generation == 1 << 62, "the list of peers is read as it was written")
+    require(again == memory || memory.generation == 1 << 62, "the list of peers survives a round trip")
   }
 
   private static func recordSeeds() -> [[UInt8]] {
     var peers = PeerMemory()
     peers.noteStart(DirectoryMark(boot: 2, nonce: 3, sequence: 4), of: SoloNode.member(2))
-    let founders = Raft.Configuration(voters: (1...3).map { SoloNode.member($0) })
+    let initialVoters = Raft.Configuration(voters: (1...3).map { SoloNode.member($0) })
     let record = ReplicaRecord(
       appliedIndex: LogIndex(5), appliedOrdinal: 1, appliedTerm: Term(2), totals: ShardTotals(),
-      configurationIndex: LogIndex(1), configuration: founders,
+      configurationIndex: LogIndex(1), configuration: initialVoters,
       hardState: HardState(term: Term(3), vote: SoloNode.member(2)))
     var boots = Boots(directory: 1000)
     for nonce: UInt64 in 1...3 { _ = boots.add(nonce: nonce) }
@@ -127,7 +127,7 @@ extension FuzzTarget {
     let hello = Hello(
       cluster: Array(1...16), node: NodeID(1), to: NodeID(2), incarnation: Incarnation(3), boot: 4, nonce: 5)
     return [
-      [0] + record.encoded(), [1] + boots.encoded().dropLast(4), [2] + founders.encoded(),
+      [0] + record.encoded(), [1] + boots.encoded().dropLast(4), [2] + initialVoters.encoded(),
       [3] + builder.finish(Timestamp(7)),
       [7] + hello.encoded(to: NodeID(2)).dropFirst(), [8] + peers.nextWrite.bytes.dropLast(4),
     ] + replies.map { [4] + $0.encoded() } + SystemTables.all.map { [6] + $0.description.encoded() }
@@ -136,7 +136,7 @@ extension FuzzTarget {
   private static let replies: [Tables.Reply] = [
     .row(.conditionFailed(current: Timestamp(3))), .batch([.created(Timestamp(3)), .checked(nil)]),
     .batchFailed(operation: 2, .rowTooLarge(7)), .tableCreated(SystemTables.revoked.description),
-    .tableDropped(TableID(100)), .tableRemoved(TableID(100)), .tableLeaving, .closed, .held, .malformed, .nodeSet,
+    .tableDropped(TableID(100)), .tableRemoved(TableID(100)), .tableDropping, .closed, .held, .malformed, .nodeSet,
     .tooManyNodes, .released, .pinned(SnapshotPin(version: Timestamp(7), owner: "ada", since: 1, until: 2)),
   ]
 }

@@ -19,29 +19,29 @@ extension FuzzTarget {
         checkIsForwarded(snapshot.map { .snapshot($0, scan) } ?? scan)
       case .openAPI, .probe, .watchShards: break
       case .faults(let order): require(order.diskDelay ?? .zero <= .seconds(60), "a delay within its limit")
-      case .refused(let problem, let allow): checkProblem(problem, allow)
+      case .rejected(let problem, let allow): checkProblem(problem, allow)
       }
     }
   }
 
-  /// What one node sends on, the leader reads as it was.
+  /// Checks that a forwarded operation reaches the leader unchanged.
   private static func checkIsForwarded(_ operation: Operation) {
     var writer = ByteWriter()
     let message = PeerMessage.forward(ShardID(1), id: 1, remaining: .seconds(1), operation)
     message.encode(into: &writer)
     do throws(DecodeError) {
-      require(try PeerMessage.decodeAll(writer.bytes) == [message], "an operation is forwarded as it came")
+      require(try PeerMessage.decodeAll(writer.bytes) == [message], "an operation is forwarded unchanged")
     } catch { fatalError("a forwarded operation cannot be read: \(error.message)") }
   }
 
   private static func checkProblem(_ problem: Problem, _ allow: String?) {
-    require(problem.code.status >= 400 && problem.code != .internalError, "a refusal is the client's to mend")
-    require((problem.code == .methodNotAllowed) == (allow != nil), "405 says what is allowed")
+    require(problem.code.status >= 400 && problem.code != .internalError, "a rejection is a client error")
+    require((problem.code == .methodNotAllowed) == (allow != nil), "405 lists the allowed methods")
     checkJSON(problemBody(problem, requestID: "n1-1"))
   }
 }
 
-/// A request taken apart as HTTP/2 would deliver it.
+/// A request, parsed as HTTP/2 would deliver it.
 private struct ParsedRequest {
   private let method: HTTPMethod
   private let target: [UInt8]
@@ -73,7 +73,7 @@ private struct ParsedRequest {
     }
   }
 
-  /// Calls `use` with the head, whose bytes live so long.
+  /// Calls `use` with the request head, whose bytes are valid only during the call.
   func withHead(_ use: (RequestHead) -> Void) {
     var held: [UnsafeMutableRawBufferPointer] = []
     defer { for buffer in held { buffer.deallocate() } }

@@ -3,7 +3,7 @@ import Primitives
 @testable import Tables
 
 extension FuzzTarget {
-  /// Writes of one row as clients send them: a line `put|patch|delete TABLE KEY [ETAG|*]`, then JSON.
+  /// Single-row writes as clients send them: a line `put|patch|delete TABLE KEY [ETAG|*]`, then JSON.
   static let row = FuzzTarget("row", memory: MemoryBound(base: 4 << 20, perInputByte: 256)) { input in
     var input = input
     let words = input.line().words(4)
@@ -13,7 +13,7 @@ extension FuzzTarget {
     let request = RowRequest(
       kind: text(words[0]), key: words[2], condition: condition(words.count > 3 ? words[3] : []), json: input.rest())
     var writer = CommandWriter()
-    do throws(Refusal) { try request.write(&writer, table) } catch { return checkRefusal(error) }
+    do throws(Rejection) { try request.write(&writer, table) } catch { return checkRejection(error) }
     checkWrite(writer.bytes, of: request, table, shard)
   }
 
@@ -26,13 +26,13 @@ extension FuzzTarget {
     let before = shard.machine.totals
     guard let reply = shard.apply(command) else { return }
     guard case .row(let outcome) = reply, outcome != .malformed, outcome != .tableNotFound, outcome != .schemaChanged
-    else { fatalError("a command that we made is understood, not answered \(reply)") }
-    if !outcome.isSuccess { require(shard.machine.totals == before, "a refused write changes nothing") }
+    else { fatalError("unexpected reply to a command: \(reply)") }
+    if !outcome.isSuccess { require(shard.machine.totals == before, "a rejected write changes nothing") }
     shard.checkInvariants()
     if outcome.isSuccess, request.kind != "delete" { checkReadBack(request, table, shard) }
   }
 
-  /// A row, read as JSON and put again, is the same row.
+  /// Checks that reading a row as JSON and writing it back does not change it.
   private static func checkReadBack(_ request: RowRequest, _ table: Table, _ shard: Shard) {
     let key = stateKey(table, request.key)
     let json = readRow(table, request.key, shard)
@@ -40,11 +40,11 @@ extension FuzzTarget {
     let stored = shard.value(key)
     var writer = CommandWriter()
     let again = RowRequest(kind: "put", key: request.key, condition: .none, json: json)
-    do throws(Refusal) { try again.write(&writer, table) } catch {
-      fatalError("a row that was read is refused: \(error)")
+    do throws(Rejection) { try again.write(&writer, table) } catch {
+      fatalError("a row that was read was rejected: \(error)")
     }
     guard let reply = shard.apply(writer.bytes) else { return }
-    guard case .row(.replaced) = reply else { fatalError("a row that was read is put again, not answered \(reply)") }
+    guard case .row(.replaced) = reply else { fatalError("unexpected reply to rewriting a row: \(reply)") }
     require(
       shard.value(key)?.dropFirst(StoredValue.headerBytes) == stored?.dropFirst(StoredValue.headerBytes),
       "a row that was read and put again is the same")
@@ -52,33 +52,33 @@ extension FuzzTarget {
 
   static func readRow(_ table: Table, _ path: [UInt8], _ shard: Shard) -> [UInt8] {
     var reads = ReadWriter()
-    do throws(Refusal) {
-      try path.withBytes { path throws(Refusal) in try reads.get(table, path: path) }
-    } catch { fatalError("the key of a row that was written is refused: \(error)") }
+    do throws(Rejection) {
+      try path.withBytes { path throws(Rejection) in try reads.get(table, path: path) }
+    } catch { fatalError("the key of a row that was written was rejected: \(error)") }
     let (outcome, json) = shard.read(reads.bytes)
-    guard case .row = outcome else { fatalError("a row that was written is there, not \(outcome)") }
+    guard case .row = outcome else { fatalError("a written row is missing: \(outcome)") }
     return json
   }
 
   static func stateKey(_ table: Table, _ path: [UInt8]) -> [UInt8] {
     var key = StateKey.rowPrefix(table.id)
-    do throws(Refusal) {
-      try path.withBytes { path throws(Refusal) in try table.appendKey(path: path, to: &key) }
-    } catch { fatalError("the key of a row that was written is refused: \(error)") }
+    do throws(Rejection) {
+      try path.withBytes { path throws(Rejection) in try table.appendKey(path: path, to: &key) }
+    } catch { fatalError("the key of a row that was written was rejected: \(error)") }
     return key
   }
 }
 
-/// One write as the API takes it.
+/// One write as the API receives it.
 private struct RowRequest {
   var kind: String
   var key: [UInt8]
   var condition: Condition
   var json: [UInt8]
 
-  func write(_ writer: inout CommandWriter, _ table: Table) throws(Refusal) {
-    try key.withBytes { key throws(Refusal) in
-      try json.withBytes { json throws(Refusal) in
+  func write(_ writer: inout CommandWriter, _ table: Table) throws(Rejection) {
+    try key.withBytes { key throws(Rejection) in
+      try json.withBytes { json throws(Rejection) in
         switch kind {
         case "patch": try writer.patch(table, path: key, json: json, condition: condition)
         case "delete": try writer.delete(table, path: key, condition: condition)
@@ -89,15 +89,15 @@ private struct RowRequest {
   }
 }
 
-/// A refusal says what is wrong, and is the client's to mend.
-func checkRefusal(_ refusal: Refusal) {
-  require(!refusal.detail.isEmpty, "a refusal says what is wrong")
-  require(refusal.code != .internal, "a client's mistake is no bug of ours: \(refusal.detail)")
+/// Checks that a rejection has a message and is a client error.
+func checkRejection(_ rejection: Rejection) {
+  require(!rejection.detail.isEmpty, "an error has a message")
+  require(rejection.code != .internal, "bad input is not an internal error: \(rejection.detail)")
 }
 
-/// What we write as JSON is read as JSON.
+/// Checks that generated JSON is valid.
 func checkJSON(_ json: [UInt8]) {
-  do throws(Refusal) { _ = try JSONValue.parse(json) } catch {
+  do throws(Rejection) { _ = try JSONValue.parse(json) } catch {
     fatalError("`\(text(json))` is no JSON: \(error.detail)")
   }
 }

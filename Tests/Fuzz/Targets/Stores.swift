@@ -3,9 +3,9 @@ import Primitives
 @testable import Store
 
 extension FuzzTarget {
-  /// Opening, verifying and reading of a page file that was edited.
+  /// Opening, verifying and reading a page file that was edited.
   ///
-  ///     flags     1     bit 0: checksums are made right
+  ///     flags     1     bit 0: recompute checksums
   ///     edits     …     page u8, place u8 (`EditedPages.places`, or an offset), then a number or bytes
   static let store = FuzzTarget(
     "store", inputBytesMax: 512, memory: MemoryBound(base: 16 << 20, perInputByte: 1024), seeds: { storeSeeds() }
@@ -16,8 +16,8 @@ extension FuzzTarget {
     for _ in 0..<16 where !input.isAtEnd { edited.apply(&input) }
     if flags & 1 != 0 { edited.seal() }
     let store: Store
-    do throws(StoreRefusal) { store = try edited.file.open(framesMax: 512) } catch {
-      return require(!"\(error)".isEmpty, "a refusal says what is wrong")
+    do throws(StoreError) { store = try edited.file.open(framesMax: 512) } catch {
+      return require(!"\(error)".isEmpty, "an error has a message")
     }
     if flags & 1 == 0 {
       checkServesOnlyWhatWasWritten(store, edited.file)
@@ -26,7 +26,7 @@ extension FuzzTarget {
     }
   }
 
-  /// Rot is found, or was in what nobody reads: no row is served that was not written.
+  /// Checks that corruption is detected or harmless: the store never returns a row that was not written.
   private static func checkServesOnlyWhatWasWritten(_ store: Store, _ file: PageFile) {
     guard let rows = StoreImage.shared.rows[store.durableEpoch] else { return }
     do throws(PageDamage) {
@@ -36,11 +36,11 @@ extension FuzzTarget {
         }
         require(value == row.value, "a row that is served is the row that was written")
       }
-    } catch { require(!error.description.isEmpty, "damage is named") }
+    } catch { require(!error.description.isEmpty, "damage has a description") }
   }
 
-  /// What the verifier calls sound is served as the verifier has read it, and can be changed. The older checkpoint is
-  /// verified too: the store has to leave its pages alone.
+  /// Checks that a file that passes verification serves the rows that the verifier read, and can be modified. The older
+  /// checkpoint is verified too, because the store must not overwrite its pages.
   private static func checkVerified(_ store: Store, _ file: PageFile) {
     var file = file
     var rows: [Epoch: [ShardID: [StoreImage.Row]]] = [:]
@@ -67,13 +67,13 @@ extension FuzzTarget {
     store.checkInvariants()
     file.checkpoint(store)
     guard let next = superblocks(file).first(where: { $0.epoch == store.durableEpoch }) else {
-      fatalError("a checkpoint leaves a superblock")
+      fatalError("a checkpoint left no superblock")
     }
     let after = verifyStore(&file, next)
     require(after.isSound, "a sound file stays sound: \(after.findings.map(\.description).joined(separator: "; "))")
   }
 
-  /// Those that can be read and stand where they belong.
+  /// Returns the superblocks that are readable and in the correct slot.
   private static func superblocks(_ file: PageFile) -> [Superblock] {
     file.pages.prefix(2).enumerated().compactMap { slot, page in
       let found = try? page.withBytes { raw throws(SuperblockProblem) in try Superblock.decode(raw) }
@@ -130,7 +130,7 @@ extension FuzzTarget {
 private struct EditedPages {
   private(set) var file = StoreImage.shared.file
 
-  /// Fields of superblocks and pages: offset and width.
+  /// The offset and width of each superblock and page field.
   static let places: [(Int, Int)] = [
     (0, 2), (2, 1), (3, 1), (4, 4), (8, 8), (16, 2), (18, 2), (20, 2), (22, 1), (24, 4), (32, 1), (64, 8), (72, 8),
     (16, 8), (46, 2), (64, 4), (68, 4), (72, 4), (80, 8), (88, 8), (96, 8), (128, 4), (136, 8),
@@ -149,7 +149,7 @@ private struct EditedPages {
     }
   }
 
-  /// Where record `index` of a tree page is.
+  /// Returns the offset of record `index` in a tree page.
   private func record(_ page: Int, _ index: Int) -> Int {
     let slot = Page.headerCount + 8 * (index % 256)
     return Int(file.pages[page][slot]) | Int(file.pages[page][slot + 1]) << 8
@@ -167,7 +167,7 @@ private struct EditedPages {
 
   // MARK: Checksums
 
-  /// Makes every pointer say the checksum of what it points to, children first; then the superblocks their own.
+  /// Recomputes the checksum in every pointer, children first, and then the checksums of the superblocks.
   mutating func seal() {
     for place in StoreImage.shared.pointers.reversed() where place.holder < file.pages.count {
       let target = Int(number(place.holder, place.offset))

@@ -1,4 +1,4 @@
-/// A binary heap by time; what is pushed first comes first at the same time.
+/// A binary heap ordered by time, with ties broken by insertion order.
 struct EventQueue<Action> {
   private struct Item {
     var time: UInt64

@@ -1,4 +1,4 @@
-// What must hold over a whole run of a group, seen from outside all replicas at once.
+// Checks Raft's safety properties across all replicas over a whole run.
 
 import Primitives
 
@@ -20,14 +20,15 @@ final class RunChecker {
   }
 
   private(set) var violations: [String] = []
-  /// The first committed entry of each index, from 1 on.
+  /// The first entry committed at each index, starting at 1.
   private(set) var committed: [Entry] = []
-  /// The term of the leader that committed it.
+  /// The term of the leader that committed each entry.
   private var committedIn: [Term] = []
   private(set) var leaders: [Term: Member] = [:]
   private var ballots: [Ballot: Member] = [:]
   private var links: [Position: Link] = [:]
-  /// By which the last entry was committed: the next step of a change may be appended along with that.
+  /// The configurations that may have committed the last entry. The next step of a change may be appended in the same
+  /// step.
   private var deciding: [Configuration] = []
 
   var committedIndex: LogIndex { LogIndex(UInt64(committed.count)) }
@@ -42,7 +43,7 @@ final class RunChecker {
 
   // MARK: Elections
 
-  /// Election safety over the run; leader completeness.
+  /// Checks Election Safety and Leader Completeness.
   func becameLeader(_ me: Member, _ term: Term, _ group: RaftGroup, _ disk: TestDisk) {
     check(leaders[term] == nil || leaders[term] == me, "two leaders in \(term): \(me) and \(leaders[term]!)")
     leaders[term] = me
@@ -52,14 +53,14 @@ final class RunChecker {
     }
   }
 
-  // MARK: Messages: what leaves speaks only of what is durable
+  // MARK: Messages refer only to durable state
 
   func sent(_ message: RaftMessage, _ disk: TestDisk) {
     switch message.body {
     case .preVote: break
     case .preVoteReply(granted: true): break
     default:
-      check(message.term <= disk.hardState.term, "\(message.from) speaks of \(message.term) before it is durable")
+      check(message.term <= disk.hardState.term, "\(message.from) sends \(message.term) before it is durable")
     }
     switch message.body {
     case .vote(let request): sentVoteRequest(message, request, disk)
@@ -93,8 +94,8 @@ final class RunChecker {
 
   // MARK: Logs
 
-  /// Log matching: an entry's term and index determine its payload and, link by link, all before it. Election safety of
-  /// logs: an entry's first place is its leader's log.
+  /// Checks Log Matching: an entry's term and index determine its payload and, by induction, all earlier entries. Also
+  /// checks that an entry first appears in the log of its term's leader.
   func appended(_ entries: [Entry], previousTerm: Term, at me: Member) {
     var previousTerm = previousTerm
     for entry in entries {
@@ -110,7 +111,7 @@ final class RunChecker {
     }
   }
 
-  /// State machine safety; a first commit is by a leader and durable on a quorum.
+  /// Checks State Machine Safety, and that an entry is first committed by a leader and is durable on a quorum.
   func committed(_ entries: [Entry], by group: borrowing RaftGroup, _ disks: [Member: TestDisk]) {
     let (me, isLeader, term) = (group.me, group.isLeader, group.term)
     for entry in entries {
@@ -129,12 +130,12 @@ final class RunChecker {
     checkQuorum(disks)
   }
 
-  /// What is committed is durable on a quorum of those by whom it was, always.
+  /// Checks that the last committed entry is durable on a quorum of the configuration that committed it.
   func checkQuorum(_ disks: [Member: TestDisk]) {
     guard let last = committed.last else { return }
     let holders = disks.filter { $0.value.holds(last.index, last.term) }.map(\.key)
     check(
-      deciding.contains { $0.outcome(granted: holders, refused: []) == .won },
+      deciding.contains { $0.outcome(granted: holders, rejected: []) == .won },
       "committed \(last.index) is durable on \(holders.sorted()) only, by \(deciding.map(\.text))")
   }
 
@@ -144,7 +145,7 @@ final class RunChecker {
     check(index >= notBefore, "\(me) serves a read at \(index), \(notBefore) was committed before")
   }
 
-  /// Every voter has durably what anybody believes to be held by all, where members never change.
+  /// Checks that a replica's `heldByAll` is durable on every voter. Valid only without membership changes.
   func checkHeld(_ index: LogIndex, at me: Member, _ disks: [Member: TestDisk]) {
     guard index > .zero else { return }
     guard index <= committedIndex else { return fail("held by all, not committed: \(index)") }

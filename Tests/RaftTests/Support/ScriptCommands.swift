@@ -1,13 +1,14 @@
-// The commands of a script. A line is a name, then words and key=value options.
+// The script commands. A line is a command name followed by words and key=value options.
 //
 //     cluster N [leases=off] [apply=manual] [cache= append= unapplied= inflight=]     advance MS     tick N
-//     timeout N (clock to its deadline, then tick)      elect N, win N [among=1,2]     stabilize [loud] [among=1,2]
-//     join N (a replica that knows nobody)     members N VOTER,…     learner N +M or -M     cancel N
+//     timeout N (advance to its deadline and tick)     elect N, win N [among=1,2]     stabilize [loud] [among=1,2]
+//     join N (an empty replica)     members N VOTER,…     learner N +M or -M     cancel N
 //     propose N TEXT   propose-large N BYTES   read N ID   lease N   transfer N TO   unreachable N TO   apply N INDEX
-//     room N LEVEL (ample, scarce, exhausted, busy)   needed N FORMER-MEMBER
-//     persist N [through=ORDER]   load N [failing, gone]   install N from=M (the state of M)   crash N [keeping=ORDERS]   start N   status [N]
-//     lose N behind=INDEX [from=INDEX through=INDEX] (of a crashed one's log, behind its checkpoint)
-//     deliver, drop, duplicate [1->2] [KIND] [nth=]     send 1->2 KIND term= … (a message out of nowhere)
+//     capacity N LEVEL (ample, scarce, exhausted, busy)     needed N FORMER-MEMBER
+//     persist N [through=REQUEST]     load N [failing, gone]     install N from=M (a snapshot of M)
+//     crash N [keeping=REQUESTS]     start N     status [N]
+//     lose N after=INDEX [from=INDEX through=INDEX] (damage a crashed replica's log after its checkpoint)
+//     deliver, drop, duplicate [1->2] [KIND] [nth=]     send 1->2 KIND term= … (inject a message)
 
 import Primitives
 
@@ -31,11 +32,11 @@ struct ScriptLine {
     self.options = options
   }
 
-  /// Word `at` as a replica's number.
+  /// Returns the word at `at` as a replica number.
   func replica(_ at: Int) -> Int { at < words.count ? Int(words[at]) ?? 0 : 0 }
   func number(_ key: String) -> UInt64? { options[key].flatMap { UInt64($0) } }
 
-  /// A position written as index/term.
+  /// Parses a position written as index/term.
   func position(_ key: String) -> (LogIndex, Term) {
     let parts = (options[key] ?? "0/0").split(separator: "/").map { UInt64($0) ?? 0 }
     return (LogIndex(parts[0]), Term(parts[1]))
@@ -70,18 +71,18 @@ extension ScriptWorld {
     case "needed": step(line.replica(0), .stillNeeded(member(line.replica(1))))
     case "silent": step(line.replica(0), .silent(member(line.replica(1))))
     case "reachable": step(line.replica(0), .reachable(member(line.replica(1))))
-    case "room":
-      let levels: [String: RoomLevel] = [
+    case "capacity":
+      let levels: [String: CapacityLevel] = [
         "scarce": .scarce, "exhausted": .exhausted, "busy": .busy, "restoring": .restoring,
       ]
-      step(line.replica(0), .roomChanged(levels[line.words[1]] ?? .ample))
+      step(line.replica(0), .capacityChanged(levels[line.words[1]] ?? .ample))
     case "load": runLoad(line)
     case "install": runInstall(line)
     case "apply": apply(line.replica(0), LogIndex(UInt64(line.words[1]) ?? 0))
     case "crash": crash(line.replica(0), keeping: Int(line.number("keeping") ?? 0))
     case "lose":
       let (first, last) = (LogIndex(line.number("from") ?? 1), LogIndex(line.number("through") ?? 1 << 40))
-      lose(line.replica(0), first...last, behind: LogIndex(line.number("behind") ?? 0))
+      lose(line.replica(0), first...last, after: LogIndex(line.number("after") ?? 0))
     case "start":
       boot(line.replica(0))
     case "status": runStatus(line)
@@ -98,18 +99,18 @@ extension ScriptWorld {
     settings.entryBytesMax = min(settings.entryBytesMax, settings.unappliedBytesMax)
     settings.quiesceAfter = line.number("quiesce").map { .milliseconds($0) }
     appliesAtOnce = line.options["apply"] != "manual"
-    found(Int(line.words[0]) ?? 3)
+    bootstrap(Int(line.words[0]) ?? 3)
   }
 
-  /// Moves the clock to a replica's deadline and ticks it.
+  /// Advances the clock to a replica's deadline and ticks the replica.
   private func runTimeout(_ line: ScriptLine) {
     guard let deadline = replicas[line.replica(0)]?.group?.nextDeadline else { return }
     now = max(now, deadline)
     step(line.replica(0), .tick)
   }
 
-  /// Past everybody's promises, the replica campaigns and wins (a leader notices that it lost its quorum); after `elect` its first entry is replicated too, after
-  /// `win` that is still on the way. Only the news is told.
+  /// Advances past all leases and timeouts, so that an old leader steps down, and lets the replica campaign. After
+  /// `elect` its first entry is replicated; after `win` that entry is still in flight. Only notable events are printed.
   private func runElect(_ line: ScriptLine) {
     let before = output.count
     now = now + settings.electionTimeoutMax + .milliseconds(1)
@@ -131,7 +132,7 @@ extension ScriptWorld {
 
   // MARK: Messages
 
-  /// `1->2` and a kind select messages in flight; `nth=` one of them.
+  /// Returns whether a message matches the line's `1->2` and kind filters. `nth=` then selects one of the matches.
   private func matches(_ message: RaftMessage, _ line: ScriptLine) -> Bool {
     line.words.allSatisfy { word in
       if word == "all" { return true }
@@ -162,7 +163,7 @@ extension ScriptWorld {
     for message in take(line) { output.append("lost: \(message.line)") }
   }
 
-  /// A message out of nowhere, as a late or repeated one would be: `send 3->1 vote term=9 last=1/1`.
+  /// Injects a message, like a delayed or duplicated one: `send 3->1 vote term=9 last=1/1`.
   private func runSend(_ line: ScriptLine) {
     let ends = line.words[0].split(separator: "->").compactMap { Int($0) }
     let last = line.position("last")
@@ -197,7 +198,7 @@ extension ScriptWorld {
     change(line.replica(0), line.words[1].hasPrefix("-") ? .removeLearner(who) : .addLearner(who))
   }
 
-  // MARK: Looking
+  // MARK: Inspection
 
   private func runLease(_ line: ScriptLine) {
     let has = replicas[line.replica(0)]?.group?.canServeRead(at: now) == true
@@ -206,17 +207,17 @@ extension ScriptWorld {
 
   private func runLoad(_ line: ScriptLine) {
     let i = line.replica(0)
-    guard let replica = replicas[i], let order = replica.loads.first else { return output.append("nothing to load") }
+    guard let replica = replicas[i], let request = replica.loads.first else { return output.append("nothing to load") }
     replicas[i]?.loads.removeFirst()
-    if line.words.contains("gone") { return step(i, .entriesGone(order)) }
-    step(i, .entriesLoaded(order, line.words.contains("failing") ? [] : replica.disk.load(order)))
+    if line.words.contains("gone") { return step(i, .entriesGone(request)) }
+    step(i, .entriesLoaded(request, line.words.contains("failing") ? [] : replica.disk.load(request)))
   }
 
-  /// What another replica has applied takes the place of what this one has.
+  /// Installs a snapshot of another replica's applied state.
   private func runInstall(_ line: ScriptLine) {
     let i = line.replica(0)
     guard let group = replicas[i]?.group, let source = replicas[Int(line.number("from") ?? 0)], let from = source.group
-    else { return output.append("nobody to take a snapshot from") }
+    else { return output.append("no source replica for the snapshot") }
     let position = LogPosition(index: source.applied, term: from.term(at: source.applied) ?? .zero)
     guard group.wantsSnapshot(endingAt: position) else {
       return output.append("n\(i) does not want a snapshot of \(position.index)/\(position.term)")

@@ -1,4 +1,4 @@
-// How messages and effects read in a script.
+// The text form of messages and effects in scripts.
 
 import Primitives
 
@@ -28,7 +28,7 @@ extension RaftMessage.Body {
     switch self {
     case .preVote(let request), .vote(let request):
       "\(kind) last=\(request.lastIndex)/\(request.lastTerm)\(request.transfer ? " transfer" : "")"
-    case .preVoteReply(let granted), .voteReply(let granted): "\(kind) \(granted ? "granted" : "refused")"
+    case .preVoteReply(let granted), .voteReply(let granted): "\(kind) \(granted ? "granted" : "rejected")"
     case .append(let append): append.text
     case .appendReply(let reply): reply.text
     case .timeoutNow(let target): "timeout-now \(target)"
@@ -50,7 +50,7 @@ extension Append {
 extension AppendReply {
   var text: String {
     let round =
-      (readRound == 0 ? "" : " round=\(readRound)") + (room == .ample ? "" : " room=\(room)")
+      (readRound == 0 ? "" : " round=\(readRound)") + (capacity == .ample ? "" : " capacity=\(capacity)")
       + (quiesces ? " quiescent" : "")
     switch outcome {
     case .accepted(let match, let received): return "accepted match=\(match) received=\(received)\(round)"
@@ -75,7 +75,7 @@ extension Entry {
 }
 
 extension Configuration {
-  /// `1,2,3`, with `from` those before, `learn` learners and `to` the goal.
+  /// The voters as `1,2,3`, followed by `from` the outgoing voters, `learn` the learners and `to` the goal.
   var text: String {
     let named = [("", voters), ("from ", outgoing), ("learn ", learners), ("to ", goal)]
     return named.filter { !$0.1.isEmpty }
@@ -83,7 +83,7 @@ extension Configuration {
   }
 }
 
-extension PersistOrder {
+extension PersistRequest {
   var text: String {
     var parts = ["#\(id)"]
     if let hardState {
@@ -96,13 +96,13 @@ extension PersistOrder {
 }
 
 extension RaftEffects {
-  /// One line an effect, of replica `i`.
+  /// Returns one line per effect of replica `i`.
   func lines(of i: Int) -> [String] {
     var lines = changes.map { "  n\(i) \($0.text)" }
     lines += persist.map { "  n\(i) persists \($0.text)" }
     if !committed.isEmpty { lines.append("  n\(i) commits \(committed.map(\.text).joined(separator: ","))") }
     lines += readsReady.map { "  n\(i) read \($0.id) ready at \($0.index)" }
-    lines += readsRefused.map { "  n\(i) read \($0) refused" }
+    lines += readsRejected.map { "  n\(i) read \($0) rejected" }
     lines += loads.map { "  n\(i) loads \($0.from)...\($0.through)" }
     lines += messages.map { "  n\(i) sends to \($0.to): \($0.term) \($0.body.text)" }
     return lines

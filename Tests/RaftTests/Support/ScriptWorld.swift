@@ -1,4 +1,4 @@
-// The world of a script: replicas that do nothing unasked, one clock, messages and orders that wait to be named.
+// The environment of a script: passive replicas, one clock, and messages and requests that wait for a command.
 
 import Primitives
 
@@ -9,8 +9,8 @@ final class ScriptWorld {
     var group: RaftGroup?
     var disk = TestDisk()
     var applied = LogIndex.zero
-    var loads: [LoadOrder] = []
-    var isFounder = true
+    var loads: [LoadRequest] = []
+    var isInitialVoter = true
   }
 
   var settings = RaftSettings()
@@ -18,17 +18,17 @@ final class ScriptWorld {
   var replicas: [Int: Replica] = [:]
   var count = 0
   var now = Instant(nanoseconds: 1_000_000_000)
-  /// Sent and neither delivered nor dropped, in order.
+  /// The messages that were sent and neither delivered nor dropped, in order.
   var inFlight: [RaftMessage] = []
-  /// Applied as soon as committed, unless a script says otherwise.
+  /// Whether entries are applied as soon as they are committed.
   var appliesAtOnce = true
   let checker = RunChecker()
   var output: [String] = []
   private var effects = RaftEffects()
-  /// What was committed when each read began.
+  /// The commit index at the start of each read.
   private var reads: [UInt64: LogIndex] = [:]
 
-  func found(_ n: Int) {
+  func bootstrap(_ n: Int) {
     count = n
     configuration = Configuration(voters: (1...n).map(member))
     for i in 1...n {
@@ -40,7 +40,7 @@ final class ScriptWorld {
   func boot(_ i: Int) {
     guard var replica = replicas[i] else { return }
     let restored = replica.disk.restored(
-      configuration: replica.isFounder ? configuration : .unknown, applied: replica.applied)
+      configuration: replica.isInitialVoter ? configuration : .unknown, applied: replica.applied)
     replica.group = RaftGroup(
       shard: ShardID(1), me: member(i), settings: SharedRaftSettings(settings), restored: restored,
       random: SeededRandom(seed: UInt64(i)),
@@ -60,29 +60,29 @@ final class ScriptWorld {
 
   func propose(_ i: Int, _ payload: [UInt8]) {
     effects.removeAll()
-    do throws(ProposeRefusal) {
+    do throws(ProposalError) {
       _ = try replicas[i]?.group?.propose(payload, at: now, into: &effects)
     } catch {
-      output.append("n\(i) refuses: \(error)")
+      output.append("n\(i) rejects: \(error)")
     }
     settle(i)
   }
 
   func change(_ i: Int, _ change: MemberChange) {
     effects.removeAll()
-    do throws(MemberRefusal) {
+    do throws(MemberChangeError) {
       _ = try replicas[i]?.group?.changeMembers(change, at: now, into: &effects)
     } catch {
-      output.append("n\(i) refuses: \(error)")
+      output.append("n\(i) rejects: \(error)")
     }
     settle(i)
   }
 
-  /// A replica that knows nobody, to be brought into the group.
+  /// Starts an empty replica that can be added to the group.
   func join(_ i: Int) {
     count = max(count, i)
     replicas[i] = Replica()
-    replicas[i]?.isFounder = false
+    replicas[i]?.isInitialVoter = false
     boot(i)
   }
 
@@ -93,9 +93,9 @@ final class ScriptWorld {
       if case .becameLeader(let term) = change { checker.becameLeader(member(i), term, group, disk) }
     }
     for message in effects.messages { checker.sent(message, disk) }
-    for order in effects.persist {
-      guard let first = order.entries.first else { continue }
-      checker.appended(order.entries, previousTerm: group.term(at: first.index.previous) ?? .zero, at: member(i))
+    for request in effects.persist {
+      guard let first = request.entries.first else { continue }
+      checker.appended(request.entries, previousTerm: group.term(at: first.index.previous) ?? .zero, at: member(i))
     }
     let disks = Dictionary(uniqueKeysWithValues: replicas.map { (member($0.key), $0.value.disk) })
     if !effects.committed.isEmpty { checker.committed(effects.committed, by: group, disks) }
@@ -104,7 +104,7 @@ final class ScriptWorld {
     output += checker.violations.map { "VIOLATION: \($0)" }
   }
 
-  /// Those that are ready, and those that anybody would serve under a lease now.
+  /// Checks the reads that are ready, and any read that a leader would now serve under its lease.
   private func checkReads(_ i: Int) {
     for read in effects.readsReady { checker.checkRead(read.index, notBefore: reads[read.id] ?? .zero, at: member(i)) }
     for case .some(let group) in replicas.values.map(\.group) where group.isLeader && group.canServeRead(at: now) {
@@ -114,7 +114,7 @@ final class ScriptWorld {
 
   private func carryOut(_ i: Int, _ done: RaftEffects) {
     output += done.lines(of: i)
-    for order in done.persist { replicas[i]?.disk.accept(order) }
+    for request in done.persist { replicas[i]?.disk.accept(request) }
     inFlight += done.messages
     replicas[i]?.loads += done.loads
     guard appliesAtOnce, let last = done.committed.last else { return }
@@ -126,7 +126,7 @@ final class ScriptWorld {
     step(i, .applied(index))
   }
 
-  // MARK: What scripts do to disks and links
+  // MARK: Disk and network operations
 
   func persist(_ i: Int, through id: PersistID? = nil) {
     guard let last = id ?? replicas[i]?.disk.queue.last?.id else { return }
@@ -140,7 +140,7 @@ final class ScriptWorld {
     if replicas[i]?.group != nil { step(i, .received(message)) }
   }
 
-  /// Orders performed and messages delivered in turn until nothing is left. Says only what changes.
+  /// Alternates between persisting and delivering until nothing is left. If `quiet`, prints only notable events.
   func stabilize(quiet: Bool, among members: Set<Int>, isElection: Bool = false) {
     let before = output.count
     for _ in 0..<1000 {
@@ -159,7 +159,7 @@ final class ScriptWorld {
       for message in batch { deliver(message) }
       if isIdle, batch.isEmpty { break }
     }
-    if quiet { output = output[..<before] + output[before...].filter { $0.isNews } }
+    if quiet { output = output[..<before] + output[before...].filter { $0.isNotable } }
   }
 
   func crash(_ i: Int, keeping whole: Int) {
@@ -170,17 +170,17 @@ final class ScriptWorld {
     replicas[i]?.applied = min(replica.applied, replica.disk.lastIndex)
   }
 
-  /// Damage takes its log behind the checkpoint.
-  func lose(_ i: Int, _ hole: ClosedRange<LogIndex>, behind applied: LogIndex) {
+  /// Damages a replica's log after its checkpoint.
+  func lose(_ i: Int, _ hole: ClosedRange<LogIndex>, after applied: LogIndex) {
     replicas[i]?.applied = applied
-    replicas[i]?.disk.lose(hole, behind: applied)
+    replicas[i]?.disk.lose(hole, after: applied)
   }
 }
 
 extension String {
-  /// In quiet output only roles, commits, reads and violations are shown.
-  fileprivate var isNews: Bool {
-    let news = ["leads", "steps down", "commits", "read", "abandons", "VIOLATION", "refuses", "is removed"]
+  /// Whether quiet output includes this line. It shows only role changes, commits, reads and violations.
+  fileprivate var isNotable: Bool {
+    let news = ["leads", "steps down", "commits", "read", "abandons", "VIOLATION", "rejects", "is removed"]
     return news.contains { contains($0) }
   }
 }

@@ -1,4 +1,4 @@
-// What clients do to the cluster, and what the world does.
+// The client workload and fault injection.
 
 import Primitives
 
@@ -19,7 +19,7 @@ extension TestCluster {
     counts.proposals += 1
     effects.removeAll()
     let payload = [UInt8](repeating: UInt8(truncatingIfNeeded: counts.proposals), count: Int(random.below(200)))
-    do throws(ProposeRefusal) {
+    do throws(ProposalError) {
       _ = try replicas[i].group!.propose(payload, at: localTime(i), into: &effects)
     } catch {
       if error == .overloaded { counts.overloads += 1 }
@@ -37,11 +37,11 @@ extension TestCluster {
 
   func fault() {
     guard !isHealed else { return }
-    schedule(1 + random.below(weather.faultEvery * 2), .fault)
+    schedule(1 + random.below(profile.faultEvery * 2), .fault)
     let i = Int(random.below(UInt64(replicas.count)))
-    switch random.below(weather.hasChurn ? 16 : 10) {
+    switch random.below(profile.hasChurn ? 16 : 10) {
     case 0, 1, 2:
-      guard weather.hasCrashes else { break }
+      guard profile.hasCrashes else { break }
       if random.chance(1, outOf: 5) { replicas.indices.forEach { crash($0, isDamaged: true) } } else { crash(i) }
     case 3, 4: cut = []
     case 5: cut = [i * 5 + (i + 1) % 3, ((i + 1) % 3) * 5 + i]
@@ -55,7 +55,7 @@ extension TestCluster {
 
   // MARK: Members
 
-  /// Somebody asks the leader for other members; a machine that was removed and knows it gets an empty disk.
+  /// Requests a membership change from the leader, or wipes the disk of a replica that knows that it was removed.
   private func changeMembers(_ i: Int) {
     if mayWipe(i), random.chance(1, outOf: 2) { return wipe(i) }
     let leaders = replicas.indices.filter {
@@ -65,7 +65,7 @@ extension TestCluster {
     counts.changes += 1
     effects.removeAll()
     let change = drawnChange(i)
-    do throws(MemberRefusal) {
+    do throws(MemberChangeError) {
       _ = try replicas[leader].group!.changeMembers(change, at: localTime(leader), into: &effects)
       if change == .cancel { counts.cancels += 1 }
     } catch {}
@@ -85,7 +85,7 @@ extension TestCluster {
     }
   }
 
-  /// It knows that it was removed, and nobody has asked for it again.
+  /// Returns whether the replica knows that it was removed and no configuration adds it back.
   private func mayWipe(_ i: Int) -> Bool {
     guard replicas[i].group?.removedAt != nil else { return false }
     return !replicas.contains { other in
@@ -102,7 +102,7 @@ extension TestCluster {
     replicas[i].group = nil
     replicas[i].boot += 1
     replicas[i].member = replicas[i].member.wiped
-    replicas[i].isFounder = false
+    replicas[i].isInitialVoter = false
     (replicas[i].disk, replicas[i].applied, replicas[i].logStart) = (TestDisk(), .zero, LogIndex(1))
     (replicas[i].snapshot, replicas[i].appliedBefore) = (.zero, .zero)
     (replicas[i].pausedUntil, replicas[i].tickAt) = (0, .max)
@@ -123,9 +123,9 @@ extension TestCluster {
     replicas[i].pausedUntil = time + random.below(random.chance(1, outOf: 3) ? 3_000_000_000 : 600_000_000)
   }
 
-  /// The journal lets entries go that a checkpoint has, whoever lacks them. Not while somebody may have nobody else to get them from.
+  /// Compacts checkpointed entries even if a follower lacks them, unless a damaged replica may have no other source.
   func dropLog(_ i: Int) {
-    guard let group = replicas[i].group, weather.dropsLog, !replicas.contains(where: { $0.disk.hole != nil }) else {
+    guard let group = replicas[i].group, profile.dropsLog, !replicas.contains(where: { $0.disk.hole != nil }) else {
       return
     }
     let end = min(group.appliedIndex, group.durableIndex)
@@ -134,9 +134,9 @@ extension TestCluster {
 
   // MARK: Snapshots
 
-  /// A leader sends its state to those who cannot go on without.
+  /// Sends the leader's snapshot to the members that need one.
   func sendSnapshots(_ i: Int) {
-    guard let group = replicas[i].group, group.isAnyoneAwaitingSnapshot, group.appliedIndex > .zero else { return }
+    guard let group = replicas[i].group, group.hasFollowerAwaitingSnapshot, group.appliedIndex > .zero else { return }
     guard time >= replicas[i].snapshotAgainAt, let term = group.term(at: group.appliedIndex) else { return }
     replicas[i].snapshotAgainAt = time + 300_000_000
     let mark = SnapshotMark(
@@ -149,7 +149,7 @@ extension TestCluster {
     }
   }
 
-  /// It has come, perhaps late, perhaps to one that needs it no more.
+  /// Delivers a snapshot, which may be late or no longer needed.
   func install(_ i: Int, _ mark: SnapshotMark) {
     guard let group = replicas[i].group, replicas[i].pausedUntil <= time else { return }
     guard group.wantsSnapshot(endingAt: mark.position) else { return step(i, .knownCommitted(mark.position)) }
@@ -170,14 +170,14 @@ extension TestCluster {
     }
   }
 
-  /// Power is lost: of the orders under way an arbitrary front part has reached the disk.
+  /// Simulates a power loss, in which an arbitrary prefix of the pending requests has reached the disk.
   func crash(_ i: Int, isDamaged: Bool = false) {
     guard let group = replicas[i].group else { return }
     counts.crashes += 1
     let waiting = replicas[i].disk.queue.count
     let whole = Int(random.below(UInt64(waiting + 1)))
     replicas[i].disk.crash(keeping: whole, part: random.chance(1, outOf: 2) ? Int(random.below(4)) : nil)
-    // A snapshot that is not durable in the log is not installed: the state is the one before.
+    // A snapshot whose log restart is not durable is not installed, so the previous state remains.
     let isUndone = group.appliedIndex >= replicas[i].snapshot && replicas[i].snapshot > replicas[i].disk.installed
     let applied = min(isUndone ? replicas[i].appliedBefore : group.appliedIndex, replicas[i].disk.lastIndex)
     replicas[i].applied = LogIndex(random.below(applied.rawValue + 1))
@@ -194,34 +194,38 @@ extension TestCluster {
     checker.checkQuorum(disks)
   }
 
-  /// The one whose log was the newest has to have it all, or others what it lacks.
+  /// Damages the log only if the most up-to-date log stays intact or can be repaired from the others.
   private func maybeLoseLog(_ i: Int) {
     let (first, last) = (replicas[i].applied.next, replicas[i].disk.lastIndex)
     guard last >= first else { return }
     let from = first + random.below(last.rawValue - first.rawValue + 1)
-    var hurt = replicas.map(\.disk)
-    hurt[i].lose(from...from + random.below(3), behind: replicas[i].applied)
+    var damaged = replicas.map(\.disk)
+    damaged[i].lose(from...from + random.below(3), after: replicas[i].applied)
     func end(_ disk: TestDisk) -> LogPosition { LogPosition(index: disk.lastIndex, term: disk.lastTerm) }
-    func isMended(_ disk: TestDisk) -> Bool {
+    func isRepairable(_ disk: TestDisk) -> Bool {
       guard disk.realEnd != nil else { return true }
       guard let hole = disk.hole else { return false }
       return disk.entries.allSatisfy { entry in
         !hole.contains(entry.index)
-          || replicas.indices.contains { hurt[$0].canRead(entry) && entry.index >= replicas[$0].logStart }
+          || replicas.indices.contains { damaged[$0].canRead(entry) && entry.index >= replicas[$0].logStart }
       }
     }
-    guard hurt.contains(where: { one in isMended(one) && hurt.allSatisfy { end(one).isAsNew(as: end($0)) } }) else {
+    guard
+      damaged.contains(where: { one in
+        isRepairable(one) && damaged.allSatisfy { end(one).isAtLeastAsUpToDate(as: end($0)) }
+      })
+    else {
       return
     }
     counts.losses += 1
-    if hurt.allSatisfy({ $0.realEnd != nil }) { counts.allLost += 1 }
-    replicas[i].disk = hurt[i]
+    if damaged.allSatisfy({ $0.realEnd != nil }) { counts.allLost += 1 }
+    replicas[i].disk = damaged[i]
   }
 
   func start(_ i: Int) {
     guard replicas[i].group == nil else { return }
     let restored = replicas[i].disk.restored(
-      configuration: replicas[i].isFounder ? configuration : .unknown, applied: replicas[i].applied)
+      configuration: replicas[i].isInitialVoter ? configuration : .unknown, applied: replicas[i].applied)
     replicas[i].group = RaftGroup(
       shard: ShardID(1), me: replicas[i].member, settings: SharedRaftSettings(settings), restored: restored,
       random: random.fork(),
@@ -230,7 +234,7 @@ extension TestCluster {
     settle(i)
   }
 
-  /// No more faults, all links and disks good, everybody running.
+  /// Stops injecting faults, restores all links and disks, and resumes all replicas.
   func heal() {
     isHealed = true
     cut = []

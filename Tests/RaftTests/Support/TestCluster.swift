@@ -1,5 +1,5 @@
-// A group of three under a seed: one thread, virtual time, drifting clocks, a bad network, disks that lag, crashes; in most
-// seeds its members change among five machines.
+// A seeded, single-threaded simulation of three replicas with virtual time, clock drift, an unreliable network, slow
+// disks and crashes. Most seeds also change the membership among five machines.
 
 import Primitives
 
@@ -10,23 +10,23 @@ final class TestCluster {
     var member: Member
     var group: RaftGroup?
     var disk = TestDisk()
-    /// What the state machine was handed, and what it has told Raft.
+    /// The last index delivered to the state machine.
     var applied = LogIndex.zero
     /// The oldest entry that the journal has.
     var logStart = LogIndex(1)
-    /// The last snapshot that was installed since the start, perhaps not durably, and what was applied before it.
+    /// The last snapshot installed since startup, possibly not durably, and the applied index before it.
     var snapshot = LogIndex.zero
     var appliedBefore = LogIndex.zero
     var snapshotAgainAt: UInt64 = 0
-    /// Each start has its number; events of an earlier one are void.
+    /// The boot number. Events from an earlier boot are ignored.
     var boot = 0
-    /// It began with the group; others know of nobody at first.
-    var isFounder: Bool
+    /// Whether the replica is an initial voter. Other replicas start without a configuration.
+    var isInitialVoter: Bool
     var pausedUntil: UInt64 = 0
-    /// Its clock runs at rate / 1000 of the true time, from an offset of its own.
+    /// The replica's clock runs at `rate` / 1000 of real time, starting from `offset`.
     var rate: UInt64
     var offset: UInt64
-    /// The true time of its next tick that is queued.
+    /// The real time of the replica's next queued tick.
     var tickAt = UInt64.max
   }
 
@@ -34,7 +34,7 @@ final class TestCluster {
     case deliver(RaftMessage)
     case persisted(Int, boot: Int, PersistID)
     case applied(Int, boot: Int, LogIndex)
-    case loaded(Int, boot: Int, LoadOrder)
+    case loaded(Int, boot: Int, LoadRequest)
     case snapshot(Int, SnapshotMark)
     case tick(Int, boot: Int)
     case start(Int)
@@ -42,8 +42,8 @@ final class TestCluster {
     case client
   }
 
-  /// What happens in this run, drawn once: some seeds are calm in some respect.
-  struct Weather {
+  /// The fault profile of a run, drawn once. Some seeds disable some kinds of fault.
+  struct FaultProfile {
     var lossPerMille: UInt64
     var duplicatesPerMille: UInt64
     var delayMax: UInt64
@@ -56,7 +56,7 @@ final class TestCluster {
 
   let configuration = Configuration(voters: [member(1), member(2), member(3)])
   let settings: RaftSettings
-  let weather: Weather
+  let profile: FaultProfile
   private let diskTime: UInt64?
   var time: UInt64 = 0
   var random: SeededRandom
@@ -71,7 +71,7 @@ final class TestCluster {
   var steps = 0
   var counts = Counts()
 
-  /// Interesting things that did happen, so that a calm simulation is noticed.
+  /// Counts of notable events, which reveal a simulation that exercises too little.
   struct Counts {
     var elections = 0, crashes = 0, losses = 0, allLost = 0, transfers = 0, truncations = 0, loads = 0, leaseReads = 0,
       roundReads = 0
@@ -79,19 +79,20 @@ final class TestCluster {
     var snapshots = 0, changes = 0, cancels = 0, joint = 0, removals = 0, wiped = 0
   }
 
-  /// - Parameter diskTime: of each write, in nanoseconds; then nothing else goes wrong.
+  /// - Parameter diskTime: The duration of each write in nanoseconds. If set, no faults are injected.
   init(seed: UInt64, diskTime: UInt64? = nil) {
     random = SeededRandom(seed: seed)
     self.diskTime = diskTime
-    weather = diskTime == nil ? TestCluster.weather(&random) : TestCluster.calm
-    settings = TestCluster.smallSettings(leases: seed % 4 != 3, cacheBytes: weather.dropsLog ? 0 : 500)
-    for n in 1...(weather.hasChurn ? 5 : 3) {
+    profile = diskTime == nil ? TestCluster.profile(&random) : TestCluster.calm
+    settings = TestCluster.smallSettings(leases: seed % 4 != 3, cacheBytes: profile.dropsLog ? 0 : 500)
+    for n in 1...(profile.hasChurn ? 5 : 3) {
       replicas.append(
         Replica(
-          member: member(n), isFounder: n <= 3, rate: 960 + random.below(80), offset: random.below(1_000_000_000_000)))
+          member: member(n), isInitialVoter: n <= 3, rate: 960 + random.below(80),
+          offset: random.below(1_000_000_000_000)))
     }
     for i in replicas.indices { start(i) }
-    schedule(weather.faultEvery, .fault)
+    schedule(profile.faultEvery, .fault)
     schedule(5_000_000, .client)
   }
 
@@ -109,12 +110,12 @@ final class TestCluster {
     return settings
   }
 
-  private static let calm = Weather(
+  private static let calm = FaultProfile(
     lossPerMille: 0, duplicatesPerMille: 0, delayMax: 1_000_000, persistMax: 1, faultEvery: .max / 2, hasCrashes: false,
     dropsLog: false, hasChurn: false)
 
-  static func weather(_ random: inout SeededRandom) -> Weather {
-    Weather(
+  static func profile(_ random: inout SeededRandom) -> FaultProfile {
+    FaultProfile(
       lossPerMille: random.chance(1, outOf: 2) ? 0 : random.below(150),
       duplicatesPerMille: random.chance(1, outOf: 2) ? 0 : random.below(100),
       delayMax: random.chance(2, outOf: 3) ? 2_000_000 : 1_000_000 + random.below(150_000_000),
@@ -159,15 +160,15 @@ final class TestCluster {
         replicas[i].disk.perform(through: id)
         return .persisted(id)
       }
-    case .loaded(let i, let boot, let order):
+    case .loaded(let i, let boot, let request):
       onReplica(i, boot, action) {
-        if order.from < replicas[i].logStart { return .entriesGone(order) }
-        return .entriesLoaded(order, random.chance(1, outOf: 5) ? [] : replicas[i].disk.load(order))
+        if request.from < replicas[i].logStart { return .entriesGone(request) }
+        return .entriesLoaded(request, random.chance(1, outOf: 5) ? [] : replicas[i].disk.load(request))
       }
     }
   }
 
-  /// Hands over an event if the replica runs and is of that boot; later if it is paused.
+  /// Delivers an event if the replica is running the given boot, and defers it if the replica is paused.
   private func onReplica(_ i: Int, _ boot: Int?, _ action: Action, _ event: () -> RaftEvent) {
     guard replicas[i].group != nil, boot == nil || boot == replicas[i].boot else { return }
     if replicas[i].pausedUntil > time { return queue.push(replicas[i].pausedUntil, action) }
@@ -182,16 +183,16 @@ final class TestCluster {
     settle(i)
   }
 
-  /// Checks, then carries out the effects of a step of replica `i`.
+  /// Checks and then performs the effects of a step of replica `i`.
   func settle(_ i: Int) {
     steps += 1
     replicas[i].group!.checkInvariants(walkingLog: steps % 8 == 0)
     check(i)
-    for order in effects.persist { persist(i, order) }
+    for request in effects.persist { persist(i, request) }
     for message in effects.messages { transmit(message) }
-    for order in effects.loads {
+    for request in effects.loads {
       counts.loads += 1
-      schedule(1 + random.below(20_000_000), .loaded(i, boot: replicas[i].boot, order))
+      schedule(1 + random.below(20_000_000), .loaded(i, boot: replicas[i].boot, request))
     }
     if let last = effects.committed.last {
       schedule(random.below(3_000_000), .applied(i, boot: replicas[i].boot, last.index))
@@ -209,38 +210,38 @@ final class TestCluster {
       checker.becameLeader(me, term, replicas[i].group!, replicas[i].disk)
     }
     for message in effects.messages { checker.sent(message, replicas[i].disk) }
-    for order in effects.persist {
-      guard let first = order.entries.first else { continue }
+    for request in effects.persist {
+      guard let first = request.entries.first else { continue }
       if replicas[i].disk.lastIndex >= first.index { counts.truncations += 1 }
       let previousTerm = replicas[i].group!.term(at: first.index.previous) ?? .zero
-      checker.appended(order.entries, previousTerm: previousTerm, at: me)
+      checker.appended(request.entries, previousTerm: previousTerm, at: me)
     }
     checkCommits(i)
     for read in effects.readsReady {
       checker.checkRead(read.index, notBefore: reads.removeValue(forKey: read.id)!, at: me)
       counts.roundReads += 1
     }
-    for id in effects.readsRefused { reads[id] = nil }
-    if !weather.hasChurn { checker.checkHeld(replicas[i].group!.heldByAll, at: me, disks) }
+    for id in effects.readsRejected { reads[id] = nil }
+    if !profile.hasChurn { checker.checkHeld(replicas[i].group!.heldByAll, at: me, disks) }
   }
 
   var disks: [Member: TestDisk] {
     Dictionary(uniqueKeysWithValues: replicas.map { ($0.member, $0.disk) })
   }
 
-  /// What a replica is told of its removal is committed.
+  /// Checks that a removal reported to a replica is committed.
   private func noticed(_ i: Int, removedBy index: LogIndex) {
     counts.removals += 1
     let entry = checker.committedEntries(through: index).last
-    let told = entry.flatMap { $0.kind == .configuration ? try? Configuration(decoding: $0.payload) : nil }
-    if entry?.index != index || told?.contains(replicas[i].member) != false {
+    let reported = entry.flatMap { $0.kind == .configuration ? try? Configuration(decoding: $0.payload) : nil }
+    if entry?.index != index || reported?.contains(replicas[i].member) != false {
       checker.fail("\(replicas[i].member) believes that \(index) removed it")
     }
   }
 
   private func checkCommits(_ i: Int) {
     for entry in effects.committed {
-      if entry.index != replicas[i].applied.next { checker.fail("\(entry.index) is handed out in disorder") }
+      if entry.index != replicas[i].applied.next { checker.fail("\(entry.index) is delivered out of order") }
       replicas[i].applied = entry.index
     }
     counts.joint += effects.committed.count { isJoint($0) }
@@ -260,23 +261,23 @@ final class TestCluster {
     return !found.outgoing.isEmpty
   }
 
-  // MARK: Carrying out effects
+  // MARK: Performing effects
 
-  private func persist(_ i: Int, _ order: PersistOrder) {
-    replicas[i].disk.accept(order)
-    if let diskTime { return schedule(diskTime, .persisted(i, boot: replicas[i].boot, order.id)) }
-    let delay = random.chance(1, outOf: 50) ? weather.persistMax * 10 : weather.persistMax
-    schedule(1 + random.below(isHealed ? 1_000_000 : delay), .persisted(i, boot: replicas[i].boot, order.id))
+  private func persist(_ i: Int, _ request: PersistRequest) {
+    replicas[i].disk.accept(request)
+    if let diskTime { return schedule(diskTime, .persisted(i, boot: replicas[i].boot, request.id)) }
+    let delay = random.chance(1, outOf: 50) ? profile.persistMax * 10 : profile.persistMax
+    schedule(1 + random.below(isHealed ? 1_000_000 : delay), .persisted(i, boot: replicas[i].boot, request.id))
   }
 
   private func transmit(_ message: RaftMessage) {
     let (from, to) = (Int(message.from.node.rawValue) - 1, Int(message.to.node.rawValue) - 1)
     if isHealed { return schedule(1 + random.below(1_000_000), .deliver(message)) }
-    if cut.contains(from * 5 + to) || random.chance(weather.lossPerMille, outOf: 1000) { return }
+    if cut.contains(from * 5 + to) || random.chance(profile.lossPerMille, outOf: 1000) { return }
     let isSlow = random.chance(1, outOf: 40)
-    schedule(1 + random.below(isSlow ? weather.delayMax * 20 : weather.delayMax), .deliver(message))
-    if random.chance(weather.duplicatesPerMille, outOf: 1000) {
-      schedule(1 + random.below(weather.delayMax * 30), .deliver(message))
+    schedule(1 + random.below(isSlow ? profile.delayMax * 20 : profile.delayMax), .deliver(message))
+    if random.chance(profile.duplicatesPerMille, outOf: 1000) {
+      schedule(1 + random.below(profile.delayMax * 30), .deliver(message))
     }
   }
 

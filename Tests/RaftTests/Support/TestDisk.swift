@@ -1,4 +1,4 @@
-// A replica's disk as a test sees it: what is durable, and the orders that are not yet.
+// A model of a replica's disk: the durable state and the pending persist requests.
 
 import Primitives
 
@@ -8,15 +8,16 @@ struct TestDisk {
   private(set) var hardState = HardState()
   /// All entries from index 1 on.
   private(set) var entries: [Entry] = []
-  /// What the snapshots hold that may be installed, by their last entry's index; and the last one that was, durably.
+  /// The contents of installable snapshots by last index, and the last snapshot that was durably installed.
   var snapshots: [LogIndex: [Entry]] = [:]
   private(set) var installed = LogIndex.zero
-  /// Damage took what stood behind this entry, and some of that is not back. `entries` has it still: others count on it.
+  /// The end of the intact log while damage is not fully repaired. `entries` keeps the lost ones, because other
+  /// replicas rely on them.
   private(set) var realEnd: LogIndex?
-  /// These cannot be read any more; what stands behind them can, until others have come.
+  /// The unreadable entries. Later entries stay readable until new ones are written.
   private(set) var hole: ClosedRange<LogIndex>?
-  /// Orders given and not performed.
-  private(set) var queue: [PersistOrder] = []
+  /// The pending persist requests.
+  private(set) var queue: [PersistRequest] = []
 
   var lastIndex: LogIndex { LogIndex(UInt64(entries.count)) }
   var lastTerm: Term { entries.last?.term ?? .zero }
@@ -27,9 +28,9 @@ struct TestDisk {
 
   func holds(_ index: LogIndex, _ term: Term) -> Bool { index == .zero || entry(at: index)?.term == term }
 
-  mutating func accept(_ order: PersistOrder) { queue.append(order) }
+  mutating func accept(_ request: PersistRequest) { queue.append(request) }
 
-  /// Performs all orders up to `id`.
+  /// Performs all requests through `id`.
   mutating func perform(through id: PersistID) {
     while let first = queue.first, first.id <= id {
       perform(first, entriesMax: .max)
@@ -37,27 +38,27 @@ struct TestDisk {
     }
   }
 
-  /// Loses what was ordered, but `whole` orders and `part` of the entries of the next, which had just reached the disk.
+  /// Drops the pending requests, except for the first `whole` ones and `part` entries of the next.
   mutating func crash(keeping whole: Int = 0, part: Int? = nil) {
-    for order in queue.prefix(whole) { perform(order, entriesMax: .max) }
+    for request in queue.prefix(whole) { perform(request, entriesMax: .max) }
     if let part, let next = queue.dropFirst(whole).first { perform(next, entriesMax: part) }
     queue = []
   }
 
-  private mutating func perform(_ order: PersistOrder, entriesMax: Int) {
-    if let hardState = order.hardState {
+  private mutating func perform(_ request: PersistRequest, entriesMax: Int) {
+    if let hardState = request.hardState {
       self.hardState = hardState
       if hardState.promised == nil, let end = realEnd {
         entries.removeLast(entries.count - Int(end.rawValue))
         (realEnd, hole) = (nil, nil)
       }
     }
-    if let position = order.installed {
+    if let position = request.installed {
       if realEnd == nil || !holds(position.index, position.term) { entries = snapshots[position.index]! }
       if realEnd != nil { (realEnd, hole) = (position.index, nil) }
       installed = position.index
     }
-    for entry in order.entries.prefix(entriesMax) {
+    for entry in request.entries.prefix(entriesMax) {
       if realEnd != nil { (realEnd, hole) = (entry.index, nil) }
       if holds(entry.index, entry.term) { continue }
       entries.removeLast(entries.count - Int(entry.index.rawValue) + 1)
@@ -65,7 +66,7 @@ struct TestDisk {
     }
   }
 
-  /// What recovery would find, with a checkpoint at `applied`.
+  /// Returns the state that recovery would find, given a checkpoint at `applied`.
   func restored(configuration: Configuration, applied: LogIndex) -> RestoredGroup {
     let inLog = entries.prefix(Int(applied.rawValue)).last { $0.kind == .configuration }
     let known = inLog.flatMap { try? Configuration(decoding: $0.payload) } ?? configuration
@@ -79,28 +80,28 @@ struct TestDisk {
       restored.lostThrough = LogPosition(index: lastIndex, term: lastTerm)
     }
     if let hole, let realEnd {
-      restored.remains = entries.filter { $0.index > realEnd && !hole.contains($0.index) }
+      restored.salvagedEntries = entries.filter { $0.index > realEnd && !hole.contains($0.index) }
     }
     return restored
   }
 
-  /// Records behind the checkpoint are damaged: those behind them are no log any more.
-  mutating func lose(_ hole: ClosedRange<LogIndex>, behind applied: LogIndex) { (realEnd, self.hole) = (applied, hole) }
+  /// Damages entries after the checkpoint, which cuts off all later entries from the log.
+  mutating func lose(_ hole: ClosedRange<LogIndex>, after applied: LogIndex) { (realEnd, self.hole) = (applied, hole) }
 
-  /// Others may ask for it.
+  /// Returns whether the entry can be read for another replica.
   func canRead(_ entry: Entry) -> Bool {
     guard let realEnd, entry.index > realEnd else { return holds(entry.index, entry.term) }
     return holds(entry.index, entry.term) && hole?.contains(entry.index) == false
   }
 
-  /// The answer to a load order.
-  func load(_ order: LoadOrder) -> [Entry] {
+  /// Returns the reply to a load request.
+  func load(_ request: LoadRequest) -> [Entry] {
     var loaded: [Entry] = []
     var bytes = 0
-    var index = order.from
-    while index <= order.through, let entry = entry(at: index) {
+    var index = request.from
+    while index <= request.through, let entry = entry(at: index) {
       bytes += entry.cost
-      if bytes > order.bytesMax, !loaded.isEmpty { break }
+      if bytes > request.bytesMax, !loaded.isEmpty { break }
       loaded.append(entry)
       index = index.next
     }
@@ -111,6 +112,6 @@ struct TestDisk {
 func member(_ n: Int) -> Member { Member(node: NodeID(UInt32(n)), incarnation: Incarnation(UInt64(0xA0 + n))) }
 
 extension Member {
-  /// The same node with an empty disk.
+  /// The same node with a wiped disk.
   var wiped: Member { Member(node: node, incarnation: Incarnation(incarnation.rawValue + 0x100)) }
 }

@@ -4,10 +4,10 @@ import TestNodes
 import TestScale
 import Testing
 
-/// The power fails at every single write of a node: of its log, of its checkpoints, of its starts. What was acknowledged is
-/// there, and nothing that was not asked for; no crash keeps a node from starting.
+/// Simulates a power failure at every write of a node's log, checkpoints and boots. Acknowledged writes must survive,
+/// nothing else may appear unless it was requested, and the node must always restart.
 @Suite struct CrashAtEveryWriteTests {
-  /// How the writes that a crash may tear are left: page writes that no sync covers, and the one under way.
+  /// How a crash tears the unsynced page writes and the write in progress.
   private static let ways: [(unsynced: Tearing, last: Tearing)] = [
     (.everything, .nothing), (.nothing, .everything), (.random(1), .firstHalf),
     (.random(2), .lastHalf),
@@ -15,7 +15,7 @@ import Testing
   ]
 
   @Test(arguments: scaled([1], long: [0, 1, 2, 3]))
-  func whereverThePowerFailsNothingAcknowledgedIsMissing(part: Int) throws {
+  func acknowledgedWritesSurviveAPowerFailureAtAnyPoint(part: Int) throws {
     let run = try RecordedRun(putsPerStart: 18, isClosed: false)
     #expect(run.checkpoints >= 3 && run.operations.count > 80)
     var outcomes: Set<Int> = []
@@ -28,32 +28,32 @@ import Testing
         if let found { outcomes.insert(found - run.puts.count { $0.acknowledged <= count }) }
       }
     }
-    #expect(outcomes == [0, 1], "the put under way is there or not: both happened")
+    #expect(outcomes == [0, 1], "the put in progress survived some crashes and not others")
   }
 
-  /// How many puts are there; nil when something is wrong, or the table was not there yet.
+  /// Returns the number of puts that survived, or nil if a check failed or the table did not exist yet.
   private func check(_ run: RecordedRun, _ image: DirectoryImage, _ count: Int, _ place: String)
     -> Int?
   {
     let disk = ImageDisk(image)
-    var isGoingOn = false
+    var acceptsWrites = false
     let outcome = Outcome(disk, boots: image.boots, disk: disk) { node in
       let body = Array(#"{"v":"later"}"#.utf8)
-      isGoingOn =
+      acceptsWrites =
         count < run.tableAt
-        || node.ask(.put(RecordedRun.path(0), body: body, .none))?.status ?? 0 < 300
+        || node.execute(.put(RecordedRun.path(0), body: body, .none))?.status ?? 0 < 300
     }
     guard case .rows(let rows) = outcome else {
       Issue.record("\(place): \(outcome)")
       return nil
     }
-    #expect(isGoingOn, "\(place): it takes no writes")
+    #expect(acceptsWrites, "\(place): the node accepts no writes")
     guard count >= run.tableAt else { return nil }
     let least = run.puts.count { $0.acknowledged <= count }
-    let most = run.puts.count { $0.asked <= count }
+    let most = run.puts.count { $0.requestedAt <= count }
     let there = (least...most).first { run.state(after: $0) == rows }
     #expect(there != nil, "\(place): neither \(least) nor \(most) puts are there: \(rows)")
-    // What was written after the crash is there after another start.
+    // A write made after the crash survives another restart.
     if let there {
       var later = run.state(after: there)
       later[0] = "later"

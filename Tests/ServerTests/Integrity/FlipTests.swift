@@ -4,30 +4,30 @@ import TestNodes
 import TestScale
 import Testing
 
-/// Every byte of a small data directory is changed in turn, and a node starts on it: a refusal with a reason, or the right rows.
-/// Never a wrong one, never one too few, never a trap.
+/// Corrupts each byte of a small data directory in turn and starts a node on it. The node must either fail with a
+/// reason or return the correct rows. It must never return a wrong row, lose a row or trap.
 ///
-/// In long runs of one byte, such as the zeros that fill blocks and pages up, one in 499 is taken, and 16 on either side of
-/// everything else. With FILESTORE_LONG_TESTS in the environment all of these are changed, otherwise one in 32: each journal
-/// block and page by itself is gone through in JournalTests and StoreTests. The log is sealed: of what a node that was killed
-/// wrote last, `CrashAtEveryWriteTests` tells.
+/// In long runs of equal bytes, such as zero padding, only every 499th byte and the 16 bytes at each end are
+/// candidates. With FILESTORE_LONG_TESTS set, all candidates are tested, otherwise one in 32; JournalTests and
+/// StoreTests cover single blocks and pages exhaustively. The log is sealed here. `CrashAtEveryWriteTests` covers the
+/// last writes of a killed node.
 @Suite struct FlipTests {
   private static let shares = 32
   static let taken = scaled([10], long: Array(0..<shares))
 
   @Test(arguments: taken)
-  func aChangedByteAnywhereGivesARefusalOrTheRightRows(share: Int) throws {
+  func anyCorruptByteGivesAnErrorOrTheCorrectRows(share: Int) throws {
     let run = try RecordedRun(putsPerStart: 16, last: 10)
     let right = Outcome.rows(run.state(after: run.puts.count))
     #expect(Outcome(ImageDisk(run.end), boots: run.end.boots) == right)
-    #expect(run.checkpoints >= 2, "pages, and behind them a log")
-    var counts = (refused: 0, right: 0)
+    #expect(run.checkpoints >= 2, "the run has checkpointed pages and a log after them")
+    var counts = (failed: 0, right: 0)
     func judge(_ image: DirectoryImage, _ place: String) {
       let outcome = Outcome(ImageDisk(image), boots: image.boots)
       if outcome == right {
         counts.right += 1
-      } else if case .refused(let reason) = outcome {
-        counts.refused += 1
+      } else if case .failed(let reason) = outcome {
+        counts.failed += 1
         #expect(!reason.isEmpty, "\(place)")
       } else {
         Issue.record("\(place): \(outcome)")
@@ -51,12 +51,12 @@ import Testing
       image.boots?[offset] ^= Self.mask(offset)
       judge(image, "boots at \(offset)")
     }
-    #expect(counts.refused > 50 && counts.right > 50, "\(counts)")
+    #expect(counts.failed > 50 && counts.right > 50, "\(counts)")
   }
 
   private static func mask(_ offset: Int) -> UInt8 { 1 << UInt8(offset % 8) }
 
-  /// This share of the offsets that are taken.
+  /// Returns the given share of the candidate offsets.
   private func places(_ bytes: [UInt8], _ share: Int) -> [Int] {
     var isNear = [Bool](repeating: false, count: bytes.count)
     for offset in bytes.indices.dropFirst() where bytes[offset] != bytes[offset - 1] {

@@ -10,7 +10,8 @@ import Testing
 
 @testable import Server
 
-/// The same as in memory on real files, opened as `filestored` opens them; and directories that are none of ours, or not whole.
+/// Repeats the in-memory integrity tests on real files, opened as `filestored` opens them. Also tests foreign and
+/// incomplete directories.
 @Suite(.serialized) struct RealFilesTests {
   private func withDirectory(_ image: DirectoryImage, _ body: (_ data: String) throws -> Void) throws {
     let parent = try temporaryDirectory()
@@ -19,15 +20,15 @@ import Testing
     try body(parent + "/data")
   }
 
-  /// How a start goes. What the node writes is lost: the files stay as they are.
+  /// Starts a node and returns the outcome. Its writes are discarded, so the files stay unchanged.
   private func outcome(_ data: String) -> Outcome {
-    do throws(StartRefusal) {
+    do throws(StartupError) {
       let directory = try DataDirectory(path: data)
       let found = try directory.checkIdentity(
         cluster: SoloNode.identity.cluster, clusterID: "00", node: SoloNode.identity.node)
-      _ = try directory.take(found)
+      _ = try directory.acquire(found)
       return Outcome(directory, boots: FileManager.default.contents(atPath: data + "/boots").map { Array($0) })
-    } catch { return .refused(error.description) }
+    } catch { return .failed(error.description) }
   }
 
   private func contents(_ data: String) throws -> [String: Data] {
@@ -47,29 +48,29 @@ import Testing
 
   // MARK: Bytes and crashes
 
-  @Test func aChangedByteInAnyFileGivesARefusalOrTheRightRows() throws {
+  @Test func aCorruptByteInAnyFileGivesAnErrorOrTheCorrectRows() throws {
     let run = try RecordedRun(putsPerStart: 16, last: 10)
     let right = Outcome.rows(run.state(after: run.puts.count))
     try withDirectory(run.end) { data in
       #expect(outcome(data) == right)
-      var refused = 0
+      var failed = 0
       for name in try contents(data).keys.sorted() where !FileSystem.isDirectory(data + "/" + name) {
         let bytes = try FileSystem.read(data + "/" + name)
-        // Where something stands; of the rest a little.
+        // Sample nonzero bytes densely and zero bytes sparsely.
         for offset in bytes.indices where offset % (bytes[offset] == 0 ? 40_009 : name == "boots" ? 1 : 907) == 0 {
           try patch(data + "/" + name, offset, [bytes[offset] ^ 0x11])
           let outcome = outcome(data)
-          if case .refused(let reason) = outcome, !reason.isEmpty { refused += 1 } else { #expect(outcome == right) }
+          if case .failed(let reason) = outcome, !reason.isEmpty { failed += 1 } else { #expect(outcome == right) }
           #expect(outcome != .silent, "\(name) at \(offset)")
           try patch(data + "/" + name, offset, [bytes[offset]])
         }
       }
-      #expect(refused > 30)
+      #expect(failed > 30)
       #expect(outcome(data) == right)
     }
   }
 
-  @Test func whereverThePowerFailsNothingAcknowledgedIsMissing() throws {
+  @Test func acknowledgedWritesSurviveAPowerFailureAtAnyPoint() throws {
     let run = try RecordedRun(putsPerStart: 18, isClosed: false)
     let ways: [(Tearing, Tearing)] = [(.everything, .firstHalf), (.nothing, .lastHalf), (.random(5), .random(6))]
     for count in stride(from: 0, to: run.operations.count, by: scaled(20, long: 5)) {
@@ -83,7 +84,7 @@ import Testing
         }
         guard count >= run.tableAt else { return }
         let least = run.puts.count { $0.acknowledged <= count }
-        let most = run.puts.count { $0.asked <= count }
+        let most = run.puts.count { $0.requestedAt <= count }
         #expect((least...most).contains { run.state(after: $0) == rows }, "operation \(count)")
       }
     }
@@ -93,15 +94,15 @@ import Testing
 
   private func use(_ segment: [UInt8]) -> UInt64 { segment[40..<48].reversed().reduce(0) { $0 << 8 | UInt64($1) } }
 
-  /// Refused with these words, and nothing is changed.
-  private func expectRefusal(
+  /// Expects the start to fail with a message that contains `words`, and to change nothing.
+  private func expectStartupError(
     _ words: String, _ image: DirectoryImage, _ change: (_ data: String) throws -> Void
   ) throws {
     try withDirectory(image) { data in
       try change(data)
       let before = try contents(data)
-      guard case .refused(let reason) = outcome(data) else {
-        Issue.record("it is refused: \(words)")
+      guard case .failed(let reason) = outcome(data) else {
+        Issue.record("the node should fail to start: \(words)")
         return
       }
       #expect(reason.contains(words), "\(reason)")
@@ -109,16 +110,18 @@ import Testing
     }
   }
 
-  @Test func aPageFileThatIsCutForeignOrOfAnotherVersionIsRefused() throws {
+  @Test func aTruncatedForeignOrIncompatiblePageFileIsRejected() throws {
     let image = try RecordedRun(putsPerStart: 16, last: 10).end
     let pages = "/lane-0/pages"
-    try expectRefusal("it holds no page file", image) { try File($0 + pages, .write).resize(0) }
-    try expectRefusal("the file has 20000 bytes of 32768", image) { try File($0 + pages, .write).resize(20_000) }
-    try expectRefusal("bytes of", image) { try File($0 + pages, .write).resize(5 * 16_384) }
-    try expectRefusal("this is no FileStore page file", image) { data in
+    try expectStartupError("it holds no page file", image) { try File($0 + pages, .write).resize(0) }
+    try expectStartupError("the file is truncated: 20000 bytes, expected 32768", image) {
+      try File($0 + pages, .write).resize(20_000)
+    }
+    try expectStartupError("bytes of", image) { try File($0 + pages, .write).resize(5 * 16_384) }
+    try expectStartupError("not a FileStore page file", image) { data in
       for slot in 0..<2 { try patch(data + pages, slot * Store.pageBytes, Array("SQLite f".utf8)) }
     }
-    try expectRefusal("format version 9; this program reads version 2", image) { data in
+    try expectStartupError("format version 9; this program reads version 2", image) { data in
       var block = Array(image.pages[..<Store.pageBytes])
       block[8] = 9
       block.replaceSubrange(12..<16, with: [0, 0, 0, 0])
@@ -126,7 +129,7 @@ import Testing
       try patch(data + pages, 8, [9, 0, 0, 0] + (0..<4).map { UInt8(truncatingIfNeeded: sum >> (8 * UInt32($0))) })
     }
     for slot in 0..<2 {
-      try expectRefusal(slot == 0 ? "of another directory" : "expected", image) { data in
+      try expectStartupError(slot == 0 ? "belongs to another directory" : "expected", image) { data in
         let other = StoreIdentity(
           cluster: Array(1...16), node: NodeID(1), lane: LaneID(0), incarnation: Incarnation(0x1234), directory: 0xBAD)
         let (first, second) = Store.format(identity: other)
@@ -135,9 +138,9 @@ import Testing
     }
   }
 
-  @Test func aLogOrListOfAnotherVersionOrDirectoryIsRefused() throws {
+  @Test func aForeignOrIncompatibleLogOrBootHistoryIsRejected() throws {
     let image = try RecordedRun(putsPerStart: 16, last: 10).end
-    // The segment in use: of the highest use number.
+    // The active segment is the one with the highest use number.
     let file = try #require(image.segments.max { use($0.value) < use($1.value) }?.key)
     let log = "/lane-0/log/\(LogFiles.name(of: file))"
     func resealed(_ offset: Int, _ change: [UInt8]) throws -> [UInt8] {
@@ -149,29 +152,29 @@ import Testing
       block.replaceSubrange(4..<8, with: (0..<4).map { UInt8(truncatingIfNeeded: sum >> (8 * UInt32($0))) })
       return block
     }
-    try expectRefusal("version: 9", image) { try patch($0 + log, 0, try resealed(8, [9, 0])) }
-    try expectRefusal("foreign", image) { try patch($0 + log, 0, try resealed(16, [1, 2, 3])) }
-    try expectRefusal("bootNotRaised", image) { try patch($0 + log, 0, try resealed(24, [99])) }
-    try expectRefusal("the list of starts is damaged", image) { try patch($0 + "/boots", 7, [UInt8(ascii: "1")]) }
-    try expectRefusal("the list of starts is of another directory", image) { data in
+    try expectStartupError("version: 9", image) { try patch($0 + log, 0, try resealed(8, [9, 0])) }
+    try expectStartupError("foreign", image) { try patch($0 + log, 0, try resealed(16, [1, 2, 3])) }
+    try expectStartupError("bootNotRaised", image) { try patch($0 + log, 0, try resealed(24, [99])) }
+    try expectStartupError("the boot history is corrupt", image) { try patch($0 + "/boots", 7, [UInt8(ascii: "1")]) }
+    try expectStartupError("the boot history belongs to another directory", image) { data in
       var boots = Boots(directory: 5)
       _ = boots.add(nonce: 1)
       try FileSystem.replace(data + "/boots", with: boots.encoded())
     }
   }
 
-  @Test func whatIsMissingOrMayNotBeReadIsNamed() throws {
+  @Test func missingAndUnreadableFilesAreReported() throws {
     let image = try RecordedRun(putsPerStart: 16, last: 10).end
-    try expectRefusal("no lane-0/pages", image) { try FileSystem.remove($0 + "/lane-0/pages") }
-    try expectRefusal("/lane-0/log", image) { try FileManager.default.removeItem(atPath: $0 + "/lane-0/log") }
-    try expectRefusal("bootNotRaised", image) { try FileSystem.remove($0 + "/boots") }
+    try expectStartupError("no lane-0/pages", image) { try FileSystem.remove($0 + "/lane-0/pages") }
+    try expectStartupError("/lane-0/log", image) { try FileManager.default.removeItem(atPath: $0 + "/lane-0/log") }
+    try expectStartupError("bootNotRaised", image) { try FileSystem.remove($0 + "/boots") }
     for file in image.segments.keys {
       try withDirectory(image) { data in
         try FileSystem.remove("\(data)/lane-0/log/\(LogFiles.name(of: file))")
         let before = try contents(data)
-        // A segment that was freed long ago may go; all others are missed.
+        // Only a segment that was freed long ago may be missing without an error.
         switch outcome(data) {
-        case .refused(let reason): #expect(reason.contains("damage"), "\(reason)")
+        case .failed(let reason): #expect(reason.contains("damage"), "\(reason)")
         case .rows:
           #expect(
             image.segments.values.contains { use($0) > use(image.segments[file] ?? [UInt8](repeating: 0, count: 48)) })
@@ -188,10 +191,10 @@ import Testing
           #expect(chmod(data + "/" + name, 0o666) == 0)
         }
         #expect(chmod(data + path, 0) == 0)
-        let refused = try asNobody { outcome(data) }
+        let failed = try asNobody { outcome(data) }
         #expect(chmod(data + path, 0o755) == 0)
-        guard case .refused(let reason) = refused else {
-          Issue.record("\(path) may not be read: \(refused)")
+        guard case .failed(let reason) = failed else {
+          Issue.record("\(path) may not be read: \(failed)")
           return
         }
         #expect(reason.contains(data), "\(path): \(reason)")
@@ -199,15 +202,15 @@ import Testing
     }
   }
 
-  @Test func aDirectoryInUseIsRefusedBeforeItIsRead() throws {
+  @Test func aDirectoryInUseIsRejectedBeforeItIsRead() throws {
     try withDirectory(try RecordedRun(putsPerStart: 16, last: 10).end) { data in
       let lock = try File(data + "/LOCK", .write)
       try lock.lock()
-      #expect(outcome(data) == .refused("data directory \(data): another filestored uses it"))
+      #expect(outcome(data) == .failed("data directory \(data): in use by another filestored"))
     }
   }
 
-  /// This thread reads files as somebody without rights for as long as `body` runs. Root may read everything otherwise.
+  /// Runs `body` with this thread's file access restricted to the user nobody, because root can read everything.
   private func asNobody<T>(_ body: () -> T) throws -> T {
     guard geteuid() == 0 else { return body() }
     let symbol = try #require(dlsym(nil, "setfsuid"))

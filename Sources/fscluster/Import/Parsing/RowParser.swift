@@ -220,8 +220,8 @@ struct RowParser {
     if keyRanges.count > 1 { out.append(UInt8(ascii: "]")) }
     let range = start..<out.count
     out.append(UInt8(ascii: "}"))
-    do throws(Refusal) {
-      try out.withBytes { (bytes) throws(Refusal) in try table.appendKey(json: bytes.slice(range), to: &encoded) }
+    do throws(Rejection) {
+      try out.withBytes { (bytes) throws(Rejection) in try table.appendKey(json: bytes.slice(range), to: &encoded) }
     } catch { throw RowError(error.detail) }
     return range
   }

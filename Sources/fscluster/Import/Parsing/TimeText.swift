@@ -15,7 +15,7 @@ struct TimeText {
   init?(_ text: Bytes) {
     var cursor = Cursor(text: text)
     guard let year = cursor.number(digits: 4), cursor.take("-"), let month = cursor.number(), cursor.take("-"),
-      let day = cursor.number(), let midnight = Moment(year: year, month: month, day: day)
+      let day = cursor.number(), let midnight = DateTime(year: year, month: month, day: day)
     else { return nil }
     local = midnight.microseconds
     if cursor.isAtEnd { return }
@@ -27,8 +27,8 @@ struct TimeText {
   }
 
   /// The instant at `offset` seconds east of UTC; nil outside the years 0000 to 9999.
-  func instant(offset: Int) -> Moment? {
-    let instant = Moment(microseconds: local - Int64(offset) * 1_000_000)
+  func instant(offset: Int) -> DateTime? {
+    let instant = DateTime(microseconds: local - Int64(offset) * 1_000_000)
     return instant.isPrintable ? instant : nil
   }
 

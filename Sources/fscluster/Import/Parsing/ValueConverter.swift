@@ -19,7 +19,7 @@ struct ConversionOptions {
 ///
 /// **Invariant.** A conversion preserves the value, throws, or reports a `Remark`.
 struct ValueConverter {
-  /// Something that the user has to be told about a conversion that succeeded.
+  /// A notice for the user about a conversion that succeeded.
   enum Remark: Hashable {
     case droppedPadding, rounded, truncatedTime, assumedUTC, emptyString, possibleNull
 

@@ -1,0 +1,144 @@
+import Node
+import Primitives
+import Transport
+
+/// Writes replies and problems to a session as HTTP responses. Each thread has one, and its header block is reused.
+package final class Responder {
+  let head = HeaderBlock()
+  let trailers = HeaderBlock()
+  /// The nodes' addresses, including the URL scheme.
+  var addresses: [(node: String, address: String)]
+  /// The node's generation in the current turn.
+  var generation = Generation.zero
+  private let requestIDPrefix: String
+  private var requestSequence: UInt64 = 0
+
+  /// `prefix` makes request IDs unique across nodes and boots.
+  package init(prefix: String, addresses: [(node: String, address: String)]) {
+    requestIDPrefix = prefix
+    self.addresses = addresses
+  }
+
+  /// Returns a new request ID. IDs are assigned only when needed, for problems and log lines.
+  func nextRequestID() -> String {
+    requestSequence += 1
+    return "\(requestIDPrefix)-\(requestSequence)"
+  }
+
+  func begin(_ status: Int) {
+    head.beginResponse(status)
+    if generation > .zero { head.add("fs-generation", UInt64(generation.rawValue)) }
+  }
+
+  func add(_ provenance: Provenance) {
+    if provenance.isReplayed { head.add("fs-replayed", "true") }
+    if let age = provenance.staleness { head.add("fs-staleness-ms", (age.rawValue + 999_999) / 1_000_000) }
+  }
+
+  /// Sends a reply from the node. Returns the request ID if the reply is a problem.
+  @discardableResult
+  func send(_ reply: Reply, to handle: StreamHandle, of session: ServerSession) -> String? {
+    if let problem = reply.problem { return send(problem, Provenance(reply), to: handle, of: session) }
+    begin(Int(reply.status))
+    if let etag = reply.etag { addETag(etag) }
+    add(Provenance(reply))
+    if let snapshot = reply.snapshot { head.add("fs-snapshot", snapshot.rawValue) }
+    if let location = reply.location { location.withUnsafeBytes { head.add("location", $0) } }
+    guard !reply.body.isEmpty else {
+      session.respond(handle, head)
+      return nil
+    }
+    head.add("content-type", "application/json")
+    reply.body.withUnsafeBytes { _ = session.respond(handle, head, body: $0) }
+    return nil
+  }
+
+  /// Sends a problem and returns its request ID.
+  @discardableResult
+  func send(
+    _ problem: Problem, _ provenance: Provenance = Provenance(), allow: String? = nil, to handle: StreamHandle,
+    of session: ServerSession
+  ) -> String {
+    if let view = session.request(handle), CallFraming.isCall(view) {
+      return failCall(problem, provenance, view, handle, of: session)
+    }
+    let id = nextRequestID()
+    begin(Int(problem.code.status))
+    head.add("content-type", "application/problem+json")
+    add(provenance)
+    if let allow { head.add("allow", allow) }
+    if let etag = problem.currentETag { addETag(etag) }
+    if let seconds = problem.retryAfterSeconds { head.add("retry-after", UInt64(seconds)) }
+    if problem.code == .unauthenticated { head.add("www-authenticate", "Bearer realm=\"filestore\"") }
+    let body = problemBody(problem, requestID: id, leaderAddress: address(of: problem.leader))
+    body.withUnsafeBytes { _ = session.respond(handle, head, body: $0) }
+    return id
+  }
+
+  func sendText(_ status: Int, _ text: [UInt8], to handle: StreamHandle, of session: ServerSession) {
+    begin(status)
+    head.add("content-type", "text/plain; charset=utf-8")
+    text.withUnsafeBytes { _ = session.respond(handle, head, body: $0) }
+  }
+
+  /// Begins a stream of lines.
+  func beginLines(_ handle: StreamHandle, snapshot: Timestamp?, of session: ServerSession) {
+    begin(200)
+    if let snapshot { head.add("fs-snapshot", snapshot.rawValue) }
+    head.add("content-type", "application/x-ndjson")
+    // Without this, nginx holds back the lines of a watch until its buffer is full.
+    if session.request(handle)?.isHTTP1 == true { head.add("x-accel-buffering", "no") }
+    session.respondStreaming(handle, head)
+  }
+
+  /// Ends a stream of lines successfully. `cursor` says where a scan that reached its limit continues.
+  func endLines(cursor: [UInt8]?, of handle: StreamHandle, in session: ServerSession) {
+    trailers.clear()
+    if let cursor { cursor.withUnsafeBytes { trailers.add("fs-cursor", $0) } }
+    session.finish(handle, trailers: trailers)
+  }
+
+  /// Aborts a stream of lines and returns the request id. `cursor` says where a scan can resume.
+  ///
+  /// The cause follows the last line as `error: {problem}`. That text is not JSON and has no newline, so that neither a JSON decoder
+  /// nor a line reader can take it for a row.
+  func abortLines(_ problem: Problem, cursor: [UInt8]?, of handle: StreamHandle, in session: ServerSession) -> String {
+    let id = nextRequestID()
+    let json = problemBody(problem, requestID: id, leaderAddress: address(of: problem.leader), cursor: cursor)
+    let text = Array("error: ".utf8) + json.filter { $0 != UInt8(ascii: "\n") }
+    text.withUnsafeBytes { _ = session.write(handle, $0) }
+    session.abort(handle)
+    return id
+  }
+
+  func address(of leader: String?) -> String? {
+    guard let leader else { return nil }
+    return addresses.first { $0.node == leader }?.address
+  }
+
+  /// Adds the `etag` header, including its quotes: `"123"`.
+  private func addETag(_ version: Timestamp) {
+    withUnsafeTemporaryAllocation(of: UInt8.self, capacity: 22) { buffer in
+      var at = 21
+      buffer[at] = UInt8(ascii: "\"")
+      var rest = version.rawValue
+      repeat {
+        at -= 1
+        buffer[at] = UInt8(48 + rest % 10)
+        rest /= 10
+      } while rest > 0
+      at -= 1
+      buffer[at] = UInt8(ascii: "\"")
+      head.add("etag", UnsafeRawBufferPointer(rebasing: UnsafeRawBufferPointer(buffer)[at..<22]))
+    }
+  }
+}
+
+/// Whether a response is replayed or stale. Problems carry this too, because "row not found" can be as stale as a row.
+struct Provenance {
+  var isReplayed = false
+  var staleness: Nanoseconds?
+
+  init() {}
+  init(_ reply: Reply) { (isReplayed, staleness) = (reply.isReplayed, reply.staleness) }
+}

@@ -1,0 +1,167 @@
+/// Coverage counters for one or more runs. A fault or state that never occurs is not tested.
+package struct SimulationCounters: Sendable {
+  package var operations: UInt64 = 0
+  package var acknowledgedWrites: UInt64 = 0
+  package var unknownOutcomes: UInt64 = 0
+  package var elections: UInt64 = 0
+  package var pageMisses: UInt64 = 0
+  package var checkpoints: UInt64 = 0
+  package var forwarded: UInt64 = 0
+  package var readRounds: UInt64 = 0
+  package var restarts: UInt64 = 0
+  package var scrubbedPages: UInt64 = 0
+  package var scrubPasses: UInt64 = 0
+  /// In the order of `Fault.names`.
+  var faults: [UInt64] = Array(repeating: 0, count: Fault.names.count)
+  /// In the order of `InterestingState.allCases`.
+  var states: [UInt64] = Array(repeating: 0, count: InterestingState.allCases.count)
+
+  package init() {}
+}
+
+/// Rare states that have their own code paths.
+enum InterestingState: Int, CaseIterable {
+  case crashInCheckpoint, tornWrite, checkpointInEntry, applyWaits, applyContinues, entryInParts, startOnPartOfTheLog
+  case leaderDeposed, logTruncated, logReadBack, segmentReused, followerHeldBack
+  case olderSuperblockOpened, pageFileCompacted
+  case nodeFailed, cleanStop, duplicate, heldBack, batchStaged
+  case followerRead, replyReplayed, doubtResolved, redirected
+  case snapshotRead, snapshotTooOld, pinnedRead, pinnedReleased
+  case segmentAllocationFailed, growthFailed, writesRejected
+  case rotFound, rotRewritten, stateLost, stateRestored, logLost, logDamageReported
+  case snapshotMade, snapshotGivenUp, snapshotInstalled, crashDuringSnapshot, startWithSnapshot
+  case groupQuiescent, quiescentLeaderDied
+  case jointAppended, learnerAppended, leaderLeft, removalLearned, diskReplaced, onlyVoter
+  case shardSplit, shardsMerged, shardMoved, splitOrMergeAborted, jobResumed, rowsVacated, staleRoute, splitMissed
+  case oldCopyRejected, leadersDiffer, staleLeaderResumed, slowLeaderTransferred
+  case stateSalvaged, stateReplayed, superblockRotted, snapshotDamaged, divergenceFound, majorityDiedInJoint, overloaded
+
+  /// States that random fault plans rarely or never reach.
+  static let ofScenarios: [InterestingState] = [
+    .stateSalvaged, .stateReplayed, .superblockRotted, .snapshotDamaged, .divergenceFound, .majorityDiedInJoint,
+    .overloaded,
+  ]
+
+  /// States that only seeds with placement reach.
+  static let ofPlacement: [InterestingState] = [
+    .shardSplit, .shardsMerged, .splitOrMergeAborted, .staleRoute, .splitMissed, .batchStaged,
+  ]
+
+  var name: String {
+    switch self {
+    case .olderSuperblockOpened: "start from the older superblock"
+    case .pageFileCompacted: "page file compacted"
+    case .shardSplit: "shard split"
+    case .shardsMerged: "shards merged"
+    case .shardMoved: "replicas moved"
+    case .splitOrMergeAborted: "split or merge aborted"
+    case .jobResumed: "job finished by a different leader"
+    case .rowsVacated: "rows deleted by a former member"
+    case .staleRoute: "request routed to the wrong shard"
+    case .splitMissed: "initial voter missed the split of its shard"
+    case .crashInCheckpoint: "crash in a checkpoint"
+    case .tornWrite: "write torn by a crash"
+    case .checkpointInEntry: "checkpoint in the middle of an entry"
+    case .applyWaits: "committed entry waits for a page"
+    case .applyContinues: "committed entry waits for the next turn"
+    case .followerHeldBack: "follower catch-up throttled"
+    case .entryInParts: "entry partially applied"
+    case .startOnPartOfTheLog: "start with entries left on disk"
+    case .leaderDeposed: "leader deposed with uncommitted entries"
+    case .logTruncated: "log truncated"
+    case .logReadBack: "entries read back from the log"
+    case .segmentReused: "log segment reused"
+    case .nodeFailed: "node stopped by a disk error"
+    case .cleanStop: "node shut down cleanly"
+    case .duplicate: "payload delivered twice"
+    case .heldBack: "writes waiting for flow-control credit"
+    case .batchStaged: "batch logged in parts"
+    case .segmentAllocationFailed: "no disk space for a log segment"
+    case .growthFailed: "no disk space to grow the page file"
+    case .writesRejected: "writes rejected for lack of space"
+    case .rotFound: "corruption found by scrubbing"
+    case .rotRewritten: "corrupt page rewritten from memory"
+    case .stateLost: "replica corrupted by a bad page"
+    case .stateRestored: "corrupt replica rebuilt"
+    case .logLost: "start with part of the log lost"
+    case .logDamageReported: "start rejected because of a damaged log"
+    case .snapshotMade: "snapshot sent to a lagging node"
+    case .snapshotGivenUp: "snapshot transfer aborted"
+    case .snapshotInstalled: "snapshot installed"
+    case .crashDuringSnapshot: "crash before a received snapshot is installed"
+    case .startWithSnapshot: "received snapshot installed at startup"
+    case .groupQuiescent: "leader of a quiescent group"
+    case .quiescentLeaderDied: "crash of the leader of a quiescent group"
+    case .jointAppended: "joint configuration"
+    case .learnerAppended: "learners added"
+    case .leaderLeft: "leader is no longer a voter"
+    case .removalLearned: "replica learns that it was removed"
+    case .diskReplaced: "machine with an empty disk"
+    case .onlyVoter: "group of one voter"
+    case .oldCopyRejected: "old disk copy rejected"
+    case .leadersDiffer: "table and catalog have different leaders"
+    case .staleLeaderResumed: "deposed leader resumes after a pause"
+    case .slowLeaderTransferred: "leader with a slow disk transfers leadership"
+    case .stateSalvaged: "state salvaged from ranges"
+    case .stateReplayed: "state salvaged from ranges and the log"
+    case .superblockRotted: "start on one superblock"
+    case .snapshotDamaged: "snapshot corrupted in transit"
+    case .divergenceFound: "diverged replica detected"
+    case .majorityDiedInJoint: "majority dies in a joint configuration"
+    case .overloaded: "request rejected because of overload"
+    case .replyReplayed: "reply replayed by idempotency key"
+    case .doubtResolved: "unknown outcome resolved by idempotency key"
+    case .redirected: "client redirected to the leader"
+    case .followerRead: "follower read"
+    case .snapshotRead: "historical read repeated"
+    case .snapshotTooOld: "read timestamp too old"
+    case .pinnedRead: "pinned snapshot read"
+    case .pinnedReleased: "pinned snapshot released for lack of space"
+    }
+  }
+}
+
+extension SimulationCounters {
+  mutating func count(_ state: InterestingState) { states[state.rawValue] += 1 }
+
+  package mutating func add(_ other: SimulationCounters) {
+    operations += other.operations
+    acknowledgedWrites += other.acknowledgedWrites
+    unknownOutcomes += other.unknownOutcomes
+    elections += other.elections
+    pageMisses += other.pageMisses
+    checkpoints += other.checkpoints
+    forwarded += other.forwarded
+    readRounds += other.readRounds
+    restarts += other.restarts
+    scrubbedPages += other.scrubbedPages
+    scrubPasses += other.scrubPasses
+    for index in faults.indices { faults[index] += other.faults[index] }
+    for index in states.indices { states[index] += other.states[index] }
+  }
+
+  private var named: [(name: String, count: UInt64)] {
+    let counts: [(name: String, count: UInt64)] = [
+      ("operations", operations), ("acknowledged writes", acknowledgedWrites), ("unknown outcomes", unknownOutcomes),
+      ("elections won", elections), ("restarts", restarts), ("checkpoints", checkpoints), ("page misses", pageMisses),
+      ("requests forwarded", forwarded), ("read rounds", readRounds), ("pages scrubbed", scrubbedPages),
+      ("scrub passes", scrubPasses),
+    ]
+    let faultCounts = zip(Fault.names, faults).map { (name: "fault: \($0)", count: $1) }
+    let stateCounts = zip(InterestingState.allCases, states).map { (name: "state: \($0.name)", count: $1) }
+    return counts + faultCounts + stateCounts
+  }
+
+  /// One human-readable line per counter.
+  package var lines: [String] { named.map { "\($0.name): \($0.count)" } }
+
+  /// Returns what never occurred, out of the scenario's required states or, without a scenario, everything that random
+  /// plans reach.
+  package func missing(in scenario: Scenario?, hasPlacement: Bool = true) -> [String] {
+    if let scenario { return scenario.shows.filter { states[$0.rawValue] == 0 }.map(\.name) }
+    let excused = (InterestingState.ofScenarios + (hasPlacement ? [] : InterestingState.ofPlacement)).map {
+      "state: \($0.name)"
+    }
+    return named.filter { $0.count == 0 && !excused.contains($0.name) }.map(\.name)
+  }
+}

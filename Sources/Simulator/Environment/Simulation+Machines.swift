@@ -1,0 +1,247 @@
+import Journal
+import Node
+import Primitives
+import Raft
+import Store
+
+// Drives the nodes: delivers events, runs turns and performs effects.
+
+extension Simulation {
+  /// Delivers one event to a node. Its effects are performed at the end of the turn.
+  func stepNode(_ machine: Machine, _ event: NodeEvent) {
+    guard let node = machine.node else { return }
+    node.step(event, at: machine.clock(now), into: &machine.effects)
+    observe(machine)
+    scheduleTurn(machine)
+  }
+
+  func scheduleTurn(_ machine: Machine) {
+    guard !machine.isTurnScheduled else { return }
+    (machine.isTurnScheduled, machine.turnBeganAt) = (true, now)
+    let length = Nanoseconds.microseconds(10 + random.below(traits.turnMicrosecondsMax))
+    queue.add(.turnEnd(machine.index, generation: machine.generation), at: now + length)
+  }
+
+  func isPaused(_ machine: Machine) -> Bool { machine.pausedUntil > now }
+
+  func tick(_ machine: Machine, _ generation: UInt64) {
+    guard machine.generation == generation, let node = machine.node else { return }
+    if isPaused(machine) { return queue.add(.tick(machine.index, generation: generation), at: machine.pausedUntil) }
+    machine.tickAt = .never
+    if node.nextDeadline <= machine.clock(now) { stepNode(machine, .tick) }
+    scheduleTick(machine)
+  }
+
+  /// Schedules the next tick, unless a turn is in progress. The end of the turn calls this again.
+  func scheduleTick(_ machine: Machine) {
+    guard let node = machine.node, !machine.isTurnScheduled else { return }
+    let wanted = max(machine.world(node.nextDeadline), now + .microseconds(1))
+    guard wanted != .never, wanted < machine.tickAt else { return }
+    machine.tickAt = wanted
+    queue.add(.tick(machine.index, generation: machine.generation), at: wanted)
+  }
+
+  func endTurn(_ machine: Machine, _ generation: UInt64) {
+    guard machine.generation == generation, let node = machine.node else { return }
+    if isPaused(machine) { return queue.add(.turnEnd(machine.index, generation: generation), at: machine.pausedUntil) }
+    machine.isTurnScheduled = false
+    node.step(.turnEnded, at: machine.clock(now), into: &machine.effects)
+    var effects = NodeEffects()
+    swap(&effects, &machine.effects)
+    noteOpened(machine, node.openedStart)
+    perform(effects, of: machine)
+    node.checkInvariants(walkingLog: isWalkDue(machine, node))
+    observe(machine, isTurnOver: true)
+    continueStopping(machine, drained: effects.drained)
+    scheduleTick(machine)
+  }
+
+  /// Returns whether to check the whole log. A log of n entries is checked every n turns, so the amortized cost is
+  /// constant.
+  private func isWalkDue(_ machine: Machine, _ node: Node) -> Bool {
+    machine.turnsSinceWalk += 1
+    guard machine.turnsSinceWalk > machine.walkLength else { return false }
+    machine.turnsSinceWalk = 0
+    machine.walkLength = node.shards.reduce(UInt64(node.shards.count)) { sum, shard in
+      sum + (node.view(of: shard).map { $0.raft.lastIndex.rawValue - $0.raft.cacheFloor.rawValue } ?? 0)
+    }
+    return true
+  }
+
+  private func noticed(_ notice: Notice, by machine: Machine) {
+    trace.log(now, "\(machine.id) \(notice)")
+    switch notice {
+    case .shortage(.some): counters.count(.writesRejected)
+    case .becameLeader(let shard, _): elected(machine, in: shard)
+    case .handsOver(_, _, .slowDisk): counters.count(.slowLeaderTransferred)
+    case .scrubDamage(let text, let outcome): damageReported(machine, text, outcome)
+    case .stateLost(_, let text): stateLost(machine, text)
+    case .stateRestored(let shard, _):
+      let record = machine.node?.catalog.shard(shard)
+      counters.count(
+        record?.isFirst == false && record?.initialVoters.contains { $0.node == machine.id } == true
+          ? .splitMissed : .stateRestored)
+    case .job(let id, _): jobChanged(id, at: machine)
+    case .compacted: counters.count(.pageFileCompacted)
+    case .vacated: counters.count(.rowsVacated)
+    case .salvage(_, .fits): counters.count(.stateSalvaged)
+    case .salvage(_, .fitsAfterReplay): counters.count(.stateReplayed)
+    case .scrubFinished: checkRot(machine)
+    case .snapshotMade(let shard, _, let bytes):
+      counters.count(.snapshotMade)
+      snapshotTimes[shard] = machine.node.map { bytes * 1_000_000_000 / $0.settings.limits.snapshotBytesPerSecond }
+    case .snapshotOffered: if random.chance(1, outOf: 3) { crashSoonIfEnabled(machine, within: 400) }
+    case .snapshotInstalled: if random.chance(1, outOf: 3) { crashSoonIfEnabled(machine, within: 20) }
+    case .removed: counters.count(.removalLearned)
+    case .snapshotGivenUp: counters.count(.snapshotGivenUp)
+    case .undecodable: counters.count(.snapshotDamaged)
+    case .keptSnapshotGivenUp(let snapshot, _):
+      counters.count(.pinnedReleased)
+      pinned.removeAll { $0.snapshot == snapshot }
+    case .stateDiverged(_, let node, _) where node == badMachine?.id: counters.count(.divergenceFound)
+    case .stateDiverged, .statesDiffer:
+      fail("equal replicas report no divergence", "\(machine.id) \(notice)")
+    case .snapshotRefused(_, let from, let text):
+      fail("an intact snapshot is accepted", "\(machine.id), from \(from): \(text)")
+    default: break
+    }
+  }
+
+  private func elected(_ machine: Machine, in shard: ShardID) {
+    counters.elections += 1
+    guard shard == clientShard else { return }
+    failovers.leaderElected()
+    if leader(of: Node.systemShard) !== machine { counters.count(.leadersDiffer) }
+  }
+
+  private func perform(_ effects: NodeEffects, of machine: Machine) {
+    for notice in effects.notices { noticed(notice, by: machine) }
+    for effect in effects.journal { performJournal(effect, of: machine) }
+    for effect in effects.checkpoint { performCheckpoint(effect, of: machine) }
+    for read in effects.pageReads { submitPageRead(read, of: machine) }
+    for read in effects.scrubReads { complete(.scrubRead(read), of: machine) }
+    if let write = effects.peerMemory {
+      trace.feed(write.bytes, at: write.offset)
+      machine.inFlight.append((Machine.peersName, write.offset, write.bytes, UInt64.max - 1))
+      complete(.peersWritten(write), of: machine)
+    }
+    for (to, payload) in effects.sends { send(payload, from: machine, to: Int(to.rawValue) - 1) }
+    if !effects.sends.isEmpty { sent(machine) }
+    for (id, reply) in effects.replies { sendReply(reply, number: id.rawValue, from: machine) }
+    if let failed = effects.failed {
+      trace.log(now, "\(machine.id) failed: \(failed.text)")
+      counters.count(.nodeFailed)
+      if machine.original == nil, machine.node?.isOutdated == true {
+        fail("only an old disk copy is fenced", failed.text)
+      }
+      // The operator restarts the failed node after a while.
+      machine.outage = .milliseconds(500)
+      queue.add(.fault(.processEnds(machine.index, generation: machine.generation)), at: now + .seconds(1))
+    }
+  }
+
+  /// Crashes the machine soon. Random crashes rarely hit the most critical points.
+  func crashSoonIfEnabled(_ machine: Machine, within milliseconds: UInt64) {
+    guard !isHealing, traits.hasTargetedCrashes else { return }
+    machine.outage = .milliseconds(100 + random.below(900))
+    let at = now + .microseconds(1 + random.below(milliseconds * 1000))
+    queue.add(.fault(.processEnds(machine.index, generation: machine.generation)), at: at)
+  }
+
+  private func performJournal(_ effect: JournalEffect, of machine: Machine) {
+    guard let node = machine.node else { return }
+    switch effect {
+    case .write(let write):
+      let bytes = [UInt8](node.bytes(of: write))
+      trace.feed(bytes, at: UInt64(write.file) << 40 | write.offset)
+      machine.inFlight.append((Machine.logName(write.file), write.offset, bytes, write.id))
+      logWriteSubmitted(machine)
+      complete(.logWritten(id: write.id, file: write.file, offset: write.offset, bytes: bytes), of: machine)
+    case .prepare(let effect):
+      if !effect.isFresh { counters.count(.segmentReused) }
+      machine.logWrites.removeAll { $0.file == effect.file }
+      complete(.segmentPrepared(file: effect.file, bytes: effect.bytes, isFresh: effect.isFresh), of: machine)
+    case .remove(let file):
+      machine.disk.remove(Machine.logName(file))
+      machine.logWrites.removeAll { $0.file == file }
+    case .read(let read):
+      counters.count(.logReadBack)
+      complete(.logRead(id: read.id, file: read.file, offset: read.offset, count: read.count), of: machine)
+    default: preconditionFailure("the node must consume this journal effect itself")
+    }
+  }
+
+  private func submitPageRead(_ read: PageRead, of machine: Machine) {
+    complete(.pageRead(read), of: machine)
+  }
+
+  /// Schedules the completion of a disk operation.
+  func complete(_ completion: DiskCompletion, of machine: Machine) {
+    var latency = Nanoseconds.microseconds(30 + random.below(120))
+    if machine.isDiskSlow { latency = .milliseconds(5 + random.below(250)) }
+    if now < machine.diskDelay.until { latency = latency + min(machine.diskDelay.each, machine.diskDelay.until - now) }
+    queue.add(.disk(machine.index, generation: machine.generation, completion), at: now + latency)
+  }
+
+  func diskCompleted(_ machine: Machine, _ generation: UInt64, _ completion: DiskCompletion) {
+    guard machine.generation == generation, let node = machine.node else { return }
+    if isPaused(machine) {
+      return queue.add(.disk(machine.index, generation: generation, completion), at: machine.pausedUntil)
+    }
+    switch completion {
+    case .logWritten(let id, let file, let offset, let bytes):
+      logWritten(machine, id: id, file: file, offset: offset, bytes)
+    case .segmentPrepared(let file, _, isFresh: true) where machine.isDiskFull:
+      counters.count(.segmentAllocationFailed)
+      stepNode(machine, .journal(.segmentFailed(file: file, errno: Simulation.noSpace)))
+    case .segmentPrepared(let file, let bytes, let isFresh):
+      if isFresh { machine.disk.install(Machine.logName(file), []) }
+      machine.disk.create(Machine.logName(file), bytes: Int(bytes))
+      stepNode(machine, .journal(.segmentReady(file: file)))
+    case .logRead(let id, let file, let offset, let count):
+      let bytes = machine.disk.view(Machine.logName(file), offset: offset, count: count)
+      bytes.withUnsafeBytes { node.logRead(id, bytes: $0, at: machine.clock(now), into: &machine.effects) }
+      observe(machine)
+      scheduleTurn(machine)
+    case .pageRead(let read):
+      let bytes = machine.disk.view(Machine.pagesName, offset: read.fileOffset, count: read.count)
+      bytes.withUnsafeBytes { node.pageLoaded(read, bytes: $0, at: machine.clock(now), into: &machine.effects) }
+      observe(machine)
+      scheduleTurn(machine)
+    case .scrubRead(let read): scrubRead(machine, node, read)
+    case .checkpointWrite(let write): checkpointWritten(machine, write)
+    case .peersWritten(let write):
+      machine.inFlight.removeAll { $0.name == Machine.peersName }
+      machine.disk.write(Machine.peersName, offset: write.offset, write.bytes, durable: true)
+      stepNode(machine, .peerMemoryWritten(isDurable: true))
+    }
+  }
+
+  private func scrubRead(_ machine: Machine, _ node: Node, _ read: ScrubRead) {
+    let (name, offset, count) =
+      switch read {
+      case .page(let page): (Machine.pagesName, page.fileOffset, page.count)
+      case .log(let chunk): (Machine.logName(chunk.file), chunk.offset, chunk.count)
+      }
+    let bytes = machine.disk.view(name, offset: offset, count: count)
+    // The file was removed or truncated.
+    guard bytes.count == count else { return stepNode(machine, .scrubReadFailed(read, errno: 5)) }
+    bytes.withUnsafeBytes { node.scrubbed(read, bytes: $0, at: machine.clock(now), into: &machine.effects) }
+    observe(machine)
+    scheduleTurn(machine)
+  }
+
+  /// ENOSPC.
+  static let noSpace: Int32 = 28
+
+  private func logWritten(_ machine: Machine, id: UInt64, file: UInt32, offset: UInt64, _ bytes: [UInt8]) {
+    machine.inFlight.removeAll { $0.id == id }
+    if machine.failsNextLogWrite {
+      machine.failsNextLogWrite = false
+      return stepNode(machine, .journal(.writeFailed(id, errno: 5)))
+    }
+    machine.disk.write(Machine.logName(file), offset: offset, bytes, durable: true)
+    noteLogWrite(machine, DurableLogWrite(file: file, offset: Int(offset), count: bytes.count, id: id))
+    stepNode(machine, .journal(.written(id)))
+  }
+}

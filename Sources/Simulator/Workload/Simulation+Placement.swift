@@ -1,0 +1,70 @@
+// The operator and the scheduler split, merge and move shards concurrently with all other faults. At the end, every job
+// must be finished and every key must be in exactly one shard.
+
+import Node
+import Primitives
+import Raft
+import Tables
+
+extension Simulation {
+  /// Requests a random job, usually for the clients' table, without checking whether it makes sense.
+  func shardCommand() {
+    guard let machine = leader(of: Node.systemShard), let catalog = machine.node?.catalog,
+      let table = catalog.table(named: Workload.table)
+    else { return }
+    let key = Workload.keyName(Int(random.below(UInt64(traits.keys))))
+    var shard = catalog.shard(of: table.id, .at(table.key([.string(key)])))
+    if random.chance(1, outOf: 5), let any = drawn(catalog.shards) { shard = any.id }
+    let voters = leader(of: shard)?.node?.view(of: shard)?.raft.configuration.voters.map(\.node) ?? []
+    let (from, to) = (
+      drawn(voters) ?? machine.id, drawn(members.map(\.id).filter { !voters.contains($0) }) ?? machine.id
+    )
+    let command: JobOrder =
+      switch random.below(20) {
+      case 0..<6: .split(shard, at: key)
+      case 6..<13: .merge(shard)
+      case 13..<19: .move(shard, from: from, to: to)
+      default: .drain(from)
+      }
+    sendAsOperator(.job(command), of: machine, after: .microseconds(100))
+    if random.chance(1, outOf: 5) || command == .drain(from) {
+      sendAsOperator(
+        .job(.cancel(job: (catalog.jobs.last?.id ?? 0) + 1)), of: machine,
+        after: .microseconds(1000 << random.below(10)))
+    }
+    if random.chance(1, outOf: 10) {
+      crashSoonIfEnabled(random.chance(1, outOf: 2) ? machine : leader(of: shard) ?? machine, within: 40)
+    }
+  }
+
+  private func drawn<T>(_ list: [T]) -> T? { list.isEmpty ? nil : list[Int(random.below(UInt64(list.count)))] }
+
+  func jobChanged(_ id: UInt64, at machine: Machine) {
+    guard let job = machine.node?.catalog.job(id) else { return }
+    if job.state == .running { jobsBegunBy[id] = (machine.index, machine.generation) }
+    if let fault = armedFaults.inJob.take() {
+      queue.add(.fault(fault(.node(machine.index))), at: now + .microseconds(random.below(30_000)))
+    }
+    guard job.isOver else { return }
+    if let first = jobsBegunBy.removeValue(forKey: id), first != (machine.index, machine.generation) {
+      counters.count(.jobResumed)
+    }
+    switch (job.kind, job.state) {
+    case (.split, .done): counters.count(.shardSplit)
+    case (.merge, .done): counters.count(.shardsMerged)
+    case (.move, .done): counters.count(.shardMoved)
+    case (.split, _), (.merge, _): counters.count(.splitOrMergeAborted)
+    default: break
+    }
+  }
+
+  /// Checks that each table's shards cover the key space without gaps. Call it only when no job is running.
+  func checkSpans(_ catalog: Catalog) {
+    for placement in catalog.placements where !placement.isDropping {
+      let shards = catalog.shards(of: placement.table)
+      if shards.contains(where: \.isPending) || [[]] + shards.map(\.span.end) != shards.map(\.span.start) + [[]] {
+        fail("every key is in one shard", "\(shards.map(\.span))")
+      }
+    }
+  }
+}

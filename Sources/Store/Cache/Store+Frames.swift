@@ -1,0 +1,242 @@
+// The page cache. A flat table maps each page id to its frame (16 KiB of memory). Frames are allocated from arenas and
+// returned to a free list. The eviction policy is also here.
+
+import Primitives
+
+/// The page table entry of one page id, whether or not the page is in memory.
+struct PageEntry {
+  enum State: UInt8 {
+    /// Not in memory.
+    case absent
+    /// In memory and identical to the copy on disk. May be evicted.
+    case clean
+    /// Born in the current epoch. Changed in place.
+    case dirty
+    /// Part of a checkpoint and not yet written. Only sealing changes it, just before the write.
+    case frozen
+    /// Frozen and no longer part of any tree. Its frame is released once it is written.
+    case frozenOrphan
+  }
+
+  var frame: UnsafeMutableRawPointer?
+  /// The epoch in which this process last allocated the page id. A loaded page that is older is stale. A page of the
+  /// current epoch is in the dirty list.
+  var birth = Epoch(0)
+  /// The page is pinned while this equals `Store.round`.
+  var pinRound: UInt64 = 0
+  /// The checksum of the page born in `birth`, once it is sealed.
+  var checksum: UInt32 = 0
+  /// The number of deletes prepared on this page in the current batch.
+  var preparedDeletes: UInt16 = 0
+  var state = State.absent
+  /// This field brings the entry to 32 bytes.
+  var use = PageUse()
+}
+
+/// The recent use of a cached page, which decides whether the clock hand evicts it.
+struct PageUse {
+  private static let isAccessed: UInt8 = 1
+  /// Bits 1 and 2 count how often the hand may find the page unaccessed and still spare it.
+  private static let credit: UInt8 = 2
+  private static let creditMax: UInt8 = 3 * credit
+  private static let isNew: UInt8 = 128
+  /// A page that is not accessed is evicted after at most this many revolutions of the hand.
+  static let roundsMax = 5
+
+  private var bits = isNew
+
+  /// Whether the page was accessed since the hand last passed.
+  var isAccessed: Bool { bits & Self.isAccessed != 0 }
+
+  @inline(__always) mutating func noteAccess() { bits |= Self.isAccessed }
+
+  /// Handles a visit by the clock hand and returns whether the page stays. The access that loaded a page earns no
+  /// credit. Each later revolution with an access earns one revolution without.
+  mutating func survivesSweep() -> Bool {
+    let credit = bits & Self.creditMax
+    switch (bits & Self.isNew != 0, isAccessed) {
+    case (true, let stays):
+      bits = 0
+      return stays
+    case (false, true): bits = min(credit + Self.credit, Self.creditMax)
+    case (false, false):
+      guard credit > 0 else { return false }
+      bits = credit - Self.credit
+    }
+    return true
+  }
+}
+
+/// A 4096-aligned buffer to read one page into. The store owns the memory and frees it when it is deinitialized.
+package struct LentFrame {
+  let start: UnsafeMutableRawPointer
+  package var bytes: UnsafeMutableRawBufferPointer {
+    UnsafeMutableRawBufferPointer(start: start, count: Page.byteCount)
+  }
+}
+
+/// Allocates 16 KiB frames from 2 MiB chunks aligned to 2 MiB. Free frames form an intrusive list.
+package struct FrameArenas {
+  private let memory: PageMemory
+  private var chunks: [(start: UnsafeMutableRawPointer, byteCount: Int)] = []
+  private var free: UnsafeMutableRawPointer?
+  private(set) var freeCount = 0
+  private(set) var allocatedCount = 0
+  let framesMax: Int
+
+  static let chunkFrames = 128
+
+  package init(_ limits: StoreLimits) {
+    framesMax = limits.framesMax
+    memory = limits.memory
+    while allocatedCount < min(limits.framesAtStart, framesMax) { grow() }
+  }
+
+  /// Returns a frame with arbitrary contents, or nil if all frames are in use.
+  package mutating func take() -> UnsafeMutableRawPointer? {
+    if free == nil { grow() }
+    guard let frame = free else { return nil }
+    free = frame.load(as: UnsafeMutableRawPointer?.self)
+    freeCount -= 1
+    return frame
+  }
+
+  package mutating func give(_ frame: UnsafeMutableRawPointer) {
+    frame.storeBytes(of: free, as: UnsafeMutableRawPointer?.self)
+    free = frame
+    freeCount += 1
+  }
+
+  /// Like `take`, but may exceed `framesMax`.
+  mutating func takeBeyond() -> UnsafeMutableRawPointer? {
+    grow(to: framesMax + StoreLimits.framesBeyondMax)
+    return take()
+  }
+
+  private mutating func grow() { grow(to: framesMax) }
+
+  private mutating func grow(to most: Int) {
+    let count = min(FrameArenas.chunkFrames, most - allocatedCount)
+    guard count > 0 else { return }
+    let chunk = allocate(count)
+    for index in (0..<count).reversed() { give(chunk + index * Page.byteCount) }
+    allocatedCount += count
+  }
+
+  private mutating func allocate(_ count: Int) -> UnsafeMutableRawPointer {
+    let size = count * Page.byteCount
+    let chunk = memory.allocate(size, FrameArenas.chunkFrames * Page.byteCount)
+    chunks.append((chunk, size))
+    return chunk
+  }
+
+  /// Allocates frames outside the pool that `take` draws from.
+  mutating func lend(_ count: Int) -> [LentFrame] {
+    let chunk = allocate(count)
+    return (0..<count).map { LentFrame(start: chunk + $0 * Page.byteCount) }
+  }
+
+  func deallocate() {
+    for chunk in chunks { memory.deallocate(chunk.start, chunk.byteCount) }
+  }
+}
+
+extension Store {
+  static func tableCapacity(for pageCount: UInt32) -> Int { max(1024, Int(pageCount).roundedUpToPowerOfTwo) }
+
+  /// Returns the number of page table entries for a file of `pages` pages.
+  package static func tablePages(for pages: UInt64) -> Int { max(1024, Int(pages).roundedUpToPowerOfTwo) }
+
+  /// The current number of page table entries.
+  package var tablePages: Int { tableCount }
+
+  /// Grows the page table and the bitmaps to cover page `last`.
+  func growTable(through last: Int) {
+    guard last >= tableCount else { return }
+    let grown = (last + 1).roundedUpToPowerOfTwo
+    let new = UnsafeMutablePointer<PageEntry>.allocate(capacity: grown)
+    new.moveInitialize(from: table, count: tableCount)
+    (new + tableCount).initialize(repeating: PageEntry(), count: grown - tableCount)
+    table.deallocate()
+    table = new
+    tableCount = grown
+    space.pointee.reserve(grown)
+  }
+
+  @inline(__always) func entry(_ page: PageID) -> UnsafeMutablePointer<PageEntry> { table + Int(page.rawValue) }
+
+  /// Returns read buffers that do not count against the frame limit. They are valid for the store's lifetime.
+  package func lendFrames(_ count: Int) -> [LentFrame] { frames.pointee.lend(count) }
+
+  /// The number of additional frames that the next checkpoint may need. It writes each dirty page as frozen, and most
+  /// pages change again in the meantime, so each may need a copy. Frames of the running checkpoint are free by then.
+  package var framesToCopy: Int {
+    let free = frames.pointee.allocatedCount - residentCount
+    return max(0, min(dirtyCount - frozenCount - free, frames.pointee.framesMax - frames.pointee.allocatedCount))
+  }
+
+  /// Returns a frame, evicting a clean page if necessary.
+  func takeFrame() -> UnsafeMutableRawPointer {
+    if let frame = frames.pointee.take() { return frame }
+    // Do not evict the pages that a large batch has loaded so far.
+    if state.pointee.allowsLargeBatch, let frame = frames.pointee.takeBeyond() { return frame }
+    let isReclaimed = reclaimFrame()
+    guard let frame = isReclaimed ? frames.pointee.take() : frames.pointee.takeBeyond() else {
+      preconditionFailure("dirty, frozen and pinned pages leave a frame free")
+    }
+    return frame
+  }
+
+  /// The maximum number of pages spared in one search. After that the hand evicts the next page even if it was
+  /// accessed, so that a search never stalls the lane by sweeping all of a large table.
+  static let chancesMax = 256
+
+  /// Evicts the next clean, unpinned page that was not used recently, and returns false if there is none. This is the
+  /// clock algorithm (Corbató, 1968) with counters, as in Smith's GCLOCK (1978).
+  private func reclaimFrame() -> Bool {
+    let end = Int(space.pointee.pageCount)
+    var chances = Store.chancesMax
+    for _ in 0..<PageUse.roundsMax * max(end, 1) {
+      sweepHand = sweepHand + 1 < end ? sweepHand + 1 : 2
+      guard sweepHand < end, mayEvict(table + sweepHand) else { continue }
+      guard chances > 0, table[sweepHand].use.survivesSweep() else {
+        dropFrame(table + sweepHand)
+        return true
+      }
+      chances -= 1
+    }
+    return false
+  }
+
+  private func mayEvict(_ entry: UnsafeMutablePointer<PageEntry>) -> Bool {
+    entry.pointee.state == .clean && entry.pointee.pinRound != round
+  }
+
+  /// Evicts a clean, unpinned page. Returns false if the page is not in memory or cannot be evicted.
+  @discardableResult
+  package func evict(_ page: PageID) -> Bool {
+    guard Int(page.rawValue) < tableCount else { return false }
+    let entry = entry(page)
+    guard mayEvict(entry) else { return false }
+    dropFrame(entry)
+    return true
+  }
+
+  /// Evicts every evictable page. For tests and for releasing memory.
+  package func evictAll() {
+    for page in 2..<UInt32(space.pointee.pageCount) { evict(PageID(page)) }
+  }
+
+  func dropFrame(_ entry: UnsafeMutablePointer<PageEntry>) {
+    guard let frame = entry.pointee.frame else { preconditionFailure("a page in memory has a frame") }
+    invalidateWalk()
+    frames.pointee.give(frame)
+    entry.pointee.frame = nil
+    entry.pointee.state = .absent
+    residentCount -= 1
+  }
+}
+
+extension Int {
+  var roundedUpToPowerOfTwo: Int { self <= 1 ? 1 : 1 << (Int.bitWidth - (self - 1).leadingZeroBitCount) }
+}

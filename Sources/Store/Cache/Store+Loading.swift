@@ -1,0 +1,91 @@
+// Loading pages: access, miss, read and verify.
+
+import Primitives
+
+extension Store {
+  /// Returns the page if it is in memory and matches the pointer.
+  @inline(__always) func resident(_ pointer: PagePointer, _ kind: PageKind, level: UInt8) -> Page? {
+    let index = Int(pointer.page.rawValue)
+    guard index < tableCount, let frame = table[index].frame else { return nil }
+    let page = Page(frame)
+    guard page.tag == Page.tag(kind: kind, level: level, id: pointer.page), page.birth == pointer.birth else {
+      return nil
+    }
+    return page
+  }
+
+  /// Accesses a page and marks it as recently used. Throws if the page is not in memory or a miss is injected.
+  @inline(__always) func access(_ pointer: PagePointer, _ kind: PageKind, level: UInt8) throws(PageMissing) -> Page {
+    if let page = resident(pointer, kind, level: level), limits.missChance == 0 || !injectsMiss(pointer.page) {
+      table[Int(pointer.page.rawValue)].use.noteAccess()
+      return page
+    }
+    throw PageMissing(pointer: pointer, kind: kind, level: level)
+  }
+
+  /// Accesses a page in pass two, where it must be pinned or dirty.
+  @inline(__always) func prepared(_ pointer: PagePointer, _ kind: PageKind, level: UInt8) -> Page {
+    guard let page = resident(pointer, kind, level: level) else {
+      preconditionFailure("pass two touches only pages that pass one has pinned")
+    }
+    return page
+  }
+
+  /// For tests: evicts the page at random, if it is evictable. Recently loaded pages are spared so that retries make
+  /// progress.
+  @inline(never) private func injectsMiss(_ page: PageID) -> Bool {
+    accessCount &+= 1
+    guard accessCount &- loadedAt[page, default: 0] > 500 else { return false }
+    return missRandom.chance(limits.missChance, outOf: 1000) && evict(page)
+  }
+
+  /// Returns the read request for a missing page. Requesting a page twice is harmless.
+  package func pageRead(for missing: PageMissing) -> PageRead {
+    PageRead(PageMissing(pointer: sealed(missing.pointer), kind: missing.kind, level: missing.level))
+  }
+
+  /// Installs a page that was read from disk. The bytes are copied, so the caller may reuse the buffer.
+  ///
+  /// Throws, without changing anything, if the bytes do not match the pointer. If the page id was reallocated after the
+  /// request, the bytes are ignored: they are no longer needed and may belong to the new page.
+  package func pageLoaded(_ read: PageRead, _ bytes: UnsafeRawBufferPointer) throws(PageDamage) {
+    guard try shouldCache(read, bytes), let source = bytes.baseAddress else { return }
+    let frame = takeFrame()
+    frame.copyMemory(from: source, byteCount: Page.byteCount)
+    place(read.page, in: frame)
+  }
+
+  /// Installs a page that was read into a buffer from `lendFrames`, without copying. The buffer becomes the page's
+  /// frame, and `lent` is replaced with another one.
+  package func pageLoaded(_ read: PageRead, in lent: inout LentFrame) throws(PageDamage) {
+    guard try shouldCache(read, UnsafeRawBufferPointer(lent.bytes)) else { return }
+    let frame = takeFrame()
+    place(read.page, in: lent.start)
+    lent = LentFrame(start: frame)
+  }
+
+  private func shouldCache(_ read: PageRead, _ bytes: UnsafeRawBufferPointer) throws(PageDamage) -> Bool {
+    guard read.missing.kind == .bitmap || isWanted(read) else { return false }
+    try checkPage(bytes, is: read.missing, pageCount: space.pointee.pageCount)
+    guard read.missing.kind == .bitmap else { return true }
+    try bitmapLoaded(read.missing.pointer, bytes)
+    return false
+  }
+
+  private func place(_ page: PageID, in frame: UnsafeMutableRawPointer) {
+    let entry = entry(page)
+    entry.pointee.frame = frame
+    entry.pointee.state = .clean
+    entry.pointee.use = PageUse()
+    if limits.missChance > 0 { loadedAt[page] = accessCount }
+    residentCount += 1
+  }
+
+  /// Returns false if the page is already in memory, or was freed or reallocated after the request. The pages of a
+  /// pinned tree may have been freed when it was released.
+  private func isWanted(_ read: PageRead) -> Bool {
+    guard Int(read.page.rawValue) < tableCount, space.pointee.mayBeInUse(read.page.rawValue) else { return false }
+    let entry = entry(read.page)
+    return entry.pointee.frame == nil && read.missing.pointer.birth >= entry.pointee.birth
+  }
+}

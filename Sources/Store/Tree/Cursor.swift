@@ -1,0 +1,216 @@
+// Iteration over a tree in key order, forward and backward.
+
+import Primitives
+
+/// A position in a shard's tree.
+///
+/// The cursor refers to pages by their page pointers, so it survives evictions and loads. A step that misses leaves the
+/// cursor unchanged and can be retried after the page is loaded. A change to any tree, or a freeze, invalidates the
+/// cursor until the next seek.
+package final class Cursor {
+  /// A page on the path to the row, and the slot followed in it.
+  private struct Step {
+    var pointer = PagePointer.none
+    var slot = 0
+  }
+
+  private let store: Store
+  private let tree: UnsafeMutablePointer<Tree>
+  /// `steps` is the path to the current row. `trial` is the path being explored, which replaces `steps` if no page is
+  /// missing.
+  private let steps: UnsafeMutablePointer<Step>
+  private let trial: UnsafeMutablePointer<Step>
+  private let state: UnsafeMutablePointer<State>
+
+  /// Stored behind a pointer to avoid an exclusivity check on each step.
+  private struct State {
+    var changeCount: UInt64
+    var isOnRow = false
+  }
+
+  init(_ store: Store, _ tree: UnsafeMutablePointer<Tree>) {
+    self.store = store
+    self.tree = tree
+    state = .allocate(capacity: 1)
+    state.initialize(to: State(changeCount: store.changeCount))
+    steps = .allocate(capacity: Int(Tree.heightMax))
+    trial = .allocate(capacity: Int(Tree.heightMax))
+    steps.initialize(repeating: Step(), count: Int(Tree.heightMax))
+    trial.initialize(repeating: Step(), count: Int(Tree.heightMax))
+  }
+
+  deinit {
+    steps.deallocate()
+    trial.deallocate()
+    state.deallocate()
+  }
+}
+
+extension Cursor {
+  /// Whether the cursor is on a row. False before the first seek and past either end.
+  package var isOnRow: Bool { state.pointee.isOnRow }
+}
+
+extension Store {
+  package func cursor(_ shard: ShardID) throws(PageMissing) -> Cursor {
+    guard let state = try find(shard) else { preconditionFailure("rows are read from shards that exist") }
+    return Cursor(self, state.pointee.tree)
+  }
+}
+
+// MARK: Seeking. Each method returns whether the cursor is on a row.
+
+extension Cursor {
+  /// Moves to the first row whose key is at or after `key`.
+  package func seek(atOrAfter key: UnsafeRawBufferPointer) throws(PageMissing) -> Bool {
+    try seek { $0.level == 0 ? $0.find(key).index : $0.childIndex(key) }
+  }
+
+  /// Moves to the last row whose key is before `key`.
+  package func seek(before key: UnsafeRawBufferPointer) throws(PageMissing) -> Bool {
+    try seek { $0.level == 0 ? $0.find(key).index - 1 : $0.childIndex(key) }
+  }
+
+  package func first() throws(PageMissing) -> Bool { try seek { _ in 0 } }
+
+  package func last() throws(PageMissing) -> Bool { try seek { $0.count - 1 } }
+
+  private func seek(_ choose: (Page) -> Int) throws(PageMissing) -> Bool {
+    state.pointee = State(changeCount: store.changeCount)
+    guard tree.pointee.height > 0 else { return false }
+    var level = Int(tree.pointee.height) - 1
+    var pointer = tree.pointee.root
+    while true {
+      let page = try store.access(pointer, .tree, level: UInt8(level))
+      trial[level] = Step(pointer: pointer, slot: choose(page))
+      if level == 0 { return try settle(page) }
+      pointer = page.child(trial[level].slot)
+      level -= 1
+      if level == 0 { store.prefetchSlots(of: pointer.page) }
+    }
+  }
+
+  /// Finishes a seek. If the slot is just outside the leaf, the row is in the adjacent leaf on that side.
+  private func settle(_ leaf: Page) throws(PageMissing) -> Bool {
+    let slot = trial[0].slot
+    if slot >= 0, slot < leaf.count {
+      accept()
+      return true
+    }
+    return try cross(forward: slot >= 0)
+  }
+
+  private func accept() {
+    steps.update(from: trial, count: Int(tree.pointee.height))
+    state.pointee.isOnRow = true
+  }
+}
+
+// MARK: Stepping
+
+extension Cursor {
+  /// The prefetch distance. Records are laid out in insertion order, which the hardware prefetcher cannot predict.
+  private static var prefetchDistance: Int { 4 }
+
+  /// Moves to the next row. Returns false at the end, leaving the cursor on no row.
+  package func next() throws(PageMissing) -> Bool {
+    let leaf = try leaf()
+    let slot = steps[0].slot &+ 1
+    if slot < leaf.count {
+      steps[0].slot = slot
+      leaf.prefetchRecord(slot &+ Cursor.prefetchDistance)
+      return true
+    }
+    return try leave(forward: true)
+  }
+
+  /// Moves to the previous row.
+  package func previous() throws(PageMissing) -> Bool {
+    let leaf = try leaf()
+    let slot = steps[0].slot &- 1
+    if slot >= 0 {
+      steps[0].slot = slot
+      leaf.prefetchRecord(slot &- Cursor.prefetchDistance)
+      return true
+    }
+    return try leave(forward: false)
+  }
+
+  private func leave(forward: Bool) throws(PageMissing) -> Bool {
+    trial.update(from: steps, count: Int(tree.pointee.height))
+    if try cross(forward: forward) { return true }
+    state.pointee.isOnRow = false
+    return false
+  }
+
+  /// Moves from the leaf of `trial` to the nearest non-empty leaf in the given direction.
+  private func cross(forward: Bool) throws(PageMissing) -> Bool {
+    let height = Int(tree.pointee.height)
+    while true {
+      var level = 1
+      while level < height, try !turn(level, forward: forward) { level += 1 }
+      if level >= height { return false }
+      let leaf = try descend(from: level, forward: forward)
+      guard leaf.count > 0 else { continue }
+      accept()
+      return true
+    }
+  }
+
+  /// Moves to the adjacent slot of an inner page. Returns false if there is none.
+  private func turn(_ level: Int, forward: Bool) throws(PageMissing) -> Bool {
+    let page = try store.access(trial[level].pointer, .tree, level: UInt8(level))
+    let slot = trial[level].slot + (forward ? 1 : -1)
+    guard slot >= 0, slot < page.count else { return false }
+    trial[level].slot = slot
+    return true
+  }
+
+  /// Descends to the near end of the subtree that `trial` points to at `level`.
+  private func descend(from level: Int, forward: Bool) throws(PageMissing) -> Page {
+    var page = try store.access(trial[level].pointer, .tree, level: UInt8(level))
+    for lower in (0..<level).reversed() {
+      let slot = trial[lower + 1].slot
+      let pointer = page.child(slot)
+      if lower == 0 { prefetchLeaf(of: page, slot + (forward ? 1 : -1)) }
+      page = try store.access(pointer, .tree, level: UInt8(lower))
+      trial[lower] = Step(pointer: pointer, slot: forward ? 0 : page.count - 1)
+    }
+    return page
+  }
+
+  /// Prefetches the slots of the following leaf, so that they arrive while the current leaf is read.
+  private func prefetchLeaf(of parent: Page, _ slot: Int) {
+    if slot >= 0, slot < parent.count { store.prefetchSlots(of: parent.child(slot).page) }
+  }
+}
+
+// MARK: The row
+
+extension Cursor {
+  /// Returns the key and the value. Both are valid until the next call that may change or load pages, or that reads
+  /// another overflow value.
+  package func row() throws(PageMissing) -> (key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer) {
+    let (leaf, slot) = (try leaf(), steps[0].slot)
+    return (leaf.key(slot), try store.value(of: leaf, slot))
+  }
+
+  /// Returns the row's key, valid until the next call that may change or load pages.
+  package func key() throws(PageMissing) -> UnsafeRawBufferPointer { try leaf().key(steps[0].slot) }
+
+  /// Returns the row's value, valid until the next call that may change or load pages, or that reads another overflow
+  /// value.
+  package func value() throws(PageMissing) -> UnsafeRawBufferPointer {
+    try store.value(of: try leaf(), steps[0].slot)
+  }
+
+  @inline(__always) private func leaf() throws(PageMissing) -> Page {
+    precondition(isOnRow, "the cursor is on a row")
+    precondition(state.pointee.changeCount == store.changeCount, "a cursor must seek again after a tree changes")
+    let pointer = steps[0].pointer
+    guard let page = store.resident(pointer, .tree, level: 0) else {
+      throw PageMissing(pointer: pointer, kind: .tree, level: 0)
+    }
+    return page
+  }
+}

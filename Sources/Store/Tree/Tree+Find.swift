@@ -1,0 +1,88 @@
+// Reading one key.
+
+import Primitives
+
+/// The result of a read that accepts values up to a given length.
+package enum BoundedValue {
+  /// The value, valid until the next call to the store.
+  case value(UnsafeRawBufferPointer)
+  case tooLong(bytes: Int)
+}
+
+extension Store {
+  /// Returns the value of `key`, or nil. The bytes are valid until the next call that may change or load pages, or that
+  /// reads another overflow value. After `prepareRead` of the key, this cannot miss until `endWrite`.
+  package func get(
+    _ shard: ShardID, _ key: UnsafeRawBufferPointer
+  ) throws(PageMissing) -> UnsafeRawBufferPointer? {
+    guard let state = try find(shard) else { preconditionFailure("rows are read from shards that exist") }
+    return try get(state.pointee.tree, key)
+  }
+
+  /// Like `get`, but a value of more than `bytesMax` bytes is neither loaded nor copied: only its length is returned.
+  ///
+  /// Throws `PageMissing` if a page has to be loaded first.
+  package func get(
+    _ shard: ShardID, _ key: UnsafeRawBufferPointer, bytesMax: Int
+  ) throws(PageMissing) -> BoundedValue? {
+    guard let state = try find(shard) else { preconditionFailure("rows are read from shards that exist") }
+    guard state.pointee.tree.pointee.height > 0 else { return nil }
+    let leaf = try findLeaf(state.pointee.tree, key)
+    let (index, found) = leaf.find(key)
+    guard found else { return nil }
+    let stored = UnsafeRawBufferPointer(leaf.stored(index))
+    let length = leaf.isOverflow(index) ? OverflowList(checked: stored).valueCount : stored.count
+    return length > bytesMax ? .tooLong(bytes: length) : .value(try value(of: leaf, index))
+  }
+
+  @inline(__always) func get(
+    _ tree: UnsafeMutablePointer<Tree>, _ key: UnsafeRawBufferPointer
+  ) throws(PageMissing) -> UnsafeRawBufferPointer? {
+    guard tree.pointee.height > 0 else { return nil }
+    let leaf = try findLeaf(tree, key)
+    let (index, found) = leaf.find(key)
+    return found ? try value(of: leaf, index) : nil
+  }
+
+  @inline(__always) private func findLeaf(
+    _ tree: UnsafeMutablePointer<Tree>, _ key: UnsafeRawBufferPointer
+  ) throws(PageMissing) -> Page {
+    var level = UInt8(tree.pointee.height - 1)
+    var page = try access(tree.pointee.root, .tree, level: level)
+    while level > 0 {
+      level -= 1
+      let child = page.child(page.childIndex(key))
+      if level == 0 { prefetchSlots(of: child.page) }
+      page = try access(child, .tree, level: level)
+    }
+    return page
+  }
+
+  /// Prefetches the first cache lines of the page that will be searched next.
+  @inline(__always) func prefetchSlots(of page: PageID) {
+    let index = Int(page.rawValue)
+    if index < tableCount, let frame = table[index].frame { Page(frame).prefetchSlots() }
+  }
+
+  /// Performs `get` in pass two, for a key that was prepared with `prepareRead` or written in this batch.
+  package func getPrepared(_ shard: ShardID, _ key: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer? {
+    do throws(PageMissing) {
+      return try get(shard, key)
+    } catch { preconditionFailure("pass two reads only what pass one has prepared") }
+  }
+
+  /// Returns a key that divides the rows before `end` roughly in half, estimated from a single root-to-leaf path.
+  /// Returns nil if there are fewer than two rows.
+  package func middleKey(_ shard: ShardID, before end: UnsafeRawBufferPointer) throws(PageMissing) -> [UInt8]? {
+    guard let tree = try find(shard)?.pointee.tree.pointee, tree.height > 0 else { return nil }
+    var page = try access(tree.root, .tree, level: UInt8(tree.height - 1))
+    var share = 0.5
+    while page.level > 0 {
+      let place = share * Double(page.childIndex(end) + 1)
+      share = place - place.rounded(.down)
+      page = try access(page.child(Int(place)), .tree, level: page.level - 1)
+    }
+    let count = page.find(end).index
+    return count > 0 && tree.rows > 1 ? Array(page.key(Int(share * Double(count)))) : nil
+  }
+}

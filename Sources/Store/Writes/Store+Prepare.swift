@@ -1,0 +1,218 @@
+// Pass one: find, pin and reserve. Pass two relies on these guarantees.
+//
+// Frames are reserved for the worst case: dirty and frozen pages stay in memory, every pinned page stays and may be
+// copied, and every operation may split each level of its tree. The total, plus headroom for loading pages and for the
+// next freeze, must fit in the available frames.
+
+import Primitives
+
+extension Store {
+  /// Frames that no batch may reserve. They are for loading pages (a large value needs 74 at once) and for the next
+  /// freeze.
+  var headroomFrames: Int { Store.framesToLoad + framesToFreeze }
+  private static let framesToLoad = 128
+  private var framesToFreeze: Int { space.pointee.bitmapCount }
+
+  /// The number of dirty pages above which a checkpoint is due: three eighths of the frames. Checkpoint pacing keeps
+  /// dirty plus frozen pages within twice that, which leaves a quarter for pins and reservations. Trees with fewer
+  /// pages than this can never reach the threshold, so it does not trigger when all data fits in memory.
+  package var dirtyPagesMax: Int { 3 * max(0, limits.framesMax - headroomFrames) / 8 }
+
+  /// Prepares a `put` or `delete` of `key` with a value of at most `valueCount` bytes. With `forDelete`, the write is
+  /// part of a deletion and may use the disk space reserved for deletes.
+  package func prepareWrite(
+    _ shard: ShardID, _ key: UnsafeRawBufferPointer, valueCount: Int, forDelete: Bool = false
+  ) throws(PrepareFailure) {
+    precondition(key.count <= StoreLimits.keyCountMax, "a key is within its limit")
+    precondition(valueCount <= StoreLimits.valueCountMax, "a value is within its limit")
+    let isInline = Store.isInline(keyCount: key.count, valueCount: valueCount)
+    let overflowPages = isInline ? 0 : OverflowList.pageCount(valueCount)
+    let tree = try openTree(shard)
+    try missing { () throws(PageMissing) in try pinPath(tree, key, forDelete: false) }
+    try reserve(Int(tree.pointee.height) + 2 + overflowPages, keepsFree: limits.headroomPages(forDelete: forDelete))
+  }
+
+  /// Prepares a `delete` of `key`, including a possible merge of its leaf.
+  package func prepareDelete(_ shard: ShardID, _ key: UnsafeRawBufferPointer) throws(PrepareFailure) {
+    precondition(key.count <= StoreLimits.keyCountMax, "a key is within its limit")
+    let tree = try openTree(shard)
+    try missing { () throws(PageMissing) in try pinPath(tree, key, forDelete: true) }
+    try reserve(0, keepsFree: limits.deleteHeadroomPages)
+  }
+
+  /// Prepares a `put` or `delete` with `retainingOldAs: retainedKey`, in addition to `prepareWrite` or `prepareDelete`
+  /// for the row itself. A retained overflow value keeps its pages, so the reservation does not depend on its size.
+  ///
+  /// The retained keys of one batch must be adjacent in call order, as ascending versions are. Each then splits at most
+  /// one leaf, and on the levels above, one page in a hundred besides the first.
+  package func prepareRetain(
+    _ shard: ShardID, as retainedKey: UnsafeRawBufferPointer, forDelete: Bool
+  ) throws(PrepareFailure) {
+    precondition(retainedKey.count <= StoreLimits.retainedKeyCountMax, "a retained key is within its limit")
+    let tree = try openTree(shard)
+    try missing { () throws(PageMissing) in try pinPath(tree, retainedKey, forDelete: false) }
+    let levels = retainedRound == round ? 0 : Int(tree.pointee.height) + 2
+    try reserve(levels + 2, keepsFree: limits.headroomPages(forDelete: forDelete))
+    retainedRound = round
+  }
+
+  /// Prepares a `get` of `key`. Its leaf and overflow pages stay in memory until `endWrite`.
+  package func prepareRead(_ shard: ShardID, _ key: UnsafeRawBufferPointer) throws(PrepareFailure) {
+    isBatchOpen = true
+    try missing { () throws(PageMissing) in
+      guard let state = try find(shard) else { preconditionFailure("rows are read from shards that exist") }
+      let tree = state.pointee.tree
+      try pinPath(tree, key, forDelete: false)
+      try pinValue(tree)
+    }
+    try reserve(0, keepsFree: 0)
+  }
+
+  /// Prepares `createShard`, `dropShard` or `setMetadata`.
+  package func prepareShard(_ shard: ShardID) throws(PrepareFailure) {
+    isBatchOpen = true
+    try missing { () throws(PageMissing) in
+      try requireSpace()
+      _ = try find(shard)
+    }
+    try prepareRecord(shard, keepsFree: limits.deleteHeadroomPages)
+  }
+
+  /// Prepares `setMetadata` for a checkpoint. It may use the last pages and frames, because checkpoints are what frees
+  /// them.
+  package func prepareCheckpoint(_ shard: ShardID) throws(PrepareFailure) {
+    isBatchOpen = true
+    try missing { () throws(PageMissing) in
+      try requireSpace()
+      _ = try find(shard)
+    }
+    try prepareRecord(shard, keepsFree: 0, forCheckpoint: true)
+  }
+
+  /// Lets a batch exceed `framesMax` until the next checkpoint begins, because entries in the log must be applied. Call
+  /// after a batch ran out of frames. Returns false, and allows nothing, if a checkpoint would free enough frames to
+  /// matter.
+  package func allowLargeBatch() -> Bool {
+    guard hasLittleToWrite else { return false }
+    state.pointee.allowsLargeBatch = true
+    return true
+  }
+
+  /// Ends a completed or abandoned batch and unpins all pages.
+  package func endWrite() {
+    cutEmptied()
+    round &+= 1
+    pinnedCount = 0
+    reservedCount = 0
+    isBatchOpen = false
+  }
+
+  func openTree(_ shard: ShardID) throws(PrepareFailure) -> UnsafeMutablePointer<Tree> {
+    isBatchOpen = true
+    let state = try missing { () throws(PageMissing) in
+      try requireSpace()
+      return try find(shard)
+    }
+    guard let state else { preconditionFailure("rows are written to shards that exist") }
+    if state.pointee.touched != epoch, state.pointee.preparedRound != round {
+      try prepareRecord(shard, keepsFree: limits.deleteHeadroomPages)
+      state.pointee.preparedRound = round
+    }
+    return state.pointee.tree
+  }
+
+  func prepareRecord(_ shard: ShardID, keepsFree: Int, forCheckpoint: Bool = false) throws(PrepareFailure) {
+    var key = shard.rawValue.bigEndian
+    try missing { () throws(PageMissing) in
+      try withUnsafeBytes(of: &key) { bytes throws(PageMissing) in try pinPath(directory, bytes, forDelete: true) }
+    }
+    try reserve(Int(directory.pointee.height) + 2, keepsFree: keepsFree, forCheckpoint: forCheckpoint)
+  }
+
+  @inline(__always) func missing<T>(_ body: () throws(PageMissing) -> T) throws(PrepareFailure) -> T {
+    do throws(PageMissing) { return try body() } catch { throw .missing(error) }
+  }
+}
+
+// MARK: Pinning
+
+extension Store {
+  func pinPath(
+    _ tree: UnsafeMutablePointer<Tree>, _ key: UnsafeRawBufferPointer, forDelete: Bool
+  ) throws(PageMissing) {
+    let height = Int(tree.pointee.height)
+    guard height > 0 else { return }
+    if isWalked(tree, key) {
+      for level in 0..<height { pin(path[level].page) }
+    } else {
+      try walk(tree, key, pins: true)
+    }
+    guard forDelete else { return }
+    for level in 0..<height - 1 where willBeSmall(path[level].page, key) {
+      try pinSibling(path[level + 1].page, path[level + 1].slot, level: UInt8(level))
+    }
+  }
+
+  @inline(__always) func pin(_ page: Page) {
+    let entry = entry(page.id)
+    guard entry.pointee.pinRound != round else { return }
+    entry.pointee.pinRound = round
+    entry.pointee.preparedDeletes = 0
+    if page.birth != epoch { pinnedCount += 1 }
+  }
+
+  /// Returns whether the page will be small enough to merge after all deletes prepared on it.
+  private func willBeSmall(_ page: Page, _ key: UnsafeRawBufferPointer) -> Bool {
+    guard page.level == 0 else { return page.usedCount < Store.smallCount }
+    let (index, found) = page.find(key)
+    guard found else { return false }
+    let entry = entry(page.id)
+    entry.pointee.preparedDeletes &+= 1
+    let size = Page.slotCount + Page.recordCount(page.record(index))
+    return page.usedCount - Int(entry.pointee.preparedDeletes) * size < Store.smallCount
+  }
+
+  private func pinSibling(_ parent: Page, _ slot: Int, level: UInt8) throws(PageMissing) {
+    guard parent.count > 1 else { return }
+    let neighbour = slot + 1 < parent.count ? slot + 1 : slot - 1
+    pin(try access(parent.child(neighbour), .tree, level: level))
+  }
+
+  /// Pins the overflow pages of the key whose path was pinned last.
+  private func pinValue(_ tree: UnsafeMutablePointer<Tree>) throws(PageMissing) {
+    guard tree.pointee.height > 0 else { return }
+    let (page, walk) = (path[0].page, state.pointee.walk)
+    guard walk.isFound, page.isOverflow(walk.index) else { return }
+    let list = OverflowList(checked: UnsafeRawBufferPointer(page.stored(walk.index)))
+    for i in 0..<list.pageCount { pin(try access(list.pointer(i), .overflow, level: 0)) }
+  }
+
+  /// Allows only one large batch at a time, so that the pages left to write are again bounded by `framesMax`.
+  private func isLargeBatchAllowed(_ forCheckpoint: Bool) -> Bool {
+    state.pointee.allowsLargeBatch && (forCheckpoint || hasLittleToWrite)
+  }
+
+  private var hasLittleToWrite: Bool { dirtyCount + frozenCount <= limits.framesMax / 8 }
+
+  /// Reserves `need` new pages, in addition to one copy of each pinned page.
+  func reserve(_ need: Int, keepsFree: Int, forCheckpoint: Bool = false) throws(PrepareFailure) {
+    let new = pinnedCount + reservedCount + need
+    let staying = dirtyCount + frozenCount + pinnedCount
+    let forFreeze = framesToFreeze
+    let headroom = forCheckpoint ? forFreeze : Store.framesToLoad + forFreeze
+    guard staying + new + headroom <= limits.framesMax || isLargeBatchAllowed(forCheckpoint) else { throw .outOfMemory }
+    guard new + forFreeze + keepsFree <= space.pointee.available(pagesMax: pageLimit) else {
+      resize.needed = max(resize.needed, new + forFreeze + keepsFree)
+      throw .diskFull
+    }
+    reservedCount += need
+  }
+}
+
+extension StoreLimits {
+  func headroomPages(forDelete: Bool) -> Int { forDelete ? deleteHeadroomPages : putHeadroomPages }
+  /// The pages left for deletes and checkpoints when writes are rejected.
+  var putHeadroomPages: Int { deleteHeadroomPages + reservePages }
+  /// The pages left for checkpoints when deletes are rejected.
+  var deleteHeadroomPages: Int { 64 }
+}

@@ -1,0 +1,55 @@
+import Primitives
+import Store
+
+// The fast path for the most common command, a single-row put. It skips staging and copies the row from the command
+// into its leaf.
+
+extension ShardMachine {
+  /// An unretained reference to the table of the last put. The catalog of that generation keeps the table alive.
+  struct CachedTable {
+    let generation: UInt64
+    let id: TableID
+    let schema: UInt32
+    let table: Unmanaged<Table>
+  }
+
+  /// Applies a single-row put if no old version must be retained, the put is valid, its condition holds, and the leaf
+  /// can be written in place. Otherwise returns nil and changes nothing.
+  func putInPlace(
+    _ command: UnsafeRawBufferPointer, _ version: Timestamp, _ store: Store, _ ahead: LeafHint
+  ) throws(PrepareFailure) -> Reply? {
+    guard let view = OperationView(single: command), view.kind == .put, isValid(view) else { return nil }
+    let place: LeafPosition?
+    do throws(PageMissing) { place = try store.fastPathPosition(shard, view.stateKey, ahead: ahead) } catch {
+      throw .missing(error)
+    }
+    guard let place, case let value = place.value, value == nil || !totals.history.isRetained,
+      admits(view.condition, value), case let old = value.map({ entryHash(key: view.stateKey, value: $0) }),
+      let target = store.open(place, view.stateKey, valueCount: StoredValue.headerBytes + view.body.count)
+    else { return nil }
+    StoredValue.write(version, previous: StoredValue.noPrevious, view.body, to: target)
+    count(old: old, new: entryHash(key: view.stateKey, value: UnsafeRawBufferPointer(target)))
+    return .row(old == nil ? .created(version) : .replaced(version))
+  }
+
+  private func isValid(_ view: OperationView) -> Bool {
+    guard let cached = cachedTable(view.table), cached.schema == view.schema else { return false }
+    return cached.table._withUnsafeGuaranteedRef { $0.isValidKey(view.key) && $0.isValidRow(view.body) }
+  }
+
+  private func cachedTable(_ id: TableID) -> CachedTable? {
+    if let cached, cached.id == id, cached.generation == catalog.generation { return cached }
+    guard let table = catalog.table(id), !table.id.isSystem else { return nil }
+    cached = CachedTable(
+      generation: catalog.generation, id: id, schema: table.schema, table: Unmanaged.passUnretained(table))
+    return cached
+  }
+
+  private func admits(_ condition: Condition, _ value: UnsafeRawBufferPointer?) -> Bool {
+    switch condition {
+    case .none: true
+    case .ifMatch(let wanted): value.map { StoredValue.version($0) == wanted } ?? false
+    case .ifNoneMatch: value == nil
+    }
+  }
+}

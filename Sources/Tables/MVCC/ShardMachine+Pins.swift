@@ -1,0 +1,88 @@
+import Primitives
+import Store
+
+// Pinned snapshots. History is collected from its oldest end, so the oldest pin also protects everything after it. A
+// pin ends when it is released or when it expires on the shard's clock, even if its owner has crashed.
+//
+// A pin covers all tables. The system shard stores the list, and each `advance` command carries the oldest pin to the
+// other shards. Those shards may not be retaining history yet, so all of them are put on *hold* before a snapshot is
+// pinned.
+
+extension ShardMachine {
+  /// Pins this command's timestamp, and starts retaining versions if necessary.
+  func pin(_ reader: inout ByteReader, _ version: Timestamp, _ store: Store) throws(PrepareFailure) -> Reply {
+    guard catalog.isSystemCatalog, let ttl = number(&reader, as: UInt32.self), let owner = owner(&reader),
+      reader.isAtEnd,
+      (1...TableLimits.pinMillisecondsMax).contains(ttl)
+    else { return .malformed }
+    guard catalog.pins.count < TableLimits.pinsMax else { return .tooManyPins }
+    let clock = buffers.staging.history.clock
+    let pin = SnapshotPin(version: version, owner: owner, since: clock, until: clock + UInt64(ttl))
+    setRetention(true, from: version)
+    try stagePut(SystemTables.snapshots, pin.key, pin.row, version, store)
+    buffers.staging.catalogChanges.append(.pinned(pin))
+    return .pinned(pin)
+  }
+
+  private func owner(_ reader: inout ByteReader) -> String? {
+    do throws(DecodeError) {
+      let owner = try reader.readText(limit: TableLimits.pinOwnerBytesMax)
+      return owner.isEmpty ? nil : owner
+    } catch { return nil }
+  }
+
+  /// Sets a new expiry time, counted from now. The snapshot's version, owner and age stay the same.
+  func renew(_ reader: inout ByteReader, _ version: Timestamp, _ store: Store) throws(PrepareFailure) -> Reply {
+    guard let snapshot = number(&reader, as: UInt64.self), let ttl = number(&reader, as: UInt32.self), reader.isAtEnd,
+      (1...TableLimits.pinMillisecondsMax).contains(ttl)
+    else { return .malformed }
+    guard var pin = catalog.pin(Timestamp(snapshot)) else { return .pinNotFound }
+    pin.until = buffers.staging.history.clock + UInt64(ttl)
+    try stagePut(SystemTables.snapshots, pin.key, pin.row, version, store)
+    buffers.staging.catalogChanges.append(.pinned(pin))
+    return .renewed
+  }
+
+  func release(_ reader: inout ByteReader, _ version: Timestamp, _ store: Store) throws(PrepareFailure) -> Reply {
+    guard let number = number(&reader, as: UInt64.self), reader.isAtEnd else { return .malformed }
+    guard let pin = catalog.pin(Timestamp(number)) else { return .pinNotFound }
+    try release(pin, version, store)
+    return .released
+  }
+
+  private func release(_ pin: SnapshotPin, _ version: Timestamp, _ store: Store) throws(PrepareFailure) {
+    try stageDelete(SystemTables.snapshots, pin.key, version, store)
+    buffers.staging.catalogChanges.append(.released(pin.version))
+  }
+
+  func hold(_ reader: inout ByteReader, _ version: Timestamp) -> Reply {
+    guard let time = number(&reader, as: UInt32.self), reader.isAtEnd, time <= TableLimits.holdMillisecondsMax else {
+      return .malformed
+    }
+    guard time > 0 else {
+      buffers.staging.history.heldUntil = 0
+      return .held
+    }
+    buffers.staging.history.heldUntil = max(
+      buffers.staging.history.heldUntil, buffers.staging.history.clock + UInt64(time))
+    setRetention(true, from: version)
+    return .held
+  }
+
+  /// Removes expired pins after the clock has advanced, and turns retention on or off as needed. Returns the oldest
+  /// timestamp that is still pinned, either here or in the system shard (`remotePin`).
+  func expirePins(
+    retaining isWanted: Bool, _ remotePin: Timestamp?, _ version: Timestamp, _ store: Store
+  ) throws(PrepareFailure) -> Timestamp? {
+    let clock = buffers.staging.history.clock
+    let oldest = catalog.pins.first { $0.until > clock }?.version ?? remotePin
+    setRetention(isWanted || oldest != nil || buffers.staging.history.isHeld, from: version)
+    for pin in catalog.pins where pin.until <= clock { try release(pin, version, store) }
+    return oldest
+  }
+
+  private func setRetention(_ isRetained: Bool, from version: Timestamp) {
+    if isRetained, !buffers.staging.history.isRetained { buffers.staging.history.horizon = version }
+    buffers.staging.history.isRetained = isRetained
+  }
+}

@@ -1,0 +1,214 @@
+import Primitives
+import Store
+
+/// A shard's rows as of `version`.
+///
+/// The garbage collection horizon is at or below `version`, so every chain link above `version` is still retained.
+struct Snapshot {
+  let shard: ShardID
+  let store: Store
+  let version: Timestamp
+
+  /// Returns a row's stored value, which is valid until the next call to the store.
+  func value(_ stateKey: UnsafeRawBufferPointer) throws(PageMissing) -> UnsafeRawBufferPointer? {
+    try value(stateKey, newest: try store.get(shard, stateKey))
+  }
+
+  /// Returns the stored value of a row whose latest version the caller has already read.
+  func value(
+    _ stateKey: UnsafeRawBufferPointer, newest: UnsafeRawBufferPointer?
+  ) throws(PageMissing) -> UnsafeRawBufferPointer? {
+    if let newest {
+      if StoredValue.version(newest) <= version { return newest }
+      if let older = try older(StoredValue.version(newest), StoredValue.previous(newest)) { return older }
+    }
+    guard let (deleted, ordinal) = try nextDeletion(stateKey) else { return nil }
+    return try older(deleted, ordinal)
+  }
+
+  /// Follows a version chain back to the value that is visible in this snapshot.
+  private func older(_ from: Timestamp, _ ordinal: UInt16) throws(PageMissing) -> UnsafeRawBufferPointer? {
+    var (above, previous) = (from, ordinal)
+    while previous != StoredValue.noPrevious {
+      let key = HistoryKey.retained(above, previous)
+      let retained = try key.withBytes { (key) throws(PageMissing) in try store.get(shard, key) }
+      guard let retained else { preconditionFailure("a version chain must be complete above the horizon") }
+      if StoredValue.version(retained) <= version { return retained }
+      (above, previous) = (StoredValue.version(retained), StoredValue.previous(retained))
+    }
+    return nil
+  }
+
+  /// Returns the row's first deletion after this snapshot.
+  private func nextDeletion(
+    _ stateKey: UnsafeRawBufferPointer
+  ) throws(PageMissing) -> (version: Timestamp, ordinal: UInt16)? {
+    guard version.rawValue < .max else { return nil }
+    var from: [UInt8] = []
+    HistoryKey.appendDeleted(stateKey, Timestamp(version.rawValue + 1), to: &from)
+    let cursor = try store.cursor(shard)
+    guard try from.withBytes({ (from) throws(PageMissing) in try cursor.seek(atOrAfter: from) }) else { return nil }
+    let key = try cursor.key()
+    guard key.count == from.count, from.withBytes({ key.part(0, key.count - 8).equals($0.part(0, key.count - 8)) })
+    else { return nil }
+    return (Timestamp(key.bigEndian(key.count - 8)), try cursor.value().littleEndian(0))
+  }
+}
+
+/// A cursor for scans, over either the latest versions or a snapshot.
+protocol RowCursor {
+  func seek(atOrAfter key: UnsafeRawBufferPointer) throws(PageMissing) -> Bool
+  func seek(before key: UnsafeRawBufferPointer) throws(PageMissing) -> Bool
+  func next() throws(PageMissing) -> Bool
+  func previous() throws(PageMissing) -> Bool
+  func key() throws(PageMissing) -> UnsafeRawBufferPointer
+  func value() throws(PageMissing) -> UnsafeRawBufferPointer
+  /// The last key that was skipped, for lack of a visible row, since the previous row or the seek position. Empty if
+  /// none was skipped.
+  var lastSkipped: [UInt8] { get }
+  /// Whether the cursor stopped because it reached its limit on skipped keys.
+  var isExhausted: Bool { get }
+}
+
+extension Cursor: RowCursor {
+  var lastSkipped: [UInt8] { [] }
+  var isExhausted: Bool { false }
+}
+
+/// Iterates over a snapshot's rows in key order, including rows that have since been deleted. After a page miss, create
+/// a new cursor and seek again.
+///
+/// Any number of keys may have no row in the snapshot. The cursor skips at most `keysMax` of them, and examines no key
+/// outside the scanned range.
+final class SnapshotCursor: RowCursor {
+  private let snapshot: Snapshot
+  private let lower: [UInt8]
+  private let upper: [UInt8]
+  private var keysLeft: Int
+  private(set) var lastSkipped: [UInt8] = []
+  private(set) var isExhausted = false
+  private let rows: Cursor
+  private let deletions: Cursor
+  private var rowsAreLeft = false
+  private var deletionsAreLeft = false
+  private var isForward = true
+  private let keyCopy = CopiedBytes()
+  private let valueCopy = CopiedBytes()
+
+  init(_ snapshot: Snapshot, from lower: [UInt8], to upper: [UInt8], keysMax: Int) throws(PageMissing) {
+    self.snapshot = snapshot
+    (self.lower, self.upper, keysLeft) = (lower, upper, keysMax)
+    rows = try snapshot.store.cursor(snapshot.shard)
+    deletions = try snapshot.store.cursor(snapshot.shard)
+  }
+
+  func key() -> UnsafeRawBufferPointer { keyCopy.bytes }
+  func value() -> UnsafeRawBufferPointer { valueCopy.bytes }
+
+  func seek(atOrAfter key: UnsafeRawBufferPointer) throws(PageMissing) -> Bool {
+    isForward = true
+    rowsAreLeft = try rows.seek(atOrAfter: key)
+    deletionsAreLeft = try seekDeletions(Array(key.rest(1)))
+    // Tombstone keys extend the row's key, so the seek can land on a tombstone of an earlier row whose key is a prefix
+    // of `key`.
+    if let first = try deletedKey(), first.lexicographicallyPrecedes(key) {
+      deletionsAreLeft = try seekDeletions(seekKeyPast(first))
+    }
+    return try settle()
+  }
+
+  func seek(before key: UnsafeRawBufferPointer) throws(PageMissing) -> Bool {
+    isForward = false
+    rowsAreLeft = try rows.seek(before: key)
+    deletionsAreLeft = try seekDeletions(Array(key.rest(1)))
+    return try settle()
+  }
+
+  func next() throws(PageMissing) -> Bool {
+    precondition(isForward, "a cursor cannot change direction")
+    return try settle()
+  }
+
+  func previous() throws(PageMissing) -> Bool {
+    precondition(!isForward, "a cursor cannot change direction")
+    return try settle()
+  }
+
+  private func seekDeletions(_ rest: [UInt8]) throws(PageMissing) -> Bool {
+    try ([HistoryKey.deletedKind] + rest).withBytes { (key) throws(PageMissing) in
+      isForward ? try deletions.seek(atOrAfter: key) : try deletions.seek(before: key)
+    }
+  }
+
+  /// Moves to the next key that has a visible row, leaving both underlying cursors past it.
+  private func settle() throws(PageMissing) -> Bool {
+    lastSkipped = []
+    while true {
+      let row = try rowKey()
+      let deleted = try deletedKey()
+      guard let key = nearer(row, deleted), isInRange(key) else { return false }
+      guard keysLeft > 0 else {
+        isExhausted = true
+        return false
+      }
+      let value = try key.withBytes { (bytes) throws(PageMissing) in
+        try snapshot.value(bytes, newest: key == row ? try rows.value() : nil)
+      }
+      if let value { valueCopy.set(value) }
+      let isThere = value != nil
+      if key == row { rowsAreLeft = isForward ? try rows.next() : try rows.previous() }
+      if key == deleted { deletionsAreLeft = try seekDeletions(seekKeyPast(key)) }
+      guard isThere else {
+        (lastSkipped, keysLeft) = (key, keysLeft - 1)
+        continue
+      }
+      key.withBytes { keyCopy.set($0) }
+      return true
+    }
+  }
+
+  private func isInRange(_ key: [UInt8]) -> Bool {
+    isForward ? key.lexicographicallyPrecedes(upper) : !key.lexicographicallyPrecedes(lower)
+  }
+
+  private func rowKey() throws(PageMissing) -> [UInt8]? {
+    guard rowsAreLeft else { return nil }
+    let key = try rows.key()
+    return key.count > 0 && key[0] == StateKey.rowKind ? Array(key) : nil
+  }
+
+  private func deletedKey() throws(PageMissing) -> [UInt8]? {
+    guard deletionsAreLeft else { return nil }
+    return HistoryKey.deleted(try deletions.key())?.stateKey
+  }
+
+  private func nearer(_ a: [UInt8]?, _ b: [UInt8]?) -> [UInt8]? {
+    guard let a, let b else { return a ?? b }
+    return a.lexicographicallyPrecedes(b) == isForward ? a : b
+  }
+
+  /// Returns the seek key, without its kind byte, that lies past all of the row's tombstones in the scan direction.
+  private func seekKeyPast(_ stateKey: [UInt8]) -> [UInt8] {
+    let rest = Array(stateKey.dropFirst())
+    return isForward ? rest + [UInt8](repeating: 0xFF, count: 9) : rest
+  }
+}
+
+/// An owned buffer whose address is stable until the next `set`.
+private final class CopiedBytes {
+  private var buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: 256, alignment: 8)
+  private var count = 0
+
+  deinit { buffer.deallocate() }
+
+  var bytes: UnsafeRawBufferPointer { UnsafeRawBufferPointer(rebasing: buffer[..<count]) }
+
+  func set(_ bytes: UnsafeRawBufferPointer) {
+    if buffer.count < bytes.count {
+      buffer.deallocate()
+      buffer = .allocate(byteCount: bytes.count * 2, alignment: 8)
+    }
+    buffer.copyMemory(from: bytes)
+    count = bytes.count
+  }
+}

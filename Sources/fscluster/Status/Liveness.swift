@@ -1,0 +1,107 @@
+import CLinux
+import Foundation
+import Ring
+
+/// The result of opening a TCP connection to a node's address from this machine.
+enum PortProbe: Equatable {
+  case accepted
+  case refused
+  /// The attempt timed out, or failed without an answer from the host.
+  case failed(reason: String)
+
+  /// Probes `HOST:PORT` addresses concurrently, and returns one result per address.
+  ///
+  /// All connections share the timeout of `seconds`. Resolving a host name can take additional time.
+  static func run(_ addresses: [String], seconds: Double = 1) -> [PortProbe] {
+    let attempts: [Attempt] = addresses.map { start($0) }
+    let deadline = Monotonic.now() + seconds
+    return attempts.map { finish($0, deadline: deadline) }
+  }
+
+  private enum Attempt {
+    case connecting(descriptor: Int32)
+    case finished(PortProbe)
+  }
+
+  private static func start(_ text: String) -> Attempt {
+    guard let address = try? SocketAddress(text) else {
+      return .finished(.failed(reason: "cannot resolve the address"))
+    }
+    let descriptor = socket(address.isIPv6 ? AF_INET6 : AF_INET, fs_sock_stream | fs_sock_cloexec, 0)
+    guard descriptor >= 0 else { return .finished(result(code: errno)) }
+    _ = fcntl(descriptor, F_SETFL, O_NONBLOCK)
+    let code = address.withPointer { (pointer, length) -> Int32 in
+      connect(descriptor, pointer, length) == 0 ? 0 : errno
+    }
+    if code == EINPROGRESS { return .connecting(descriptor: descriptor) }
+    close(descriptor)
+    return .finished(result(code: code))
+  }
+
+  private static func finish(_ attempt: Attempt, deadline: Double) -> PortProbe {
+    switch attempt {
+    case .finished(let probe): return probe
+    case .connecting(let descriptor):
+      defer { close(descriptor) }
+      var request = pollfd(fd: descriptor, events: Int16(POLLOUT), revents: 0)
+      let milliseconds = Int32(max(0, deadline - Monotonic.now()) * 1000)
+      guard poll(&request, 1, milliseconds) == 1 else { return .failed(reason: "connection timed out") }
+      var code: Int32 = 0
+      var length = socklen_t(MemoryLayout<Int32>.size)
+      guard getsockopt(descriptor, SOL_SOCKET, SO_ERROR, &code, &length) == 0 else { return result(code: errno) }
+      return result(code: code)
+    }
+  }
+
+  private static func result(code: Int32) -> PortProbe {
+    if code == 0 { return .accepted }
+    if code == ECONNREFUSED { return .refused }
+    return .failed(reason: String(cString: strerror(code)).lowercased())
+  }
+}
+
+/// Why a node is not responding, as far as this machine can determine.
+struct Liveness: Encodable, Equatable {
+  enum State: String, Encodable {
+    /// No process is serving the node's address.
+    case stopped
+    /// The node's host does not answer, so the node may or may not be running.
+    case unreachable
+    /// The node is running, but it is starting, hung or partitioned from its peers.
+    case unresponsive
+  }
+
+  /// What the node's pid file shows. It is `unknown` without a local pid file.
+  enum LocalProcess { case unknown, running, exited }
+
+  var state: State
+  var reason: String
+
+  /// For example, `stopped (connection refused)`.
+  var text: String { "\(state.rawValue) (\(reason))" }
+
+  /// Combines the evidence. An open port outweighs a pid file, which is stale if something else restarted the node.
+  static func classify(_ probe: PortProbe, process: LocalProcess) -> Liveness {
+    if probe == .accepted { return Liveness(state: .unresponsive, reason: "its port is open") }
+    if process == .running { return Liveness(state: .unresponsive, reason: "running, but not accepting connections") }
+    if process == .exited { return Liveness(state: .stopped, reason: "its process has exited") }
+    if case .failed(let reason) = probe { return Liveness(state: .unreachable, reason: reason) }
+    return Liveness(state: .stopped, reason: "connection refused")
+  }
+
+  /// Diagnoses the nodes that the cluster reports as down, and returns the results by node name.
+  static func diagnose(_ nodes: [NodeList.Node], directory: ClusterDirectory?) -> [String: Liveness] {
+    let down = nodes.filter { $0.state == "down" }
+    let probes = PortProbe.run(down.map { $0.hostAndPort })
+    var results: [String: Liveness] = [:]
+    for (node, probe) in zip(down, probes) {
+      results[node.id] = classify(probe, process: localProcess(of: node.id, in: directory))
+    }
+    return results
+  }
+
+  private static func localProcess(of node: String, in directory: ClusterDirectory?) -> LocalProcess {
+    guard let process = directory?.process(of: node), access(process.pidFile, R_OK) == 0 else { return .unknown }
+    return process.running() == nil ? .exited : .running
+  }
+}
