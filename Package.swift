@@ -71,47 +71,49 @@ let package = Package(
     .systemLibrary(name: "CNghttp2", pkgConfig: "libnghttp2", providers: [.apt(["libnghttp2-dev"])]),
     .systemLibrary(name: "CZlib", pkgConfig: "zlib", providers: [.apt(["zlib1g-dev"])]),
     target("Primitives", ["CLinux"]),
+    target("Encoding", ["Primitives"]),
+    target("Schema", ["Primitives", "Encoding"]),
 
     // Pure components
     target("Raft", ["Primitives", deque], hot),
     target("Journal", ["Primitives", "Raft", deque], hot),
-    target("Store", ["Primitives"]),
-    target("Tables", ["Primitives", "Store"]),
+    target("Store", ["Primitives", "Encoding"]),
+    target("Tables", ["Primitives", "Encoding", "Schema", "Store"]),
     target("Placement", ["Primitives", "Raft"]),
     target("Checkers", ["Primitives"]),
 
     // The node, which composes the pure components
-    target("Node", ["Primitives", "Raft", "Journal", "Store", "Tables", "Placement", deque, heap], hot),
+    target("Node", ["Primitives", "Raft", "Journal", "Store", "Tables", "Schema", "Encoding", "Placement", deque, heap], hot),
 
     // I/O and cryptography
     target("Ring", ["Primitives", "CLinux", "CURing", "CNuma"]),
-    target("Transport", ["Primitives", "CLinux", "COpenSSL", "CNghttp2"]),
-    target("Sealing", ["Primitives", "COpenSSL"]),
+    target("Transport", ["Primitives", "Encoding", "CLinux", "COpenSSL", "CNghttp2"]),
+    target("Sealing", ["Primitives", "Encoding", "COpenSSL"]),
 
     // Server, client and simulator
     target(
       "Server",
       [
-        "Primitives", "Node", "Placement", "Journal", "Store", "Tables", "Ring", "Transport", "Sealing", "CZlib", deque,
+        "Primitives", "Node", "Placement", "Journal", "Store", "Tables", "Schema", "Encoding", "Ring", "Transport", "Sealing", "CZlib", deque,
         yams,
         logging,
       ], hot
     ),
-    target("FileStoreClient", ["Primitives", "Tables", "Ring", "Transport"]),
-    target("Simulator", ["Primitives", "Node", "Raft", "Journal", "Store", "Tables", "Checkers"], hot),
+    target("FileStoreClient", ["Primitives", "Encoding", "Schema", "Ring", "Transport"]),
+    target("Simulator", ["Primitives", "Node", "Raft", "Journal", "Store", "Tables", "Schema", "Encoding", "Checkers"], hot),
 
     // Programs
     program("filestored", ["Server", argumentParser]),
     program(
       "fscluster",
       [
-        "FileStoreClient", "Node", "Journal", "Raft", "Store", "Tables", "Ring", "Transport", "Sealing", "Primitives",
+        "FileStoreClient", "Node", "Journal", "Raft", "Store", "Tables", "Schema", "Encoding", "Ring", "Transport", "Sealing", "Primitives",
         "CLinux", argumentParser, yams,
       ]),
     program(
       "fsbench",
       [
-        "Server", "FileStoreClient", "Node", "Raft", "Journal", "Store", "Tables", "Ring", "Transport", "Primitives",
+        "Server", "FileStoreClient", "Node", "Raft", "Journal", "Store", "Tables", "Schema", "Encoding", "Ring", "Transport", "Primitives",
         argumentParser,
       ]),
     program("simulate", ["Simulator", argumentParser]),
@@ -126,7 +128,7 @@ let package = Package(
     program(
       "budgets",
       [
-        "Server", "Node", "Raft", "Journal", "Store", "Tables", "Ring", "Transport", "Primitives", "CLinux",
+        "Server", "Node", "Raft", "Journal", "Store", "Tables", "Schema", "Encoding", "Ring", "Transport", "Primitives", "CLinux",
         "BudgetMeter", argumentParser, logging,
       ], path: "Tests/Budgets/Program"),
 
@@ -134,24 +136,24 @@ let package = Package(
     target("TestScale", [], path: "Tests/TestScale"),
     target(
       "TestNodes",
-      ["Server", "FileStoreClient", "Node", "Raft", "Journal", "Store", "Ring", "Transport", "Primitives", logging],
+      ["Server", "FileStoreClient", "Node", "Raft", "Journal", "Store", "Ring", "Transport", "Encoding", "Primitives", logging],
       path: "Tests/TestNodes"),
     tests("PrimitivesTests", ["Primitives"]),
     .testTarget(
       name: "RaftTests", dependencies: ["Raft", "Primitives", "TestScale"], exclude: ["Scripts"], swiftSettings: strict),
     tests("JournalTests", ["Journal", "Raft", "Primitives", "TestScale"]),
     tests("StoreTests", ["Store", "Primitives", "TestScale"]),
-    tests("TablesTests", ["Tables", "Store", "Primitives", "TestScale"]),
+    tests("TablesTests", ["Tables", "Schema", "Encoding", "Store", "Primitives", "TestScale"]),
     tests("PlacementTests", ["Placement", "Raft", "Primitives"]),
     tests("CheckersTests", ["Checkers", "Primitives"]),
-    tests("NodeTests", ["Node", "Raft", "Journal", "Store", "Tables", "Placement", "Primitives", "TestScale"]),
+    tests("NodeTests", ["Node", "Raft", "Journal", "Store", "Tables", "Schema", "Encoding", "Placement", "Primitives", "TestScale"]),
     tests("RingTests", ["Ring", "Primitives"]),
-    tests("TransportTests", ["Transport", "Primitives"]),
+    tests("TransportTests", ["Transport", "Encoding", "Primitives"]),
     tests("SealingTests", ["Sealing", "Primitives"]),
     tests(
       "ServerTests",
       [
-        "Server", "Node", "Journal", "Store", "Tables", "Transport", "Sealing", "Primitives", "Ring", "FileStoreClient",
+        "Server", "Node", "Journal", "Store", "Tables", "Schema", "Encoding", "Transport", "Sealing", "Primitives", "Ring", "FileStoreClient",
         "TestNodes", "TestScale",
       ]),
     tests("FileStoreClientTests", ["FileStoreClient", "Ring", "Transport", "Primitives", "TestNodes"]),
@@ -184,13 +186,13 @@ if isFuzzing {
     .systemLibrary(name: "CFuzzer", path: "Tests/Fuzz/CFuzzer"),
     // Only fscluster's parsers, without the rest of the program.
     .target(
-      name: "fscluster", dependencies: ["Tables", "Primitives"],
+      name: "fscluster", dependencies: ["Tables", "Schema", "Encoding", "Primitives"],
       sources: ["Import/Parsing", "Import/TableShape.swift", "Shared/CommandError.swift"],
       swiftSettings: strict),
     .executableTarget(
       name: "Fuzz",
       dependencies: [
-        "CFuzzer", "fscluster", "Server", "Node", "Journal", "Raft", "Store", "Tables", "Transport", "Primitives",
+        "CFuzzer", "fscluster", "Server", "Node", "Journal", "Raft", "Store", "Tables", "Schema", "Encoding", "Transport", "Primitives",
       ],
       path: "Tests/Fuzz", exclude: ["CFuzzer", "Regressions", "Seeds", "run"], swiftSettings: strict,
       linkerSettings: [.unsafeFlags(["-sanitize=address"])]),

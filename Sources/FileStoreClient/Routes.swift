@@ -1,6 +1,6 @@
+import Schema
 import Foundation
 import Primitives
-import Tables
 
 /// The client's cache of nodes and shard leaders. It is pure: time is an input. A stale entry costs a round trip but
 /// never causes a wrong result.

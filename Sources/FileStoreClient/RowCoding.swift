@@ -1,5 +1,5 @@
+import Schema
 import Foundation
-import Tables
 
 /// Converts Swift values to and from the JSON forms in Docs/API.md, section 2. Only timestamps differ from Foundation's
 /// defaults.

@@ -1,3 +1,4 @@
+import Encoding
 import Transport
 
 /// Reusable idempotency keys, modelled on the slots of an NFSv4.1 session (RFC 8881, section 2.10.6).
@@ -22,7 +23,7 @@ struct WriteSlots {
   private var sequence: UInt64 = 0
 
   /// Creates the slots. `client` is a random, unique client id.
-  init(client: [UInt8]) { self.client = String(decoding: Base64URL.encode(client), as: UTF8.self) }
+  init(client: [UInt8]) { self.client = String(decoding: Base64.url.encode(client), as: UTF8.self) }
 
   /// Returns a free slot, or nil if all are in use.
   mutating func take() -> Slot? {

@@ -58,6 +58,7 @@
 //
 // Transactions over several shards.
 
+import Schema
 import DequeModule
 import Journal
 import Primitives

@@ -1,3 +1,5 @@
+import Encoding
+
 /// The operator's master keys, from the file named by the `encryption-key-file` setting.
 ///
 ///     # one key per line, 64 hexadecimal digits; generate one with `openssl rand -hex 32`
@@ -57,24 +59,9 @@ package struct MasterKeys: Sendable {
     guard word.count == 2 * SecretKey.count else {
       throw KeyError("\(path), line \(line), has \(word.count) characters: \(remedy)")
     }
-    var bytes: [UInt8] = []
-    for index in stride(from: word.startIndex, to: word.endIndex, by: 2) {
-      guard let high = digit(word[index]), let low = digit(word[index + 1]) else {
-        throw KeyError("\(path), line \(line), is not hexadecimal: \(remedy)")
-      }
-      bytes.append(high << 4 | low)
-    }
+    guard let bytes = Hex.decode(word) else { throw KeyError("\(path), line \(line), is not hexadecimal: \(remedy)") }
     guard let key = bytes.withUnsafeBytes({ SecretKey($0) }) else { preconditionFailure("64 digits are 32 bytes") }
     return MasterKey(key)
-  }
-
-  private static func digit(_ byte: UInt8) -> UInt8? {
-    switch byte {
-    case UInt8(ascii: "0")...UInt8(ascii: "9"): byte - UInt8(ascii: "0")
-    case UInt8(ascii: "a")...UInt8(ascii: "f"): byte - UInt8(ascii: "a") + 10
-    case UInt8(ascii: "A")...UInt8(ascii: "F"): byte - UInt8(ascii: "A") + 10
-    default: nil
-    }
   }
 }
 
@@ -96,9 +83,5 @@ package struct KeyError: Error, Equatable, Sendable, CustomStringConvertible {
 }
 
 /// Formats a key id for display.
-package func keyName(_ id: UInt64) -> String { padded(String(id, radix: 16), 16) }
-package func keyName(_ id: UInt32) -> String { padded(String(id, radix: 16), 8) }
-
-private func padded(_ text: String, _ width: Int) -> String {
-  String(repeating: "0", count: max(0, width - text.utf8.count)) + text
-}
+package func keyName(_ id: UInt64) -> String { Hex.encode(number: id) }
+package func keyName(_ id: UInt32) -> String { Hex.encode(number: id) }

@@ -1,3 +1,4 @@
+import Encoding
 import COpenSSL
 import Glibc
 import Primitives
@@ -29,7 +30,7 @@ package struct KeyPair: Sendable {
   private init(taking key: OpaquePointer) throws(TLSError) {
     defer { EVP_PKEY_free(key) }
     privateKey = try pem(key: key)
-    publicKey = String(decoding: Base64URL.encode(try collect("key") { i2d_PUBKEY_bio($0, key) }), as: UTF8.self)
+    publicKey = String(decoding: Base64.url.encode(try collect("key") { i2d_PUBKEY_bio($0, key) }), as: UTF8.self)
   }
 
   /// Returns whether the text is a public key that can be certified.
@@ -211,7 +212,7 @@ private func generateKey() throws(TLSError) -> OpaquePointer {
 
 /// Decodes a public key. The caller must free it with `EVP_PKEY_free`.
 private func readPublicKey(_ text: String) throws(TLSError) -> OpaquePointer {
-  let bytes = Array(text.utf8).withUnsafeBytes { Base64URL.decode($0) } ?? []
+  let bytes = Array(text.utf8).withUnsafeBytes { Base64.url.decode($0) } ?? []
   let key = withMemory(bytes) { d2i_PUBKEY_bio($0, nil) } ?? nil
   ERR_clear_error()
   guard let key, EVP_PKEY_is_a(key, "EC") == 1, EVP_PKEY_get_bits(key) == 256 else {

@@ -1,3 +1,4 @@
+import Encoding
 import COpenSSL
 import Primitives
 
@@ -21,7 +22,7 @@ package struct TokenClaims: Equatable, Sendable {
     self.user = user
     self.cluster = cluster
     self.expires = expires
-    self.serial = serial ?? Entropy.bytes(8).map { hexadecimal($0) }.joined()
+    self.serial = serial ?? Hex.encode(Entropy.bytes(8))
   }
 }
 
@@ -55,7 +56,7 @@ package final class TokenAuthority {
   deinit { EVP_PKEY_free(key) }
 
   package func issue(_ claims: TokenClaims) throws(TLSError) -> String {
-    let signed = Array("fst1.".utf8) + Base64URL.encode(TokenText.write(claims))
+    let signed = Array("fst1.".utf8) + Base64.url.encode(TokenText.write(claims))
     guard let context = EVP_MD_CTX_new() else { throw TLSError("token", "out of memory") }
     defer { EVP_MD_CTX_free(context) }
     var count = 256
@@ -63,7 +64,7 @@ package final class TokenAuthority {
     guard EVP_DigestSignInit(context, nil, EVP_sha256(), nil, key) == 1,
       EVP_DigestSign(context, &signature, &count, signed, signed.count) == 1
     else { throw TLSError("token", takeOpenSSLError().text) }
-    return String(decoding: signed + [46] + Base64URL.encode(Array(signature[..<count])), as: UTF8.self)
+    return String(decoding: signed + [46] + Base64.url.encode(Array(signature[..<count])), as: UTF8.self)
   }
 }
 
@@ -126,8 +127,8 @@ private struct TokenParts {
     guard parts.count == 3, parts[0].elementsEqual("fst1".utf8) else {
       throw .malformed("expected fst1.PAYLOAD.SIGNATURE")
     }
-    guard let payload = Base64URL.decode(UnsafeRawBufferPointer(rebasing: parts[1])),
-      let signature = Base64URL.decode(UnsafeRawBufferPointer(rebasing: parts[2]))
+    guard let payload = Base64.url.decode(UnsafeRawBufferPointer(rebasing: parts[1])),
+      let signature = Base64.url.decode(UnsafeRawBufferPointer(rebasing: parts[2]))
     else { throw .malformed("invalid base64url") }
     (self.payload, self.signature) = (payload, signature)
     signed = UnsafeRawBufferPointer(rebasing: token[..<parts[1].endIndex])
@@ -146,122 +147,35 @@ extension TokenClaims {
   }
 }
 
-private func hexadecimal(_ byte: UInt8) -> String {
-  String(UInt16(byte) + 256, radix: 16).dropFirst().description
-}
-
-/// The token's JSON: one object of strings and integers. Only FileStore writes it, so parsing is strict.
+/// The token's JSON: one object of strings and integers.
 enum TokenText {
   static func write(_ claims: TokenClaims) -> [UInt8] {
-    var text = "{\"sub\":"
-    text += quoted(claims.user) + ",\"aud\":" + quoted(claims.cluster)
-    text += ",\"exp\":\(claims.expires),\"jti\":" + quoted(claims.serial)
-    if let authority = claims.joinAuthority { text += ",\"join\":" + quoted(authority) }
-    if let host = claims.joinHost { text += ",\"host\":" + quoted(host) }
-    return Array((text + "}").utf8)
-  }
-
-  private static func quoted(_ value: String) -> String {
-    var text = "\""
-    for scalar in value.unicodeScalars {
-      switch scalar.value {
-      case 34, 92: text += "\\" + String(scalar)
-      case 0..<32: text += "\\u00" + hexadecimal(UInt8(scalar.value))
-      default: text.unicodeScalars.append(scalar)
-      }
-    }
-    return text + "\""
+    var json = JSONObjectWriter()
+    json.add("sub", claims.user)
+    json.add("aud", claims.cluster)
+    json.add("exp", claims.expires)
+    json.add("jti", claims.serial)
+    if let authority = claims.joinAuthority { json.add("join", authority) }
+    if let host = claims.joinHost { json.add("host", host) }
+    return json.finish()
   }
 
   static func read(_ bytes: [UInt8]) throws(TokenFailure) -> TokenClaims {
-    var parser = TokenParser(bytes: bytes)
-    let fields = try parser.object()
+    guard case .object(let members)? = bytes.withUnsafeBytes({ try? JSONValue(parsing: $0) }) else {
+      throw .malformed("the payload is not a JSON object")
+    }
+    func field(_ name: String) -> JSONValue? { members.first { $0.name == name }?.value }
     func text(_ name: String) throws(TokenFailure) -> String {
-      guard case .text(let value)? = fields.first(where: { $0.0 == name })?.1, !value.isEmpty else {
-        throw .malformed("`\(name)` is missing")
-      }
+      guard case .string(let value)? = field(name), !value.isEmpty else { throw .malformed("`\(name)` is missing") }
       return value
     }
-    guard case .number(let expires)? = fields.first(where: { $0.0 == "exp" })?.1 else {
+    guard case .number(let digits)? = field("exp"), let expires = UInt64(String(decoding: digits, as: UTF8.self)) else {
       throw .malformed("`exp` is missing")
     }
     var claims = TokenClaims(
       user: try text("sub"), cluster: try text("aud"), expires: expires, serial: try text("jti"))
-    if fields.contains(where: { $0.0 == "join" }) { claims.joinAuthority = try text("join") }
-    if fields.contains(where: { $0.0 == "host" }) { claims.joinHost = try text("host") }
+    if field("join") != nil { claims.joinAuthority = try text("join") }
+    if field("host") != nil { claims.joinHost = try text("host") }
     return claims
-  }
-}
-
-private struct TokenParser {
-  enum Value {
-    case text(String)
-    case number(UInt64)
-  }
-
-  let bytes: [UInt8]
-  var at = 0
-
-  init(bytes: [UInt8]) { self.bytes = bytes }
-
-  mutating func object() throws(TokenFailure) -> [(String, Value)] {
-    var fields: [(String, Value)] = []
-    try expect(123)
-    repeat {
-      let name = try text()
-      try expect(58)
-      guard fields.count < 16, !fields.contains(where: { $0.0 == name }) else {
-        throw .malformed("duplicate or too many fields")
-      }
-      fields.append((name, peek == 34 ? .text(try text()) : .number(try number())))
-    } while take(44)
-    try expect(125)
-    guard at == bytes.count else { throw .malformed("trailing bytes after the payload") }
-    return fields
-  }
-
-  private var peek: UInt8? { at < bytes.count ? bytes[at] : nil }
-
-  private mutating func take(_ byte: UInt8) -> Bool {
-    guard peek == byte else { return false }
-    at += 1
-    return true
-  }
-
-  private mutating func expect(_ byte: UInt8) throws(TokenFailure) {
-    guard take(byte) else { throw .malformed("the payload is not a JSON object") }
-  }
-
-  private mutating func number() throws(TokenFailure) -> UInt64 {
-    let start = at
-    while let byte = peek, byte >= 48, byte <= 57 { at += 1 }
-    guard let value = UInt64(String(decoding: bytes[start..<at], as: UTF8.self)) else {
-      throw .malformed("invalid number")
-    }
-    return value
-  }
-
-  private mutating func text() throws(TokenFailure) -> String {
-    try expect(34)
-    var content: [UInt8] = []
-    while let byte = peek, byte != 34 {
-      at += 1
-      if byte == 92 { content.append(contentsOf: try escape()) } else { content.append(byte) }
-    }
-    try expect(34)
-    guard let text = String(validating: content, as: UTF8.self) else { throw .malformed("a string is not valid UTF-8") }
-    return text
-  }
-
-  private mutating func escape() throws(TokenFailure) -> [UInt8] {
-    guard let byte = peek else { throw .malformed("invalid escape sequence") }
-    at += 1
-    if byte == 34 || byte == 92 || byte == 47 { return [byte] }
-    guard byte == 117, at + 4 <= bytes.count,
-      let code = UInt32(String(decoding: bytes[at..<at + 4], as: UTF8.self), radix: 16),
-      let scalar = Unicode.Scalar(code)
-    else { throw .malformed("invalid escape sequence") }
-    at += 4
-    return Array(String(Character(scalar)).utf8)
   }
 }

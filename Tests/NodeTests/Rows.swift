@@ -1,3 +1,4 @@
+import Schema
 import Tables
 
 @testable import Node

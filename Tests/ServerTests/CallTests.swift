@@ -1,3 +1,5 @@
+import Encoding
+import Schema
 import Foundation
 import Node
 import Primitives

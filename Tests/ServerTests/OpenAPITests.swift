@@ -1,3 +1,4 @@
+import Encoding
 import Node
 import Tables
 import Testing

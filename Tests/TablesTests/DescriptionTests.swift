@@ -1,6 +1,7 @@
 import Primitives
 import Testing
 
+@testable import Schema
 @testable import Tables
 
 @Suite struct DescriptionTests {

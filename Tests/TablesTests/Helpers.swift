@@ -1,6 +1,7 @@
 import Primitives
 import Testing
 
+@testable import Schema
 @testable import Tables
 
 func bytes(_ text: String) -> [UInt8] { Array(text.utf8) }

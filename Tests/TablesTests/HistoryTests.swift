@@ -3,6 +3,7 @@ import Store
 import TestScale
 import Testing
 
+@testable import Schema
 @testable import Tables
 
 /// MVCC: old versions are readable while they are retained, and are garbage-collected afterwards.

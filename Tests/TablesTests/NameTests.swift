@@ -1,6 +1,8 @@
 import Primitives
 import Testing
 
+@testable import Encoding
+@testable import Schema
 @testable import Tables
 
 @Suite struct NameTests {

@@ -2,6 +2,7 @@ import Primitives
 import TestScale
 import Testing
 
+@testable import Schema
 @testable import Tables
 
 /// Pinned snapshots, with and without `history-retention`.

@@ -3,6 +3,8 @@ import Primitives
 import Store
 import Testing
 
+@testable import Encoding
+@testable import Schema
 @testable import Tables
 
 @Suite struct ReadTests {

@@ -1,5 +1,6 @@
 import Testing
 
+@testable import Schema
 @testable import Tables
 
 @Suite struct RejectionTests {

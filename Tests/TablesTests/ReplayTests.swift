@@ -2,6 +2,7 @@ import Primitives
 import Store
 import Testing
 
+@testable import Schema
 @testable import Tables
 
 /// Replaying commands on a tree that is partly ahead of them produces the original final state.

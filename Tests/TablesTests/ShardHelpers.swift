@@ -2,6 +2,7 @@ import Primitives
 import Store
 import Testing
 
+@testable import Schema
 @testable import Tables
 
 extension CommandWriter {

@@ -2,6 +2,7 @@ import Primitives
 import Store
 import Testing
 
+@testable import Schema
 @testable import Tables
 
 /// The audit used by `verify` and `dump` classifies every entry and reports invalid ones.

@@ -1,6 +1,8 @@
 import Primitives
 import Testing
 
+@testable import Encoding
+@testable import Schema
 @testable import Tables
 
 @Suite struct ValueTests {
@@ -87,12 +89,8 @@ import Testing
     var random = SeededRandom(seed: 1)
     for count in 0..<100 {
       let value = (0..<count).map { _ in UInt8(random.below(256)) }
-      for alphabet in [Base64Alphabet.standard, .url] {
-        var text: [UInt8] = []
-        value.withBytes { appendBase64($0, alphabet, to: &text) }
-        var back: [UInt8] = []
-        text.withBytes { raw in do throws(Mismatch) { try appendDecodedBase64(raw, alphabet, to: &back) } catch {} }
-        #expect(back == value)
+      for alphabet in [Base64.standard, .url, .lenientURL] {
+        #expect(alphabet.encode(value).withBytes(alphabet.decode) == value)
       }
     }
   }

@@ -1,3 +1,4 @@
+import Encoding
 import FileStoreClient
 import Foundation
 import Node
@@ -30,7 +31,7 @@ package final class TestCluster {
     nodes = Array(repeating: nil, count: count)
     data = Array(repeating: "data", count: count)
     let bytes = Entropy.bytes(16)
-    id = bytes.map { String(UInt16($0) + 256, radix: 16).dropFirst() }.joined()
+    id = Hex.encode(bytes)
     nodeAuthority = try CertificateAuthority(name: "nodes")
     clientAuthority = try CertificateAuthority(name: "clients")
     try FileSystem.makeDirectory(directory + "/ca")

@@ -1,3 +1,4 @@
+import Encoding
 import Glibc
 import Primitives
 import Testing
@@ -98,11 +99,11 @@ import Testing
   @Test func base64urlAcceptsOnlyCanonicalInput() {
     for count in 0..<20 {
       let bytes = (0..<count).map { UInt8(truncatingIfNeeded: $0 &* 77 &+ 200) }
-      #expect(Base64URL.encode(bytes).withUnsafeBytes { Base64URL.decode($0) } == bytes)
+      #expect(Base64.url.encode(bytes).withUnsafeBytes { Base64.url.decode($0) } == bytes)
     }
-    #expect(Base64URL.encode([0xfb, 0xff, 0xfe]) == Array("-__-".utf8))
+    #expect(Base64.url.encode([0xfb, 0xff, 0xfe]) == Array("-__-".utf8))
     for bad in ["A", "AB", "AAA=", "A+AA", "A A"] {
-      #expect(Array(bad.utf8).withUnsafeBytes { Base64URL.decode($0) } == nil, "\(bad)")
+      #expect(Array(bad.utf8).withUnsafeBytes { Base64.url.decode($0) } == nil, "\(bad)")
     }
   }
 

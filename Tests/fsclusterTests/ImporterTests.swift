@@ -1,3 +1,4 @@
+import Encoding
 import FileStoreClient
 import Foundation
 import Primitives

@@ -1,4 +1,5 @@
-import Tables
+import Encoding
+import Schema
 
 // Creating, describing and dropping tables. These writes have no idempotency key, so they are not retried if the
 // response is lost.

@@ -1,5 +1,6 @@
+import Encoding
+import Schema
 import Foundation
-import Tables
 import Transport
 
 /// A primary key: a value of a key column's type, a composite ``FileStore/Key``, or an application type that converts
@@ -74,6 +75,6 @@ extension Date: FileStoreKey {
 
 extension Data: FileStoreKey {
   public var fileStoreKey: FileStore.Key {
-    .init(value: self, text: String(decoding: Base64URL.encode(Array(self)), as: UTF8.self))
+    .init(value: self, text: String(decoding: Base64.url.encode(Array(self)), as: UTF8.self))
   }
 }

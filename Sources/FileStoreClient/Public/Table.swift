@@ -1,4 +1,4 @@
-import Tables
+import Schema
 
 // Single-row operations by primary key.
 

@@ -1,3 +1,5 @@
+import Encoding
+import Schema
 import DequeModule
 import Primitives
 import Raft

@@ -1,3 +1,4 @@
+import Schema
 import Placement
 import Primitives
 import Raft

@@ -1,3 +1,4 @@
+import Schema
 import Journal
 import Placement
 import Primitives

@@ -1,3 +1,4 @@
+import Encoding
 import Placement
 import Primitives
 import Raft
@@ -197,10 +198,6 @@ struct ClusterView {
     return json.finish()
   }
 
-  private func hex(_ value: UInt64) -> String {
-    let digits = String(value, radix: 16)
-    return String(repeating: "0", count: 16 - digits.count) + digits
-  }
 }
 
 extension ScrubStatus.State {

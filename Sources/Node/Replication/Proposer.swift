@@ -1,3 +1,4 @@
+import Schema
 import DequeModule
 import Journal
 import Primitives

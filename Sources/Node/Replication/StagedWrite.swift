@@ -1,3 +1,4 @@
+import Schema
 import DequeModule
 import Store
 import Tables

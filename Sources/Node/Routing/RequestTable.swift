@@ -1,3 +1,4 @@
+import Schema
 import Primitives
 import Store
 import Tables

@@ -1,3 +1,4 @@
+import Encoding
 import Journal
 import Primitives
 import Store
@@ -69,7 +70,7 @@ private struct TreeAudits {
       audits[tree] = StateAudit(catalog ?? Catalog())
     }
     guard case .wrong(let text)? = audits[tree]?.take(key: key, value: value), problems.count < 1000 else { return }
-    let digits = key.prefix(32).map { String(UInt16($0) + 256, radix: 16).dropFirst() }.joined()
+    let digits = Hex.encode(key.prefix(32))
     problems.append("shard \(tree.rawValue), key \(digits)\(key.count > 32 ? "…" : ""): \(text)")
   }
 }

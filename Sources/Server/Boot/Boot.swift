@@ -1,3 +1,4 @@
+import Encoding
 import Glibc
 import Journal
 import Logging
@@ -143,7 +144,7 @@ package enum Boot {
       throw StartupError(
         "\(configuration.certificate): the certificate is for \(node), but this node is \(configuration.node)")
     }
-    guard let bytes = bytes(hexadecimal: cluster), bytes.count == 16 else {
+    guard let bytes = Hex.decode(cluster.utf8), bytes.count == 16 else {
       throw StartupError("\(configuration.certificate): `\(cluster)` is not a valid cluster id")
     }
     guard expires > wallTime() / 1_000_000_000 else {

@@ -1,3 +1,4 @@
+import Encoding
 import Glibc
 import Journal
 import Logging
@@ -79,7 +80,7 @@ package final class DataDirectory: LaneFiles {
     do throws(OpenError) { found = try readIdentity(self) } catch { throw startupError(error) }
     directoryID = found.directory
     guard found.cluster == cluster else {
-      throw startupError(.anotherCluster(found: hexadecimal(found.cluster), expected: clusterID))
+      throw startupError(.anotherCluster(found: Hex.encode(found.cluster), expected: clusterID))
     }
     guard found.node == node else { throw startupError(.anotherNode(found: found.node, expected: node)) }
     return found
@@ -279,23 +280,4 @@ package final class DataDirectory: LaneFiles {
 package struct StartupError: Error, Equatable, Sendable, CustomStringConvertible {
   package let description: String
   package init(_ description: String) { self.description = description }
-}
-
-func hexadecimal(_ bytes: [UInt8]) -> String {
-  bytes.map { byte in
-    let digits = String(byte, radix: 16)
-    return byte < 16 ? "0" + digits : digits
-  }.joined()
-}
-
-/// Decodes an even number of hexadecimal digits. Returns nil for anything else.
-func bytes(hexadecimal text: String) -> [UInt8]? {
-  let digits = Array(text.utf8)
-  guard digits.count % 2 == 0 else { return nil }
-  var bytes: [UInt8] = []
-  for i in stride(from: 0, to: digits.count, by: 2) {
-    guard let byte = UInt8(String(decoding: digits[i...i + 1], as: UTF8.self), radix: 16) else { return nil }
-    bytes.append(byte)
-  }
-  return bytes
 }

@@ -1,3 +1,4 @@
+import Encoding
 import Node
 import Primitives
 import Ring

@@ -67,20 +67,3 @@ enum CallFraming {
     "H": 3_600_000_000_000, "M": 60_000_000_000, "S": 1_000_000_000, "m": 1_000_000, "u": 1000, "n": 1,
   ]
 }
-
-/// Percent-encodes each byte that is not plain. By default, letters, digits and `-._~+:` are plain.
-func percentEncoded(_ bytes: some Sequence<UInt8>, isPlain: (UInt8) -> Bool = isPlainInPath) -> String {
-  func digit(_ value: UInt8) -> UInt8 { value + (value < 10 ? 48 : 55) }
-  var out: [UInt8] = []
-  for byte in bytes {
-    if isPlain(byte) { out.append(byte) } else { out += [UInt8(ascii: "%"), digit(byte >> 4), digit(byte & 15)] }
-  }
-  return String(decoding: out, as: UTF8.self)
-}
-
-private func isPlainInPath(_ byte: UInt8) -> Bool {
-  switch byte {
-  case 0x30...0x39, 0x41...0x5A, 0x61...0x7A: true
-  default: "-._~+:".utf8.contains(byte)
-  }
-}

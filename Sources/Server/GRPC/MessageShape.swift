@@ -1,3 +1,5 @@
+import Encoding
+import Schema
 import Tables
 
 /// Maps a JSON object from the node to a message of Docs/filestore.proto. Members are listed in field order, starting

@@ -1,3 +1,4 @@
+import Encoding
 import Node
 import Tables
 import Transport
@@ -25,7 +26,7 @@ struct ProtoFile: Sendable {
   }
 
   init(base64: String) {
-    guard let bytes = Array(base64.utf8.filter { $0 != 10 }).withUnsafeBytes(Base64URL.decode) else {
+    guard let bytes = Array(base64.utf8.filter { $0 != 10 }).withUnsafeBytes(Base64.url.decode) else {
       preconditionFailure("Docs/embed writes base64url")
     }
     descriptor = bytes

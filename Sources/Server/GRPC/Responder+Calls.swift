@@ -1,3 +1,4 @@
+import Encoding
 import Node
 import Primitives
 import Tables
@@ -65,7 +66,7 @@ extension Responder {
     // A header value must not end with a space.
     while problem.detail.last == " " { problem.detail.removeLast() }
     block.add("grpc-status", CallStatus(problem).rawValue)
-    block.add("grpc-message", percentEncoded(problem.detail.utf8) { (0x20...0x7E).contains($0) && $0 != 0x25 })
+    block.add("grpc-message", Percent.encode(problem.detail.utf8) { (0x20...0x7E).contains($0) && $0 != 0x25 })
     details(problem, id: id).withUnsafeBytes { block.add("grpc-status-details-bin", $0) }
     block.add("fs-error", problem.code.name)
     block.add("fs-error-retry", problem.retry.name)
@@ -86,12 +87,6 @@ extension Responder {
     status.add(1, unsigned: CallStatus(problem).rawValue)
     status.add(2, problem.detail)
     status.add(3, any)
-    return Base64URL.encode(status.bytes).map { character in
-      switch character {
-      case UInt8(ascii: "-"): UInt8(ascii: "+")
-      case UInt8(ascii: "_"): UInt8(ascii: "/")
-      default: character
-      }
-    }
+    return Base64.standard.encode(status.bytes).filter { $0 != UInt8(ascii: "=") }
   }
 }

@@ -1,3 +1,5 @@
+import Encoding
+import Schema
 import Node
 import Tables
 import Transport
@@ -56,9 +58,9 @@ struct RowTypes: Equatable {
     try components(message).map { type, json in
       json.withUnsafeBytes { text in
         if type == .bytes, case .bytes(let bytes) = JSONPart(text).value(.bytes) {
-          return percentEncoded(Base64URL.encode(bytes))
+          return String(decoding: Base64.url.encode(bytes), as: UTF8.self)
         }
-        return JSONPart(text).string.map { percentEncoded($0.utf8) } ?? percentEncoded(text)
+        return JSONPart(text).withContent { Percent.encode($0, isPlain: URLText.isPlainInKey) }
       }
     }.joined(separator: ",")
   }

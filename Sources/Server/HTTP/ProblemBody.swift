@@ -1,3 +1,4 @@
+import Encoding
 import Node
 
 /// Writes a problem as application/problem+json (RFC 9457).

@@ -1,3 +1,5 @@
+import Encoding
+import Schema
 import Node
 import Tables
 
@@ -144,7 +146,7 @@ extension Router {
   }
 
   private static func decoded(_ value: UnsafeRawBufferPointer) throws(Problem) -> [UInt8] {
-    guard let bytes = replacingPlus(value).withUnsafeBytes(percentDecoded) else { throw .badEncoding }
+    guard let bytes = replacingPlus(value).withUnsafeBytes(Percent.decode) else { throw .badEncoding }
     return bytes
   }
 

@@ -1,6 +1,8 @@
 // Splitting of a request target into path segments and query parameters, and percent-decoding. Form decoding is in
 // Router+Query.swift.
 
+import Encoding
+
 /// The path and the query of a target, not decoded. Borrows the target's bytes.
 struct Target {
   private(set) var segments = InlineArray<6, Range<Int>>(repeating: 0..<0)
@@ -56,37 +58,10 @@ struct Target {
   var hasQuery: Bool { !query.isEmpty }
 }
 
-/// Decodes `%XX` escapes. Returns nil if a `%` is not followed by two hexadecimal digits.
-func percentDecoded(_ bytes: UnsafeRawBufferPointer) -> [UInt8]? {
-  var decoded: [UInt8] = []
-  decoded.reserveCapacity(bytes.count)
-  var i = 0
-  while i < bytes.count {
-    guard bytes[i] == UInt8(ascii: "%") else {
-      decoded.append(bytes[i])
-      i += 1
-      continue
-    }
-    guard i + 2 < bytes.count, let high = hexDigit(bytes[i + 1]), let low = hexDigit(bytes[i + 2]) else { return nil }
-    decoded.append(high << 4 | low)
-    i += 3
-  }
-  return decoded
-}
-
-private func hexDigit(_ byte: UInt8) -> UInt8? {
-  switch byte {
-  case 0x30...0x39: byte - 0x30
-  case 0x41...0x46: byte - 0x41 + 10
-  case 0x61...0x66: byte - 0x61 + 10
-  default: nil
-  }
-}
-
 /// Decodes percent-encoded UTF-8. Returns nil if either encoding is invalid.
 func decodedText(_ bytes: UnsafeRawBufferPointer) -> String? {
   var isPlain = true
   for byte in bytes where byte == UInt8(ascii: "%") || byte >= 0x80 { isPlain = false }
   if isPlain { return String(decoding: bytes, as: UTF8.self) }
-  return percentDecoded(bytes).flatMap { String(validating: $0, as: UTF8.self) }
+  return Percent.decode(bytes).flatMap { String(validating: $0, as: UTF8.self) }
 }

@@ -1,3 +1,4 @@
+import Encoding
 import Glibc
 import Logging
 import Node
@@ -164,7 +165,7 @@ final class Link {
     do throws(DecodeError) {
       let theirs = try Hello(decoding: body)
       guard theirs.cluster == settings.hello.cluster, theirs.node == peer, theirs.to == settings.hello.node else {
-        return fail("the address belongs to \(theirs.node) of cluster \(hexadecimal(theirs.cluster))", now)
+        return fail("the address belongs to \(theirs.node) of cluster \(Hex.encode(theirs.cluster))", now)
       }
       state = .open(connection)
       opens += 1

@@ -1,3 +1,4 @@
+import Encoding
 import Node
 import Primitives
 import Transport
@@ -84,7 +85,7 @@ package final class PeerArrivals {
 
   private func greet(_ theirs: Hello, _ connection: Connection, _ clients: Clients) throws(DecodeError) {
     guard theirs.cluster == hello.cluster else {
-      throw .invalid("the peer belongs to cluster \(hexadecimal(theirs.cluster))")
+      throw .invalid("the peer belongs to cluster \(Hex.encode(theirs.cluster))")
     }
     guard theirs.to == hello.node else { throw .invalid("the peer expected \(theirs.to), but this is \(hello.node)") }
     guard peers.contains(theirs.node) else { return rejectUnknownNode(theirs.node, connection, clients) }

@@ -22,6 +22,7 @@
 // The magic number, version and checksum have these offsets in every format version, so any release can distinguish a
 // newer file from a damaged one.
 
+import Encoding
 import Primitives
 
 /// The owner of a page file. It is written when the file is formatted and checked every time the file is opened.
@@ -234,11 +235,8 @@ private func readSuperblock(
 }
 
 private func compare(_ found: StoreIdentity, _ expected: StoreIdentity) throws(StoreError) {
-  func hex(_ bytes: [UInt8]) -> String {
-    bytes.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
-  }
   let fields = [
-    ("cluster", hex(found.cluster), hex(expected.cluster)),
+    ("cluster", Hex.encode(found.cluster), Hex.encode(expected.cluster)),
     ("node", "\(found.node)", "\(expected.node)"),
     ("lane", "\(found.lane.rawValue)", "\(expected.lane.rawValue)"),
     ("incarnation", "\(found.incarnation)", "\(expected.incarnation)"),

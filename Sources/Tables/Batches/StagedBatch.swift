@@ -1,3 +1,4 @@
+import Schema
 import Primitives
 
 // A batch that is too large for one command is divided into parts (Docs/Decisions/0032). Each part has its own log

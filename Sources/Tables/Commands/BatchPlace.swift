@@ -1,3 +1,5 @@
+import Encoding
+import Schema
 import Primitives
 
 /// Identifies one operation of a batch in an error message.

@@ -1,3 +1,5 @@
+import Encoding
+import Schema
 import Primitives
 
 /// One operation of a batch, as written in the request.

@@ -1,3 +1,4 @@
+import Schema
 import Primitives
 
 // The command format. Commands are stored in the log, and are the only input to `apply` besides the shard's state.

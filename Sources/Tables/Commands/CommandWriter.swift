@@ -1,3 +1,5 @@
+import Encoding
+import Schema
 import Primitives
 
 /// Encodes requests as commands. `bytes` holds one command at a time, and the writer is meant to be reused.

@@ -1,3 +1,5 @@
+import Encoding
+import Schema
 import Primitives
 
 /// The result of one row operation.

@@ -1,3 +1,5 @@
+import Encoding
+import Schema
 import Primitives
 
 // Finds the table named in a request body without parsing all of it, so that the request can be routed to the table's

@@ -1,3 +1,4 @@
+import Schema
 import Primitives
 
 /// A pinned snapshot, which stays readable beyond the history retention period. It is a row of `fs_snapshots`.

@@ -1,3 +1,5 @@
+import Encoding
+import Schema
 import Primitives
 
 /// The state keys that a scan covers, `lower..<upper`.
@@ -123,17 +125,12 @@ struct ScanCursor {
       writer.writeBytes(bound)
     }
     writer.write(crc32c(writer.bytes))
-    var text: [UInt8] = []
-    writer.bytes.withBytes { appendBase64($0, .url, to: &text) }
-    return text
+    return Base64.url.encode(writer.bytes)
   }
 
   /// Decodes a cursor returned by a scan of this table.
   init(_ text: UnsafeRawBufferPointer, _ table: Table) throws(Rejection) {
-    var bytes: [UInt8] = []
-    do throws(Mismatch) {
-      try appendDecodedBase64(text, .url, to: &bytes)
-    } catch { throw ScanCursor.rejection(table) }
+    guard let bytes = Base64.lenientURL.decode(text) else { throw ScanCursor.rejection(table) }
     do throws(DecodeError) {
       range = try decode(bytes) { (reader) throws(DecodeError) in try ScanCursor.range(&reader, table, bytes) }
     } catch { throw ScanCursor.rejection(table) }

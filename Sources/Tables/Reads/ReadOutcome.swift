@@ -1,3 +1,4 @@
+import Schema
 import Primitives
 
 /// The result of a read. Its JSON is in the buffer passed to `ShardMachine.read`.

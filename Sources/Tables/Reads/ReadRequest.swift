@@ -1,3 +1,5 @@
+import Encoding
+import Schema
 import Primitives
 
 // The format of a read request, which a node sends to the shard's leader, whether local or remote.

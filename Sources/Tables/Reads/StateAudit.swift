@@ -1,3 +1,4 @@
+import Schema
 import Primitives
 
 /// Checks a shard's state entry by entry, in key order, without a store or a node. It classifies and validates each

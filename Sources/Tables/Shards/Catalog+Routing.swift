@@ -1,6 +1,8 @@
 // Routes requests in a table with several shards. A request that cannot be parsed goes to the first shard, whose leader
 // reports the error.
 
+import Encoding
+import Schema
 import Primitives
 
 extension Table {

@@ -1,3 +1,4 @@
+import Schema
 import Primitives
 
 /// A change to the placement of shards, stored as a row of `fs_jobs`. The current leader of the system shard drives it.

@@ -1,6 +1,7 @@
 // The system shard's job commands. Split and merge jobs also change the list of shards. Invariant: between any two
 // commands, the shards that are not pending cover each key exactly once.
 
+import Schema
 import Primitives
 import Store
 

@@ -1,3 +1,4 @@
+import Schema
 import Primitives
 
 /// The catalog's record of a shard. It is stored in `fs_shards` if the table has ever been split.

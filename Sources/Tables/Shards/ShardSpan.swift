@@ -1,3 +1,5 @@
+import Encoding
+import Schema
 import Primitives
 
 /// The key range that a shard owns. The shard's own log is authoritative, and the catalog has a copy for routing.
@@ -64,7 +66,7 @@ package struct ShardSpan: Hashable, Sendable {
   /// Formats a bound as the API shows it.
   package static func text(_ key: [UInt8]) -> String {
     var out: [UInt8] = []
-    key.withBytes { appendBase64($0, .standard, to: &out) }
+    key.withBytes { Base64.standard.append($0, to: &out) }
     return String(decoding: out, as: UTF8.self)
   }
 }

@@ -1,3 +1,4 @@
+import Schema
 import Primitives
 
 /// One step of a split or merge, applied by a user shard. It has no effect in any other epoch, so retries and late

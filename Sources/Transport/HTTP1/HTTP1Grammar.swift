@@ -1,3 +1,5 @@
+import Encoding
+
 /// The grammar of single lines of an HTTP/1.1 request (RFC 9112 and RFC 9110).
 ///
 /// Every function takes a line without its CR LF that contains no control character except HTAB. Results point into that line.
@@ -53,7 +55,7 @@ enum HTTP1Grammar {
   static func chunkSize(_ line: Bytes) throws(HTTP1SyntaxError) -> UInt64 {
     var size: UInt64 = 0
     var rest = line[...]
-    while let digit = rest.first.flatMap(hexValue) {
+    while let digit = rest.first.flatMap(Hex.value) {
       guard size >> 56 == 0 else { throw .chunk }
       size = size << 4 | UInt64(digit)
       rest = rest.dropFirst()
@@ -115,10 +117,4 @@ enum HTTP1Grammar {
   private static func isBlank(_ byte: UInt8) -> Bool { byte == space || byte == UInt8(ascii: "\t") }
   private static func isDigit(_ byte: UInt8) -> Bool { byte &- UInt8(ascii: "0") < 10 }
   private static func isAlphanumeric(_ byte: UInt8) -> Bool { isDigit(byte) || (byte | 0x20) &- UInt8(ascii: "a") < 26 }
-
-  private static func hexValue(_ byte: UInt8) -> UInt8? {
-    if isDigit(byte) { return byte - UInt8(ascii: "0") }
-    let letter = (byte | 0x20) &- UInt8(ascii: "a")
-    return letter < 6 ? letter + 10 : nil
-  }
 }

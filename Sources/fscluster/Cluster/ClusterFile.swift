@@ -1,3 +1,4 @@
+import Encoding
 import Primitives
 import Yams
 
@@ -16,9 +17,8 @@ struct ClusterFile: Equatable, Codable {
 
   /// The ID as 16 bytes. `parse` and `init` have validated its digits.
   var idBytes: [UInt8] {
-    let digits = id.compactMap(\.hexDigitValue)
-    precondition(digits.count == 32, "a cluster ID has 32 hex digits")
-    return (0..<16).map { UInt8(digits[2 * $0] << 4 | digits[2 * $0 + 1]) }
+    guard let bytes = Hex.decode(id.utf8), bytes.count == 16 else { preconditionFailure("a cluster ID has 32 digits") }
+    return bytes
   }
 
   static func checkName(_ name: String) throws(CommandError) {
@@ -47,7 +47,7 @@ struct ClusterFile: Equatable, Codable {
     } catch {
       throw .usage("cannot parse cluster.yaml: \(error)", next: "Restore it from another copy or a backup.")
     }
-    guard file.id.utf8.count == 32, file.id.allSatisfy(\.isHexDigit) else {
+    guard Hex.decode(file.id.utf8)?.count == 16 else {
       throw .usage("the cluster ID in cluster.yaml must have 32 hex digits")
     }
     return file

@@ -1,3 +1,4 @@
+import Encoding
 import ArgumentParser
 import Foundation
 import Primitives
@@ -77,7 +78,7 @@ struct ClusterPlan {
     self.insecure = insecure
     var nodes: [String: String] = [:]
     for (index, address) in addresses.enumerated() { nodes["n\(index + 1)"] = address.description }
-    let id = Entropy.bytes(16).map { String(UInt16($0) + 256, radix: 16).dropFirst() }.joined()
+    let id = Hex.encode(Entropy.bytes(16))
     file = ClusterFile(name: name, id: id, nodes: nodes)
   }
 }

@@ -1,3 +1,5 @@
+import Encoding
+import Schema
 import Tables
 
 /// Writes rows as CSV that `fscluster import` and PostgreSQL's `COPY` read back unchanged.
@@ -38,10 +40,7 @@ struct CSVWriter {
       } else if types[index] == .bytes {
         guard case .bytes(let bytes)? = value.value(.bytes) else { throw mismatch }
         var hex = Array("\\x".utf8)
-        for byte in bytes {
-          hex.append(hexDigit(byte >> 4))
-          hex.append(hexDigit(byte))
-        }
+        for byte in bytes { Hex.append(byte, to: &hex) }
         hex.withBytes { append(field: $0, to: &out) }
       } else {
         value.withContent { append(field: $0, to: &out) }

@@ -1,3 +1,4 @@
+import Encoding
 import Foundation
 import Journal
 import Node
@@ -181,7 +182,7 @@ extension StoppedData {
 
 extension InspectReport.Identity {
   init(_ identity: StoreIdentity, _ boots: Boots?) {
-    cluster = identity.cluster.map { String(UInt16($0) + 256, radix: 16).dropFirst() }.joined()
+    cluster = Hex.encode(identity.cluster)
     node = identity.node.description
     incarnation = identity.incarnation.description
     directory = String(identity.directory, radix: 16)

@@ -1,3 +1,5 @@
+import Encoding
+import Schema
 import Foundation
 import Tables
 
@@ -21,12 +23,11 @@ enum BoundText {
     case "bool": return rest.removeFirst() == 0 ? "false" : "true"
     case "int64" where rest.count >= 8: return String(takeNumber(&rest))
     case "timestamp" where rest.count >= 8: return time(microseconds: takeNumber(&rest))
-    case "uuid" where rest.count >= 16: return [4, 2, 2, 2, 6].map { hex(take($0, &rest)) }.joined(separator: "-")
+    case "uuid" where rest.count >= 16: return [4, 2, 2, 2, 6].map { Hex.encode(take($0, &rest)) }.joined(separator: "-")
     case "text", "bytes":
       let bytes = takeEscaped(&rest)
       if type == "text" { return URLText.encoded(String(decoding: bytes, as: UTF8.self)) }
-      let base64 = Data(bytes).base64EncodedString()
-      return String(base64.compactMap { $0 == "+" ? "-" : $0 == "/" ? "_" : $0 == "=" ? nil : $0 })
+      return String(decoding: Base64.url.encode(bytes), as: UTF8.self)
     default: return nil
     }
   }
@@ -51,6 +52,4 @@ enum BoundText {
     let whole = Date(timeIntervalSince1970: Double(fraction < 0 ? seconds - 1 : seconds)).ISO8601Format()
     return String(whole.dropLast()) + String(format: ".%06ldZ", fraction < 0 ? fraction + 1_000_000 : fraction)
   }
-
-  private static func hex(_ bytes: ArraySlice<UInt8>) -> String { bytes.map { String(format: "%02x", $0) }.joined() }
 }

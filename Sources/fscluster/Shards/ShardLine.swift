@@ -1,3 +1,4 @@
+import Schema
 import Tables
 
 /// One row of `fscluster shards`: a shard's placement and the statistics that its leader reports.

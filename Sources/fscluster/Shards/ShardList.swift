@@ -1,3 +1,4 @@
+import Schema
 import FileStoreClient
 import Foundation
 import Tables

@@ -1,3 +1,4 @@
+import Schema
 import Node
 import Primitives
 import Raft

@@ -3,6 +3,7 @@ import Primitives
 import Raft
 import Store
 
+@testable import Schema
 @testable import Tables
 
 /// A shard with a few tables and rows, opened from a shared image, and the node logic needed to drive it.

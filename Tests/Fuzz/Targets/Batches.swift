@@ -1,5 +1,6 @@
 import Primitives
 
+@testable import Schema
 @testable import Tables
 
 extension FuzzTarget {

@@ -1,3 +1,5 @@
+import Encoding
+import Schema
 import Primitives
 import Tables
 

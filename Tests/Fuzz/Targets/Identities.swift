@@ -1,3 +1,4 @@
+import Encoding
 import Primitives
 
 @testable import Transport
@@ -19,8 +20,8 @@ extension FuzzTarget {
   }
 
   private static func checkBase64(_ text: [UInt8]) {
-    guard let bytes = text.withUnsafeBytes({ Base64URL.decode($0) }) else { return }
-    require(Base64URL.encode(bytes) == text, "base64url has a unique encoding")
+    guard let bytes = text.withUnsafeBytes({ Base64.url.decode($0) }) else { return }
+    require(Base64.url.encode(bytes) == text, "base64url has a unique encoding")
   }
 
   private static func checkClaims(_ claims: TokenClaims) {
@@ -55,7 +56,7 @@ extension FuzzTarget {
   private static func armoured(_ der: [UInt8]) -> [UInt8] {
     var pem = utf8("-----BEGIN CERTIFICATE-----\n")
     for start in stride(from: 0, to: der.count, by: 48) {
-      let line = Base64URL.encode(Array(der[start..<min(start + 48, der.count)]))
+      let line = Base64.url.encode(Array(der[start..<min(start + 48, der.count)]))
       pem += line.map { $0 == 45 ? 43 : $0 == 95 ? 47 : $0 } + [UInt8](repeating: 61, count: (4 - line.count % 4) % 4)
       pem.append(10)
     }

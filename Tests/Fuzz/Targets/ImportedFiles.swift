@@ -1,6 +1,8 @@
 import CFuzzer
 import Glibc
 
+@testable import Encoding
+@testable import Schema
 @testable import Tables
 @testable import fscluster
 

@@ -1,5 +1,7 @@
 import Primitives
 
+@testable import Encoding
+@testable import Schema
 @testable import Tables
 
 extension FuzzTarget {
@@ -72,11 +74,11 @@ private struct Scan {
   private static func cursor(_ hex: [UInt8]) -> [UInt8] {
     var writer = ByteWriter()
     for i in stride(from: 0, to: hex.count - 1, by: 2) {
-      writer.write((hexValue(hex[i]) ?? 0) << 4 | (hexValue(hex[i + 1]) ?? 0))
+      writer.write((Hex.value(hex[i]) ?? 0) << 4 | (Hex.value(hex[i + 1]) ?? 0))
     }
     writer.write(crc32c(writer.bytes))
     var text: [UInt8] = []
-    writer.bytes.withBytes { appendBase64($0, .url, to: &text) }
+    writer.bytes.withBytes { Base64.url.append($0, to: &text) }
     return text
   }
 

@@ -1,5 +1,7 @@
 import Primitives
 
+@testable import Encoding
+@testable import Schema
 @testable import Tables
 
 extension FuzzTarget {

@@ -1,3 +1,4 @@
+import Encoding
 import Tables
 
 /// Splits one record of a delimited file into fields: CSV (RFC 4180), and the backslash formats of PostgreSQL and MySQL.
@@ -118,7 +119,7 @@ struct DelimitedScanner {
   private mutating func readNumber(radix: UInt8, digits: Int) -> UInt8? {
     var value: UInt8?
     for _ in 0..<digits {
-      guard position < bytes.count, let digit = hexValue(bytes[position]), digit < radix else { break }
+      guard position < bytes.count, let digit = Hex.value(bytes[position]), digit < radix else { break }
       value = (value ?? 0) &* radix &+ digit
       position += 1
     }

@@ -1,3 +1,5 @@
+import Encoding
+import Schema
 import Tables
 
 /// Turns records into the `put` operations of a batch.
@@ -153,7 +155,7 @@ struct RowParser {
         try append(value.isNull ? nil : value.text, column: column, to: &out)
       }
     }
-    if let invalid { throw RowError(invalid.detail) }
+    if let invalid { throw RowError(invalid.rejection.detail) }
     for column in required where seenInRow[column] != rowNumber { throw RowError("column \(names[column]) is missing") }
   }
 

@@ -1,3 +1,5 @@
+import Encoding
+import Schema
 import Tables
 
 /// Derives a table's columns from all records of a file, for `--create`.
@@ -149,7 +151,7 @@ struct SchemaInference {
   private func isLowercaseUUID(_ text: Bytes) -> Bool {
     text.count == 36
       && text.enumerated().allSatisfy { index, byte in
-        [8, 13, 18, 23].contains(index) ? byte == UInt8(ascii: "-") : hexValue(byte).map(hexDigit) == byte
+        [8, 13, 18, 23].contains(index) ? byte == UInt8(ascii: "-") : Hex.value(byte).map(Hex.digit) == byte
       }
   }
 

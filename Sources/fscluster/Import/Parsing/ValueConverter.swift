@@ -1,3 +1,5 @@
+import Encoding
+import Schema
 import Foundation
 import Tables
 
@@ -92,11 +94,11 @@ struct ValueConverter {
     switch type {
     case .int64 where number.isCanonicalInt64: out.append(contentsOf: number.text)
     case .int64:
-      guard let exact = Tables.Decimal(number.string), exact.scale == 0, let value = Int64(exactly: exact.coefficient)
+      guard let exact = Schema.Decimal(number.string), exact.scale == 0, let value = Int64(exactly: exact.coefficient)
       else { throw invalid(number.text, type) }
       Value.int64(value).appendJSON(to: &out)
     case .decimal:
-      guard number.isCanonicalDecimal || Tables.Decimal(number.string) != nil else {
+      guard number.isCanonicalDecimal || Schema.Decimal(number.string) != nil else {
         throw RowError("\(number.text.excerpt) has more than the 38 digits of a decimal")
       }
       _ = appendJSONString(validating: number.text, to: &out)
@@ -162,14 +164,8 @@ struct ValueConverter {
 
   /// Decodes pairs of digits after an optional `\x` or `0x`.
   static func decodeHex(_ text: Bytes) -> [UInt8]? {
-    guard text.count % 2 == 0 else { return nil }
     let hasPrefix = text.starts(with: "\\x".utf8) || text.starts(with: "0x".utf8)
-    var bytes: [UInt8] = []
-    for index in stride(from: hasPrefix ? 2 : 0, to: text.count, by: 2) {
-      guard let high = hexValue(text[index]), let low = hexValue(text[index + 1]) else { return nil }
-      bytes.append(high << 4 | low)
-    }
-    return bytes
+    return Hex.decode(text.dropFirst(hasPrefix ? 2 : 0))
   }
 
   // MARK: Helpers

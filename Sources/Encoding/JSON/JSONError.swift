@@ -1,0 +1,40 @@
+/// A JSON syntax error and its position. It is a trivial type because hot paths throw it.
+package struct JSONError: Error, Equatable {
+  package enum Kind: UInt8 {
+    case endsEarly
+    case unexpected
+    case badNumber
+    case badEscape
+    case loneSurrogate
+    case controlCharacter
+    case notUTF8
+    case tooDeep
+    case duplicateName
+    case trailingData
+    case notObject
+    case notArray
+  }
+
+  package var kind: Kind
+  /// Byte offset in the text.
+  package var offset: Int
+
+  package var text: String {
+    let what =
+      switch kind {
+      case .endsEarly: "unexpected end of input"
+      case .unexpected: "unexpected character"
+      case .badNumber: "invalid number"
+      case .badEscape: "invalid escape sequence"
+      case .loneSurrogate: "unpaired surrogate"
+      case .controlCharacter: "unescaped control character"
+      case .notUTF8: "invalid UTF-8"
+      case .tooDeep: "more than \(jsonDepthMax) levels of nesting"
+      case .duplicateName: "duplicate member name"
+      case .trailingData: "unexpected text after the value"
+      case .notObject: "an object was expected"
+      case .notArray: "an array was expected"
+      }
+    return "not valid JSON at byte \(offset): \(what)"
+  }
+}

@@ -1,0 +1,76 @@
+/// A table's id, which is never reused. System tables have fixed ids below 100.
+@usableFromInline package struct TableID: Hashable, Comparable, Sendable, CustomStringConvertible {
+  @usableFromInline package var rawValue: UInt32
+  @inlinable package init(_ rawValue: UInt32) { self.rawValue = rawValue }
+  @inlinable package static func < (a: Self, b: Self) -> Bool { a.rawValue < b.rawValue }
+  @inlinable package var description: String { "table \(rawValue)" }
+  /// The lowest id of a user table.
+  package static let firstUserTable = TableID(100)
+  package var isSystem: Bool { self < TableID.firstUserTable }
+}
+
+/// One column. Its id is stable when other columns are added or removed, and stored patches refer to it.
+package struct Column: Hashable, Sendable {
+  package var id: UInt16
+  package var name: String
+  package var type: ColumnType
+  package var nullable: Bool
+  /// The value used when a row omits the column; null by default. Only nullable columns have a default.
+  package var defaultValue: Value
+
+  package init(id: UInt16, name: String, type: ColumnType, nullable: Bool = false, defaultValue: Value = .null) {
+    self.id = id
+    self.name = name
+    self.type = type
+    self.nullable = nullable
+    self.defaultValue = defaultValue
+  }
+
+  /// Compares names by their bytes (see `Name`).
+  package static func == (a: Self, b: Self) -> Bool {
+    (a.id, Name(a.name), a.type, a.nullable, a.defaultValue) == (b.id, Name(b.name), b.type, b.nullable, b.defaultValue)
+  }
+}
+
+/// A table's schema and options. It is valid by construction: `parse`, `decode` and the system tables are the only ways
+/// to create one.
+///
+/// Invariants: column ids and names are unique, and ids are below `nextColumn`. The primary key has at least one column
+/// and no duplicates, and no key column is nullable, json or float64. A default has its column's type.
+package struct TableDescription: Hashable, Sendable {
+  package var id: TableID
+  package var name: String
+  /// The schema version, which starts at 1 and increases with each schema change.
+  package var schema: UInt32
+  package var columns: [Column]
+  /// Column ids in key order.
+  package var primaryKey: [UInt16]
+  /// The id that the next column will get.
+  package var nextColumn: UInt16
+  /// Whether keys are prefixed with a hash of their first value (Keys/KeyHash.swift).
+  package var isHashed = false
+  /// The number of equal-sized shards that a hash-partitioned table is divided into.
+  package var shards: UInt32 = 1
+  /// The number of replicas per shard, if there are enough nodes.
+  package var replicas: UInt32 = 3
+  /// Whether shards are split and merged automatically by size and load.
+  package var autoSplits = false
+
+  package init(id: TableID, name: String, columns: [Column], primaryKey: [UInt16]) {
+    self.id = id
+    self.name = name
+    schema = 1
+    self.columns = columns
+    self.primaryKey = primaryKey
+    nextColumn = UInt16(columns.count + 1)
+  }
+
+  package func index(ofColumn id: UInt16) -> Int? { columns.firstIndex { $0.id == id } }
+
+  /// Compares names by their bytes (see `Name`).
+  package static func == (a: Self, b: Self) -> Bool {
+    (a.id, Name(a.name), a.schema, a.columns, a.primaryKey) == (b.id, Name(b.name), b.schema, b.columns, b.primaryKey)
+      && (a.nextColumn, a.isHashed, a.shards, a.replicas, a.autoSplits)
+        == (b.nextColumn, b.isHashed, b.shards, b.replicas, b.autoSplits)
+  }
+}

@@ -1,0 +1,352 @@
+import Encoding
+import Schema
+import Primitives
+import Store
+
+/// The in-memory catalog. In the system shard it mirrors the system tables and describes the whole cluster; in a user
+/// shard it contains only that shard's table. It is a value type: `ShardMachine` updates it while applying commands,
+/// and other components take copies.
+package struct Catalog: Sendable {
+  /// Copy-on-write storage, so that copying a catalog costs one reference. It is mutated only when uniquely referenced.
+  private final class Parts: @unchecked Sendable {
+    var byID: [Table]
+    var byName: [Table]
+    /// The tables of `byName`, sorted by name hash. Empty in user shards, of which there can be thousands.
+    var byHash: [HashedTable]
+    var placements: [InitialPlacement] = []
+    var dropping: [TableID] = []
+    var revoked: [Revocation] = []
+    var nodes: [NodeRecord] = []
+    var pins: [SnapshotPin] = []
+    var joins: [JoinRecord] = []
+    var directory = ShardDirectory()
+    var nextTable = TableID.firstUserTable
+    /// The first table id allocated in each generation after the first, in no particular order.
+    var firstTables: [(generation: Generation, id: TableID)] = []
+    var generation: UInt64 = 0
+
+    init(_ tables: [Table]) {
+      byID = tables
+      // A single table needs no sorting, so both lists share one array.
+      byName = tables.count < 2 ? tables : tables.sorted { $0.name.utf8.lexicographicallyPrecedes($1.name.utf8) }
+      byHash =
+        tables.count < 2
+        ? [] : tables.map { HashedTable(hash: Catalog.hash($0), table: $0) }.sorted { $0.hash < $1.hash }
+    }
+
+    init(_ other: Parts) {
+      (byID, byName, byHash) = (other.byID, other.byName, other.byHash)
+      (placements, dropping, revoked) = (other.placements, other.dropping, other.revoked)
+      (directory, joins, firstTables) = (other.directory, other.joins, other.firstTables)
+      (nodes, pins, nextTable, generation) = (other.nodes, other.pins, other.nextTable, other.generation)
+    }
+  }
+
+  private struct HashedTable {
+    let hash: UInt64
+    let table: Table
+  }
+
+  private var parts: Parts
+  /// Whether this is the system shard's catalog, which contains the system tables.
+  let isSystemCatalog: Bool
+
+  private mutating func ensureUnique() { if !isKnownUniquelyReferenced(&parts) { parts = Parts(parts) } }
+
+  /// All tables, sorted by id.
+  private var byID: [Table] {
+    get { parts.byID }
+    _modify { ensureUnique(); yield &parts.byID }
+  }
+  /// The tables sorted by name, excluding those that are being dropped.
+  private var byName: [Table] {
+    get { parts.byName }
+    _modify { ensureUnique(); yield &parts.byName }
+  }
+  /// The initial placements of user tables, sorted by table id.
+  package private(set) var placements: [InitialPlacement] {
+    get { parts.placements }
+    _modify { ensureUnique(); yield &parts.placements }
+  }
+  /// Tables that are being dropped, sorted.
+  package private(set) var dropping: [TableID] {
+    get { parts.dropping }
+    _modify { ensureUnique(); yield &parts.dropping }
+  }
+  /// Revoked tokens and certificates, sorted.
+  package private(set) var revoked: [Revocation] {
+    get { parts.revoked }
+    _modify { ensureUnique(); yield &parts.revoked }
+  }
+  /// Node records sorted by node id, including those of removed nodes.
+  package private(set) var nodes: [NodeRecord] {
+    get { parts.nodes }
+    _modify { ensureUnique(); yield &parts.nodes }
+  }
+  /// Pinned snapshots, oldest first.
+  package private(set) var pins: [SnapshotPin] {
+    get { parts.pins }
+    _modify { ensureUnique(); yield &parts.pins }
+  }
+  /// The shards and jobs. Changing a job does not increment `generation`.
+  var directory: ShardDirectory {
+    _read { yield parts.directory }
+    _modify { ensureUnique(); yield &parts.directory }
+  }
+  /// The id that the next table or shard will get.
+  package private(set) var nextTable: TableID {
+    get { parts.nextTable }
+    set { ensureUnique(); parts.nextTable = newValue }
+  }
+  /// Incremented by every change, so that data derived from a catalog can be checked for staleness.
+  package private(set) var generation: UInt64 {
+    get { parts.generation }
+    set { ensureUnique(); parts.generation = newValue }
+  }
+
+  /// Creates a system catalog that contains only the system tables.
+  package init() {
+    parts = Parts(SystemTables.all)
+    isSystemCatalog = true
+  }
+
+  /// Creates the catalog of a user shard. `table` is nil if the shard is closed.
+  package init(only table: Table?) {
+    parts = Parts(table.map { [$0] } ?? [])
+    isSystemCatalog = false
+  }
+
+  package func table(_ id: TableID) -> Table? {
+    let index = position(id)
+    return index < byID.count && byID[index].id == id ? byID[index] : nil
+  }
+
+  package func table(named name: UnsafeRawBufferPointer) -> Table? {
+    guard !parts.byHash.isEmpty else { return parts.byName.first { $0.isNamed(name) } }
+    let hash = stableHash(name, seed: 0)
+    var index = position(hash)
+    while index < parts.byHash.count, parts.byHash[index].hash == hash {
+      let table = parts.byHash[index].table
+      if table.isNamed(name) { return table }
+      index += 1
+    }
+    return nil
+  }
+
+  /// Returns the index of the first table whose name hash is at least `hash`.
+  private func position(_ hash: UInt64) -> Int {
+    // Hashes are uniformly distributed, so start at the interpolated position. A plain binary search over thousands of
+    // tables would cause many cache misses.
+    let count = parts.byHash.count
+    let guess = Int(hash.multipliedFullWidth(by: UInt64(count)).high)
+    var (low, high, step) = (guess, guess, 8)
+    while low > 0, parts.byHash[low - 1].hash >= hash { (high, low, step) = (low - 1, max(0, low - step), 2 * step) }
+    while high < count, parts.byHash[high].hash < hash {
+      (low, high, step) = (high + 1, min(count, high + step), 2 * step)
+    }
+    while low < high {
+      let middle = (low + high) / 2
+      if parts.byHash[middle].hash >= hash { high = middle } else { low = middle + 1 }
+    }
+    return low
+  }
+
+  package func table(named name: String) -> Table? { withText(name) { table(named: $0) } }
+
+  /// Returns the table with this name, or throws `tableNotFound`.
+  package func find(_ name: UnsafeRawBufferPointer) throws(Rejection) -> Table {
+    if let table = table(named: name) { return table }
+    let text = String(decoding: name, as: UTF8.self)
+    throw Rejection(
+      .tableNotFound, "There is no table \(text): create it with POST /v1/tables, or correct the name.", table: text)
+  }
+
+  /// The user tables, sorted by name.
+  package var userTables: [Table] { byName.filter { !$0.id.isSystem } }
+  /// All tables, by id.
+  package var allTables: [Table] { byID }
+  package var hasNoTables: Bool { byID.isEmpty }
+
+  @inline(__always) mutating func prefetchParts() { prefetch(object: parts, bytes: 192) }
+
+  /// Returns the initial placement of a user table, even while the table is being dropped.
+  package func placement(_ id: TableID) -> InitialPlacement? {
+    let index = placements.partition { $0.table >= id }
+    return index < placements.count && placements[index].table == id ? placements[index] : nil
+  }
+
+  /// Whether a table that is being dropped still has this name.
+  package func isDroppingTable(_ name: [UInt8]) -> Bool { dropping.contains { table($0)?.nameBytes == name } }
+
+  /// Appends `{"tables":[…]}` with the user tables sorted by name.
+  package func appendJSON(to out: inout [UInt8]) {
+    append("{\"tables\":[", to: &out)
+    for (i, table) in userTables.enumerated() {
+      if i > 0 { out.append(UInt8(ascii: ",")) }
+      table.description.appendJSON(to: &out)
+    }
+    append("]}", to: &out)
+  }
+
+  package func isRevoked(_ revocation: Revocation) -> Bool {
+    let index = revoked.partition { $0 >= revocation }
+    return index < revoked.count && revoked[index] == revocation
+  }
+
+  /// Returns the record of a node.
+  package func node(_ node: NodeID) -> NodeRecord? {
+    let index = nodes.partition { $0.node >= node }
+    return index < nodes.count && nodes[index].node == node ? nodes[index] : nil
+  }
+
+  /// Returns the record of the join that used the token with this serial.
+  package func join(_ token: String) -> JoinRecord? { parts.joins.first { $0.token == token } }
+
+  /// Returns the pin of the snapshot at `version`.
+  package func pin(_ version: Timestamp) -> SnapshotPin? { pins.first { $0.version == version } }
+
+  // MARK: Changes
+
+  mutating func add(_ table: Table, _ placement: InitialPlacement) {
+    precondition(isSystemCatalog, "tables can be added only to the system catalog")
+    byID.insert(table, at: position(table.id))
+    byName.insert(table, at: withText(table.name) { position($0) })
+    let hash = Self.hash(table)
+    parts.byHash.insert(HashedTable(hash: hash, table: table), at: position(hash))
+    var placement = placement
+    // Consecutive tables usually have the same voters, so share one array.
+    if let last = placements.last, last.initialVoters == placement.initialVoters {
+      placement.initialVoters = last.initialVoters
+    }
+    placements.insert(placement, at: placements.partition { $0.table >= placement.table })
+    nextTable = max(nextTable, TableID(table.id.rawValue + 1))
+    if placement.isDropping { markDropping(table.id) }
+    generation += 1
+  }
+
+  private static func hash(_ table: Table) -> UInt64 { withText(table.name) { stableHash($0, seed: 0) } }
+
+  private mutating func forgetName(of id: TableID) {
+    ensureUnique()
+    parts.byHash.removeAll { $0.table.id == id }
+  }
+
+  /// Marks a table as being dropped.
+  mutating func markDropping(_ id: TableID) {
+    forgetName(of: id)
+    byName.removeAll { $0.id == id }
+    placements[placements.partition { $0.table >= id }].isDropping = true
+    dropping.insert(id, at: dropping.partition { $0 >= id })
+    generation += 1
+  }
+
+  /// Removes a table completely.
+  mutating func remove(_ id: TableID) {
+    forgetName(of: id)
+    byID.removeAll { $0.id == id }
+    byName.removeAll { $0.id == id }
+    placements.removeAll { $0.table == id }
+    dropping.removeAll { $0 == id }
+    generation += 1
+  }
+
+  mutating func add(_ revocation: Revocation) {
+    guard !isRevoked(revocation) else { return }
+    revoked.insert(revocation, at: revoked.partition { $0 >= revocation })
+    generation += 1
+  }
+
+  /// Adds or replaces the record of a node.
+  mutating func set(_ record: NodeRecord) {
+    let known = node(record.node)
+    guard known != record else { return }
+    let index = nodes.partition { $0.node >= record.node }
+    if known == nil { nodes.insert(record, at: index) } else { nodes[index] = record }
+    generation += 1
+  }
+
+  mutating func add(_ join: JoinRecord) {
+    ensureUnique()
+    parts.joins.append(join)
+  }
+
+  /// Replaces the pin of the same version. Any other pin must be newer than all existing ones.
+  mutating func add(_ pin: SnapshotPin) {
+    if let index = pins.firstIndex(where: { $0.version == pin.version }) { pins[index] = pin } else { pins.append(pin) }
+    generation += 1
+  }
+
+  mutating func release(_ version: Timestamp) {
+    pins.removeAll { $0.version == version }
+    generation += 1
+  }
+
+  mutating func set(_ record: ShardRecord) {
+    directory.set(record)
+    nextTable = max(nextTable, TableID(UInt32(truncatingIfNeeded: record.id.rawValue) &+ 1))
+    generation += 1
+  }
+
+  mutating func remove(_ shard: ShardID) {
+    directory.remove(shard)
+    generation += 1
+  }
+
+  mutating func setNextTable(_ id: TableID) { nextTable = id }
+
+  mutating func setFirstTable(_ id: TableID, of generation: Generation) {
+    ensureUnique()
+    parts.firstTables.append((generation, id))
+  }
+
+  /// Returns an upper bound (exclusive) on the ids allocated through the end of `generation`, or so far. Lost nodes may
+  /// have allocated more.
+  package func nextTable(after generation: Generation) -> TableID {
+    parts.firstTables.filter { $0.generation > generation }.map(\.id).min() ?? nextTable
+  }
+
+  func hasAllocatedIDs(in generation: Generation) -> Bool { parts.firstTables.contains { $0.generation == generation } }
+
+  private func position(_ id: TableID) -> Int { byID.partition { $0.id >= id } }
+
+  private func position(_ name: UnsafeRawBufferPointer) -> Int {
+    byName.partition { withText($0.name) { $0.order(name) } >= 0 }
+  }
+}
+
+extension Array {
+  /// Returns the first index whose element satisfies the predicate. All elements that satisfy it must follow those that
+  /// do not.
+  func partition(_ predicate: (Element) -> Bool) -> Int {
+    var low = 0
+    var high = count
+    while low < high {
+      let middle = (low + high) / 2
+      if predicate(self[middle]) { high = middle } else { low = middle + 1 }
+    }
+    return low
+  }
+}
+
+/// A revoked token or certificate.
+package struct Revocation: Hashable, Comparable, Sendable {
+  package enum Kind: UInt8, Sendable, CaseIterable {
+    case token = 1
+    case certificate = 2
+
+    package var name: String { self == .token ? "token" : "certificate" }
+  }
+
+  package var kind: Kind
+  package var serial: String
+
+  package init(_ kind: Kind, _ serial: String) {
+    self.kind = kind
+    self.serial = serial
+  }
+
+  package static func < (a: Revocation, b: Revocation) -> Bool {
+    a.kind != b.kind
+      ? a.kind.rawValue < b.kind.rawValue : a.serial.utf8.lexicographicallyPrecedes(b.serial.utf8)
+  }
+}

@@ -1,0 +1,93 @@
+import Schema
+import Primitives
+
+/// A table's initial placement. A new table has one shard, whose number is the table's id.
+package struct InitialPlacement: Hashable, Sendable {
+  /// One of a shard's first replicas, identified by its data directory.
+  package struct InitialVoter: Hashable, Sendable {
+    package var node: NodeID
+    package var incarnation: Incarnation
+    package init(node: NodeID, incarnation: Incarnation) {
+      self.node = node
+      self.incarnation = incarnation
+    }
+  }
+
+  package var table: TableID
+  /// 1 to `TableLimits.initialVotersMax` voters.
+  package var initialVoters: [InitialVoter]
+  /// Whether the table is being dropped. Its name no longer resolves, but cannot be reused yet.
+  package var isDropping = false
+
+  package init(table: TableID, initialVoters: [InitialVoter]) {
+    self.table = table
+    self.initialVoters = initialVoters
+  }
+}
+
+extension TableID {
+  /// The table's first shard. All system tables share shard 1.
+  package var shard: ShardID { ShardID(isSystem ? 1 : UInt64(rawValue)) }
+}
+
+// MARK: Row and command encoding
+
+extension InitialPlacement {
+  private static let readyName = "ready"
+  private static let droppingName = "leaving"
+
+  /// The columns of `fs_tables` that follow the definition.
+  var columns: [Value] {
+    [Self.column(initialVoters), .string(isDropping ? InitialPlacement.droppingName : InitialPlacement.readyName)]
+  }
+
+  /// Decodes `columns`. Returns nil if they are malformed.
+  init?(table: TableID, columns: some RandomAccessCollection<Value>) {
+    guard columns.count == 2, let initialVoters = columns.first.flatMap(Self.initialVoters),
+      case .text(let state)? = columns.last
+    else { return nil }
+    self.init(table: table, initialVoters: initialVoters)
+    isDropping = state.elementsEqual(InitialPlacement.droppingName.utf8)
+    guard !initialVoters.isEmpty, self.columns.elementsEqual(columns) else { return nil }
+  }
+
+  static func column(_ initialVoters: [InitialVoter]) -> Value {
+    .string(initialVoters.map { "\($0.node)/\($0.incarnation.digits)" }.joined(separator: " "))
+  }
+
+  static func initialVoters(_ column: Value) -> [InitialVoter]? {
+    var initialVoters: [InitialVoter] = []
+    for name in (column.stringValue ?? "").utf8.split(separator: UInt8(ascii: " ")) {
+      let parts = name.split(separator: UInt8(ascii: "/")).map(Substring.init)
+      guard parts.count == 2, let node = NodeID(name: parts[0]), let incarnation = Incarnation(digits: parts[1]) else {
+        return nil
+      }
+      initialVoters.append(InitialVoter(node: node, incarnation: incarnation))
+    }
+    return initialVoters
+  }
+
+  /// Appends the count (1 byte), then each voter's node (4) and incarnation (8).
+  static func append(_ initialVoters: [InitialVoter], to bytes: inout [UInt8]) {
+    bytes.append(UInt8(initialVoters.count))
+    for voter in initialVoters {
+      bytes.appendLittleEndian(voter.node.rawValue)
+      bytes.appendLittleEndian(voter.incarnation.rawValue)
+    }
+  }
+
+  static func initialVoters(from reader: inout ByteReader) throws(DecodeError) -> [InitialVoter] {
+    let count: UInt8 = try reader.read()
+    guard count > 0, count <= TableLimits.initialVotersMax else {
+      throw .invalid("an invalid number of initial voters")
+    }
+    var initialVoters: [InitialVoter] = []
+    for _ in 0..<count {
+      let node = NodeID(try reader.read())
+      let incarnation = Incarnation(try reader.read())
+      guard node.rawValue > 0, incarnation.rawValue > 0 else { throw .invalid("an invalid initial voter") }
+      initialVoters.append(InitialVoter(node: node, incarnation: incarnation))
+    }
+    return initialVoters
+  }
+}

@@ -1,0 +1,75 @@
+// The catalog is stored in system tables. Their rows are ordinary rows that any reader can read, but only dedicated
+// commands change them.
+//
+//     fs_tables    name → id, schema, description (JSON, for users), definition (binary), initial_voters (the first
+//                  replicas of its shard), state ("ready", or "leaving" while it is being dropped)
+//     fs_settings  name → value (JSON).  next_table_id: the id of the next table or shard;
+//                  first_table_id_G: the first id allocated in generation G, for G ≥ 1
+//     fs_revoked   kind, serial → expires.  kind is "token" or "certificate"; expired rows may be deleted
+//     fs_nodes     node → incarnation (hexadecimal), address (HOST:PORT), state ("member" or "removed")
+//     fs_snapshots snapshot → owner, since, until (milliseconds on the shard's clock).  Pinned snapshots
+//     fs_shards    shard → table, start, end, epoch, initial_voters, pending.  Only for tables that were ever split
+//     fs_jobs      job → kind, shard, other, key, members, reason, state
+//     fs_joins     token → node, incarnation, public_key.  Used join tokens
+//
+// Their descriptions are compiled in. Changing one requires a new cluster format version.
+
+import Schema
+
+package enum SystemTables {
+  package static let tables = make(
+    1, "fs_tables",
+    [
+      ("name", .text, false), ("id", .int64, false), ("schema", .int64, false),
+      ("description", .json, false), ("definition", .bytes, false), ("initial_voters", .text, false),
+      ("state", .text, false),
+    ], key: 1)
+  package static let settings = make(2, "fs_settings", [("name", .text, false), ("value", .json, false)], key: 1)
+  package static let revoked = make(
+    4, "fs_revoked", [("kind", .text, false), ("serial", .text, false), ("expires", .timestamp, true)], key: 2)
+  package static let nodes = make(
+    5, "fs_nodes",
+    [("node", .int64, false), ("incarnation", .text, false), ("address", .text, false), ("state", .text, false)], key: 1
+  )
+
+  package static let snapshots = make(
+    6, "fs_snapshots",
+    [("snapshot", .int64, false), ("owner", .text, false), ("since", .int64, false), ("until", .int64, false)], key: 1)
+
+  package static let shards = make(
+    7, "fs_shards",
+    [
+      ("shard", .int64, false), ("table", .int64, false), ("start", .bytes, false), ("end", .bytes, false),
+      ("epoch", .int64, false), ("initial_voters", .text, false), ("pending", .bool, false),
+    ], key: 1)
+
+  package static let jobs = make(
+    8, "fs_jobs",
+    [
+      ("job", .int64, false), ("kind", .text, false), ("shard", .int64, false), ("other", .int64, false),
+      ("key", .bytes, false), ("members", .text, false), ("reason", .text, false), ("state", .text, false),
+    ], key: 1)
+
+  package static let joins = make(
+    9, "fs_joins",
+    [("token", .text, false), ("node", .int64, false), ("incarnation", .text, false), ("public_key", .text, false)],
+    key: 1)
+
+  /// All system tables, sorted by id.
+  package static let all: [Table] = [tables, settings, revoked, nodes, snapshots, shards, jobs, joins]
+
+  static let nextTableSetting = "next_table_id"
+  /// A prefix, followed by a generation number.
+  static let firstTableSetting = "first_table_id_"
+
+  /// The first `key` columns are the primary key.
+  private static func make(
+    _ id: UInt32, _ name: String, _ columns: [(name: String, type: ColumnType, nullable: Bool)], key: Int
+  ) -> Table {
+    let list = columns.enumerated().map {
+      Column(id: UInt16($0 + 1), name: $1.name, type: $1.type, nullable: $1.nullable)
+    }
+    return Table(
+      TableDescription(id: TableID(id), name: name, columns: list, primaryKey: list.prefix(key).map(\.id)))
+  }
+}
