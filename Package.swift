@@ -25,12 +25,22 @@ let strict: [SwiftSetting] =
 let optimized: [SwiftSetting] =
   isOptimized ? [.unsafeFlags(["-O", "-assert-config", "Debug"], .when(configuration: .debug))] : []
 
+/// Library modules have the prefix `FS`, because target names must be unique across an application's whole package
+/// graph. Their folders do not.
+func folder(_ module: String) -> String { "Sources/" + (module.hasPrefix("FS") ? module.dropFirst(2) : module[...]) }
+
+/// A C library from the system, found with pkg-config.
+func systemLibrary(_ name: String, pkgConfig: String, debian: String) -> Target {
+  .systemLibrary(name: name, path: folder(name), pkgConfig: pkgConfig, providers: [.apt([debian])])
+}
+
 /// Returns a library target in Swift 6 mode with warnings as errors. The dependency lists enforce the layering
 /// (Docs/Architecture.md).
 func target(
   _ name: String, _ dependencies: [Target.Dependency], _ more: [SwiftSetting] = [], path: String? = nil
 ) -> Target {
-  .target(name: name, dependencies: dependencies, path: path, swiftSettings: strict + more + optimized)
+  .target(
+    name: name, dependencies: dependencies, path: path ?? folder(name), swiftSettings: strict + more + optimized)
 }
 
 /// Settings for targets on the request path that other packages cannot depend on. Run-time exclusivity checks are off
@@ -64,61 +74,72 @@ let package = Package(
   ],
   targets: [
     // System libraries and primitives
-    .target(name: "CLinux"),
-    .systemLibrary(name: "CURing", pkgConfig: "liburing", providers: [.apt(["liburing-dev"])]),
-    .systemLibrary(name: "CNuma", pkgConfig: "numa", providers: [.apt(["libnuma-dev"])]),
-    .systemLibrary(name: "COpenSSL", pkgConfig: "openssl", providers: [.apt(["libssl-dev"])]),
-    .systemLibrary(name: "CNghttp2", pkgConfig: "libnghttp2", providers: [.apt(["libnghttp2-dev"])]),
-    .systemLibrary(name: "CZlib", pkgConfig: "zlib", providers: [.apt(["zlib1g-dev"])]),
-    target("Primitives", ["CLinux"]),
-    target("Encoding", ["Primitives"]),
-    target("Schema", ["Primitives", "Encoding"]),
+    .target(name: "FSCLinux", path: folder("FSCLinux")),
+    systemLibrary("FSCURing", pkgConfig: "liburing", debian: "liburing-dev"),
+    systemLibrary("FSCNuma", pkgConfig: "numa", debian: "libnuma-dev"),
+    systemLibrary("FSCOpenSSL", pkgConfig: "openssl", debian: "libssl-dev"),
+    systemLibrary("FSCNghttp2", pkgConfig: "libnghttp2", debian: "libnghttp2-dev"),
+    systemLibrary("FSCZlib", pkgConfig: "zlib", debian: "zlib1g-dev"),
+    target("FSPrimitives", ["FSCLinux"]),
+    target("FSEncoding", ["FSPrimitives"]),
+    target("FSSchema", ["FSPrimitives", "FSEncoding"]),
 
     // Pure components
-    target("Raft", ["Primitives", deque], hot),
-    target("Journal", ["Primitives", "Raft", deque], hot),
-    target("Store", ["Primitives", "Encoding"]),
-    target("Tables", ["Primitives", "Encoding", "Schema", "Store"]),
-    target("Placement", ["Primitives", "Raft"]),
-    target("Checkers", ["Primitives"]),
+    target("FSRaft", ["FSPrimitives", deque], hot),
+    target("FSJournal", ["FSPrimitives", "FSRaft", deque], hot),
+    target("FSStore", ["FSPrimitives", "FSEncoding"]),
+    target("FSTables", ["FSPrimitives", "FSEncoding", "FSSchema", "FSStore"]),
+    target("FSPlacement", ["FSPrimitives", "FSRaft"]),
+    target("FSCheckers", ["FSPrimitives"]),
 
     // The node, which composes the pure components
-    target("Node", ["Primitives", "Raft", "Journal", "Store", "Tables", "Schema", "Encoding", "Placement", deque, heap], hot),
+    target(
+      "FSNode",
+      [
+        "FSPrimitives", "FSRaft", "FSJournal", "FSStore", "FSTables", "FSSchema", "FSEncoding", "FSPlacement", deque,
+        heap,
+      ], hot),
 
     // I/O and cryptography
-    target("Ring", ["Primitives", "CLinux", "CURing", "CNuma"]),
-    target("Transport", ["Primitives", "Encoding", "CLinux", "COpenSSL", "CNghttp2"]),
-    target("Sealing", ["Primitives", "Encoding", "COpenSSL"]),
+    target("FSRing", ["FSPrimitives", "FSCLinux", "FSCURing", "FSCNuma"]),
+    target("FSTransport", ["FSPrimitives", "FSEncoding", "FSCLinux", "FSCOpenSSL", "FSCNghttp2"]),
+    target("FSSealing", ["FSPrimitives", "FSEncoding", "FSCOpenSSL"]),
 
     // Server, client and simulator
     target(
-      "Server",
+      "FSServer",
       [
-        "Primitives", "Node", "Placement", "Journal", "Store", "Tables", "Schema", "Encoding", "Ring", "Transport", "Sealing", "CZlib", deque,
+        "FSPrimitives", "FSNode", "FSPlacement", "FSJournal", "FSStore", "FSTables", "FSSchema", "FSEncoding", "FSRing",
+        "FSTransport", "FSSealing", "FSCZlib", deque,
         yams,
         logging,
       ], hot
     ),
-    target("FileStoreClient", ["Primitives", "Encoding", "Schema", "Ring", "Transport"]),
-    target("Simulator", ["Primitives", "Node", "Raft", "Journal", "Store", "Tables", "Schema", "Encoding", "Checkers"], hot),
+    target("FileStoreClient", ["FSPrimitives", "FSEncoding", "FSSchema", "FSRing", "FSTransport"]),
+    target(
+      "FSSimulator",
+      ["FSPrimitives", "FSNode", "FSRaft", "FSJournal", "FSStore", "FSTables", "FSSchema", "FSEncoding", "FSCheckers"],
+      hot),
 
     // Programs
-    program("filestored", ["Server", argumentParser]),
+    program("filestored", ["FSServer", argumentParser]),
     program(
       "fscluster",
       [
-        "FileStoreClient", "Node", "Journal", "Raft", "Store", "Tables", "Schema", "Encoding", "Ring", "Transport", "Sealing", "Primitives",
-        "CLinux", argumentParser, yams,
+        "FileStoreClient", "FSNode", "FSJournal", "FSRaft", "FSStore", "FSTables", "FSSchema", "FSEncoding", "FSRing",
+        "FSTransport", "FSSealing", "FSPrimitives",
+        "FSCLinux", argumentParser, yams,
       ]),
     program(
       "fsbench",
       [
-        "Server", "FileStoreClient", "Node", "Raft", "Journal", "Store", "Tables", "Schema", "Encoding", "Ring", "Transport", "Primitives",
+        "FSServer", "FileStoreClient", "FSNode", "FSRaft", "FSJournal", "FSStore", "FSTables", "FSSchema", "FSEncoding",
+        "FSRing", "FSTransport", "FSPrimitives",
         argumentParser,
       ]),
-    program("simulate", ["Simulator", argumentParser]),
+    program("simulate", ["FSSimulator", argumentParser]),
     program(
-      "ChaosTests", ["FileStoreClient", "Checkers", "Primitives", "CLinux", argumentParser], path: "ChaosTests",
+      "ChaosTests", ["FileStoreClient", "FSCheckers", "FSPrimitives", "FSCLinux", argumentParser], path: "ChaosTests",
       exclude: ["run"]),
     // Sees only the public API, like an application in another package.
     .executableTarget(
@@ -128,7 +149,8 @@ let package = Package(
     program(
       "budgets",
       [
-        "Server", "Node", "Raft", "Journal", "Store", "Tables", "Schema", "Encoding", "Ring", "Transport", "Primitives", "CLinux",
+        "FSServer", "FSNode", "FSRaft", "FSJournal", "FSStore", "FSTables", "FSSchema", "FSEncoding", "FSRing",
+        "FSTransport", "FSPrimitives", "FSCLinux",
         "BudgetMeter", argumentParser, logging,
       ], path: "Tests/Budgets/Program"),
 
@@ -136,32 +158,42 @@ let package = Package(
     target("TestScale", [], path: "Tests/TestScale"),
     target(
       "TestNodes",
-      ["Server", "FileStoreClient", "Node", "Raft", "Journal", "Store", "Ring", "Transport", "Encoding", "Primitives", logging],
+      [
+        "FSServer", "FileStoreClient", "FSNode", "FSRaft", "FSJournal", "FSStore", "FSRing", "FSTransport",
+        "FSEncoding", "FSPrimitives", logging,
+      ],
       path: "Tests/TestNodes"),
-    tests("PrimitivesTests", ["Primitives"]),
+    tests("PrimitivesTests", ["FSPrimitives"]),
     .testTarget(
-      name: "RaftTests", dependencies: ["Raft", "Primitives", "TestScale"], exclude: ["Scripts"], swiftSettings: strict),
-    tests("JournalTests", ["Journal", "Raft", "Primitives", "TestScale"]),
-    tests("StoreTests", ["Store", "Primitives", "TestScale"]),
-    tests("TablesTests", ["Tables", "Schema", "Encoding", "Store", "Primitives", "TestScale"]),
-    tests("PlacementTests", ["Placement", "Raft", "Primitives"]),
-    tests("CheckersTests", ["Checkers", "Primitives"]),
-    tests("NodeTests", ["Node", "Raft", "Journal", "Store", "Tables", "Schema", "Encoding", "Placement", "Primitives", "TestScale"]),
-    tests("RingTests", ["Ring", "Primitives"]),
-    tests("TransportTests", ["Transport", "Encoding", "Primitives"]),
-    tests("SealingTests", ["Sealing", "Primitives"]),
+      name: "RaftTests", dependencies: ["FSRaft", "FSPrimitives", "TestScale"], exclude: ["Scripts"],
+      swiftSettings: strict),
+    tests("JournalTests", ["FSJournal", "FSRaft", "FSPrimitives", "TestScale"]),
+    tests("StoreTests", ["FSStore", "FSPrimitives", "TestScale"]),
+    tests("TablesTests", ["FSTables", "FSSchema", "FSEncoding", "FSStore", "FSPrimitives", "TestScale"]),
+    tests("PlacementTests", ["FSPlacement", "FSRaft", "FSPrimitives"]),
+    tests("CheckersTests", ["FSCheckers", "FSPrimitives"]),
+    tests(
+      "NodeTests",
+      [
+        "FSNode", "FSRaft", "FSJournal", "FSStore", "FSTables", "FSSchema", "FSEncoding", "FSPlacement", "FSPrimitives",
+        "TestScale",
+      ]),
+    tests("RingTests", ["FSRing", "FSPrimitives"]),
+    tests("TransportTests", ["FSTransport", "FSEncoding", "FSPrimitives"]),
+    tests("SealingTests", ["FSSealing", "FSPrimitives"]),
     tests(
       "ServerTests",
       [
-        "Server", "Node", "Journal", "Store", "Tables", "Schema", "Encoding", "Transport", "Sealing", "Primitives", "Ring", "FileStoreClient",
+        "FSServer", "FSNode", "FSJournal", "FSStore", "FSTables", "FSSchema", "FSEncoding", "FSTransport", "FSSealing",
+        "FSPrimitives", "FSRing", "FileStoreClient",
         "TestNodes", "TestScale",
       ]),
-    tests("FileStoreClientTests", ["FileStoreClient", "Ring", "Transport", "Primitives", "TestNodes"]),
-    tests("fsclusterTests", ["fscluster", "Server", "FileStoreClient", "Transport", "Primitives", "TestNodes"]),
+    tests("FileStoreClientTests", ["FileStoreClient", "FSRing", "FSTransport", "FSPrimitives", "TestNodes"]),
+    tests("fsclusterTests", ["fscluster", "FSServer", "FileStoreClient", "FSTransport", "FSPrimitives", "TestNodes"]),
     tests(
       "fsbenchTests",
-      ["fsbench", "Server", "FileStoreClient", "Ring", "Transport", "Primitives", "TestNodes", "TestScale"]),
-    tests("SimulatorTests", ["Simulator", "Checkers", "Primitives"]),
+      ["fsbench", "FSServer", "FileStoreClient", "FSRing", "FSTransport", "FSPrimitives", "TestNodes", "TestScale"]),
+    tests("SimulatorTests", ["FSSimulator", "FSCheckers", "FSPrimitives"]),
   ]
 )
 
@@ -170,7 +202,7 @@ if let selectedTests {
 }
 if hasThreadsOnly {
   let others = [
-    "Checkers", "Simulator", "fsbench", "simulate", "ChaosTests", "BudgetMeter", "budgets", "PrimitivesTests",
+    "FSCheckers", "FSSimulator", "fsbench", "simulate", "ChaosTests", "BudgetMeter", "budgets", "PrimitivesTests",
     "RaftTests", "JournalTests", "StoreTests", "TablesTests", "CheckersTests", "NodeTests", "SealingTests",
     "fsbenchTests", "SimulatorTests", "PlacementTests", "bank",
   ]
@@ -186,13 +218,14 @@ if isFuzzing {
     .systemLibrary(name: "CFuzzer", path: "Tests/Fuzz/CFuzzer"),
     // Only fscluster's parsers, without the rest of the program.
     .target(
-      name: "fscluster", dependencies: ["Tables", "Schema", "Encoding", "Primitives"],
+      name: "fscluster", dependencies: ["FSTables", "FSSchema", "FSEncoding", "FSPrimitives"],
       sources: ["Import/Parsing", "Import/TableShape.swift", "Shared/CommandError.swift"],
       swiftSettings: strict),
     .executableTarget(
       name: "Fuzz",
       dependencies: [
-        "CFuzzer", "fscluster", "Server", "Node", "Journal", "Raft", "Store", "Tables", "Schema", "Encoding", "Transport", "Primitives",
+        "CFuzzer", "fscluster", "FSServer", "FSNode", "FSJournal", "FSRaft", "FSStore", "FSTables", "FSSchema",
+        "FSEncoding", "FSTransport", "FSPrimitives",
       ],
       path: "Tests/Fuzz", exclude: ["CFuzzer", "Regressions", "Seeds", "run"], swiftSettings: strict,
       linkerSettings: [.unsafeFlags(["-sanitize=address"])]),

@@ -1,5 +1,5 @@
+import FSPrimitives
 import Foundation
-import Primitives
 
 // The monotonic clock that all threads of the test share.
 

@@ -1,4 +1,4 @@
-import Primitives
+import FSPrimitives
 
 /// The failover time after each kill.
 ///

@@ -1,4 +1,4 @@
-import Primitives
+import FSPrimitives
 
 /// One node's resource use, sampled every second.
 struct ResourceTrace {

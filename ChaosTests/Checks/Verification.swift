@@ -1,7 +1,7 @@
-import Checkers
+import FSCheckers
+import FSPrimitives
 import FileStoreClient
 import Foundation
-import Primitives
 
 /// The final verification of a scenario, which runs when all nodes are up and the load has stopped.
 struct Verification {
@@ -112,7 +112,7 @@ struct Verification {
 
   /// Checks linearizability. A final read of each key is added to the history, to detect acknowledged writes that
   /// vanished later.
-  private mutating func verifyHistory(_ operations: [Checkers.Operation], _ client: Client) {
+  private mutating func verifyHistory(_ operations: [FSCheckers.Operation], _ client: Client) {
     let keys = Set(operations.map(\.key)).sorted()
     var reader = SharedKeySession(client: client, number: 1_000_000, workers: nil)
     for key in keys { reader.get(key) }

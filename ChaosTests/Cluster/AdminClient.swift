@@ -1,6 +1,6 @@
+import FSPrimitives
 import FileStoreClient
 import Foundation
-import Primitives
 
 /// A client for the administration of tables, shards and jobs.
 struct AdminClient {

@@ -1,7 +1,7 @@
-import Checkers
+import FSCheckers
+import FSPrimitives
 import FileStoreClient
 import Foundation
-import Primitives
 
 /// The response to `GET /v1/nodes`.
 struct NodesResponse: Decodable {

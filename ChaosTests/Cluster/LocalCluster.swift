@@ -1,6 +1,6 @@
+import FSPrimitives
 import FileStoreClient
 import Foundation
-import Primitives
 import Synchronization
 
 /// Three nodes on this machine, plus any that join later, in a temporary directory. `fscluster` creates and starts

@@ -1,6 +1,6 @@
-import CLinux
+import FSCLinux
+import FSPrimitives
 import Foundation
-import Primitives
 
 /// Runs a program to completion.
 enum Program {

@@ -1,4 +1,4 @@
-import Primitives
+import FSPrimitives
 
 /// One nemesis fault. It is injected, held for a while, checked for an effect and healed.
 protocol Fault {

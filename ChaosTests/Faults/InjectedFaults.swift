@@ -1,5 +1,5 @@
+import FSPrimitives
 import FileStoreClient
-import Primitives
 
 // Faults that nodes inject into themselves through `PUT /v1/faults`.
 

@@ -1,4 +1,4 @@
-import Primitives
+import FSPrimitives
 
 // Faults of the links between nodes. They had an effect if traffic was dropped.
 

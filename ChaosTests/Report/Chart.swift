@@ -1,5 +1,5 @@
+import FSPrimitives
 import Foundation
-import Primitives
 
 /// A fault or another cluster event during a run.
 struct Mark {

@@ -1,4 +1,4 @@
-import Primitives
+import FSPrimitives
 
 extension Report {
   /// Adds the results of the final verification.

@@ -1,6 +1,6 @@
-import Checkers
+import FSCheckers
+import FSPrimitives
 import Foundation
-import Primitives
 
 /// A measured value and its threshold.
 struct ChaosMeasurement {

@@ -1,4 +1,4 @@
-import Primitives
+import FSPrimitives
 
 /// Adds two nodes to a three-node cluster with a thousand shards of 4 KiB to 1 MiB. Replicas, leaders and bytes must
 /// become balanced, and then nothing may move. Afterwards, the first rows of another table are read at full speed, and

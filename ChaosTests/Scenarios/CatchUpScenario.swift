@@ -1,5 +1,5 @@
+import FSPrimitives
 import Glibc
-import Primitives
 
 /// Keeps a follower down for minutes under a quarter of the peak load, then restarts it. Compares write latency during
 /// catch-up with that of a healthy cluster, and measures how much log the other nodes retain.

@@ -1,4 +1,4 @@
-import Primitives
+import FSPrimitives
 
 /// Moves one node's wall clock forward and back by minutes and hours, first on the leader and then on a follower. No
 /// decision may depend on the wall clock, so throughput and leadership must not change.

@@ -1,4 +1,4 @@
-import Primitives
+import FSPrimitives
 
 /// Kills all three nodes at once with SIGKILL and restarts them, while the clients keep sending requests.
 struct CrashScenario {

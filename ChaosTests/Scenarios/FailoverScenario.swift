@@ -1,5 +1,5 @@
+import FSPrimitives
 import Glibc
-import Primitives
 
 /// Repeatedly fails the leader under write load, in one of three ways. Measures the time until the next acknowledged
 /// write and checks that nothing is lost.

@@ -1,4 +1,4 @@
-import Primitives
+import FSPrimitives
 
 /// Splits, moves and merges the table under load, and kills the leader of the system shard right after each job starts.
 /// The job must still finish, no write may fail, and reads of a table led by another node must be unaffected.

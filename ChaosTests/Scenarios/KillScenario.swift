@@ -1,4 +1,4 @@
-import Primitives
+import FSPrimitives
 
 /// Kills one node at a time with SIGKILL under write load: the leader four times out of five, otherwise a follower. The
 /// node is restarted after a while. The next kill waits until it has caught up, so a majority is always available.

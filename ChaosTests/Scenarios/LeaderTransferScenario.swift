@@ -1,4 +1,4 @@
-import Primitives
+import FSPrimitives
 
 /// Transfers leadership as an operator would before maintenance. No write may be delayed for long.
 struct LeaderTransferScenario {

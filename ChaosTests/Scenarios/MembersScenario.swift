@@ -1,4 +1,4 @@
-import Primitives
+import FSPrimitives
 
 /// Grows the cluster to five nodes, removes its leader and replaces a node, each with one `fscluster` command. Writers
 /// that follow the retry rules and use idempotency keys must see no failures and little delay.

@@ -1,6 +1,6 @@
+import FSPrimitives
 import FileStoreClient
 import Foundation
-import Primitives
 
 /// Runs all kinds of requests for minutes on nodes with little memory. Rows of 100 bytes to 1 MiB are written, deleted,
 /// read and scanned, while tables and connections come and go. The data is several times larger than memory, so pages

@@ -1,5 +1,5 @@
+import FSPrimitives
 import Foundation
-import Primitives
 
 /// Injects every kind of fault (`FaultKind`) once per round, in an order determined by the seed. The victim alternates
 /// between the leader and a follower from round to round. The next fault starts when the cluster has recovered.

@@ -1,4 +1,4 @@
-import Primitives
+import FSPrimitives
 
 /// Restarts each node in turn, as in an upgrade. Clients that follow the retry rules must see no failures. Clients with
 /// shared keys do not retry writes of unknown outcome, so they verify that nothing is executed twice.

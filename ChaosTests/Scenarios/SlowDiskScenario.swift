@@ -1,4 +1,4 @@
-import Primitives
+import FSPrimitives
 
 /// Delays each write to one node's disk by 10 ms, 100 ms or 10 s, first on the leader and then on a follower. After two
 /// seconds, throughput must be close to normal.

@@ -1,5 +1,5 @@
+import FSPrimitives
 import Foundation
-import Primitives
 
 /// Overwrites a fixed set of keys at half the measured peak rate. Samples each node's memory, descriptors and log every
 /// second; none may grow. Then the load stops, and the nodes must be idle.

@@ -1,4 +1,4 @@
-import Primitives
+import FSPrimitives
 
 /// Kills and restarts one, two or all nodes, and repeats as soon as they serve, without waiting for catch-up. Writers
 /// run throughout. No acknowledged write may be lost, and the cluster must recover by itself.

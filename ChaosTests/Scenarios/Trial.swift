@@ -1,4 +1,4 @@
-import Primitives
+import FSPrimitives
 
 /// The common structure of scenarios that inject faults under load. A scenario adds its own measurements between the
 /// two steps.

@@ -1,5 +1,5 @@
+import FSPrimitives
 import FileStoreClient
-import Primitives
 
 /// Sends concurrent puts, deletes, batches, reads and scans for its own keys. It tracks the value of each row, so every
 /// read must return exactly that value.

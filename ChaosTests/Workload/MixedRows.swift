@@ -1,5 +1,5 @@
+import FSPrimitives
 import FileStoreClient
-import Primitives
 
 /// The rows of the mixed load: a fixed set of keys in four size classes. A row's content is derived from its key and
 /// value, so any reader can verify it. The fixed key set bounds disk use.

@@ -1,6 +1,6 @@
+import FSPrimitives
 import FileStoreClient
 import Foundation
-import Primitives
 import Synchronization
 
 /// The request outcomes of a mixed load.

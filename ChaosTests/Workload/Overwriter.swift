@@ -1,5 +1,5 @@
+import FSPrimitives
 import FileStoreClient
-import Primitives
 import Synchronization
 
 /// Overwrites a fixed set of keys or adds new ones, with many concurrent requests, at full speed or at a given rate.

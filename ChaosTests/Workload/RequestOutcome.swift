@@ -1,5 +1,5 @@
+import FSPrimitives
 import FileStoreClient
-import Primitives
 
 /// The outcome of a request from the client's point of view, after all retries.
 enum RequestOutcome {

@@ -1,5 +1,5 @@
+import FSPrimitives
 import FileStoreClient
-import Primitives
 
 /// Writes new rows in sequence, each with a unique key and value. Puts may be retried, as in an import, because writing
 /// the same row twice is harmless.

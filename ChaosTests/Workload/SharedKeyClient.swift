@@ -1,6 +1,6 @@
-import Checkers
+import FSCheckers
+import FSPrimitives
 import FileStoreClient
-import Primitives
 
 /// One of several clients that get, put, compare-and-set and delete the same few keys. Writes that may have been
 /// executed are never retried, because a put that takes effect twice is not a single register operation.

@@ -1,7 +1,7 @@
-import CLinux
+import FSCLinux
+import FSPrimitives
 import FileStoreClient
 import Foundation
-import Primitives
 
 /// Opens short-lived clients that each send a few requests.
 struct Visitor: Sendable {

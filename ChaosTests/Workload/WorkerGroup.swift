@@ -1,6 +1,6 @@
-import Checkers
+import FSCheckers
+import FSPrimitives
 import Foundation
-import Primitives
 import Synchronization
 
 /// A write to a unique key: the only value that the key ever gets, and the outcome.
@@ -25,7 +25,7 @@ struct Span: Sendable {
 struct Log: Sendable {
   var rows: [RowRecord] = []
   /// The operations on shared keys.
-  var operations: [Checkers.Operation] = []
+  var operations: [FSCheckers.Operation] = []
   var acknowledged: [Span] = []
   /// The reasons for rejected writes and unknown outcomes, with their counts.
   var failures: [String: Int] = [:]

@@ -1,6 +1,6 @@
+import FSPrimitives
 import FileStoreClient
 import Foundation
-import Primitives
 
 /// Reads rows 0 to `keys` of an `AdminClient` table from their leaders. Row n is read roughly in proportion to 1 / (n +
 /// 1). Successful reads count as acknowledgements.

@@ -1,4 +1,4 @@
-import Primitives
+import FSPrimitives
 
 /// Records acknowledged writes, to verify at the end that they survived.
 ///

@@ -1,4 +1,4 @@
-import Primitives
+import FSPrimitives
 
 // The clients' operations and results, which are the input of the linearizability checker.
 

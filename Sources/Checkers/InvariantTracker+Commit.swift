@@ -1,4 +1,4 @@
-import Primitives
+import FSPrimitives
 
 // Checks for committed, applied and acknowledged entries.
 

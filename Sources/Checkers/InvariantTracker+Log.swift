@@ -1,4 +1,4 @@
-import Primitives
+import FSPrimitives
 
 // Checks for appends, durability and recovery of logs.
 

@@ -1,4 +1,4 @@
-import Primitives
+import FSPrimitives
 
 // Votes and leaders.
 

@@ -1,4 +1,4 @@
-import Primitives
+import FSPrimitives
 
 // # Raft's invariants over a whole run
 //

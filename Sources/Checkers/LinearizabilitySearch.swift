@@ -1,4 +1,4 @@
-import Primitives
+import FSPrimitives
 
 /// Searches for a valid order of one key's operations. See Linearizability.swift for the algorithm.
 ///

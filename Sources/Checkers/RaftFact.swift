@@ -1,4 +1,4 @@
-import Primitives
+import FSPrimitives
 
 /// An event at a replica of a shard. Facts must be reported in the order in which they happened. Within one step of a
 /// replica, the order is: durability, leadership, log changes, commits, applied entries, acknowledgements.

@@ -1,4 +1,4 @@
-import Primitives
+import FSPrimitives
 
 // Raft's invariants on one snapshot of all replicas of a shard. The code is slow and written to match the text of each
 // invariant. Names follow the TLA+ specifications of Raft (Ongaro) and of CCF's consensus.

@@ -1,4 +1,4 @@
-import Primitives
+import FSPrimitives
 
 // The sequential model that histories are checked against: one key as a versioned register.
 

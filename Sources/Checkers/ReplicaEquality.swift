@@ -1,4 +1,4 @@
-import Primitives
+import FSPrimitives
 
 /// Checks that replicas that applied the same log up to the same index have the same state.
 ///

@@ -26,7 +26,9 @@ package enum Percent {
   }
 
   /// Returns `bytes`, with `%XX` for each byte that is not plain.
-  @inlinable package static func encode(_ bytes: some Sequence<UInt8>, isPlain: (UInt8) -> Bool = isUnreserved) -> String {
+  @inlinable package static func encode(_ bytes: some Sequence<UInt8>, isPlain: (UInt8) -> Bool = isUnreserved)
+    -> String
+  {
     var out: [UInt8] = []
     append(bytes, to: &out, isPlain: isPlain)
     return String(decoding: out, as: UTF8.self)

@@ -1,5 +1,5 @@
-import Primitives
-import Transport
+import FSPrimitives
+import FSTransport
 
 // Converts requests to HTTP/2 header fields, and HTTP/2 responses to `ClientResponse`.
 

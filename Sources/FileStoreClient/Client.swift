@@ -1,6 +1,6 @@
-import Primitives
-import Ring
-import Transport
+import FSPrimitives
+import FSRing
+import FSTransport
 
 /// The low-level client underneath `FileStore`, also used by the command-line tools. It speaks HTTP/2 over TLS 1.3 to
 /// any node, multiplexes requests and retries them safely.

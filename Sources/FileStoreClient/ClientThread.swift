@@ -1,5 +1,5 @@
+import FSRing
 import Foundation
-import Ring
 
 /// The thread that owns a `Client`. Tasks reach the client only through its command queue.
 ///

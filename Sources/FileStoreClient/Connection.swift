@@ -1,6 +1,6 @@
-import Primitives
-import Ring
-import Transport
+import FSPrimitives
+import FSRing
+import FSTransport
 
 /// One connection to a node: the socket, its pending ring operations, the HTTP/2 session and the exchanges in flight.
 ///

@@ -1,4 +1,4 @@
-import Primitives
+import FSPrimitives
 
 /// The state of one request across all its attempts, from `submit` to completion.
 ///

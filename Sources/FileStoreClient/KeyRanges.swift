@@ -1,4 +1,4 @@
-import Schema
+import FSSchema
 
 /// The division of a table's keys among its shards. Shards are identified by their position in key order.
 package struct KeyRanges: Sendable {

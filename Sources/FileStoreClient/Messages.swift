@@ -1,4 +1,4 @@
-import Encoding
+import FSEncoding
 
 /// A request header field. Names are lower-case, as HTTP/2 requires.
 package struct Header: Sendable {

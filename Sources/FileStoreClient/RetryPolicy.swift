@@ -1,4 +1,4 @@
-import Primitives
+import FSPrimitives
 
 /// How one attempt ended.
 enum AttemptOutcome {

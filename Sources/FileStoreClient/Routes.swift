@@ -1,6 +1,6 @@
-import Schema
+import FSPrimitives
+import FSSchema
 import Foundation
-import Primitives
 
 /// The client's cache of nodes and shard leaders. It is pure: time is an input. A stale entry costs a round trip but
 /// never causes a wrong result.

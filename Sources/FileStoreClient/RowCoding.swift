@@ -1,4 +1,4 @@
-import Schema
+import FSSchema
 import Foundation
 
 /// Converts Swift values to and from the JSON forms in Docs/API.md, section 2. Only timestamps differ from Foundation's

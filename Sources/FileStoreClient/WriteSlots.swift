@@ -1,5 +1,5 @@
-import Encoding
-import Transport
+import FSEncoding
+import FSTransport
 
 /// Reusable idempotency keys, modelled on the slots of an NFSv4.1 session (RFC 8881, section 2.10.6).
 ///

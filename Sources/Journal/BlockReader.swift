@@ -1,5 +1,5 @@
-import Primitives
-import Raft
+import FSPrimitives
+import FSRaft
 
 /// A block with a verified checksum. It borrows its bytes and is valid only while they are unchanged.
 struct BlockView {

@@ -1,5 +1,5 @@
-import Primitives
-import Raft
+import FSPrimitives
+import FSRaft
 
 /// Builds a block in a buffer: first the summaries, then the records, and finally the header and checksum.
 struct BlockWriter {

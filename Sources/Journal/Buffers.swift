@@ -1,4 +1,4 @@
-import Primitives
+import FSPrimitives
 
 /// A fixed pool of 4096-aligned buffers of one block each. A buffer is taken when a block is built and returned when
 /// its write completes, so its bytes are stable during the write.

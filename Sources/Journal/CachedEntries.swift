@@ -1,6 +1,6 @@
 import DequeModule
-import Primitives
-import Raft
+import FSPrimitives
+import FSRaft
 
 /// The entries after a shard's checkpoint that recovery caches in memory. It holds the newest entries up to a byte
 /// limit, and the term boundaries and configurations of all entries. The rest are loaded from the log on demand.

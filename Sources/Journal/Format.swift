@@ -1,5 +1,5 @@
-import Primitives
-import Raft
+import FSPrimitives
+import FSRaft
 
 // The layout of block and record headers. Docs/Formats-journal.md describes it with examples.
 //

@@ -1,6 +1,6 @@
 import DequeModule
-import Primitives
-import Raft
+import FSPrimitives
+import FSRaft
 
 // The in-memory index of where each entry is stored and which shards pin each segment. Writes and recovery build it.
 

@@ -1,5 +1,5 @@
-import Primitives
-import Raft
+import FSPrimitives
+import FSRaft
 
 // Decodes a segment file for human inspection. It verifies only checksums and needs no other file.
 

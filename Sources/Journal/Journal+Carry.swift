@@ -1,5 +1,5 @@
-import Primitives
-import Raft
+import FSPrimitives
+import FSRaft
 
 // Carrying: copying live entries forward, so that an idle group or one with a lagging voter does not pin the shared
 // log.

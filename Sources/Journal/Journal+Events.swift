@@ -1,6 +1,6 @@
 import DequeModule
-import Primitives
-import Raft
+import FSPrimitives
+import FSRaft
 
 // Handling of events from the driver and the groups.
 

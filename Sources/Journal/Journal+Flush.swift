@@ -1,6 +1,6 @@
 import DequeModule
-import Primitives
-import Raft
+import FSPrimitives
+import FSRaft
 
 // Building start blocks, record blocks and seals.
 

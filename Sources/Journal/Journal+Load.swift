@@ -1,5 +1,5 @@
-import Primitives
-import Raft
+import FSPrimitives
+import FSRaft
 
 // Loading entries that Raft no longer has in memory, for a lagging follower.
 //

@@ -1,6 +1,6 @@
 import DequeModule
-import Primitives
-import Raft
+import FSPrimitives
+import FSRaft
 
 // Space for the next block, preparation of the spare segment, and freeing of old segments.
 

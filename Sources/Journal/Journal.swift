@@ -1,6 +1,6 @@
 import DequeModule
-import Primitives
-import Raft
+import FSPrimitives
+import FSRaft
 
 /// # The journal: the write-ahead log that holds the Raft logs of all groups in a lane
 ///

@@ -1,4 +1,4 @@
-import Primitives
+import FSPrimitives
 
 /// Synchronous read access to a journal's files, for recovery and inspection before the node runs.
 ///

@@ -1,5 +1,5 @@
-import Primitives
-import Raft
+import FSPrimitives
+import FSRaft
 
 // Replay of entries that were copied forward to free an older segment (Journal+Carry.swift).
 //

@@ -1,4 +1,4 @@
-import Primitives
+import FSPrimitives
 
 // Classifying the end of the chain as a torn tail or as damage.
 

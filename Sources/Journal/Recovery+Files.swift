@@ -1,4 +1,4 @@
-import Primitives
+import FSPrimitives
 
 // Checks on the files themselves. A block can attest only to earlier blocks, so a truncated or missing file at the tail
 // would otherwise look like the end of the log.

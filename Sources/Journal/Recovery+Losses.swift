@@ -1,5 +1,5 @@
-import Primitives
-import Raft
+import FSPrimitives
+import FSRaft
 
 // Recovery past a durable block that was lost. Later blocks summarize its contents but do not hold its data.
 //

@@ -1,6 +1,6 @@
 import DequeModule
-import Primitives
-import Raft
+import FSPrimitives
+import FSRaft
 
 /// An entry whose remaining fragments are expected.
 private struct PendingEntry {

@@ -1,4 +1,4 @@
-import Primitives
+import FSPrimitives
 
 /// An intact block found outside the chain.
 struct Sighting: Equatable {

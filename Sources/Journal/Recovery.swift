@@ -1,6 +1,6 @@
 import DequeModule
-import Primitives
-import Raft
+import FSPrimitives
+import FSRaft
 
 // Recovery of the log at startup. The overview in Journal.swift explains the fields of a block.
 //

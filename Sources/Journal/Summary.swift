@@ -1,5 +1,5 @@
-import Primitives
-import Raft
+import FSPrimitives
+import FSRaft
 
 // Block summaries, which later blocks repeat so that the contents of a damaged block can be identified.
 //

@@ -1,5 +1,5 @@
-import Primitives
-import Raft
+import FSPrimitives
+import FSRaft
 
 // The journal's inputs and outputs: settings, events, effects and faults.
 

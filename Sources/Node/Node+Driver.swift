@@ -1,9 +1,9 @@
-import Schema
-import Journal
-import Primitives
-import Raft
-import Store
-import Tables
+import FSJournal
+import FSPrimitives
+import FSRaft
+import FSSchema
+import FSStore
+import FSTables
 
 // What the driver asks besides stepping: bytes to write, bytes that were read, facts for probes and metrics.
 

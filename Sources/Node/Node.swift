@@ -58,13 +58,13 @@
 //
 // Transactions over several shards.
 
-import Schema
 import DequeModule
-import Journal
-import Primitives
-import Raft
-import Store
-import Tables
+import FSJournal
+import FSPrimitives
+import FSRaft
+import FSSchema
+import FSStore
+import FSTables
 
 package final class Node {
   // The components, from the lowest layer to the highest.
@@ -495,7 +495,7 @@ extension Node: NodeHooks {
 
   func ownCommandsRejected() { tableDropper.forgetClosing() }
 
-  func commandApplied(_ replica: Replica, _ handle: RequestHandle?, _ outcome: Tables.Reply) {
+  func commandApplied(_ replica: Replica, _ handle: RequestHandle?, _ outcome: FSTables.Reply) {
     guard let handle else { return ownApplied(replica, outcome) }
     if case .jobSet(let id) = outcome { return requestDispatcher.jobApplied(id, handle) }
     writePath.commandApplied(handle, outcome)
@@ -562,7 +562,7 @@ extension Node: NodeHooks {
   }
 
   /// A command of the node's own was applied.
-  private func ownApplied(_ replica: Replica, _ outcome: Tables.Reply) {
+  private func ownApplied(_ replica: Replica, _ outcome: FSTables.Reply) {
     switch outcome {
     case .advanced(let isFinished): historyGC.advanceApplied(replica, isFinished: isFinished)
     case .expired(let isFinished): replica.proposals.expiry.isUnfinished = !isFinished

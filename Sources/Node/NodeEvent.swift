@@ -1,7 +1,7 @@
-import Journal
-import Primitives
-import Raft
-import Store
+import FSJournal
+import FSPrimitives
+import FSRaft
+import FSStore
 
 /// Facts that the driver tells a node, one at a time. Times come beside them.
 package enum NodeEvent {

@@ -1,8 +1,8 @@
-import Schema
-import Placement
-import Primitives
-import Raft
-import Tables
+import FSPlacement
+import FSPrimitives
+import FSRaft
+import FSSchema
+import FSTables
 
 /// What a node is told at start and never changes.
 package struct NodeSettings: Sendable {

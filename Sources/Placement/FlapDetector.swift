@@ -1,5 +1,5 @@
-import Primitives
-import Raft
+import FSPrimitives
+import FSRaft
 
 /// Detects flapping nodes. A single outage is treated as a restart and does not make a node suspect.
 package struct FlapDetector: Sendable {

@@ -20,8 +20,8 @@
 // All nodes are assumed to be equally fast, and equally large until a disk is nearly full. Load and leader preference
 // move leaders, not replicas.
 
-import Primitives
-import Raft
+import FSPrimitives
+import FSRaft
 
 package struct PlacementSettings: Sendable {
   /// Whether to split, merge and rebalance shards. If false, only repairs are made.

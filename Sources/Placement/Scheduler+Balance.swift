@@ -1,5 +1,5 @@
-import Primitives
-import Raft
+import FSPrimitives
+import FSRaft
 
 extension Scheduler {
   mutating func balance() {

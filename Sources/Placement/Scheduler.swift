@@ -1,5 +1,5 @@
-import Primitives
-import Raft
+import FSPrimitives
+import FSRaft
 
 /// One scheduling pass over the cluster.
 package struct Scheduler {

@@ -1,4 +1,4 @@
-import Primitives
+import FSPrimitives
 
 /// Counts writes by the node that leads their shard. Every write waits for a timestamp, which needs no round trip on
 /// the oracle's node, so the oracle moves to the node that consistently gets the most writes.

@@ -1,4 +1,4 @@
-import CLinux
+import FSCLinux
 
 /// Returns the CRC-32C of `bytes`, continuing from the checksum of the preceding bytes. Uses the CPU instruction if
 /// available.

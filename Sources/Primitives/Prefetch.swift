@@ -1,4 +1,4 @@
-import CLinux
+import FSCLinux
 
 /// Prefetches the cache line at `address`, at the cost of one instruction. Use it when addresses are known in advance,
 /// so that several cache misses overlap.

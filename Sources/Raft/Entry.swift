@@ -1,6 +1,6 @@
 // Log entries and durable state.
 
-import Primitives
+import FSPrimitives
 
 /// The type of an entry's payload. The raw value is part of the disk and wire formats.
 package enum EntryKind: UInt8, Sendable {

@@ -1,6 +1,6 @@
 // The interface of a group: events in, effects out.
 
-import Primitives
+import FSPrimitives
 
 /// An input to a group.
 package enum RaftEvent: Equatable, Sendable {

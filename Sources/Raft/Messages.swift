@@ -1,6 +1,6 @@
 // The messages between the replicas of a group.
 
-import Primitives
+import FSPrimitives
 
 /// A Raft message, addressed to one incarnation of a node. Appends and vote requests get a reply even from a replica
 /// that does not know the sender, whose configuration may be newer. Replies count only from members of the receiver's

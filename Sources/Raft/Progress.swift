@@ -11,7 +11,7 @@
 // Either state changes to *snapshot* when the next entry has been compacted, and back to *probe* once `match` advances.
 
 import DequeModule
-import Primitives
+import FSPrimitives
 
 struct Progress: Sendable {
   enum State: Equatable, Sendable {

@@ -6,7 +6,7 @@
 //
 // The throttle is lifted while a commit or a leadership transfer is waiting for the follower.
 
-import Primitives
+import FSPrimitives
 
 extension RaftGroup {
   /// The number of followers waiting for `.catchUpAllowed`. Each then gets one message of

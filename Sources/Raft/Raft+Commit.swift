@@ -1,6 +1,6 @@
 // Commitment: an entry of the leader's current term commits once it is durable on a quorum (Raft paper, section 5.4.2).
 
-import Primitives
+import FSPrimitives
 
 extension RaftGroup {
   /// Advances the commit index to the entry that is durable on a quorum, counting the leader's own disk.

@@ -6,7 +6,7 @@
 // Stickiness survives changes of role and term, and the startup quarantine extends it across restarts. Only a
 // leadership transfer bypasses it, and in that case the leader has already released its lease.
 
-import Primitives
+import FSPrimitives
 
 /// A candidate's vote tally.
 struct Candidacy: Sendable {

@@ -1,6 +1,6 @@
 // The follower's side of replication: check consistency, append, and acknowledge durable entries.
 
-import Primitives
+import FSPrimitives
 
 /// A follower's state for the current term.
 struct FollowerState: Sendable {

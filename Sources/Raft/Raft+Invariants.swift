@@ -1,6 +1,6 @@
 // Checks of the invariants listed in Raft.swift.
 
-import Primitives
+import FSPrimitives
 
 extension RaftGroup {
   /// Traps if an invariant does not hold. It is cheap enough to run on every step if `walkingLog` is false.

@@ -20,7 +20,7 @@
 // backward, from any peer and in as many steps as needed. Fetched entries stay in memory until the log is complete.
 // They are then appended together, and the replica may lead again.
 
-import Primitives
+import FSPrimitives
 
 /// A disk read for entries that another replica has lost.
 struct RepairLoad {

@@ -17,7 +17,7 @@
 // caller reports that it is needed. If it misses them, it learns of its removal from any replica that it asks for a
 // pre-vote. A leader that removes itself transfers leadership to an up-to-date voter.
 
-import Primitives
+import FSPrimitives
 
 extension RaftGroup {
   /// Appends the first step of a membership change on the leader. The remaining steps follow automatically, under any

@@ -15,7 +15,7 @@
 // The lease expires during quiescence, so the first read waits for a ReadIndex round. A follower remains sticky while
 // it is quiescent.
 
-import Primitives
+import FSPrimitives
 
 extension RaftGroup {
   /// Whether the group is quiescent and has no timers running.

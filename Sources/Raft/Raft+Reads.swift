@@ -5,7 +5,7 @@
 //     read B ──┘                     └── B ready
 //     read C (arrived during 7) ── waits ── round 8 …
 
-import Primitives
+import FSPrimitives
 
 /// The reads waiting on a leader.
 struct ReadQueue: Sendable {

@@ -10,7 +10,7 @@
 // The list of survivors is not durable before that entry. A replica that has the term but not the list votes and
 // follows, but does not campaign. If its log is the most up to date, the recovery must be requested again.
 
-import Primitives
+import FSPrimitives
 
 extension RaftGroup {
   /// Whether the current term belongs to a generation that has no entry in the log yet.

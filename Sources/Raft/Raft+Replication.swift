@@ -1,6 +1,6 @@
 // The leader's side of replication: sending appends and handling their replies.
 
-import Primitives
+import FSPrimitives
 
 /// The state that only a leader has.
 struct Leadership: Sendable {

@@ -8,7 +8,7 @@
 // A snapshot holds only committed state, so it is valid regardless of who sent it or how late it arrives. It may no
 // longer be needed: a log that has the snapshot's last index and term also has all earlier entries.
 
-import Primitives
+import FSPrimitives
 
 extension RaftGroup {
   /// The members that need a snapshot, with their match indexes; empty on a non-leader.

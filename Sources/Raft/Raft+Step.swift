@@ -1,6 +1,6 @@
 // The entry points and their shared code: event dispatch, sending, and the persist request that ends each step.
 
-import Primitives
+import FSPrimitives
 
 extension RaftGroup {
   /// Processes one event. Appends to `effects` and never empties it.

@@ -6,7 +6,7 @@
 //
 // After a timeout, the lease remains valid only if TimeoutNow was not sent.
 
-import Primitives
+import FSPrimitives
 
 struct Transfer: Equatable, Sendable {
   let target: Member

@@ -63,7 +63,7 @@
 // 9. No term is recorded twice, there is no gap between the floor and the last index, and byte counts are exact.
 
 import DequeModule
-import Primitives
+import FSPrimitives
 
 package final class RaftGroup {
   package enum Role: Equatable, Sendable {

@@ -11,7 +11,7 @@
 // later term, the request that first wrote that index does not make the new entry durable.
 
 import DequeModule
-import Primitives
+import FSPrimitives
 
 struct RaftLog: Sendable {
   /// A pending persist request, and the index through which it covers the current log.

@@ -1,6 +1,6 @@
 // A group's timeouts and limits, with their defaults and constraints.
 
-import Primitives
+import FSPrimitives
 
 /// Settings that many groups share by reference.
 package final class SharedRaftSettings: Sendable {

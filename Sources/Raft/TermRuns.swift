@@ -5,7 +5,7 @@
 //
 // This gives the terms of entries that are no longer in memory, and supports both lookups of fast log backtracking.
 
-import Primitives
+import FSPrimitives
 
 struct TermRuns: Equatable, Sendable {
   private struct Run: Equatable, Sendable {

@@ -1,4 +1,4 @@
-import CLinux
+import FSCLinux
 import Glibc
 
 /// Tunes the C library's allocator to return free memory to the system.

@@ -1,7 +1,7 @@
-import CLinux
-import CURing
+import FSCLinux
+import FSCURing
+import FSPrimitives
 import Glibc
-import Primitives
 
 /// Emulates io_uring where the kernel does not allow it. `Ring` fills the same submission entries, and this class
 /// executes them with epoll or, for files, on helper threads that block instead of the event loop.

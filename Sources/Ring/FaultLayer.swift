@@ -1,4 +1,4 @@
-import Primitives
+import FSPrimitives
 
 /// The kind of a ring operation, for fault injection.
 package enum RingOperation: Sendable, Equatable {

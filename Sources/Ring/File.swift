@@ -1,4 +1,4 @@
-import CLinux
+import FSCLinux
 import Glibc
 
 /// An open file with a single owner, closed by `deinit`. Its methods block, so they are for startup, tools and tests.

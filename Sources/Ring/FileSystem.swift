@@ -1,4 +1,4 @@
-import CLinux
+import FSCLinux
 import Glibc
 
 /// Blocking operations on paths and directories. Errors are thrown as `SystemError`.

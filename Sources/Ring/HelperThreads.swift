@@ -1,7 +1,7 @@
-import CLinux
-import CURing
+import FSCLinux
+import FSCURing
+import FSPrimitives
 import Glibc
-import Primitives
 
 /// A thread pool for blocking disk I/O. Each thread takes a file operation, makes the system call and wakes the event
 /// loop. A thread is added when an operation finds none idle.

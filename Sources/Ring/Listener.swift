@@ -1,4 +1,4 @@
-import CLinux
+import FSCLinux
 import Glibc
 
 /// A listening socket, closed on deinitialization. Accepted sockets inherit TCP_NODELAY and keep-alive.

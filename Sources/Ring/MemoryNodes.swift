@@ -1,5 +1,5 @@
-import CLinux
-import CNuma
+import FSCLinux
+import FSCNuma
 import Glibc
 
 /// NUMA placement of threads and memory. Everything here is a no-op on a machine with one NUMA node, or if the kernel

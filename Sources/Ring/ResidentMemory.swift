@@ -1,6 +1,6 @@
-import CURing
+import FSCURing
+import FSPrimitives
 import Glibc
-import Primitives
 
 /// A bump allocator for page memory: one address range, backed by huge pages where available.
 ///

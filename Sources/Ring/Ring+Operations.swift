@@ -1,7 +1,7 @@
-import CLinux
-import CURing
+import FSCLinux
+import FSCURing
+import FSPrimitives
 import Glibc
-import Primitives
 
 // The ring's operations. Each returns immediately, and its completion carries `token`. See `Ring` for buffer ownership.
 

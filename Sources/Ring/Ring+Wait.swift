@@ -1,6 +1,6 @@
-import CURing
+import FSCURing
+import FSPrimitives
 import Glibc
-import Primitives
 
 extension Ring {
   /// Submits the queued entries, waits for at least one completion or until `deadline`, and returns the available

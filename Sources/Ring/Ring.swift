@@ -1,6 +1,6 @@
-import CURing
+import FSCURing
+import FSPrimitives
 import Glibc
-import Primitives
 import Synchronization
 
 /// The number of rings that this process has closed. The kernel reuses a closed ring's memory for the next ring,

@@ -1,4 +1,4 @@
-import CLinux
+import FSCLinux
 import Glibc
 
 /// Delivers SIGTERM, SIGINT and SIGHUP through a descriptor that the ring can read.

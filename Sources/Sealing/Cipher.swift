@@ -1,4 +1,4 @@
-import COpenSSL
+import FSCOpenSSL
 
 /// AES-256-GCM with one key, in one direction. The context is created once, so a message needs no allocation.
 final class Cipher {

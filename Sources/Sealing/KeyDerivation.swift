@@ -1,4 +1,4 @@
-import COpenSSL
+import FSCOpenSSL
 
 /// HKDF with SHA-256 (RFC 5869), using OpenSSL. It allocates, so avoid it on hot paths.
 func hkdf(key: UnsafeRawBufferPointer, salt: [UInt8], info: [UInt8], count: Int) -> [UInt8] {

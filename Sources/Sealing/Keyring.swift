@@ -1,4 +1,4 @@
-import Primitives
+import FSPrimitives
 
 /// The unwrapped data keys of a directory, and the table they came from.
 ///

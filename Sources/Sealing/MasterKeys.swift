@@ -1,4 +1,4 @@
-import Encoding
+import FSEncoding
 
 /// The operator's master keys, from the file named by the `encryption-key-file` setting.
 ///

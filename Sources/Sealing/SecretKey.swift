@@ -1,4 +1,4 @@
-import COpenSSL
+import FSCOpenSSL
 
 /// A 32-byte key that is wiped on deinitialization and never appears in descriptions.
 package final class SecretKey: @unchecked Sendable, CustomStringConvertible {

@@ -1,4 +1,4 @@
-import Primitives
+import FSPrimitives
 
 /// Detects when the node is idle, so that free heap memory can be returned to the system. It fires repeatedly, because
 /// Raft groups also wake without client work; all of them do when a peer is briefly silent.

@@ -1,4 +1,4 @@
-import Node
+import FSNode
 
 /// The events for the node in the current turn. Connections and links fill it, and the event loop drains it.
 package final class Inbox {

@@ -38,15 +38,15 @@
 // happens at startup and when the node directory changes. A removed node logs an error and keeps running, and the other
 // nodes ignore it. Certificates are read only at startup.
 
+import FSJournal
+import FSNode
+import FSPrimitives
+import FSRing
+import FSSealing
+import FSStore
+import FSTransport
 import Glibc
-import Journal
 import Logging
-import Node
-import Primitives
-import Ring
-import Sealing
-import Store
-import Transport
 
 /// A running node and its event loop.
 package final class Server {

@@ -38,12 +38,12 @@
 // of each shard undamaged, and scenarios cover damage to all replicas. Damage that prevents a node from starting is
 // undone.
 
-import Checkers
-import Journal
-import Node
-import Primitives
-import Raft
-import Store
+import FSCheckers
+import FSJournal
+import FSNode
+import FSPrimitives
+import FSRaft
+import FSStore
 
 package struct SimulationOptions: Sendable {
   package var seed: UInt64

@@ -1,4 +1,4 @@
-import Primitives
+import FSPrimitives
 
 /// The implementation of `simulate` after argument parsing.
 package enum SimulatorProgram {

@@ -1,4 +1,4 @@
-import Primitives
+import FSPrimitives
 
 /// The trace of a run: a hash of everything that happened and, optionally, a text log.
 ///

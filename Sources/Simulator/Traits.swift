@@ -1,4 +1,4 @@
-import Primitives
+import FSPrimitives
 
 /// The configuration of a run. It is derived from remainders of the seed, so that any hundred consecutive seeds cover
 /// all variants. A scenario overrides the traits that it depends on.

@@ -1,6 +1,6 @@
 // A store's limits and statistics.
 
-import Primitives
+import FSPrimitives
 
 /// The resources that a store may use. Fixed when the store is opened.
 package struct StoreLimits: Sendable {

@@ -1,4 +1,4 @@
-import Primitives
+import FSPrimitives
 
 /// The page file of one lane: a copy-on-write B+tree per shard, made durable by checkpoints and two superblocks.
 ///

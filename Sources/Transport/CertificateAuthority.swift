@@ -1,7 +1,7 @@
-import Encoding
-import COpenSSL
+import FSCOpenSSL
+import FSEncoding
+import FSPrimitives
 import Glibc
-import Primitives
 
 /// A certificate and its private key, both in PEM.
 package struct Credentials: Sendable, Equatable {

@@ -1,4 +1,4 @@
-import COpenSSL
+import FSCOpenSSL
 
 /// Returns the identity in the first certificate of a PEM source without verifying it. Intended for a program's own
 /// certificate.

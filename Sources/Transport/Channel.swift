@@ -1,5 +1,5 @@
-import COpenSSL
-import Primitives
+import FSCOpenSSL
+import FSPrimitives
 
 /// The security layer of one connection: TLS 1.3 over memory buffers, or plaintext behind the same interface.
 ///

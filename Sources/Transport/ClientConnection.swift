@@ -1,4 +1,4 @@
-import Primitives
+import FSPrimitives
 
 /// An outgoing HTTP/2 connection to a node: a TLS or plaintext channel with a client session on top.
 ///

@@ -1,4 +1,4 @@
-import COpenSSL
+import FSCOpenSSL
 
 /// Cryptographically secure random bytes for incarnations, nonces and serial numbers. Never blocks, and traps if the
 /// system has no entropy.

@@ -1,6 +1,6 @@
-import CNghttp2
+import FSCNghttp2
+import FSPrimitives
 import Glibc
-import Primitives
 
 /// The state of a client's request and its response.
 struct ExchangeSlot: SlabSlot {

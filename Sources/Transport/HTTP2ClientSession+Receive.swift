@@ -1,6 +1,6 @@
-import CNghttp2
+import FSCNghttp2
+import FSPrimitives
 import Glibc
-import Primitives
 
 nonisolated(unsafe) private let callbacks: OpaquePointer = makeCallbacks()
 

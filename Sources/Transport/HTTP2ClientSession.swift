@@ -1,5 +1,5 @@
-import CNghttp2
-import Primitives
+import FSCNghttp2
+import FSPrimitives
 
 /// The resource limits of a client's HTTP/2 connection.
 package struct HTTP2ClientLimits: Sendable, Equatable {

@@ -1,6 +1,6 @@
-import CNghttp2
+import FSCNghttp2
+import FSPrimitives
 import Glibc
-import Primitives
 
 // The nghttp2 callbacks, which fill slots and append events. They are installed once per process from nonisolated code,
 // because a callback created in isolated code would check its executor on every call.

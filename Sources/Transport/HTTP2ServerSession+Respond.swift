@@ -1,6 +1,6 @@
-import CNghttp2
+import FSCNghttp2
+import FSPrimitives
 import Glibc
-import Primitives
 
 /// The nghttp2 callback that supplies the next part of a response body.
 func readResponseBody(

@@ -1,5 +1,5 @@
-import CNghttp2
-import Primitives
+import FSCNghttp2
+import FSPrimitives
 
 /// The server side of one HTTP/2 connection (RFC 9113).
 ///

@@ -1,4 +1,4 @@
-import Primitives
+import FSPrimitives
 
 /// The resource limits of one HTTP connection. HTTP/1.1 uses the limits on headers, bodies and output.
 package struct HTTPLimits: Sendable, Equatable {

@@ -1,4 +1,4 @@
-import CNghttp2
+import FSCNghttp2
 import Glibc
 
 /// A builder for the header fields of a response, a request or trailers. It is reusable, so a message needs no

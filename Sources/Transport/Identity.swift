@@ -1,4 +1,4 @@
-import Primitives
+import FSPrimitives
 
 /// The protocol of a connection, determined by ALPN or by its first bytes.
 package enum ApplicationProtocol: Sendable, Equatable {

@@ -1,4 +1,4 @@
-import COpenSSL
+import FSCOpenSSL
 import Glibc
 
 /// The source of a certificate or key in PEM.

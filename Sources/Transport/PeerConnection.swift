@@ -1,4 +1,4 @@
-import Primitives
+import FSPrimitives
 
 /// An outgoing connection to another node: `filestore-peer/1` over mutual TLS or plaintext.
 package final class PeerConnection {

@@ -1,5 +1,5 @@
+import FSPrimitives
 import Glibc
-import Primitives
 
 /// Frames between nodes (`filestore-peer/1`):
 ///

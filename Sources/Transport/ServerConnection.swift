@@ -1,4 +1,4 @@
-import Primitives
+import FSPrimitives
 
 /// Scratch buffers shared by all connections of a thread. Their contents are valid only during one call.
 package final class TransportScratch {

@@ -1,5 +1,5 @@
+import FSPrimitives
 import Glibc
-import Primitives
 
 // How the parser of each HTTP version stores a request in its slot. The limits of a request are enforced here.
 

@@ -1,4 +1,4 @@
-import Primitives
+import FSPrimitives
 
 extension ServerSession {
   /// Sends a complete response: headers, a copy of the body, then any `trailers`. `head` must have been started with

@@ -1,4 +1,4 @@
-import Primitives
+import FSPrimitives
 
 /// The server side of one HTTP connection, without I/O. This base class holds what all HTTP versions share.
 ///

@@ -1,4 +1,4 @@
-import Primitives
+import FSPrimitives
 
 /// Identifies an open stream of a session. It goes stale when the stream closes, because the slot's next stream has a
 /// new generation.

@@ -1,5 +1,5 @@
-import CNghttp2
-import Primitives
+import FSCNghttp2
+import FSPrimitives
 
 /// A range within a slot's header bytes.
 struct HeaderRange {

@@ -1,6 +1,6 @@
-import COpenSSL
+import FSCOpenSSL
+import FSPrimitives
 import Glibc
-import Primitives
 
 // The rules for accepting certificates. OpenSSL calls `verify` once for the peer's chain instead of running its own
 // check. The resulting X509 error selects the TLS alert.

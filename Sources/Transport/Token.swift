@@ -1,6 +1,6 @@
-import Encoding
-import COpenSSL
-import Primitives
+import FSCOpenSSL
+import FSEncoding
+import FSPrimitives
 
 /// The claims of a bearer token.
 package struct TokenClaims: Equatable, Sendable {

@@ -1,4 +1,4 @@
-import Primitives
+import FSPrimitives
 
 /// Limits the rate at which one connection causes unproductive work, such as resetting streams or presenting forged tokens.
 ///

@@ -1,7 +1,7 @@
 import ArgumentParser
+import FSServer
 import Glibc
 import Logging
-import Server
 
 /// Runs one node. Settings come from the file, the environment and flags; later sources take precedence.
 @main

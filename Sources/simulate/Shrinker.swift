@@ -1,6 +1,6 @@
 import ArgumentParser
+import FSSimulator
 import Glibc
-import Simulator
 
 /// Reruns a failing seed with fewer and fewer faults. Each run has its own process, because a trap would end it.
 struct Shrinker {

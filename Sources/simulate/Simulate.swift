@@ -1,6 +1,6 @@
 import ArgumentParser
+import FSSimulator
 import Glibc
-import Simulator
 
 @main
 struct Simulate: ParsableCommand {

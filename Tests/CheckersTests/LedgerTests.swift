@@ -1,5 +1,5 @@
-import Checkers
-import Primitives
+import FSCheckers
+import FSPrimitives
 import Testing
 
 @Suite struct LedgerTests {

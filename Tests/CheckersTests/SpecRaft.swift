@@ -1,5 +1,5 @@
-import Checkers
-import Primitives
+import FSCheckers
+import FSPrimitives
 
 /// A model of the Raft specification, in which any replica may take any enabled action at any time. There are no
 /// messages: an action reads the other replica directly, which allows more interleavings than a network. The model

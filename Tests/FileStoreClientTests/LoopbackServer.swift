@@ -1,8 +1,8 @@
+import FSPrimitives
+import FSRing
+import FSTransport
 import Foundation
-import Primitives
-import Ring
 import Synchronization
-import Transport
 
 /// A plain-text HTTP/2 test server with one thread per connection. A closure provides the responses, and returning nil
 /// closes the connection.

@@ -1,5 +1,5 @@
+import FSRing
 import Foundation
-import Ring
 import TestNodes
 
 /// A TCP proxy to a port on 127.0.0.1 that can drop responses on demand.

@@ -1,8 +1,8 @@
-import Primitives
-import Raft
+import FSPrimitives
+import FSRaft
 import Testing
 
-@testable import Journal
+@testable import FSJournal
 
 /// Recovery of a log that contains carried entries.
 @Suite struct CarriedLogTests {

@@ -1,9 +1,9 @@
-import Primitives
-import Raft
+import FSPrimitives
+import FSRaft
 import TestScale
 import Testing
 
-@testable import Journal
+@testable import FSJournal
 
 /// A small amount of live data in the oldest segment is copied forward so that the segment can be freed.
 @Suite struct CarryTests {

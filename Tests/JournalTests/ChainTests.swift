@@ -1,8 +1,8 @@
-import Primitives
-import Raft
+import FSPrimitives
+import FSRaft
 import Testing
 
-@testable import Journal
+@testable import FSJournal
 
 /// An intact block with a valid checksum is not accepted if it does not belong at its location.
 @Suite struct ChainTests {

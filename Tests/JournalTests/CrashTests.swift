@@ -1,9 +1,9 @@
-import Primitives
-import Raft
+import FSPrimitives
+import FSRaft
 import TestScale
 import Testing
 
-@testable import Journal
+@testable import FSJournal
 
 /// Seeded cycles of work, crash and recovery. Recovery must return everything reported as persisted, plus a prefix of
 /// the rest.

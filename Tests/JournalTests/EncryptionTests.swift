@@ -1,9 +1,9 @@
-import Primitives
-import Raft
+import FSPrimitives
+import FSRaft
 import TestScale
 import Testing
 
-@testable import Journal
+@testable import FSJournal
 
 /// Blocks that are encrypted on disk, which the journal's source decrypts.
 @Suite struct EncryptionTests {

@@ -1,8 +1,8 @@
-import Primitives
-import Raft
+import FSPrimitives
+import FSRaft
 import Testing
 
-@testable import Journal
+@testable import FSJournal
 
 /// Truncated and deleted segment files must never cause silent data loss.
 @Suite struct FileTests {

@@ -1,8 +1,8 @@
-import Primitives
-import Raft
+import FSPrimitives
+import FSRaft
 import Testing
 
-@testable import Journal
+@testable import FSJournal
 
 /// The on-disk format as described in Docs/Formats-journal.md. A failure here means that existing logs cannot be read.
 @Suite struct FormatTests {

@@ -1,8 +1,8 @@
-import Primitives
-import Raft
+import FSPrimitives
+import FSRaft
 import Testing
 
-@testable import Journal
+@testable import FSJournal
 
 /// The log of a group that has left the lane pins no segment and is not required by recovery.
 @Suite struct GoneGroupTests {

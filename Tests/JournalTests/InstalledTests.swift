@@ -1,8 +1,8 @@
-import Primitives
-import Raft
+import FSPrimitives
+import FSRaft
 import Testing
 
-@testable import Journal
+@testable import FSJournal
 
 /// Log restarts after a snapshot: an *installed* record voids the earlier log.
 @Suite struct InstalledTests {

@@ -1,8 +1,8 @@
-import Primitives
-import Raft
+import FSPrimitives
+import FSRaft
 import Testing
 
-@testable import Journal
+@testable import FSJournal
 
 @Suite struct LoadTests {
   func harness(_ entries: [Entry]) throws -> Harness {

@@ -1,8 +1,8 @@
-import Primitives
-import Raft
+import FSPrimitives
+import FSRaft
 import Testing
 
-@testable import Journal
+@testable import FSJournal
 
 /// Recovery skips a lost block and determines the effect on each group.
 @Suite struct LossTests {

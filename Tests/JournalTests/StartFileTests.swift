@@ -1,8 +1,8 @@
-import Primitives
-import Raft
+import FSPrimitives
+import FSRaft
 import Testing
 
-@testable import Journal
+@testable import FSJournal
 
 /// Each startup needs a new segment. It is small and preallocated, so a full disk does not prevent startup.
 @Suite struct StartFileTests {

@@ -1,9 +1,9 @@
-import Primitives
-import Raft
+import FSPrimitives
+import FSRaft
 import TestScale
 import Testing
 
-@testable import Journal
+@testable import FSJournal
 
 /// Exhaustive tests on small logs: every way to tear the last writes, and corruption of every byte.
 @Suite struct TornWriteTests {

@@ -1,7 +1,7 @@
+import FSPrimitives
 import Glibc
-import Primitives
 
-@testable import Journal
+@testable import FSJournal
 
 /// In-memory files. Writes stay pending until settled; a crash keeps, loses or tears each one at sector boundaries.
 final class VirtualDisk: JournalSource {

@@ -1,8 +1,8 @@
-import Primitives
+import FSPrimitives
 import TestScale
 import Testing
 
-@testable import Journal
+@testable import FSJournal
 
 /// Read-ahead changes when bytes are read, but never the result.
 @Suite struct WindowTests {

@@ -1,8 +1,8 @@
-import Primitives
-import Raft
+import FSPrimitives
+import FSRaft
 import Testing
 
-@testable import Node
+@testable import FSNode
 
 /// A node on an old copy of its data directory is not heard, and learns why.
 @Suite struct AdmissionTests {

@@ -1,8 +1,8 @@
-import Primitives
-import Raft
+import FSPrimitives
+import FSRaft
 import Testing
 
-@testable import Node
+@testable import FSNode
 
 /// Much is applied a turn's share at a time, and what a start leaves on disk is read back for whoever needs it.
 @Suite struct BacklogTests {

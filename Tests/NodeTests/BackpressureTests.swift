@@ -1,8 +1,8 @@
-import Primitives
-import Tables
+import FSPrimitives
+import FSTables
 import Testing
 
-@testable import Node
+@testable import FSNode
 
 /// Response limits of reads, and the window for large forwarded requests.
 @Suite struct BackpressureTests {

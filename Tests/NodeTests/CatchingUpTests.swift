@@ -1,8 +1,8 @@
-import Primitives
-import Raft
+import FSPrimitives
+import FSRaft
 import Testing
 
-@testable import Node
+@testable import FSNode
 
 /// A node that comes back catches up in the background, and at full speed as soon as somebody waits for it.
 @Suite struct CatchingUpTests {

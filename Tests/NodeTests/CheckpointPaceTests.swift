@@ -1,8 +1,8 @@
-import Primitives
-import Store
+import FSPrimitives
+import FSStore
 import Testing
 
-@testable import Node
+@testable import FSNode
 
 /// How fast a checkpoint writes its pages, and what that leaves to others.
 @Suite struct CheckpointPaceTests {

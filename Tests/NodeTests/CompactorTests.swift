@@ -1,8 +1,8 @@
-import Primitives
-import Store
+import FSPrimitives
+import FSStore
 import Testing
 
-@testable import Node
+@testable import FSNode
 
 /// An idle node returns disk space.
 @Suite struct CompactorTests {

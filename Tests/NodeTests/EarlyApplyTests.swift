@@ -1,7 +1,7 @@
-import Primitives
+import FSPrimitives
 import Testing
 
-@testable import Node
+@testable import FSNode
 
 /// Where a start stops to apply what its log calls committed, and that the loop goes on from there.
 @Suite struct EarlyApplyTests {

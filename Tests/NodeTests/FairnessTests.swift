@@ -1,7 +1,7 @@
-import Primitives
+import FSPrimitives
 import Testing
 
-@testable import Node
+@testable import FSNode
 
 /// A table that is flooded leaves room for the others.
 @Suite struct FairnessTests {

@@ -1,9 +1,9 @@
-import Primitives
-import Raft
-import Store
+import FSPrimitives
+import FSRaft
+import FSStore
 import Testing
 
-@testable import Node
+@testable import FSNode
 
 /// Reads that a follower answers by itself, with how old they can be.
 @Suite struct FollowerReadTests {

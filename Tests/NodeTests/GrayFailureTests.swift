@@ -1,8 +1,8 @@
-import Primitives
-import Store
+import FSPrimitives
+import FSStore
 import Testing
 
-@testable import Node
+@testable import FSNode
 
 /// Parts that are slow, or silent, and not broken: a disk that takes its time, a leader that is cut off.
 @Suite struct GrayFailureTests {

@@ -1,15 +1,15 @@
 // One to three nodes in memory, driven by hand: disks complete at once unless held, links deliver at once unless cut,
 // and time stands still unless a test moves it.
 
-import Journal
-import Placement
-import Primitives
-import Raft
-import Store
+import FSJournal
+import FSPlacement
+import FSPrimitives
+import FSRaft
+import FSStore
 import TestScale
 import Testing
 
-@testable import Node
+@testable import FSNode
 
 /// Tables has one too.
 typealias NodeReply = Reply

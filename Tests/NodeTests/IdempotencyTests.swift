@@ -1,11 +1,11 @@
-import Primitives
-import Raft
+import FSPrimitives
+import FSRaft
 import Testing
 
-import enum Tables.Condition
-import struct Tables.IdempotencyKey
+import enum FSTables.Condition
+import struct FSTables.IdempotencyKey
 
-@testable import Node
+@testable import FSNode
 
 /// A write with an idempotency key takes effect once.
 @Suite struct IdempotencyTests {

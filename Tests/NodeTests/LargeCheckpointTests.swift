@@ -1,7 +1,7 @@
-import Primitives
+import FSPrimitives
 import Testing
 
-@testable import Node
+@testable import FSNode
 
 /// Checkpoints of nodes with more than a few pages.
 @Suite struct LargeCheckpointTests {

@@ -1,8 +1,8 @@
-import Primitives
-import Tables
+import FSPrimitives
+import FSTables
 import Testing
 
-@testable import Node
+@testable import FSNode
 
 /// The only survivor has a table's log further than the catalog's: its shards have done what its catalog never heard of.
 @Suite struct LostJobTests {

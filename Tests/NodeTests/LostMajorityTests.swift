@@ -1,10 +1,10 @@
-import Primitives
-import Raft
+import FSPrimitives
+import FSRaft
 import Testing
 
-import struct Tables.NodeRecord
+import struct FSTables.NodeRecord
 
-@testable import Node
+@testable import FSNode
 
 /// The nodes that are left go on without a majority, on an operator's word.
 @Suite struct LostMajorityTests {

@@ -1,10 +1,10 @@
-import Primitives
-import Store
+import FSPrimitives
+import FSStore
 import Testing
 
 import struct Foundation.Data
 
-@testable import Node
+@testable import FSNode
 
 /// A replica that cannot read its tree gets the leader's, keeps its log, and answers nothing meanwhile.
 @Suite struct LostStateTests {

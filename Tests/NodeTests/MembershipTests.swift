@@ -1,9 +1,9 @@
-import Primitives
-import Raft
-import Tables
+import FSPrimitives
+import FSRaft
+import FSTables
 import Testing
 
-@testable import Node
+@testable import FSNode
 
 /// Nodes come, go and are replaced while the cluster runs: by the address book, then by a change of the members.
 @Suite struct MembershipTests {

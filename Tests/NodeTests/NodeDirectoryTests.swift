@@ -1,10 +1,10 @@
-import Schema
-import Primitives
-import Store
-import Tables
+import FSPrimitives
+import FSSchema
+import FSStore
+import FSTables
 import Testing
 
-@testable import Node
+@testable import FSNode
 
 /// The address book: what is set is known to every node that applied it, and counts over the configuration.
 @Suite struct NodeDirectoryTests {

@@ -1,10 +1,10 @@
-import Journal
-import Primitives
-import Raft
-import Store
+import FSJournal
+import FSPrimitives
+import FSRaft
+import FSStore
 import Testing
 
-@testable import Node
+@testable import FSNode
 
 @Suite struct NodeTests {
   private func text(_ reply: Reply?) -> String { String(decoding: reply?.body ?? [], as: UTF8.self) }

@@ -1,8 +1,8 @@
-import Primitives
-import Store
+import FSPrimitives
+import FSStore
 import Testing
 
-@testable import Node
+@testable import FSNode
 
 /// Either superblock alone recovers: the newest one rots after several checkpoints, and nothing that was acknowledged is missing.
 @Suite struct OlderSuperblockTests {

@@ -1,11 +1,11 @@
-import Placement
-import Primitives
-import Raft
-import Store
-import Tables
+import FSPlacement
+import FSPrimitives
+import FSRaft
+import FSStore
+import FSTables
 import Testing
 
-@testable import Node
+@testable import FSNode
 
 /// A message of every kind, with every field used somewhere.
 enum PeerSamples {

@@ -1,10 +1,10 @@
-import Journal
-import Primitives
-import Raft
-import Tables
+import FSJournal
+import FSPrimitives
+import FSRaft
+import FSTables
 import Testing
 
-@testable import Node
+@testable import FSNode
 
 @Suite struct BootsTests {
   @Test func theListOfStartsHasItsGoldenBytes() {

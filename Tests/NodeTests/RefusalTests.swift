@@ -1,8 +1,8 @@
-import Primitives
-import Tables
+import FSPrimitives
+import FSTables
 import Testing
 
-@testable import Node
+@testable import FSNode
 
 /// What a refusal names: the table, the row and the operation that it is about.
 @Suite struct RefusalTests {

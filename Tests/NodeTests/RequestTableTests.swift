@@ -1,7 +1,7 @@
-import Primitives
+import FSPrimitives
 import Testing
 
-@testable import Node
+@testable import FSNode
 
 @Suite struct RequestTableTests {
   private func request(_ operation: Operation = .listTables) -> PendingRequest {

@@ -1,7 +1,7 @@
-import Primitives
+import FSPrimitives
 import Testing
 
-@testable import Node
+@testable import FSNode
 
 /// Nodes to which nothing happens say less, and still miss nobody.
 @Suite struct RestTests {

@@ -1,8 +1,8 @@
-import Primitives
-import Tables
+import FSPrimitives
+import FSTables
 import Testing
 
-@testable import Node
+@testable import FSNode
 
 @Suite struct RevocationTests {
   /// A node that was told to revoke this.

@@ -1,7 +1,7 @@
-import Schema
-import Tables
+import FSSchema
+import FSTables
 
-@testable import Node
+@testable import FSNode
 
 extension Node {
   /// The replica of the first table; of the system's shard as long as there is none.

@@ -1,10 +1,10 @@
-import Placement
-import Primitives
-import Raft
-import Tables
+import FSPlacement
+import FSPrimitives
+import FSRaft
+import FSTables
 import Testing
 
-@testable import Node
+@testable import FSNode
 
 /// What a cluster does about its shards unasked, and where it puts none.
 @Suite struct SchedulingTests {

@@ -1,8 +1,8 @@
-import Primitives
-import Store
+import FSPrimitives
+import FSStore
 import Testing
 
-@testable import Node
+@testable import FSNode
 
 /// Reading everything again in a given time, and what follows from damage.
 @Suite struct ScrubTests {

@@ -1,7 +1,7 @@
-import Primitives
+import FSPrimitives
 import Testing
 
-@testable import Node
+@testable import FSNode
 
 /// `GET /v1/shards` never claims that a shard has no replicas.
 @Suite struct ShardListTests {

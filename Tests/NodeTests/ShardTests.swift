@@ -1,10 +1,10 @@
-import Placement
-import Primitives
-import Store
-import Tables
+import FSPlacement
+import FSPrimitives
+import FSStore
+import FSTables
 import Testing
 
-@testable import Node
+@testable import FSNode
 
 /// Splits, merges and moves of a table whose keys are numbers.
 @Suite struct ShardTests {

@@ -1,11 +1,11 @@
-import Journal
-import Primitives
-import Raft
-import Store
+import FSJournal
+import FSPrimitives
+import FSRaft
+import FSStore
 import TestScale
 import Testing
 
-@testable import Node
+@testable import FSNode
 
 /// Disks that have no room any more, and data that fill their limit: on some nodes or on all of them.
 @Suite struct ShortageTests {

@@ -1,11 +1,11 @@
-import Primitives
-import Raft
-import Store
-import Tables
+import FSPrimitives
+import FSRaft
+import FSStore
+import FSTables
 import TestScale
 import Testing
 
-@testable import Node
+@testable import FSNode
 
 /// A node that was away too long gets the leader's state, beside running traffic, and loses nothing by a crash at any time.
 @Suite struct SnapshotTests {

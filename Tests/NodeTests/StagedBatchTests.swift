@@ -1,9 +1,9 @@
-import Primitives
+import FSPrimitives
 import Testing
 
-import struct Tables.IdempotencyKey
+import struct FSTables.IdempotencyKey
 
-@testable import Node
+@testable import FSNode
 
 /// A batch that goes into the log in parts is all or nothing like any other.
 @Suite struct StagedBatchTests {

@@ -1,7 +1,7 @@
-import Primitives
+import FSPrimitives
 import Testing
 
-@testable import Node
+@testable import FSNode
 
 /// Replicas compare their states while they run; who differs from a majority gets another one.
 @Suite struct StateHashTests {

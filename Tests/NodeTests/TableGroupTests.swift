@@ -1,9 +1,9 @@
-import Primitives
-import Raft
-import Tables
+import FSPrimitives
+import FSRaft
+import FSTables
 import Testing
 
-@testable import Node
+@testable import FSNode
 
 /// Each table has a group of its own, which is made, sleeps, is woken and goes with it.
 @Suite struct TableGroupTests {

@@ -1,8 +1,8 @@
-import Primitives
-import Raft
+import FSPrimitives
+import FSRaft
 import Testing
 
-@testable import Node
+@testable import FSNode
 
 @Suite struct TimestampOracleTests {
   @Test func timestampsFollowEachOtherWithinAWindow() {

@@ -1,6 +1,6 @@
-import Placement
-import Primitives
-import Raft
+import FSPlacement
+import FSPrimitives
+import FSRaft
 import Testing
 
 private func members(_ numbers: UInt32...) -> [Member] {

@@ -1,6 +1,6 @@
-import Placement
-import Primitives
-import Raft
+import FSPlacement
+import FSPrimitives
+import FSRaft
 import Testing
 
 @Suite struct WriteCensusTests {

@@ -1,4 +1,4 @@
-import Primitives
+import FSPrimitives
 import Testing
 
 @Suite struct ClusterNameTests {

@@ -1,4 +1,4 @@
-import Primitives
+import FSPrimitives
 import Testing
 
 @Test(arguments: 1...5 as ClosedRange<UInt64>)

@@ -1,12 +1,12 @@
 // Seeded simulations of a whole group with message loss, delays, partitions, pauses, clock drift and crashes. All
 // invariants are checked after each step. RAFT_SEEDS=N runs more seeds, and RAFT_SEED=S runs only one.
 
+import FSPrimitives
 import Foundation
-import Primitives
 import TestScale
 import Testing
 
-@testable import Raft
+@testable import FSRaft
 
 @Suite struct ClusterTests {
   /// The seeds are split into four quarters that can run in parallel.

@@ -1,7 +1,7 @@
-import Primitives
+import FSPrimitives
 import Testing
 
-@testable import Raft
+@testable import FSRaft
 
 @Suite struct ConfigurationTests {
   private let sample = Configuration(

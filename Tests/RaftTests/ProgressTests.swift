@@ -1,7 +1,7 @@
-import Primitives
+import FSPrimitives
 import Testing
 
-@testable import Raft
+@testable import FSRaft
 
 @Suite struct ProgressTests {
   private func entries(_ range: ClosedRange<UInt64>) -> [Entry] {

@@ -1,7 +1,7 @@
-import Primitives
+import FSPrimitives
 import Testing
 
-@testable import Raft
+@testable import FSRaft
 
 @Suite struct QuorumTests {
   /// The reference model: the largest value that a majority of each list has reached.

@@ -1,7 +1,7 @@
-import Primitives
+import FSPrimitives
 import Testing
 
-@testable import Raft
+@testable import FSRaft
 
 @Suite struct RaftLogTests {
   /// Runs random appends, overwrites and delayed persistence against a test disk. Entries that the log reports as

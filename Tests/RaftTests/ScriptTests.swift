@@ -4,7 +4,7 @@
 import Foundation
 import Testing
 
-@testable import Raft
+@testable import FSRaft
 
 @Suite struct ScriptTests {
   static let folder = URL(filePath: #filePath).deletingLastPathComponent().appending(path: "Scripts")

@@ -1,6 +1,6 @@
+import FSPrimitives
+import FSRing
 import Glibc
-import Primitives
-import Ring
 import Testing
 
 @Suite struct FileTests {

@@ -1,6 +1,6 @@
+import FSPrimitives
+import FSRing
 import Glibc
-import Primitives
-import Ring
 import Testing
 
 /// Waits up to a minute for the operation with `token` to complete.

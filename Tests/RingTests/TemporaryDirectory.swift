@@ -1,4 +1,4 @@
-import Ring
+import FSRing
 
 /// A private directory for one test. It is in /var/tmp because /tmp may be a tmpfs, which does not support O_DIRECT.
 struct TemporaryDirectory: ~Copyable {

@@ -1,7 +1,7 @@
-import Primitives
+import FSPrimitives
 import Testing
 
-@testable import Sealing
+@testable import FSSealing
 
 /// Checks the primitives against their published test vectors.
 @Suite struct CipherTests {

@@ -1,7 +1,7 @@
-import Primitives
+import FSPrimitives
 import Testing
 
-@testable import Sealing
+@testable import FSSealing
 
 @Suite struct KeyTests {
   // MARK: The master key file

@@ -1,7 +1,7 @@
-import Primitives
+import FSPrimitives
 import Testing
 
-@testable import Sealing
+@testable import FSSealing
 
 @Suite struct SealerTests {
   /// Returns a block of text with zeros at offset 96 and in the last 32 bytes.

@@ -1,6 +1,6 @@
-import Primitives
+import FSPrimitives
 
-@testable import Sealing
+@testable import FSSealing
 
 func bytes(_ hex: String) -> [UInt8] {
   let digits = Array(hex.filter { !$0.isWhitespace })

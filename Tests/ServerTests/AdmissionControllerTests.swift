@@ -1,8 +1,8 @@
-import Node
-import Primitives
+import FSNode
+import FSPrimitives
 import Testing
 
-@testable import Server
+@testable import FSServer
 
 @Suite struct FairQueueTests {
   @Test func connectionsGetEqualSharesOfTheCost() {

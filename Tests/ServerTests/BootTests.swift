@@ -1,11 +1,11 @@
+import FSPrimitives
+import FSRing
+import FSTransport
 import Foundation
-import Primitives
-import Ring
 import TestNodes
 import Testing
-import Transport
 
-@testable import Server
+@testable import FSServer
 
 /// Tests the reasons why a node fails to start, and that a failed start changes nothing.
 @Suite(.serialized) struct BootTests {

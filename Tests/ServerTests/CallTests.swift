@@ -1,15 +1,15 @@
-import Encoding
-import Schema
+import FSEncoding
+import FSNode
+import FSPrimitives
+import FSRing
+import FSSchema
+import FSTables
+import FSTransport
 import Foundation
-import Node
-import Primitives
-import Ring
-import Tables
 import TestNodes
 import Testing
-import Transport
 
-@testable import Server
+@testable import FSServer
 
 // A message is the concatenation of its fields.
 private func field(_ number: Int, _ text: String) -> [UInt8] { ProtoWriter { $0.add(number, text) }.bytes }

@@ -2,7 +2,7 @@ import FileStoreClient
 import TestNodes
 import Testing
 
-@testable import Server
+@testable import FSServer
 
 /// Tests the checkpoint metrics.
 @Suite(.serialized) struct CheckpointMetricsTests {

@@ -1,10 +1,10 @@
+import FSPrimitives
+import FSRing
 import Glibc
 import Logging
-import Primitives
-import Ring
 import Testing
 
-@testable import Server
+@testable import FSServer
 
 @Suite struct LinkFrameTests {
   private let hello = Hello(

@@ -1,12 +1,12 @@
+import FSRing
+import FSSealing
 import FileStoreClient
 import Foundation
-import Ring
-import Sealing
 import TestNodes
 import TestScale
 import Testing
 
-@testable import Server
+@testable import FSServer
 
 /// Tests encryption at rest on one node with real files.
 @Suite(.serialized) struct EncryptionTests {

@@ -1,11 +1,11 @@
+import FSPrimitives
+import FSRing
 import FileStoreClient
 import Glibc
-import Primitives
-import Ring
 import TestNodes
 import Testing
 
-@testable import Server
+@testable import FSServer
 
 /// Fails operations of one kind once it is armed.
 private final class Faults: FaultLayer, Sendable {

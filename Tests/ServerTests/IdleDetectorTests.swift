@@ -1,7 +1,7 @@
-import Primitives
+import FSPrimitives
 import Testing
 
-@testable import Server
+@testable import FSServer
 
 @Suite struct IdleDetectorTests {
   @Test func firesOncePerIdleIntervalAndNeverDuringWork() {

@@ -1,9 +1,9 @@
+import FSPrimitives
+import FSRing
 import Glibc
-import Primitives
-import Ring
 import Testing
 
-@testable import Server
+@testable import FSServer
 
 /// Tests which operations each fault of `PUT /v1/faults` affects.
 @Suite struct InjectedFaultsTests {

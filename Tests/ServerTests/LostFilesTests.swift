@@ -1,11 +1,11 @@
+import FSPrimitives
+import FSRing
 import Foundation
-import Primitives
-import Ring
 import TestNodes
 import TestScale
 import Testing
 
-@testable import Server
+@testable import FSServer
 
 /// Tests that a node with a missing or truncated log file fails to start, reports the location and changes nothing.
 @Suite(.serialized) struct LostFilesTests {

@@ -1,8 +1,8 @@
-import Journal
-import Node
+import FSJournal
+import FSNode
 import Testing
 
-@testable import Server
+@testable import FSServer
 
 /// Tests that the memory budget follows from the settings and that each of its bounds is applied.
 @Suite struct MemoryBudgetTests {

@@ -1,8 +1,8 @@
-import Node
-import Primitives
+import FSNode
+import FSPrimitives
 import Testing
 
-@testable import Server
+@testable import FSServer
 
 @Suite struct MessageInflaterTests {
   /// 100 000 times the letter a.

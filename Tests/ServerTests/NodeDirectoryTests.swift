@@ -1,13 +1,13 @@
+import FSNode
+import FSPrimitives
+import FSTables
+import FSTransport
 import FileStoreClient
 import Foundation
-import Node
-import Primitives
-import Tables
 import TestNodes
 import Testing
-import Transport
 
-@testable import Server
+@testable import FSServer
 
 /// Tests that links follow the node directory when nodes join, move and are removed.
 @Suite(.serialized) struct NodeDirectoryTests {

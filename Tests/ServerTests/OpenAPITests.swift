@@ -1,9 +1,9 @@
-import Encoding
-import Node
-import Tables
+import FSEncoding
+import FSNode
+import FSTables
 import Testing
 
-@testable import Server
+@testable import FSServer
 
 @Suite struct OpenAPITests {
   @Test func theDescriptionIsRouted() {

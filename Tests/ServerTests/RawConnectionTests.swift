@@ -1,10 +1,10 @@
+import FSPrimitives
+import FSRing
 import Foundation
-import Primitives
-import Ring
 import TestNodes
 import Testing
 
-@testable import Server
+@testable import FSServer
 
 /// Tests the server with raw bytes, as arbitrary clients might send them.
 @Suite(.serialized) struct RawConnectionTests {

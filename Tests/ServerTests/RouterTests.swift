@@ -1,10 +1,10 @@
-import Node
-import Primitives
-import Tables
+import FSNode
+import FSPrimitives
+import FSTables
+import FSTransport
 import Testing
-import Transport
 
-@testable import Server
+@testable import FSServer
 
 @Suite struct RouterTests {
   @Test func rowsAreReadWrittenAndDeletedByTheirPath() {

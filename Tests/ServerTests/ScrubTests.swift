@@ -4,7 +4,7 @@ import TestNodes
 import TestScale
 import Testing
 
-@testable import Server
+@testable import FSServer
 
 /// Tests bit rot in the real files of a running node.
 @Suite(.serialized) struct ScrubTests {

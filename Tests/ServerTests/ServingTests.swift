@@ -1,11 +1,11 @@
+import FSPrimitives
+import FSTransport
 import FileStoreClient
 import Foundation
-import Primitives
 import TestNodes
 import Testing
-import Transport
 
-@testable import Server
+@testable import FSServer
 
 private let table =
   #"{"name":"t","columns":[{"name":"k","type":"text"},{"name":"v","type":"int64"}],"primary_key":["k"]}"#

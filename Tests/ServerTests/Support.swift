@@ -1,7 +1,7 @@
-import Node
-import Transport
+import FSNode
+import FSTransport
 
-@testable import Server
+@testable import FSServer
 
 /// Builds a request from literals. It is valid only during `use`.
 func withRequest<R>(

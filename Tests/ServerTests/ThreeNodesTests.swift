@@ -1,14 +1,14 @@
-import Schema
+import FSPrimitives
+import FSSchema
+import FSStore
+import FSTables
 import FileStoreClient
 import Foundation
-import Primitives
-import Store
-import Tables
 import TestNodes
 import Testing
 
-@testable import Node
-@testable import Server
+@testable import FSNode
+@testable import FSServer
 
 /// Tests a cluster of three nodes.
 @Suite(.serialized) struct ThreeNodesTests {

@@ -1,6 +1,6 @@
 import Testing
 
-@testable import Simulator
+@testable import FSSimulator
 
 @Suite struct ShrinkingTests {
   @Test(arguments: [[], [0], [41], [3, 17], [0, 1, 40, 41], Array(0..<42)])

@@ -1,8 +1,8 @@
-import Checkers
-import Primitives
+import FSCheckers
+import FSPrimitives
 import Testing
 
-@testable import Simulator
+@testable import FSSimulator
 
 @Suite struct SimulationTests {
   private func short(_ seed: UInt64) -> SimulationResult {

@@ -1,7 +1,7 @@
-import Primitives
+import FSPrimitives
 import Testing
 
-@testable import Simulator
+@testable import FSSimulator
 
 @Suite struct VirtualDiskTests {
   private let sector = VirtualDisk.sectorBytes

@@ -1,8 +1,8 @@
-import Primitives
+import FSPrimitives
 import TestScale
 import Testing
 
-@testable import Store
+@testable import FSStore
 
 /// Bulk loading of rows in ascending key order.
 @Suite struct AppendTests {

@@ -1,8 +1,8 @@
-import Primitives
+import FSPrimitives
 import TestScale
 import Testing
 
-@testable import Store
+@testable import FSStore
 
 @Suite struct CheckpointTests {
   @Test func effectsAreEmittedInSequence() throws {

@@ -1,7 +1,7 @@
-import Primitives
+import FSPrimitives
 import Testing
 
-@testable import Store
+@testable import FSStore
 
 @Suite struct CompactionTests {
   private func compact(_ harness: Harness, end: UInt32, readsEveryLeaf: Bool) throws {

@@ -1,7 +1,7 @@
-import Primitives
+import FSPrimitives
 import Testing
 
-@testable import Store
+@testable import FSStore
 
 @Suite struct DamageTests {
   /// Builds a file with two checkpoints of a small two-level tree that has an overflow value.

@@ -1,7 +1,7 @@
-import Primitives
+import FSPrimitives
 import Testing
 
-@testable import Store
+@testable import FSStore
 
 /// Range deletes and moves, and the reclamation of their pages.
 @Suite struct DeleteRangeTests {

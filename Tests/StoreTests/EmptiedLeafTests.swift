@@ -1,7 +1,7 @@
-import Primitives
+import FSPrimitives
 import Testing
 
-@testable import Store
+@testable import FSStore
 
 /// Batches that empty leaves and then write to their key ranges.
 @Suite struct EmptiedLeafTests {

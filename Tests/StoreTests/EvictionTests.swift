@@ -1,7 +1,7 @@
-import Primitives
+import FSPrimitives
 import Testing
 
-@testable import Store
+@testable import FSStore
 
 /// Which pages are evicted when frames run out.
 @Suite struct EvictionTests {

@@ -1,7 +1,7 @@
-import Primitives
+import FSPrimitives
 import Testing
 
-@testable import Store
+@testable import FSStore
 
 /// Fast-path puts, which need neither a frame nor a page. ModelTests checks that their results match ordinary puts.
 @Suite struct FastPutTests {

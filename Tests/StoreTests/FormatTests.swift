@@ -1,7 +1,7 @@
-import Primitives
+import FSPrimitives
 import Testing
 
-@testable import Store
+@testable import FSStore
 
 /// The on-disk format. A failure here means that existing files can no longer be read.
 @Suite struct FormatTests {

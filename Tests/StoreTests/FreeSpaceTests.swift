@@ -1,8 +1,8 @@
-import Primitives
+import FSPrimitives
 import TestScale
 import Testing
 
-@testable import Store
+@testable import FSStore
 
 /// Preallocating, reserving and returning space in the page file.
 @Suite struct FreeSpaceTests {

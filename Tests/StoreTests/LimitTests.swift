@@ -1,7 +1,7 @@
-import Primitives
+import FSPrimitives
 import Testing
 
-@testable import Store
+@testable import FSStore
 
 @Suite struct LimitTests {
   @Test func dataFarLargerThanMemoryIsReadAndChanged() throws {

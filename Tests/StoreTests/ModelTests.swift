@@ -1,8 +1,8 @@
-import Primitives
+import FSPrimitives
 import TestScale
 import Testing
 
-@testable import Store
+@testable import FSStore
 
 /// Compares random operations with a sorted array, interleaved with checkpoints, evictions, injected misses, restarts
 /// and crashes.

@@ -1,7 +1,7 @@
-import Primitives
+import FSPrimitives
 import Testing
 
-@testable import Store
+@testable import FSStore
 
 /// A pinned tree is unaffected by writes, and one shard's tree can replace another's.
 @Suite struct PinnedTreeTests {

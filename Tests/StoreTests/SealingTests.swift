@@ -1,7 +1,7 @@
-import Primitives
+import FSPrimitives
 import Testing
 
-@testable import Store
+@testable import FSStore
 
 /// Pages are sealed only when they are written. These tests cover the time between the freeze and the write.
 @Suite struct SealingTests {

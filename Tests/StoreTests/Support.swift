@@ -1,10 +1,10 @@
 // Shared test support: a disk that can lose and tear unsynced writes, a driver, and a reference model of a shard.
 
+import FSPrimitives
 import Glibc
-import Primitives
 import TestScale
 
-@testable import Store
+@testable import FSStore
 
 let pageBytes = 16_384
 

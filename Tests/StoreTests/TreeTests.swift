@@ -1,7 +1,7 @@
-import Primitives
+import FSPrimitives
 import Testing
 
-@testable import Store
+@testable import FSStore
 
 @Suite struct TreeTests {
   @Test func putValuesCanBeReadAndDeleted() throws {

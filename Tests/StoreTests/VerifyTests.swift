@@ -1,7 +1,7 @@
-import Primitives
+import FSPrimitives
 import Testing
 
-@testable import Store
+@testable import FSStore
 
 /// Checks that `verifyStore` detects defects, including those hidden by correct checksums.
 @Suite struct VerifyTests {

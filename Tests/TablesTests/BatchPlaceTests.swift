@@ -1,7 +1,7 @@
-import Primitives
+import FSPrimitives
 import Testing
 
-@testable import Tables
+@testable import FSTables
 
 @Suite struct BatchPlaceTests {
   private let body = """

@@ -1,10 +1,10 @@
-import Primitives
-import Store
+import FSPrimitives
+import FSStore
 import TestScale
 import Testing
 
-@testable import Schema
-@testable import Tables
+@testable import FSSchema
+@testable import FSTables
 
 /// MVCC: old versions are readable while they are retained, and are garbage-collected afterwards.
 @Suite struct HistoryTests {

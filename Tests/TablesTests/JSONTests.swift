@@ -1,9 +1,9 @@
-import Primitives
+import FSPrimitives
 import Testing
 
-@testable import Encoding
-@testable import Schema
-@testable import Tables
+@testable import FSEncoding
+@testable import FSSchema
+@testable import FSTables
 
 @Suite struct JSONTests {
   private func parse(_ text: String) -> JSONValue? {

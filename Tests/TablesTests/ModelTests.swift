@@ -1,7 +1,7 @@
-import Primitives
+import FSPrimitives
 import Testing
 
-@testable import Tables
+@testable import FSTables
 
 /// A reference model that implements a table as a dictionary.
 private struct Model {

@@ -1,9 +1,9 @@
-import Primitives
+import FSPrimitives
 import Testing
 
-@testable import Encoding
-@testable import Schema
-@testable import Tables
+@testable import FSEncoding
+@testable import FSSchema
+@testable import FSTables
 
 @Suite struct NameTests {
   /// The last two are canonically equivalent, and so are equal as Swift strings.

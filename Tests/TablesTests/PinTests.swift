@@ -1,9 +1,9 @@
-import Primitives
+import FSPrimitives
 import TestScale
 import Testing
 
-@testable import Schema
-@testable import Tables
+@testable import FSSchema
+@testable import FSTables
 
 /// Pinned snapshots, with and without `history-retention`.
 @Suite struct PinTests {

@@ -1,11 +1,11 @@
+import FSPrimitives
+import FSStore
 import Foundation
-import Primitives
-import Store
 import Testing
 
-@testable import Encoding
-@testable import Schema
-@testable import Tables
+@testable import FSEncoding
+@testable import FSSchema
+@testable import FSTables
 
 @Suite struct ReadTests {
   private let pairs = """

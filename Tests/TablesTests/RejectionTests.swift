@@ -1,7 +1,7 @@
 import Testing
 
-@testable import Schema
-@testable import Tables
+@testable import FSSchema
+@testable import FSTables
 
 @Suite struct RejectionTests {
   @Test func everyCodeHasItsStatus() {

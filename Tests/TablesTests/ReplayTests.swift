@@ -1,9 +1,9 @@
-import Primitives
-import Store
+import FSPrimitives
+import FSStore
 import Testing
 
-@testable import Schema
-@testable import Tables
+@testable import FSSchema
+@testable import FSTables
 
 /// Replaying commands on a tree that is partly ahead of them produces the original final state.
 @Suite struct ReplayTests {

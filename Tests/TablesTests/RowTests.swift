@@ -1,8 +1,8 @@
-import Primitives
+import FSPrimitives
 import Testing
 
-@testable import Schema
-@testable import Tables
+@testable import FSSchema
+@testable import FSTables
 
 @Suite struct RowTests {
   @Test func rowsHaveTheirGoldenBytes() throws {

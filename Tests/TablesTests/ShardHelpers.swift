@@ -1,9 +1,9 @@
-import Primitives
-import Store
+import FSPrimitives
+import FSStore
 import Testing
 
-@testable import Schema
-@testable import Tables
+@testable import FSSchema
+@testable import FSTables
 
 extension CommandWriter {
   /// Creates a table whose shard starts on one node.

@@ -1,9 +1,9 @@
-import Primitives
-import Store
+import FSPrimitives
+import FSStore
 import Testing
 
-@testable import Schema
-@testable import Tables
+@testable import FSSchema
+@testable import FSTables
 
 /// The audit used by `verify` and `dump` classifies every entry and reports invalid ones.
 @Suite struct StateAuditTests {

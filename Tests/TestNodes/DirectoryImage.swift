@@ -1,9 +1,9 @@
-import Journal
-import Node
-import Primitives
-import Ring
-import Server
-import Store
+import FSJournal
+import FSNode
+import FSPrimitives
+import FSRing
+import FSServer
+import FSStore
 
 /// An in-memory copy of all files in a data directory.
 package struct DirectoryImage {

@@ -1,5 +1,5 @@
-import Node
-import Primitives
+import FSNode
+import FSPrimitives
 
 /// A recording of every disk operation and every acknowledged write of a node, from its first boot.
 package struct RecordedRun {

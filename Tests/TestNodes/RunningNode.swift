@@ -1,12 +1,12 @@
 // In-process nodes for tests. They run the same code as `filestored`, with real sockets, TLS, io_uring and files, and
 // one thread per node.
 
+import FSRing
+import FSServer
 import Foundation
 import Logging
-import Ring
-import Server
 
-/// Avoids the name clash with `Raft.Configuration`.
+/// Avoids the name clash with `FSRaft.Configuration`.
 package typealias EffectiveSettings = Configuration
 
 /// A running node. `stop` shuts it down as SIGTERM does for `filestored`.

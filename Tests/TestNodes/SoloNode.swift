@@ -1,8 +1,8 @@
-import Journal
-import Node
-import Primitives
-import Raft
-import Store
+import FSJournal
+import FSNode
+import FSPrimitives
+import FSRaft
+import FSStore
 
 /// A single-node cluster that is driven synchronously and knows only what its files contain. Disk operations complete
 /// immediately, and time jumps to the next deadline.
@@ -10,7 +10,7 @@ package final class SoloNode {
   package static let identity = StoreIdentity(
     cluster: Array(1...16), node: NodeID(1), lane: LaneID(0), incarnation: Incarnation(0x1234),
     directory: 0xD1)
-  package static let initialVoters = Raft.Configuration(voters: [
+  package static let initialVoters = FSRaft.Configuration(voters: [
     Member(node: NodeID(1), incarnation: identity.incarnation)
   ])
   package static let segmentBytes = 64 << 10

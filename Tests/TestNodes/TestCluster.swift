@@ -1,13 +1,13 @@
-import Encoding
+import FSEncoding
+import FSNode
+import FSPrimitives
+import FSRaft
+import FSRing
+import FSServer
+import FSStore
+import FSTransport
 import FileStoreClient
 import Foundation
-import Node
-import Primitives
-import Raft
-import Ring
-import Server
-import Store
-import Transport
 
 /// A cluster of one or three nodes on free ports of 127.0.0.1, in a temporary directory that `destroy` removes.
 package final class TestCluster {
@@ -52,7 +52,7 @@ package final class TestCluster {
     let identity = StoreIdentity(
       cluster: cluster, node: member.node, lane: LaneID(0), incarnation: member.incarnation, directory: Entropy.number()
     )
-    let pages = formatLane(identity: identity, initialVoters: Raft.Configuration(voters: initialVoters))
+    let pages = formatLane(identity: identity, initialVoters: FSRaft.Configuration(voters: initialVoters))
     try FileSystem.replace(path + "/data/lane-0/pages", with: pages)
     try nodeAuthority.issueNode(cluster: id, id: member.node).write(
       certificateFile: path + "/node.pem", keyFile: path + "/node.key")

@@ -1,7 +1,7 @@
-import Primitives
+import FSPrimitives
 import Testing
 
-@testable import Transport
+@testable import FSTransport
 
 /// A plain-text server connection that is fed by hand and records its requests as lines of text.
 private final class Server {

@@ -1,7 +1,7 @@
-import Primitives
+import FSPrimitives
 import Testing
 
-@testable import Transport
+@testable import FSTransport
 
 /// Misbehaving and malicious HTTP/2 clients.
 @Suite struct HTTP2AbuseTests {

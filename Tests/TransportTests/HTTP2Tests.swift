@@ -1,7 +1,7 @@
-import Primitives
+import FSPrimitives
 import Testing
 
-@testable import Transport
+@testable import FSTransport
 
 @Suite struct HTTP2Tests {
   let cluster = TestCluster.shared

@@ -1,7 +1,7 @@
-import Primitives
+import FSPrimitives
 import Testing
 
-@testable import Transport
+@testable import FSTransport
 
 @Suite struct PeerFrameTests {
   func encode(_ payloads: [[UInt8]]) -> [UInt8] {

@@ -1,7 +1,7 @@
-import Primitives
+import FSPrimitives
 import Testing
 
-@testable import Transport
+@testable import FSTransport
 
 /// Certificates of one cluster and of an unrelated CA. They are created once, because generating keys is slow.
 struct TestCluster: Sendable {

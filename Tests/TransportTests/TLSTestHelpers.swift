@@ -1,7 +1,7 @@
-import COpenSSL
-import Primitives
+import FSCOpenSSL
+import FSPrimitives
 
-@testable import Transport
+@testable import FSTransport
 
 // OpenSSL settings that FileStore never uses, so that tests can imitate unusual clients.
 

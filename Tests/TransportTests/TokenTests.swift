@@ -1,9 +1,9 @@
-import Encoding
+import FSEncoding
+import FSPrimitives
 import Glibc
-import Primitives
 import Testing
 
-@testable import Transport
+@testable import FSTransport
 
 @Suite struct TokenTests {
   let cluster = TestCluster.shared

@@ -1,7 +1,7 @@
+import FSPrimitives
+import FSTransport
 import FileStoreClient
-import Primitives
 import Testing
-import Transport
 
 @testable import fsbench
 

@@ -1,6 +1,6 @@
+import FSRing
 import FileStoreClient
 import Foundation
-import Ring
 import TestNodes
 import Testing
 

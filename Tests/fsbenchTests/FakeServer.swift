@@ -1,8 +1,8 @@
+import FSPrimitives
+import FSRing
+import FSTransport
 import Foundation
-import Primitives
-import Ring
 import Synchronization
-import Transport
 
 /// A socket that listens on 127.0.0.1. The thread that accepts from it must close it.
 struct FakeListener {

@@ -1,6 +1,6 @@
+import FSRing
+import FSServer
 import Foundation
-import Ring
-import Server
 import TestNodes
 import Testing
 

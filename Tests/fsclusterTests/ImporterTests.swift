@@ -1,8 +1,8 @@
-import Encoding
+import FSEncoding
+import FSPrimitives
+import FSTables
 import FileStoreClient
 import Foundation
-import Primitives
-import Tables
 import Testing
 
 @testable import fscluster

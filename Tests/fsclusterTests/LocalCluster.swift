@@ -1,7 +1,7 @@
 import ArgumentParser
+import FSServer
 import FileStoreClient
 import Foundation
-import Server
 import TestNodes
 import Testing
 

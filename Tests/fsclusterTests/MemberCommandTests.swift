@@ -1,7 +1,7 @@
+import FSPrimitives
+import FSRing
 import FileStoreClient
 import Foundation
-import Primitives
-import Ring
 import TestNodes
 import Testing
 

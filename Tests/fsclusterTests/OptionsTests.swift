@@ -1,6 +1,6 @@
+import FSTransport
 import FileStoreClient
 import Testing
-import Transport
 
 @testable import fscluster
 

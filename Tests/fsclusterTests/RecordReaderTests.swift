@@ -1,5 +1,5 @@
+import FSPrimitives
 import Foundation
-import Primitives
 import Testing
 
 @testable import fscluster

@@ -1,6 +1,6 @@
-import Encoding
-import Schema
-import Tables
+import FSEncoding
+import FSSchema
+import FSTables
 import Testing
 
 @testable import fscluster

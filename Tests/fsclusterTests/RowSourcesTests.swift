@@ -1,5 +1,5 @@
-import Primitives
-import Tables
+import FSPrimitives
+import FSTables
 import Testing
 
 @testable import fscluster

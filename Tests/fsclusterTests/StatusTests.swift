@@ -1,5 +1,5 @@
+import FSRing
 import Foundation
-import Ring
 import TestNodes
 import Testing
 

@@ -1,6 +1,6 @@
+import FSPrimitives
+import FSRing
 import Foundation
-import Primitives
-import Ring
 import TestNodes
 import Testing
 

@@ -28,8 +28,8 @@ package indirect enum JSONValue: Equatable, Sendable {
 
   package func append(to out: inout [UInt8]) {
     switch self {
-    case .null: Encoding.append("null", to: &out)
-    case .bool(let value): Encoding.append(value ? "true" : "false", to: &out)
+    case .null: FSEncoding.append("null", to: &out)
+    case .bool(let value): FSEncoding.append(value ? "true" : "false", to: &out)
     case .number(let text): out.append(contentsOf: text)
     case .string(let text): appendJSONString(text, to: &out)
     case .array(let elements):

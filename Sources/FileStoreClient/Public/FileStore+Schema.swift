@@ -1,5 +1,5 @@
-import Encoding
-import Schema
+import FSEncoding
+import FSSchema
 
 // Creating, describing and dropping tables. These writes have no idempotency key, so they are not retried if the
 // response is lost.

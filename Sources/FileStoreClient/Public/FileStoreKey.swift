@@ -1,7 +1,7 @@
-import Encoding
-import Schema
+import FSEncoding
+import FSSchema
+import FSTransport
 import Foundation
-import Transport
 
 /// A primary key: a value of a key column's type, a composite ``FileStore/Key``, or an application type that converts
 /// to one.

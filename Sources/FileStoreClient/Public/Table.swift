@@ -1,4 +1,4 @@
-import Schema
+import FSSchema
 
 // Single-row operations by primary key.
 

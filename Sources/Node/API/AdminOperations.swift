@@ -1,8 +1,8 @@
-import Schema
-import Primitives
-import Raft
-import Store
-import Tables
+import FSPrimitives
+import FSRaft
+import FSSchema
+import FSStore
+import FSTables
 
 /// A change of the nodes that have the shard, as it is asked for.
 package enum NodesChange: Equatable, Sendable {

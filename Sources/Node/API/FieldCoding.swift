@@ -1,5 +1,5 @@
-import Primitives
-import Raft
+import FSPrimitives
+import FSRaft
 
 enum PeerLimits {
   static let textBytesMax = 64 << 10

@@ -1,5 +1,5 @@
-import Schema
-import Tables
+import FSSchema
+import FSTables
 
 extension Revocation {
   /// Tools print serials in either case, and that of a certificate, which is a number, with zeros in front. It is kept, and

@@ -1,6 +1,6 @@
-import Schema
-import Primitives
-import Tables
+import FSPrimitives
+import FSSchema
+import FSTables
 
 extension Problem {
   static let overloaded = Problem(

@@ -1,4 +1,4 @@
-import Primitives
+import FSPrimitives
 
 /// Every error code of the API, with its status and what a client may do about it. Codes are stable: they stand in
 /// `urn:filestore:<code>` and in clients.

@@ -1,6 +1,6 @@
-import Primitives
-import Raft
-import Tables
+import FSPrimitives
+import FSRaft
+import FSTables
 
 // Forwarded requests and their answers on the wire (Docs/Formats.md, "Operation" and "Reply").
 

@@ -1,5 +1,5 @@
-import Primitives
-import Tables
+import FSPrimitives
+import FSTables
 
 // What a client asks and what it gets, free of HTTP: the edge translates both ways, the simulator speaks this directly.
 

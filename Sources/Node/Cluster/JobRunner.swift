@@ -1,8 +1,8 @@
-import Schema
-import Placement
-import Primitives
-import Raft
-import Tables
+import FSPlacement
+import FSPrimitives
+import FSRaft
+import FSSchema
+import FSTables
 
 // Jobs, at the leader of the system's shard: it has the scheduler begin them, and brings each to its end by orders to the shards' leaders.
 //

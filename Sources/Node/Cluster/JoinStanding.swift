@@ -1,4 +1,4 @@
-import Tables
+import FSTables
 
 // A node joins with a token that is good for one node (Docs/Decisions/0030). Each step may be repeated.
 //

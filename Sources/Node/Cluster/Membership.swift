@@ -1,9 +1,9 @@
-import Encoding
-import Schema
 import DequeModule
-import Primitives
-import Raft
-import Tables
+import FSEncoding
+import FSPrimitives
+import FSRaft
+import FSSchema
+import FSTables
 
 // Which nodes have replicas: what is asked for, and what is under way. The system's shard has all of them as voters; the scheduler
 // brings the tables' shards to those (JobRunner.swift).

@@ -1,8 +1,8 @@
-import Schema
-import Placement
-import Primitives
-import Raft
-import Tables
+import FSPlacement
+import FSPrimitives
+import FSRaft
+import FSSchema
+import FSTables
 
 /// Describes nodes and shards for the scheduler, chooses initial voters, and turns decisions and requests into jobs.
 ///

@@ -1,6 +1,6 @@
-import Primitives
-import Raft
-import Tables
+import FSPrimitives
+import FSRaft
+import FSTables
 
 // Going on without a majority that is lost for good (Docs/Decisions/0027).
 //

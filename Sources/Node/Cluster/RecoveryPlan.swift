@@ -1,8 +1,8 @@
-import Encoding
-import Schema
-import Primitives
-import Raft
-import Tables
+import FSEncoding
+import FSPrimitives
+import FSRaft
+import FSSchema
+import FSTables
 
 /// What going on with the nodes that answer would mean, by what they have just said of themselves.
 struct RecoveryPlan {

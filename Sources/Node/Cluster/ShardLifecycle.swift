@@ -1,10 +1,10 @@
-import Schema
-import Journal
-import Placement
-import Primitives
-import Raft
-import Store
-import Tables
+import FSJournal
+import FSPlacement
+import FSPrimitives
+import FSRaft
+import FSSchema
+import FSStore
+import FSTables
 
 // Tables and their shards.
 //

@@ -1,8 +1,8 @@
-import Placement
-import Primitives
-import Raft
-import Store
-import Tables
+import FSPlacement
+import FSPrimitives
+import FSRaft
+import FSStore
+import FSTables
 
 // Leaders tell all nodes of their shards: at once when leader or members change, once a second while there are requests, and all of them in
 // turn, a few at a time, since a message may be lost. By that a node routes to shards of which it has no replica, and the scheduler decides.

@@ -1,6 +1,6 @@
-import Schema
-import Primitives
-import Tables
+import FSPrimitives
+import FSSchema
+import FSTables
 
 /// Closes the shards of dropped tables and then removes them from the catalog.
 ///

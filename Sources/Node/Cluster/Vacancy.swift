@@ -1,6 +1,6 @@
-import Primitives
-import Raft
-import Tables
+import FSPrimitives
+import FSRaft
+import FSTables
 
 // Every node has a `Replica` of every shard, with its term and vote, for as long as the shard lasts. Only members have its rows
 // (Docs/Decisions/0028). Without rows a replica is *vacant*: to Raft a replica like any other, which applies nothing.

@@ -1,5 +1,5 @@
+import FSPrimitives
 import HeapModule
-import Primitives
 
 /// Which replicas there is something to do about. A lane may have thousands of them; one to which nothing happens costs nothing.
 struct Attention {

@@ -1,8 +1,8 @@
-import Journal
-import Primitives
-import Raft
-import Store
-import Tables
+import FSJournal
+import FSPrimitives
+import FSRaft
+import FSStore
+import FSTables
 
 /// The state that all components of a node share: settings, clock, store, journal and output buffers.
 ///

@@ -1,8 +1,8 @@
-import Schema
-import Primitives
-import Raft
-import Store
-import Tables
+import FSPrimitives
+import FSRaft
+import FSSchema
+import FSStore
+import FSTables
 
 /// The only way for a component to call a component above it.
 ///
@@ -54,7 +54,7 @@ protocol NodeHooks: AnyObject {
   // MARK: From Applier
 
   /// A command that this leader proposed has been applied. `handle` is nil for a command of the node itself.
-  func commandApplied(_ replica: Replica, _ handle: RequestHandle?, _ outcome: Tables.Reply)
+  func commandApplied(_ replica: Replica, _ handle: RequestHandle?, _ outcome: FSTables.Reply)
   /// An entry without commands has been applied: a configuration, or the first entry of a term.
   func configurationApplied(_ replica: Replica, _ entry: Entry)
   /// The replica has reached an index at which state hashes may be compared.

@@ -1,5 +1,5 @@
-import Primitives
-import Store
+import FSPrimitives
+import FSStore
 
 /// What a page is wanted for: so much is lost if it cannot be had.
 enum PageUser: Equatable {

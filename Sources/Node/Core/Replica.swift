@@ -1,9 +1,9 @@
-import Schema
 import DequeModule
-import Primitives
-import Raft
-import Store
-import Tables
+import FSPrimitives
+import FSRaft
+import FSSchema
+import FSStore
+import FSTables
 
 /// One shard's copy on this lane: its Raft group, and the state that its log made.
 final class Replica {

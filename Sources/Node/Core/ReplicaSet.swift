@@ -1,8 +1,8 @@
-import Journal
-import Primitives
-import Raft
-import Store
-import Tables
+import FSJournal
+import FSPrimitives
+import FSRaft
+import FSStore
+import FSTables
 
 /// The replicas of a lane, with the ready set and the timers that decide which of them a turn visits.
 ///

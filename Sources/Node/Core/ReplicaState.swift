@@ -1,8 +1,8 @@
 import DequeModule
-import Primitives
-import Raft
-import Store
-import Tables
+import FSPrimitives
+import FSRaft
+import FSStore
+import FSTables
 
 // The parts of `Replica`, one struct for each component that owns state in every replica.
 

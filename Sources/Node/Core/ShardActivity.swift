@@ -1,6 +1,6 @@
-import Placement
-import Primitives
-import Tables
+import FSPlacement
+import FSPrimitives
+import FSTables
 
 /// What is known here of where a shard is and how it does.
 struct ShardPlace {

@@ -1,9 +1,9 @@
-import Journal
-import Placement
-import Primitives
-import Raft
-import Store
-import Tables
+import FSJournal
+import FSPlacement
+import FSPrimitives
+import FSRaft
+import FSStore
+import FSTables
 
 // Full is a state: how much room there is, what is taken while there is little, and how the node leaves that by itself.
 //

@@ -1,6 +1,6 @@
-import Primitives
-import Raft
-import Tables
+import FSPrimitives
+import FSRaft
+import FSTables
 
 /// Decodes the payloads of peers, and passes their messages and link events to the components concerned.
 ///

@@ -1,6 +1,6 @@
-import Schema
-import Primitives
-import Tables
+import FSPrimitives
+import FSSchema
+import FSTables
 
 /// Passes a request that runs on this node to the component for its operation.
 ///

@@ -1,6 +1,6 @@
-import Primitives
-import Raft
-import Tables
+import FSPrimitives
+import FSRaft
+import FSTables
 
 // `/v1/snapshots`: moments that are kept on request, with who asked for them and how old they are. The system's shard has the list
 // (`Tables/MVCC/ShardMachine+Pins.swift`), and they are of all tables:

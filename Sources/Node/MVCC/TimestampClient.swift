@@ -1,7 +1,7 @@
 import DequeModule
-import Placement
-import Primitives
-import Raft
+import FSPlacement
+import FSPrimitives
+import FSRaft
 
 // How commands get their timestamps: from this node's own oracle while it leads the system's shard, under its lease; otherwise the
 // whole node asks for those of all batches together.

@@ -1,5 +1,5 @@
-import Primitives
-import Raft
+import FSPrimitives
+import FSRaft
 
 /// Gives out timestamps, each greater than all before: those of commands, which become the versions of rows.
 ///

@@ -1,6 +1,6 @@
-import Journal
-import Primitives
-import Raft
+import FSJournal
+import FSPrimitives
+import FSRaft
 
 // A data directory that was restored from a backup, or cloned, has the incarnation of the original and not all of its promises: it
 // would vote twice in a term, and help to elect a leader that lacks what it had acknowledged. It cannot know that; its peers can

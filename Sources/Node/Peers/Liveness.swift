@@ -1,5 +1,5 @@
-import Primitives
-import Raft
+import FSPrimitives
+import FSRaft
 
 // Quiescent groups send no heartbeats (Raft+Quiescence.swift): one message between two nodes stands in for those of all their groups.
 //

@@ -1,5 +1,5 @@
-import Primitives
-import Tables
+import FSPrimitives
+import FSTables
 
 // Which nodes there are and where they are reached: what the configuration file says, and over it the address book in the
 // log (`fs_nodes`). A node that starts knows the file and what it had applied; the rest comes as it applies the log.

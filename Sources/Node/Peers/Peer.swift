@@ -1,6 +1,6 @@
-import Placement
-import Primitives
-import Raft
+import FSPlacement
+import FSPrimitives
+import FSRaft
 
 /// Another node, as this one sends to it.
 struct Peer {

@@ -1,5 +1,5 @@
-import Primitives
-import Raft
+import FSPrimitives
+import FSRaft
 
 /// How far a data directory had come when it said something.
 package struct DirectoryMark: Equatable, Sendable {

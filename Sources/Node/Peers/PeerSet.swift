@@ -1,7 +1,7 @@
-import Journal
-import Primitives
-import Raft
-import Tables
+import FSJournal
+import FSPrimitives
+import FSRaft
+import FSTables
 
 /// The other nodes of the cluster: their addresses, the state of their links, and the messages that wait for them.
 ///

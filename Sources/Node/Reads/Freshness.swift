@@ -1,4 +1,4 @@
-import Primitives
+import FSPrimitives
 
 // Reads that this node answers from what it has applied, whoever leads (`fs-read: follower`), and says how old that can be.
 //

@@ -1,8 +1,8 @@
-import Schema
-import Primitives
-import Raft
-import Store
-import Tables
+import FSPrimitives
+import FSRaft
+import FSSchema
+import FSStore
+import FSTables
 
 // Linearizable reads: on the leader, from the applied state, once it is certain that nothing newer exists.
 

@@ -1,8 +1,8 @@
-import Encoding
-import Placement
-import Primitives
-import Raft
-import Tables
+import FSEncoding
+import FSPlacement
+import FSPrimitives
+import FSRaft
+import FSTables
 
 /// What one round heard, as the API says it.
 struct ClusterView {

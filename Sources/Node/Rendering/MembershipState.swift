@@ -1,6 +1,6 @@
-import Encoding
-import Primitives
-import Raft
+import FSEncoding
+import FSPrimitives
+import FSRaft
 
 /// What a node is to the shard.
 enum MembershipState: String {

@@ -1,8 +1,8 @@
-import Encoding
-import Schema
-import Primitives
-import Raft
-import Tables
+import FSEncoding
+import FSPrimitives
+import FSRaft
+import FSSchema
+import FSTables
 
 /// Turns the outcomes of commands, and listings of the catalog, into replies with a status code and a JSON body.
 ///
@@ -93,7 +93,7 @@ final class ReplyRenderer {
 
   // MARK: - Outcomes of commands
 
-  func reply(_ outcome: Tables.Reply, to operation: Operation) -> Reply {
+  func reply(_ outcome: FSTables.Reply, to operation: Operation) -> Reply {
     if case .once(_, let write) = operation { return reply(outcome, to: write) }
     switch outcome {
     case .replayed(let first):
@@ -108,7 +108,7 @@ final class ReplyRenderer {
     case .row(let row): return reply(row, to: operation)
     case .batch(let rows):
       var reply = Reply(status: 200)
-      Tables.Reply.appendResults(rows, to: &reply.body)
+      FSTables.Reply.appendResults(rows, to: &reply.body)
       return reply
     case .batchFailed(let position, let row): return reply(row, to: operation, position: position)
     case .tableCreated(let description): return created(description)

@@ -1,10 +1,10 @@
-import Encoding
-import Journal
-import Placement
-import Primitives
-import Raft
-import Store
-import Tables
+import FSEncoding
+import FSJournal
+import FSPlacement
+import FSPrimitives
+import FSRaft
+import FSStore
+import FSTables
 
 // `/v1/cluster` and `/v1/nodes`: a node asks the others how they are, waits a short while, and says what it heard.
 

@@ -1,7 +1,7 @@
 import DequeModule
-import Journal
-import Primitives
-import Raft
+import FSJournal
+import FSPrimitives
+import FSRaft
 
 // A node that comes back catches up in the background, as long as nobody waits for it (Decision 0033): the leader feeds it at one
 // rate, and it replays its own log at another.

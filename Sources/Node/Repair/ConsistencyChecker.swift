@@ -1,6 +1,6 @@
 import DequeModule
-import Primitives
-import Raft
+import FSPrimitives
+import FSRaft
 
 // Replicas that have applied the same log hold the same state. Whether they do is compared while they run:
 //

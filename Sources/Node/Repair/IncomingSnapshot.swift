@@ -1,7 +1,7 @@
-import Primitives
-import Raft
-import Store
-import Tables
+import FSPrimitives
+import FSRaft
+import FSStore
+import FSTables
 
 /// A snapshot that this node is getting.
 struct IncomingSnapshot {

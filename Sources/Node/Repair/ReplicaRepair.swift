@@ -1,6 +1,6 @@
-import Primitives
-import Raft
-import Store
+import FSPrimitives
+import FSRaft
+import FSStore
 
 // A page that cannot be read, or is not what leads to it says, and is not in memory either, costs a shard its state on this node. It
 // has its log: so it votes, acknowledges and stays a member, and gets the state from its leader beside what is left of its own.

@@ -1,8 +1,8 @@
 import DequeModule
-import Primitives
-import Raft
-import Store
-import Tables
+import FSPrimitives
+import FSRaft
+import FSStore
+import FSTables
 
 /// A state between two commands.
 package struct StatePoint: Equatable, Sendable {

@@ -1,8 +1,8 @@
 import DequeModule
-import Primitives
-import Raft
-import Store
-import Tables
+import FSPrimitives
+import FSRaft
+import FSStore
+import FSTables
 
 // When every replica has lost pages of a shard, nobody has a snapshot to give. Each then makes one for itself, of what it can read and
 // of the ranges that others can (Docs/Decisions/0024).

@@ -1,8 +1,8 @@
-import Journal
-import Primitives
-import Raft
-import Store
-import Tables
+import FSJournal
+import FSPrimitives
+import FSRaft
+import FSStore
+import FSTables
 
 /// Replaces a replica's tree with a received or salvaged one, and resumes the work that waited for it.
 ///

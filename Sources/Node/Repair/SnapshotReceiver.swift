@@ -1,6 +1,6 @@
-import Primitives
-import Raft
-import Store
+import FSPrimitives
+import FSRaft
+import FSStore
 
 // A follower whose log ended too long ago gets the leader's state. It is stored as a shard of its own beside the old one, which goes
 // on meanwhile, and takes its place at once.

@@ -1,7 +1,7 @@
-import Journal
-import Primitives
-import Raft
-import Store
+import FSJournal
+import FSPrimitives
+import FSRaft
+import FSStore
 
 // A leader whose log lacks what a follower needs sends its state instead: the tree of the shard as it is at a checkpoint, entry by
 // entry, while writers go on.

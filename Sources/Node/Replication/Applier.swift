@@ -1,10 +1,10 @@
-import Schema
 import DequeModule
-import Journal
-import Primitives
-import Raft
-import Store
-import Tables
+import FSJournal
+import FSPrimitives
+import FSRaft
+import FSSchema
+import FSStore
+import FSTables
 
 // Committed entries, applied in order, command by command, a turn's share at a time.
 
@@ -203,7 +203,7 @@ final class Applier {
       let range = try cursor.command(raw)
       let ahead = try lookahead.look(from: cursor.ordinal, shard, store)
       let version = cursor.version
-      let outcome: Tables.Reply
+      let outcome: FSTables.Reply
       do throws(PrepareFailure) {
         outcome = try machine.apply(
           UnsafeRawBufferPointer(rebasing: raw[range]), version: version, store: store, ahead: ahead)
@@ -234,7 +234,7 @@ final class Applier {
   }
 
   /// What the node itself proposes is no client's command.
-  private func count(_ outcome: Tables.Reply, _ replica: Replica) {
+  private func count(_ outcome: FSTables.Reply, _ replica: Replica) {
     switch outcome {
     case .advanced, .expired, .tableRemoved, .jobSet, .jobRejected, .splitMergeApplied, .splitPending, .partStaged:
       lane.statistics.ownCommandsApplied += 1
@@ -266,7 +266,7 @@ final class Applier {
     }
   }
 
-  private func answerApplied(_ replica: Replica, _ entry: Entry, _ ordinal: UInt32, _ outcome: Tables.Reply) {
+  private func answerApplied(_ replica: Replica, _ entry: Entry, _ ordinal: UInt32, _ outcome: FSTables.Reply) {
     guard let appended = replica.proposals.appended.first, appended.index == entry.index, appended.term == entry.term
     else {
       return

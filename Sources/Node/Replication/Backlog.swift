@@ -1,6 +1,6 @@
 import DequeModule
-import Primitives
-import Raft
+import FSPrimitives
+import FSRaft
 
 /// Entries that the start left on disk, on their way back to be applied once they are committed: a few reads at a time, used in
 /// the order of the log, whichever ends first.

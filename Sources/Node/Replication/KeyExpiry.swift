@@ -1,4 +1,4 @@
-import Primitives
+import FSPrimitives
 
 // Writes with an idempotency key. The shard decides about them when it applies them (Tables/Idempotency); a node says how much time has
 // passed, and sends such a write again when its answer is lost.

@@ -1,5 +1,5 @@
-import Primitives
-import Raft
+import FSPrimitives
+import FSRaft
 
 // Handing over: leadership transfer on request, and the graceful stop.
 

@@ -1,6 +1,6 @@
-import Primitives
-import Store
-import Tables
+import FSPrimitives
+import FSStore
+import FSTables
 
 /// Asks the processor's memory for what the commands behind the one at hand will touch: for their leaves in groups, and for the
 /// place of each one's record shortly before its turn.

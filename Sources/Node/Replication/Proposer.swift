@@ -1,10 +1,10 @@
-import Schema
 import DequeModule
-import Journal
-import Primitives
-import Raft
-import Store
-import Tables
+import FSJournal
+import FSPrimitives
+import FSRaft
+import FSSchema
+import FSStore
+import FSTables
 
 /// Collects commands into batches, stamps them, and proposes them within each shard's window. Stages large batches.
 ///

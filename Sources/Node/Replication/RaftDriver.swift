@@ -1,7 +1,7 @@
 import DequeModule
-import Journal
-import Primitives
-import Raft
+import FSJournal
+import FSPrimitives
+import FSRaft
 
 // Raft and the journal, wired: what Raft wants durable goes into the journal; what is durable goes back.
 

@@ -1,7 +1,7 @@
-import Schema
 import DequeModule
-import Store
-import Tables
+import FSSchema
+import FSStore
+import FSTables
 
 // Batches that are too large for one command (Tables/Batches, Docs/Decisions/0032). The leader proposes a part when the one before is
 // applied, so other writes go on in between, and at last the entry that checks and writes all of them. A shard has one place for parts:

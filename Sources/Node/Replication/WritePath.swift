@@ -1,7 +1,7 @@
-import Schema
-import Primitives
-import Raft
-import Tables
+import FSPrimitives
+import FSRaft
+import FSSchema
+import FSTables
 
 // Writes on the leader: planned into commands, gathered into one entry a turn, answered when applied.
 
@@ -103,7 +103,7 @@ final class WritePath {
   // MARK: - Answers
 
   /// The command of a request was applied: answers it.
-  func commandApplied(_ handle: RequestHandle, _ outcome: Tables.Reply) {
+  func commandApplied(_ handle: RequestHandle, _ outcome: FSTables.Reply) {
     guard let request = router.requests[handle] else { return }
     switch outcome {
     case .row(.schemaChanged), .batchFailed(_, .schemaChanged):

@@ -1,5 +1,5 @@
 import DequeModule
-import Primitives
+import FSPrimitives
 
 /// Flow control for the large requests that this node forwards to one peer.
 ///

@@ -1,7 +1,7 @@
-import Schema
-import Primitives
-import Raft
-import Tables
+import FSPrimitives
+import FSRaft
+import FSSchema
+import FSTables
 
 // Requests: taken, routed, finished. A request is in the table exactly while somebody waits for it.
 

@@ -1,7 +1,7 @@
-import Schema
-import Primitives
-import Store
-import Tables
+import FSPrimitives
+import FSSchema
+import FSStore
+import FSTables
 
 /// Who waits for the answer.
 enum Origin: Equatable, Sendable {

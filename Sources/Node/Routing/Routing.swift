@@ -1,6 +1,6 @@
-import Schema
-import Primitives
-import Tables
+import FSPrimitives
+import FSSchema
+import FSTables
 
 // Requests to tables of several shards. The node that a client has asked routes by its catalog; the shard decides by its own span. Where they
 // differ nothing is executed, and that node tries again until its catalog has caught up: no client hears of a stale route.

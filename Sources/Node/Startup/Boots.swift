@@ -1,5 +1,5 @@
-import Journal
-import Primitives
+import FSJournal
+import FSPrimitives
 
 /// The starts of a data directory: the file `boots`, replaced as a whole at each start before anything happens in its name, and
 /// again when its start block is durable. From then on a log that ends before that start has lost a file.

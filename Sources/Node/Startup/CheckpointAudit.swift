@@ -1,8 +1,8 @@
-import Encoding
-import Journal
-import Primitives
-import Store
-import Tables
+import FSEncoding
+import FSJournal
+import FSPrimitives
+import FSStore
+import FSTables
 
 /// The result of reading one whole checkpoint and checking each shard's rows against the shard's record. Used by
 /// `fscluster verify` and by the simulator.

@@ -1,7 +1,7 @@
-import Primitives
-import Raft
-import Store
-import Tables
+import FSPrimitives
+import FSRaft
+import FSStore
+import FSTables
 
 // At a start, entries that the log itself calls committed are applied while what stands behind them is still being read: reading waits
 // for the disk, applying for the processor. It is the same as what the loop would do with them later, and ends where it would have

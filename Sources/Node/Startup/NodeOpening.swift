@@ -1,8 +1,8 @@
-import Journal
-import Primitives
-import Raft
-import Store
-import Tables
+import FSJournal
+import FSPrimitives
+import FSRaft
+import FSStore
+import FSTables
 
 // From files to a node: what happens between the start of a process and its first step. Synchronous, because nothing else
 // can happen before; nothing is changed on disk.

@@ -1,6 +1,6 @@
-import Primitives
-import Raft
-import Tables
+import FSPrimitives
+import FSRaft
+import FSTables
 
 /// What a checkpoint says of a shard besides its rows: the metadata of the shard in the store.
 ///

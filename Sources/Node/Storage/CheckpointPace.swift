@@ -1,5 +1,5 @@
-import Primitives
-import Store
+import FSPrimitives
+import FSStore
 
 /// How fast a checkpoint writes its pages.
 ///

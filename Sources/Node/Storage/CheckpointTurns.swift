@@ -1,5 +1,5 @@
-import Primitives
-import Raft
+import FSPrimitives
+import FSRaft
 
 /// Whose turn it is to make a checkpoint. A node that writes pages is slower to make the log durable; no write waits for it
 /// while a majority of the voters is as fast as ever.

@@ -1,8 +1,8 @@
-import Journal
-import Primitives
-import Raft
-import Store
-import Tables
+import FSJournal
+import FSPrimitives
+import FSRaft
+import FSStore
+import FSTables
 
 // Checkpoints: the store's own machine, told when to begin, and told when the log behind it is durable.
 

@@ -1,6 +1,6 @@
-import Journal
-import Primitives
-import Store
+import FSJournal
+import FSPrimitives
+import FSStore
 
 /// When and how eagerly a node returns disk space to the file system.
 package struct CompactionSettings: Sendable {

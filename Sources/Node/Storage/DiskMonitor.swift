@@ -1,7 +1,7 @@
-import Journal
-import Primitives
-import Raft
-import Store
+import FSJournal
+import FSPrimitives
+import FSRaft
+import FSStore
 
 /// How long this leader's disk takes for what a majority of the others has durably already.
 ///

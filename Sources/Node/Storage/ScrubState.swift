@@ -1,6 +1,6 @@
-import Journal
-import Primitives
-import Store
+import FSJournal
+import FSPrimitives
+import FSStore
 
 /// What scrubbing is at.
 struct ScrubState {

@@ -1,6 +1,6 @@
-import Journal
-import Primitives
-import Store
+import FSJournal
+import FSPrimitives
+import FSStore
 
 // Scrubbing: everything that this node holds on its disk is read again in the time that the setting gives to a pass, and compared
 // with what it has to be. Store and Journal say what is next and judge it; here stands when, and what follows.

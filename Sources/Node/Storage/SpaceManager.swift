@@ -1,7 +1,7 @@
-import Journal
-import Primitives
-import Raft
-import Store
+import FSJournal
+import FSPrimitives
+import FSRaft
+import FSStore
 
 // Pages of trees that were discarded are freed a few a turn, with whatever else the turn has to do. It is this node's own
 // business: other replicas do it when they come to it, and a checkpoint holds how far it has come.

@@ -1,4 +1,4 @@
-import Primitives
+import FSPrimitives
 
 /// What nodes say about the starts of their data directories.
 package enum AdmissionMessage: Equatable, Sendable {

@@ -1,5 +1,5 @@
-import Primitives
-import Tables
+import FSPrimitives
+import FSTables
 
 /// The payload of a command entry: a count and a timestamp, then each command behind its length. A command's position is its
 /// ordinal; its own timestamp, the version of the rows that it writes, is so much above the first one.

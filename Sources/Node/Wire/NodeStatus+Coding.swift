@@ -1,4 +1,4 @@
-import Primitives
+import FSPrimitives
 
 // What a node says of itself, on the wire (Docs/Formats.md, "Status").
 

@@ -1,4 +1,4 @@
-import Primitives
+import FSPrimitives
 
 /// What stands before the messages of a payload, so that one that comes twice is told: the sender's data directory, its session
 /// (its boot number there and how often this link opened since) and the payload's number in it.

@@ -1,5 +1,5 @@
-import Primitives
-import Raft
+import FSPrimitives
+import FSRaft
 
 // Layout (Docs/Formats.md, "Peer messages"): kind u8, length u32, body. Inside bodies: varints for numbers that are
 // usually small, fixed width for times and hashes, a varint length before every byte string.

@@ -1,5 +1,5 @@
-import Primitives
-import Raft
+import FSPrimitives
+import FSRaft
 
 // What nodes say to each other. One payload (one frame of the link, one packet of the simulated network) holds the
 // messages of one turn; each starts with its kind and its length, so that a later version can skip what it knows not.

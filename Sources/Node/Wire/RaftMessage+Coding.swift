@@ -1,5 +1,5 @@
-import Primitives
-import Raft
+import FSPrimitives
+import FSRaft
 
 // Raft's messages on the wire. Raft itself knows no bytes.
 

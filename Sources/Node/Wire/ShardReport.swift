@@ -1,7 +1,7 @@
-import Placement
-import Primitives
-import Raft
-import Tables
+import FSPlacement
+import FSPrimitives
+import FSRaft
+import FSTables
 
 /// What a leader tells all nodes of its shard. Nothing but the group's own log says who its members are; this is how others know.
 package struct ShardReport: Equatable, Sendable {

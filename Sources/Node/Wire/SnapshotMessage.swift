@@ -1,6 +1,6 @@
-import Primitives
-import Raft
-import Store
+import FSPrimitives
+import FSRaft
+import FSStore
 
 // What two nodes say to each other about a snapshot of a shard. The receiver asks, so it is never sent more than it has room for,
 // and a message that is lost is asked for again.

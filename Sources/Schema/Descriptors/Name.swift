@@ -1,4 +1,4 @@
-import Encoding
+import FSEncoding
 
 /// The name of a table or a column, compared and hashed by its UTF-8 bytes.
 ///

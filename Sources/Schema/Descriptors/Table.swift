@@ -1,4 +1,4 @@
-import Encoding
+import FSEncoding
 
 /// A table description and the row layout derived from it. It is immutable, created once per schema version, and
 /// shared.

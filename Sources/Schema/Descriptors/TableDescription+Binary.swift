@@ -1,4 +1,4 @@
-import Primitives
+import FSPrimitives
 
 // A table description in the catalog and in commands. Layout: Docs/Formats-tables.md, "Table description".
 

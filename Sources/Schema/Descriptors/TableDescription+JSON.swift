@@ -1,6 +1,6 @@
 // The JSON form of a table description (API.md, section 2). Printing and parsing round-trip.
 
-import Encoding
+import FSEncoding
 
 extension TableDescription {
   /// Parses the body of `POST /v1/tables`. The id is 0 until the table is created.

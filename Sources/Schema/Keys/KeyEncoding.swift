@@ -10,7 +10,7 @@
 //                        0.d1d2d3… × 10^E, then two digits per byte as 2 × pair + 1, the last one as 2 × pair;
 //                        all complemented if negative.        12.5 → 03 42 19 64
 
-import Encoding
+import FSEncoding
 
 private let terminator: UInt8 = 0x01
 private let escapedZero: UInt8 = 0xFF

@@ -1,6 +1,6 @@
 // Keys in JSON, which are a single value or an array for a composite key, and iteration over key components.
 
-import Encoding
+import FSEncoding
 
 extension Table {
   /// Calls `body` with the position, column index and bytes of each component of a valid key.
@@ -113,7 +113,7 @@ extension Table {
     if keyColumns.count > 1 { out.append(UInt8(ascii: "[")) }
     forEachComponent(key) { position, index, component in
       if position > 0 { out.append(UInt8(ascii: ",")) }
-      Schema.appendJSON(plans[index].type, keyComponent: component, to: &out)
+      FSSchema.appendJSON(plans[index].type, keyComponent: component, to: &out)
     }
     if keyColumns.count > 1 { out.append(UInt8(ascii: "]")) }
   }

@@ -3,7 +3,7 @@
 //
 //     rows/bash       rows/g++       rows/12,2025-01-31T00:00:00Z       rows/a%2Cb  (one value with a comma)
 
-import Encoding
+import FSEncoding
 
 extension Table {
   /// Encodes a percent-encoded path segment as a key and appends it.

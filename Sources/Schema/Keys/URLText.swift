@@ -1,4 +1,4 @@
-import Encoding
+import FSEncoding
 
 /// Writes names and keys into URLs (Docs/API.md, sections 2 and 3; Docs/Decisions/0037).
 ///

@@ -1,4 +1,4 @@
-import Primitives
+import FSPrimitives
 
 // The patch format, which lists new values for some columns of a row.
 //

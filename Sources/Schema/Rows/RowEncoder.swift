@@ -1,4 +1,4 @@
-import Encoding
+import FSEncoding
 
 /// Encodes JSON objects as rows and patches. Reuse one instance per thread, so that its arrays keep their capacity.
 package struct RowEncoder {

@@ -1,4 +1,4 @@
-import Encoding
+import FSEncoding
 
 extension Table {
   /// Appends the row as one JSON object, with the column indexes in `columns` in that order, or all columns in table
@@ -23,9 +23,9 @@ extension Table {
     if !isFirst { out.append(UInt8(ascii: ",")) }
     labels.withBytes { out.append(contentsOf: $0.part(plan.labelStart, plan.labelCount)) }
     if case .key(let position) = plan.place {
-      Schema.appendJSON(plan.type, keyComponent: component(position, of: key), to: &out)
+      FSSchema.appendJSON(plan.type, keyComponent: component(position, of: key), to: &out)
     } else if let cell = view.cell(plan) {
-      Schema.appendJSON(plan.type, cell: cell, to: &out)
+      FSSchema.appendJSON(plan.type, cell: cell, to: &out)
     } else {
       append("null", to: &out)
     }

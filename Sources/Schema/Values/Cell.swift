@@ -12,7 +12,7 @@
 //
 // Every conversion goes through a cell; equal values have equal cells (json is compared as text).
 
-import Encoding
+import FSEncoding
 
 /// The location of a cell's bytes while a row is being built.
 struct CellPart {

@@ -1,6 +1,6 @@
 // Connects the JSON types to column values and rejections.
 
-import Encoding
+import FSEncoding
 
 extension JSONError {
   package var rejection: Rejection { Rejection(.invalidJSON, text + ". Correct the text and send it again.") }

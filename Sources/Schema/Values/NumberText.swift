@@ -1,6 +1,6 @@
 // Parses int64 and float64 values.
 
-import Encoding
+import FSEncoding
 
 extension JSONScanner {
   /// Converts the number to int64. It must have no fraction or exponent.

@@ -1,6 +1,6 @@
 // The text form of a uuid.
 
-import Encoding
+import FSEncoding
 
 /// `123e4567-e89b-12d3-a456-426614174000` from 16 bytes.
 func appendUUID(_ bytes: UnsafeRawBufferPointer, to out: inout [UInt8]) {

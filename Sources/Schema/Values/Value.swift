@@ -1,4 +1,4 @@
-import Encoding
+import FSEncoding
 
 /// A decoded value, for slow paths such as defaults, system rows and tests. Bulk row data stays in cells.
 package enum Value: Hashable, Sendable {
@@ -85,6 +85,6 @@ package enum Value: Hashable, Sendable {
     guard let type else { return append("null", to: &out) }
     var cell: [UInt8] = []
     appendCell(to: &cell)
-    cell.withBytes { Schema.appendJSON(type, cell: $0, to: &out) }
+    cell.withBytes { FSSchema.appendJSON(type, cell: $0, to: &out) }
   }
 }

@@ -1,5 +1,5 @@
-import Node
-import Primitives
+import FSNode
+import FSPrimitives
 
 /// Decides when the requests of clients reach the node, so that a heavy client cannot hurt the others.
 ///

@@ -1,12 +1,12 @@
-import Encoding
+import FSEncoding
+import FSJournal
+import FSNode
+import FSPrimitives
+import FSRing
+import FSStore
+import FSTransport
 import Glibc
-import Journal
 import Logging
-import Node
-import Primitives
-import Ring
-import Store
-import Transport
 
 /// The components that `Boot` assembles into a `Server`.
 struct ServerParts {

@@ -1,13 +1,13 @@
-import Encoding
+import FSEncoding
+import FSJournal
+import FSNode
+import FSPrimitives
+import FSRing
+import FSSealing
+import FSStore
+import FSTransport
 import Glibc
-import Journal
 import Logging
-import Node
-import Primitives
-import Ring
-import Sealing
-import Store
-import Transport
 
 /// A node's data directory during startup. Checks its owner, locks it and records the boot.
 ///

@@ -1,7 +1,7 @@
-import Journal
-import Primitives
-import Ring
-import Store
+import FSJournal
+import FSPrimitives
+import FSRing
+import FSStore
 
 /// Divides `disk-limit` between the log and the page file.
 ///

@@ -1,8 +1,8 @@
+import FSPrimitives
+import FSRing
+import FSSealing
+import FSStore
 import Logging
-import Primitives
-import Ring
-import Sealing
-import Store
 
 /// Encryption at rest for one data directory: its `keys` file, the operator's master key file, and the sealer that the
 /// log and the page file share. No instance exists if `encryption-key-file` is not set, so there is no overhead then.

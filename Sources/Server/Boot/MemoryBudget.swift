@@ -1,9 +1,9 @@
-import Journal
+import FSJournal
+import FSNode
+import FSPrimitives
+import FSRing
+import FSStore
 import Logging
-import Node
-import Primitives
-import Ring
-import Store
 
 /// The memory that the process may use, as a sum of individually bounded parts.
 ///

@@ -1,6 +1,6 @@
+import FSRing
 import Glibc
 import Logging
-import Ring
 
 /// Runs `filestored` after its arguments have been parsed. Returns the exit code: 0 on success, 1 if the node could not
 /// start or failed, 2 if the configuration is invalid.

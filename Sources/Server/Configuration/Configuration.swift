@@ -1,7 +1,7 @@
-import Node
-import Placement
-import Primitives
-import Ring
+import FSNode
+import FSPlacement
+import FSPrimitives
+import FSRing
 
 /// The effective settings of one node: parsed, validated and completed with defaults.
 package struct Configuration: Sendable {

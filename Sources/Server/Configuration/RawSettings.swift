@@ -1,4 +1,4 @@
-import Ring
+import FSRing
 import Yams
 
 /// The unvalidated settings from the file, the environment and the flags. For each setting, the last source wins.

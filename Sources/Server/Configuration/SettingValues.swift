@@ -1,6 +1,6 @@
 // Parsers and formatters for setting values. Each error states the expected format.
 
-import Primitives
+import FSPrimitives
 
 /// The reason why a value could not be parsed.
 struct ValueError: Error, Equatable {

@@ -1,7 +1,7 @@
+import FSNode
+import FSPrimitives
+import FSTransport
 import Glibc
-import Node
-import Primitives
-import Transport
 
 /// Authenticates every request by its token or client certificate.
 ///

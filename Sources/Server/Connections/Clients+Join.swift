@@ -1,10 +1,10 @@
-import Encoding
-import Node
-import Primitives
-import Ring
-import Transport
+import FSEncoding
+import FSNode
+import FSPrimitives
+import FSRing
+import FSTransport
 
-import struct Tables.JoinRecord
+import struct FSTables.JoinRecord
 
 // `/v1/join`, the only endpoint that accepts a join token (Docs/API.md, section 8; Docs/Decisions/0030). The node
 // tracks whether a token has been used and by whom. This file does the parts that need files, the wall clock or

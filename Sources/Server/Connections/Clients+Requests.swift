@@ -1,6 +1,6 @@
-import Node
-import Primitives
-import Transport
+import FSNode
+import FSPrimitives
+import FSTransport
 
 // Converts connection events to requests for the node, and the node's replies to responses.
 

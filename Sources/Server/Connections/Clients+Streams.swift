@@ -1,6 +1,6 @@
-import Node
-import Primitives
-import Transport
+import FSNode
+import FSPrimitives
+import FSTransport
 
 // Streaming scans. The next page is requested from the node when the client has read most of the previous one. A stream
 // therefore buffers one page at a time and has no overall deadline. It ends if its client stops reading for the

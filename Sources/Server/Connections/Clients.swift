@@ -1,9 +1,9 @@
+import FSNode
+import FSPrimitives
+import FSRing
+import FSTransport
 import Glibc
 import Logging
-import Node
-import Primitives
-import Ring
-import Transport
 
 /// Manages all accepted connections of a thread, from accept to close.
 ///

@@ -1,6 +1,6 @@
-import Node
-import Primitives
-import Transport
+import FSNode
+import FSPrimitives
+import FSTransport
 
 /// An accepted connection from a client or a peer.
 final class Connection {

@@ -1,5 +1,5 @@
-import Primitives
-import Transport
+import FSPrimitives
+import FSTransport
 
 /// The resource limits of a node's network edge. Reaching a limit produces a typed error, never unbounded growth.
 package struct EdgeLimits: Sendable {

@@ -1,4 +1,4 @@
-import Ring
+import FSRing
 
 /// Tracks a socket's operations in flight and closes it safely: cancel them, wait for all completions, then close.
 ///

@@ -1,4 +1,4 @@
-import Primitives
+import FSPrimitives
 
 /// Connections that have work to do at a certain time although no I/O completes for them.
 struct WakeUps {

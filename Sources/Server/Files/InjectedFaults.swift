@@ -1,7 +1,7 @@
+import FSPrimitives
+import FSRing
 import Glibc
 import Logging
-import Primitives
-import Ring
 
 /// The body of `PUT /v1/faults`. Faults that are nil are left unchanged.
 package struct FaultChange: Equatable {

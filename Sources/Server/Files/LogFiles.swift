@@ -1,9 +1,9 @@
+import FSJournal
+import FSNode
+import FSPrimitives
+import FSRing
+import FSSealing
 import Glibc
-import Journal
-import Node
-import Primitives
-import Ring
-import Sealing
 
 /// Performs the journal's writes, reads and segment preparations through the ring.
 ///

@@ -1,10 +1,10 @@
 import DequeModule
+import FSNode
+import FSPrimitives
+import FSRing
+import FSSealing
+import FSStore
 import Glibc
-import Node
-import Primitives
-import Ring
-import Sealing
-import Store
 
 /// Performs the store's page reads and checkpoint I/O through the ring.
 ///

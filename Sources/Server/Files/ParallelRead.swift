@@ -1,7 +1,7 @@
+import FSJournal
+import FSPrimitives
+import FSRing
 import Glibc
-import Journal
-import Primitives
-import Ring
 
 /// Performs one large read at a time as several concurrent reads. Used at startup, when nothing else uses a ring.
 ///

@@ -1,5 +1,5 @@
-import Node
-import Ring
+import FSNode
+import FSRing
 
 /// Writes the `peers` file (`PeerMemory`) through the ring, so that a slow disk does not block the event loop.
 final class PeersFile {

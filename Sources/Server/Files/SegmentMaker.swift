@@ -1,6 +1,6 @@
+import FSJournal
+import FSRing
 import Glibc
-import Journal
-import Ring
 
 /// Creates a new log segment without blocking the event loop:
 ///

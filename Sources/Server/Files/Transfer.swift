@@ -1,6 +1,6 @@
+import FSNode
+import FSRing
 import Glibc
-import Node
-import Ring
 
 /// A file read or write that resumes after short counts until it is complete or fails. Only interrupted calls are
 /// retried.

@@ -1,10 +1,10 @@
-import Encoding
-import Schema
-import Node
-import Primitives
-import Tables
+import FSEncoding
+import FSNode
+import FSPrimitives
+import FSSchema
+import FSTables
 
-import struct Node.Reply
+import struct FSNode.Reply
 
 /// A gRPC call that waits for the node. Converts the node's reply to the response message.
 struct Call {

@@ -1,6 +1,6 @@
-import Node
-import Primitives
-import Transport
+import FSNode
+import FSPrimitives
+import FSTransport
 
 /// gRPC framing on HTTP/2 (grpc/grpc, doc/PROTOCOL-HTTP2.md). Each message is prefixed with a one-byte compression flag
 /// and a four-byte big-endian length.

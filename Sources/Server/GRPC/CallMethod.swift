@@ -1,4 +1,4 @@
-import Node
+import FSNode
 
 /// The implemented methods of Docs/filestore.proto, by path.
 enum CallMethod: String, CaseIterable {

@@ -1,4 +1,4 @@
-import Node
+import FSNode
 
 /// The gRPC status codes that the server returns.
 enum CallStatus: UInt64 {

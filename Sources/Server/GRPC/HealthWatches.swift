@@ -1,4 +1,4 @@
-import Transport
+import FSTransport
 
 /// The values of `grpc.health.v1.HealthCheckResponse.ServingStatus`.
 enum ServingStatus: UInt64 {

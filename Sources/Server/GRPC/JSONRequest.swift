@@ -1,8 +1,8 @@
-import Encoding
-import Schema
-import Node
-import Tables
-import Transport
+import FSEncoding
+import FSNode
+import FSSchema
+import FSTables
+import FSTransport
 
 /// The JSON API request that is equivalent to a gRPC call. Field numbers refer to Docs/filestore.proto.
 struct JSONRequest {

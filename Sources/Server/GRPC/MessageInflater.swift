@@ -1,6 +1,6 @@
-import CZlib
-import Node
-import Primitives
+import FSCZlib
+import FSNode
+import FSPrimitives
 
 /// Decompresses gRPC request messages (grpc/grpc, doc/compression.md). Responses are never compressed.
 ///

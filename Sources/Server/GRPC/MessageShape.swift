@@ -1,6 +1,6 @@
-import Encoding
-import Schema
-import Tables
+import FSEncoding
+import FSSchema
+import FSTables
 
 /// Maps a JSON object from the node to a message of Docs/filestore.proto. Members are listed in field order, starting
 /// at field 1. An array becomes a repeated field. Null and unlisted members are omitted.

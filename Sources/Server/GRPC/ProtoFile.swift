@@ -1,7 +1,7 @@
-import Encoding
-import Node
-import Tables
-import Transport
+import FSEncoding
+import FSNode
+import FSTables
+import FSTransport
 
 /// A compiled .proto file (google.protobuf.FileDescriptorProto) and the symbols that it defines. No file imports
 /// another.

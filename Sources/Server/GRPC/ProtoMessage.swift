@@ -1,5 +1,5 @@
-import Node
-import Primitives
+import FSNode
+import FSPrimitives
 
 /// The fields of one protobuf message (protobuf.dev/programming-guides/encoding). Borrows its bytes. Nested messages
 /// are parsed on demand, so that input cannot control the recursion depth.

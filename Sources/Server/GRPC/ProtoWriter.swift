@@ -1,4 +1,4 @@
-import Primitives
+import FSPrimitives
 
 /// Writes a protobuf message. Every added field is written, even if it has the default value.
 struct ProtoWriter {

@@ -1,4 +1,4 @@
-import Node
+import FSNode
 
 /// Server reflection: grpc.reflection.v1 and v1alpha, which have the same messages.
 enum Reflection {

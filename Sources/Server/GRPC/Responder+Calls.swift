@@ -1,10 +1,10 @@
-import Encoding
-import Node
-import Primitives
-import Tables
-import Transport
+import FSEncoding
+import FSNode
+import FSPrimitives
+import FSTables
+import FSTransport
 
-import struct Node.Reply
+import struct FSNode.Reply
 
 // gRPC responses: headers, messages, and the status in trailers.
 

@@ -1,8 +1,8 @@
-import Encoding
-import Schema
-import Node
-import Tables
-import Transport
+import FSEncoding
+import FSNode
+import FSSchema
+import FSTables
+import FSTransport
 
 /// A table's column types, used to convert the messages `Value`, `Key` and `Row` to and from JSON. Each field number of
 /// `Value` is the raw value of its `ColumnType`.

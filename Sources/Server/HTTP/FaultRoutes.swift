@@ -1,5 +1,5 @@
-import Node
-import Primitives
+import FSNode
+import FSPrimitives
 
 /// `PUT /v1/faults`: fault injection for tests, on a node that was started with `faults: on`.
 enum FaultRoutes {

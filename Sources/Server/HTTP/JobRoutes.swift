@@ -1,5 +1,5 @@
-import Node
-import Primitives
+import FSNode
+import FSPrimitives
 
 /// Routes for shard and node admin commands, and for the jobs that execute them.
 enum JobRoutes {

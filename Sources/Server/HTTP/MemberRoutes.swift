@@ -1,6 +1,6 @@
-import Node
-import Primitives
-import Tables
+import FSNode
+import FSPrimitives
+import FSTables
 
 /// Routes for `/v1/nodes/{id}` and `/v1/members`, which control the set of nodes and which of them hold replicas.
 enum MemberRoutes {

@@ -1,5 +1,5 @@
-import Encoding
-import Node
+import FSEncoding
+import FSNode
 
 /// Writes a problem as application/problem+json (RFC 9457).
 ///

@@ -1,4 +1,4 @@
-import Transport
+import FSTransport
 
 /// The parts of a request that the router needs, borrowed for the duration of routing.
 ///

@@ -1,6 +1,6 @@
-import Node
-import Primitives
-import Transport
+import FSNode
+import FSPrimitives
+import FSTransport
 
 /// Writes replies and problems to a session as HTTP responses. Each thread has one, and its header block is reused.
 package final class Responder {

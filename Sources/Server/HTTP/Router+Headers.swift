@@ -1,7 +1,7 @@
-import Node
-import Primitives
-import Tables
-import Transport
+import FSNode
+import FSPrimitives
+import FSTables
+import FSTransport
 
 // Strict header parsing. Planned but unimplemented headers are rejected as not supported, unknown ones as invalid.
 

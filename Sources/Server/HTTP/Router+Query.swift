@@ -1,7 +1,7 @@
-import Encoding
-import Schema
-import Node
-import Tables
+import FSEncoding
+import FSNode
+import FSSchema
+import FSTables
 
 // Query strings, decoded as application/x-www-form-urlencoded (Docs/Decisions/0037).
 

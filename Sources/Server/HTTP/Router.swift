@@ -1,8 +1,8 @@
-import Schema
-import Node
-import Primitives
-import Tables
-import Transport
+import FSNode
+import FSPrimitives
+import FSSchema
+import FSTables
+import FSTransport
 
 /// The result of routing a request.
 package enum Route: Equatable {

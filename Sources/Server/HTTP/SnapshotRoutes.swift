@@ -1,7 +1,7 @@
-import Schema
-import Node
-import Primitives
-import Tables
+import FSNode
+import FSPrimitives
+import FSSchema
+import FSTables
 
 /// Routes for `/v1/snapshots`, which pins timestamps for snapshot reads.
 enum SnapshotRoutes {

@@ -1,7 +1,7 @@
 // Splitting of a request target into path segments and query parameters, and percent-decoding. Form decoding is in
 // Router+Query.swift.
 
-import Encoding
+import FSEncoding
 
 /// The path and the query of a target, not decoded. Borrows the target's bytes.
 struct Target {

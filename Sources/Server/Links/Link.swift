@@ -1,10 +1,10 @@
-import Encoding
+import FSEncoding
+import FSNode
+import FSPrimitives
+import FSRing
+import FSTransport
 import Glibc
 import Logging
-import Node
-import Primitives
-import Ring
-import Transport
 
 /// An outgoing connection to a peer, which carries this node's payloads. It reconnects whenever it breaks.
 ///

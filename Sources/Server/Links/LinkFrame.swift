@@ -1,4 +1,4 @@
-import Primitives
+import FSPrimitives
 
 /// The link protocol that carries the node's payloads. Each Transport frame begins with a kind:
 ///

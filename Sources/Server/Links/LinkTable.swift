@@ -1,7 +1,7 @@
+import FSNode
+import FSPrimitives
+import FSRing
 import Logging
-import Node
-import Primitives
-import Ring
 
 /// This node's outgoing links: one to each other node in the node directory, which can change at run time.
 ///

@@ -1,7 +1,7 @@
-import Encoding
-import Node
-import Primitives
-import Transport
+import FSEncoding
+import FSNode
+import FSPrimitives
+import FSTransport
 
 /// The incoming links from other nodes. They deliver payloads; only hellos and pongs are sent back.
 ///

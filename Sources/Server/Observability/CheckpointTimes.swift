@@ -1,4 +1,4 @@
-import Primitives
+import FSPrimitives
 
 /// Checkpoint timing: start and end times, and how long starting a checkpoint blocked the event loop.
 struct CheckpointTimes {

@@ -1,4 +1,4 @@
-import Primitives
+import FSPrimitives
 
 /// A log-linear histogram of durations, with two buckets per power of two from 1 µs to about 64 s. The error is at most
 /// 41 %, which is enough for a graph, and recording costs a few instructions.

@@ -1,5 +1,5 @@
+import FSRing
 import Glibc
-import Ring
 
 /// The resource usage of this process, read from /proc when metrics are requested.
 struct ProcessUsage {

@@ -1,7 +1,7 @@
-import Node
-import Primitives
-import Ring
-import Transport
+import FSNode
+import FSPrimitives
+import FSRing
+import FSTransport
 
 extension Server {
   /// Renders the Prometheus metrics page.

@@ -1,6 +1,6 @@
-import Node
-import Primitives
-import Tables
+import FSNode
+import FSPrimitives
+import FSTables
 
 // Follower reads are not linearizable, but each reports a staleness bound, which is checked here.
 

@@ -1,8 +1,8 @@
-import Checkers
-import Node
-import Primitives
-import Raft
-import Tables
+import FSCheckers
+import FSNode
+import FSPrimitives
+import FSRaft
+import FSTables
 
 // The end of a run: all faults heal, and the cluster must then recover completely.
 

@@ -1,8 +1,8 @@
-import Checkers
-import Journal
-import Node
-import Primitives
-import Raft
+import FSCheckers
+import FSJournal
+import FSNode
+import FSPrimitives
+import FSRaft
 
 /// The last observed state of a replica, from which the next observation derives what changed.
 final class LastSeen {

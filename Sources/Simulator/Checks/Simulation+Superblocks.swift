@@ -1,7 +1,7 @@
-import Journal
-import Node
-import Primitives
-import Store
+import FSJournal
+import FSNode
+import FSPrimitives
+import FSStore
 
 // After each crash, both superblocks must pass the checks of `fscluster verify`, and a node must be able to start from
 // the older one alone.

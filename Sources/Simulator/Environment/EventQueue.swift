@@ -1,6 +1,6 @@
-import Node
-import Primitives
-import Store
+import FSNode
+import FSPrimitives
+import FSStore
 
 /// Future events, ordered by time and then by insertion. The binary heap holds only indexes, because events are too
 /// large to move.

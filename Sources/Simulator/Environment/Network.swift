@@ -1,4 +1,4 @@
-import Primitives
+import FSPrimitives
 
 /// The simulated network, with delays, loss, duplicates and partitions.
 struct Network {

@@ -1,6 +1,6 @@
-import Node
-import Primitives
-import Store
+import FSNode
+import FSPrimitives
+import FSStore
 
 /// A checkpoint operation in flight.
 enum CheckpointWrite {

@@ -1,5 +1,5 @@
-import Node
-import Primitives
+import FSNode
+import FSPrimitives
 
 // The links between machines, which open, lose messages and close.
 

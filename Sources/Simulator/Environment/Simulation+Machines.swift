@@ -1,8 +1,8 @@
-import Journal
-import Node
-import Primitives
-import Raft
-import Store
+import FSJournal
+import FSNode
+import FSPrimitives
+import FSRaft
+import FSStore
 
 // Drives the nodes: delivers events, runs turns and performs effects.
 

@@ -1,8 +1,8 @@
-import Journal
-import Node
-import Primitives
-import Raft
-import Store
+import FSJournal
+import FSNode
+import FSPrimitives
+import FSRaft
+import FSStore
 
 /// The identities of a new cluster, as `init` creates them.
 struct ClusterIdentities {

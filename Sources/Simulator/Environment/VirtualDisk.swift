@@ -1,4 +1,4 @@
-import Primitives
+import FSPrimitives
 
 /// One machine's disk: named files with realistic durability.
 ///

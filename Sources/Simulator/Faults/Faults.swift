@@ -1,4 +1,4 @@
-import Primitives
+import FSPrimitives
 
 /// A fault, or the event that ends one.
 enum Fault: Equatable {

@@ -1,6 +1,6 @@
-import Node
-import Primitives
-import Store
+import FSNode
+import FSPrimitives
+import FSStore
 
 // Targeted corruption for scenarios: of one part of a disk, possibly on all machines at once, and of messages in
 // transit.

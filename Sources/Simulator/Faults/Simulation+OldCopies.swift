@@ -1,5 +1,5 @@
-import Node
-import Primitives
+import FSNode
+import FSPrimitives
 
 // Restarts a machine on a backup of its disk. Nothing it does on the copy may count, so the checkers keep tracking its
 // real disk. The machine gets that disk back once it declines to start on the copy.

@@ -1,6 +1,6 @@
-import Node
-import Primitives
-import Store
+import FSNode
+import FSPrimitives
+import FSStore
 
 // Bit rot: data on disk differs from what was written (`VirtualDisk.damage`).
 //

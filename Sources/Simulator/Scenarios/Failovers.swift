@@ -1,5 +1,5 @@
-import Node
-import Primitives
+import FSNode
+import FSPrimitives
 
 // Failover measurement: a special run that kills the leader every two seconds under steady writes, with no other
 // faults.

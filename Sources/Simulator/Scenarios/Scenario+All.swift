@@ -1,4 +1,4 @@
-import Primitives
+import FSPrimitives
 
 // The failure modes of Docs/Testing.md, each with one or more scenarios.
 

@@ -1,4 +1,4 @@
-import Primitives
+import FSPrimitives
 
 /// A named failure mode (`simulate --scenario NAME`): a run in which only this failure occurs, repeatedly. The seed
 /// still determines victims, timing and everything else that the scenario leaves open. All the usual checks apply.

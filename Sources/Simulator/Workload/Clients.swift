@@ -1,6 +1,6 @@
-import Checkers
-import Node
-import Primitives
+import FSCheckers
+import FSNode
+import FSPrimitives
 
 /// A client's request: one operation on one key, or on several keys at once.
 struct ClientRequest {

@@ -1,6 +1,6 @@
-import Checkers
-import Node
-import Primitives
+import FSCheckers
+import FSNode
+import FSPrimitives
 
 // Runs the clients and records their observations in the history.
 

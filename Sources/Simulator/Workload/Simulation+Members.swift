@@ -1,8 +1,8 @@
-import Checkers
-import Node
-import Primitives
-import Raft
-import Tables
+import FSCheckers
+import FSNode
+import FSPrimitives
+import FSRaft
+import FSTables
 
 // Membership changes, in seeds that have more machines than initial voters.
 

@@ -1,10 +1,10 @@
 // The operator and the scheduler split, merge and move shards concurrently with all other faults. At the end, every job
 // must be finished and every key must be in exactly one shard.
 
-import Node
-import Primitives
-import Raft
-import Tables
+import FSNode
+import FSPrimitives
+import FSRaft
+import FSTables
 
 extension Simulation {
   /// Requests a random job, usually for the clients' table, without checking whether it makes sense.

@@ -1,7 +1,7 @@
-import Checkers
-import Node
-import Primitives
-import Tables
+import FSCheckers
+import FSNode
+import FSPrimitives
+import FSTables
 
 // Clients with idempotency keys retry a write until they know its outcome. All attempts form one operation in the
 // history, so a write that took effect twice is not linearizable.

@@ -1,5 +1,5 @@
-import Node
-import Primitives
+import FSNode
+import FSPrimitives
 
 // Additional tables, whose histories are not checked. In some seeds, clients keep creating, using and dropping a few
 // tables, or hundreds. Each table has its own shard. At the end, all replicas must be equal and each table must accept

@@ -1,6 +1,6 @@
-import Checkers
-import Node
-import Primitives
+import FSCheckers
+import FSNode
+import FSPrimitives
 
 // Generates client requests and interprets the replies.
 

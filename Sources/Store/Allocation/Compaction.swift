@@ -2,7 +2,7 @@
 // Compaction moves such pages. It uses ordinary copy-on-write: a copied page takes the lowest free page number, and the
 // original becomes free after two checkpoints. Rows, state hashes and crash recovery are unaffected.
 
-import Primitives
+import FSPrimitives
 
 /// The progress of moving one tree's pages towards the start of the file.
 package struct TreeCompaction: Sendable {

@@ -1,4 +1,4 @@
-import Primitives
+import FSPrimitives
 
 // The page allocator. It tracks which pages belong to the newest trees and which only a superblock still references.
 //

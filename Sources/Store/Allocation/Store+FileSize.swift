@@ -11,7 +11,7 @@
 // Without `preallocates`, the file grows only when a checkpoint finds it too short. That suits a store with a dedicated
 // disk.
 
-import Primitives
+import FSPrimitives
 
 /// The state of growing or shrinking the file.
 struct FileResize {

@@ -1,7 +1,7 @@
 // The page cache. A flat table maps each page id to its frame (16 KiB of memory). Frames are allocated from arenas and
 // returned to a free list. The eviction policy is also here.
 
-import Primitives
+import FSPrimitives
 
 /// The page table entry of one page id, whether or not the page is in memory.
 struct PageEntry {

@@ -1,6 +1,6 @@
 // Loading pages: access, miss, read and verify.
 
-import Primitives
+import FSPrimitives
 
 extension Store {
   /// Returns the page if it is in memory and matches the pointer.

@@ -11,7 +11,7 @@
 // readable but makes no more checkpoints, and the node must be restarted. The one exception is a file that could not
 // grow because the disk is full: nothing has been written yet, so growing is retried.
 
-import Primitives
+import FSPrimitives
 
 /// An event that the driver reports to the checkpoint.
 package enum CheckpointEvent: Hashable, Sendable {

@@ -3,7 +3,7 @@
 //     freeze (all pages at once)   dirty ─► frozen, listed children first; bitmaps written; the next epoch begins
 //     seal (one page at a time)    just before its write: store the children's checksums, record the page's own
 
-import Primitives
+import FSPrimitives
 
 extension Store {
   /// Assigns the current state to the checkpoint and starts the next epoch.

@@ -22,8 +22,8 @@
 // The magic number, version and checksum have these offsets in every format version, so any release can distinguish a
 // newer file from a damaged one.
 
-import Encoding
-import Primitives
+import FSEncoding
+import FSPrimitives
 
 /// The owner of a page file. It is written when the file is formatted and checked every time the file is opened.
 package struct StoreIdentity: Hashable, Sendable {

@@ -5,7 +5,7 @@
 // A page may have moved since the read was issued, to another shard or to another key (an overflow value retained as an
 // older version). It is then not found under the old key, and the next scrub pass encounters it again.
 
-import Primitives
+import FSPrimitives
 
 /// The outcome of rewriting a damaged page.
 package enum PageRewrite: Equatable, Sendable {

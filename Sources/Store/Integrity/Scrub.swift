@@ -22,7 +22,7 @@
 // - Pages that only the older superblock references, because the next checkpoint frees most of them.
 // - Discarded trees, because `reclaim` reads them itself.
 
-import Primitives
+import FSPrimitives
 
 /// A request to read a page from disk. Pass it to `PageScrub.completed` together with the bytes.
 package struct PageScrubRead: Hashable, Sendable {

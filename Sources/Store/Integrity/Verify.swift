@@ -1,7 +1,7 @@
 // Reads a whole checkpoint and checks all its invariants, for tests and for `fscluster verify`. It shares only the page
 // layout and page validation with the store.
 
-import Primitives
+import FSPrimitives
 
 /// The source from which `verifyStore` reads pages.
 package protocol PageSource {

@@ -1,6 +1,6 @@
 // Page validation. A page is validated once, when it is loaded; after that its offsets and counts are trusted.
 
-import Primitives
+import FSPrimitives
 
 /// Checks that `bytes` are the page that `expected` points to and that its structure is valid. `pageCount` is the
 /// number of pages in the file; a pointer beyond it counts as damage.

@@ -1,6 +1,6 @@
 // Key search in a tree page: compare the prefix, then the slots as integers, and the full keys only on ties.
 
-import Primitives
+import FSPrimitives
 
 /// Compares lexicographically and returns a negative, zero or positive value if `a` sorts before, equal to or after
 /// `b`. The bytes before `start` must be known to be equal.

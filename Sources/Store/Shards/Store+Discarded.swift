@@ -9,7 +9,7 @@
 // Each step pushes the next child of the top page or, if there is none left, frees that page. A tree therefore has at
 // most one record per level.
 
-import Primitives
+import FSPrimitives
 
 enum DiscardedKey {
   static let mark: UInt8 = 0xFF

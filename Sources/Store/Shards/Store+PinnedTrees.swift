@@ -5,7 +5,7 @@
 // While a tree is pinned, freed pages that it may reference are held back. Pins are not persistent: after a restart
 // those pages are free.
 
-import Primitives
+import FSPrimitives
 
 /// A shard's tree as it was at a freeze.
 package final class PinnedTree {

@@ -1,6 +1,6 @@
 // Iteration over a tree in key order, forward and backward.
 
-import Primitives
+import FSPrimitives
 
 /// A position in a shard's tree.
 ///

@@ -3,7 +3,7 @@
 //     stored bytes of the record   0      4       value length
 //                                  4      16 n    pointers to the pages, in order; all but the last are full
 
-import Primitives
+import FSPrimitives
 
 /// The stored bytes of a record whose value is in overflow pages.
 struct OverflowList {

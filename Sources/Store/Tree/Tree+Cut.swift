@@ -7,7 +7,7 @@
 //         /   |   |   \     ─►     |  \     /   \     /  \           ─►      |  |  |  |
 //                                 … left    discarded   right …             as before, without the range
 
-import Primitives
+import FSPrimitives
 
 extension Store {
   /// Detaches and returns the keys at or after `key` from a non-empty tree. Both trees keep the original height, so

@@ -1,6 +1,6 @@
 // Deleting a key, and merging underfull pages.
 
-import Primitives
+import FSPrimitives
 
 extension Store {
   /// A page that uses fewer bytes is merged with a sibling, if the sibling is in memory and has space.

@@ -1,6 +1,6 @@
 // An edge of a tree: the first or the last page of each level. Rows are appended and trees are joined at an edge.
 
-import Primitives
+import FSPrimitives
 
 enum TreeEdge {
   case first, last

@@ -1,6 +1,6 @@
 // Reading one key.
 
-import Primitives
+import FSPrimitives
 
 /// The result of a read that accepts values up to a given length.
 package enum BoundedValue {

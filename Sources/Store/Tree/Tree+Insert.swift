@@ -1,6 +1,6 @@
 // Inserting a key: descend while making each page dirty, insert the record, and split full pages from the bottom up.
 
-import Primitives
+import FSPrimitives
 
 extension Store {
   /// Stores `value` under `key`. Requires `prepareWrite`. The bytes must not point into the store.

@@ -3,7 +3,7 @@
 // The record's stored bytes move unchanged, including any overflow list. Retaining a value therefore costs one more
 // record and never copies overflow pages, however often the value moves.
 
-import Primitives
+import FSPrimitives
 
 extension Store {
   /// Stores `value` under the existing `key` and moves the old value to `retainedKey`, which must not exist. Requires

@@ -1,7 +1,7 @@
 // The walk from the root to a key's leaf, and a cache of the last walk. A command looks up a row, prepares a change and
 // applies it, which follows the same path three times.
 
-import Primitives
+import FSPrimitives
 
 /// The cached walk. Its pages are in `Store.path`. Any code that evicts a page, relocates one or changes a record must
 /// invalidate it.

@@ -8,7 +8,7 @@
 // A batch uses the last page of each level just as any write uses the path to its leaf: frozen pages are copied and
 // evicted ones are loaded. Between batches the tree is an ordinary tree, and a restart resumes after its last row.
 
-import Primitives
+import FSPrimitives
 
 /// A row to append. The caller owns the bytes, which must not point into the store.
 package struct AppendRow {

@@ -1,6 +1,6 @@
 // Deletes a key range, or moves it to another shard, in time independent of the number of rows.
 
-import Primitives
+import FSPrimitives
 
 extension Store {
   /// Prepares `deleteRange`.

@@ -1,7 +1,7 @@
 // The fast path for a put whose leaf is already dirty and has enough free space. Such a put needs no frame and no page,
 // so there is nothing to pin, reserve or release, and one pass suffices. Most puts between two checkpoints qualify.
 
-import Primitives
+import FSPrimitives
 
 /// The position or insertion point of a key in a dirty leaf. Valid until the next call that loads or changes a page.
 package struct LeafPosition {

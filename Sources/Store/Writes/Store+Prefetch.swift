@@ -1,7 +1,7 @@
 // Prefetching for upcoming writes. A descent to a leaf is a chain of dependent cache misses, so descending for several
 // keys in lockstep overlaps their latencies. Prefetching affects only speed, never results.
 
-import Primitives
+import FSPrimitives
 
 /// A key that is about to be written.
 package struct PrefetchKey {

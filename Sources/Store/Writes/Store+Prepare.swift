@@ -4,7 +4,7 @@
 // copied, and every operation may split each level of its tree. The total, plus headroom for loading pages and for the
 // next freeze, must fit in the available frames.
 
-import Primitives
+import FSPrimitives
 
 extension Store {
   /// Frames that no batch may reserve. They are for loading pages (a large value needs 74 at once) and for the next

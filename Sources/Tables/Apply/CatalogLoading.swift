@@ -1,6 +1,6 @@
-import Schema
-import Primitives
-import Store
+import FSPrimitives
+import FSSchema
+import FSStore
 
 // Loads the catalog from the tree at startup. The result must equal the catalog that applying commands built
 // incrementally.

@@ -1,6 +1,6 @@
-import Schema
-import Primitives
-import Store
+import FSPrimitives
+import FSSchema
+import FSStore
 
 extension ShardMachine {
   /// Returns the first non-resident page on the path of each operation in `command`: at most `limit` pages, without

@@ -1,6 +1,6 @@
-import Schema
-import Primitives
-import Store
+import FSPrimitives
+import FSSchema
+import FSStore
 
 // The fast path for the most common command, a single-row put. It skips staging and copies the row from the command
 // into its leaf.

@@ -1,5 +1,5 @@
-import Primitives
-import Store
+import FSPrimitives
+import FSStore
 
 // Replays commands on a tree assembled from key ranges that were copied at different timestamps (Docs/Decisions/0024).
 // If a range is ahead of a command, the state that the command originally saw is gone, so its outcome is inferred from

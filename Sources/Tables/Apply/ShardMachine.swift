@@ -1,6 +1,6 @@
-import Schema
-import Primitives
-import Store
+import FSPrimitives
+import FSSchema
+import FSStore
 
 /// A shard's deterministic state machine, which applies the commands in the log to the tree.
 ///

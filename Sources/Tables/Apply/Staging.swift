@@ -1,6 +1,6 @@
-import Schema
-import Primitives
-import Store
+import FSPrimitives
+import FSSchema
+import FSStore
 
 /// The result of the staging pass: the tree changes in order, their keys and values, and the catalog changes. One
 /// instance is reused for every command, so that its arrays keep their capacity.

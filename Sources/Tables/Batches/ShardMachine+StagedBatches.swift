@@ -1,6 +1,6 @@
-import Schema
-import Primitives
-import Store
+import FSPrimitives
+import FSSchema
+import FSStore
 
 // The commands of a staged batch. None of them does more work than a batch that fits in one command.
 

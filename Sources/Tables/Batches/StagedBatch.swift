@@ -1,5 +1,5 @@
-import Schema
-import Primitives
+import FSPrimitives
+import FSSchema
 
 // A batch that is too large for one command is divided into parts (Docs/Decisions/0032). Each part has its own log
 // entry and is stored in the tree under a key that readers never see. A final log entry, which commits atomically,

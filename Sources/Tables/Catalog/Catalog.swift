@@ -1,7 +1,7 @@
-import Encoding
-import Schema
-import Primitives
-import Store
+import FSEncoding
+import FSPrimitives
+import FSSchema
+import FSStore
 
 /// The in-memory catalog. In the system shard it mirrors the system tables and describes the whole cluster; in a user
 /// shard it contains only that shard's table. It is a value type: `ShardMachine` updates it while applying commands,

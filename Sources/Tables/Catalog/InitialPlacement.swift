@@ -1,5 +1,5 @@
-import Schema
-import Primitives
+import FSPrimitives
+import FSSchema
 
 /// A table's initial placement. A new table has one shard, whose number is the table's id.
 package struct InitialPlacement: Hashable, Sendable {

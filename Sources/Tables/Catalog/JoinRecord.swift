@@ -1,6 +1,6 @@
-import Schema
-import Primitives
-import Store
+import FSPrimitives
+import FSSchema
+import FSStore
 
 /// Records which node used a join token. It is a row of `fs_joins`. Records are never deleted, but each belongs to a
 /// new node, so there are at most `TableLimits.nodesMax`.

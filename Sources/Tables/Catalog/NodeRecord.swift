@@ -1,5 +1,5 @@
-import Schema
-import Primitives
+import FSPrimitives
+import FSSchema
 
 /// A node's address and membership state. It is a row of `fs_nodes`, the node directory.
 ///

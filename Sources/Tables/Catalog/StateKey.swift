@@ -1,5 +1,5 @@
-import Schema
-import Primitives
+import FSPrimitives
+import FSSchema
 
 // The key layout of a shard's tree, and the totals maintained over it.
 //

@@ -14,7 +14,7 @@
 //
 // Their descriptions are compiled in. Changing one requires a new cluster format version.
 
-import Schema
+import FSSchema
 
 package enum SystemTables {
   package static let tables = make(

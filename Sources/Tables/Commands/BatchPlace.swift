@@ -1,6 +1,6 @@
-import Encoding
-import Schema
-import Primitives
+import FSEncoding
+import FSPrimitives
+import FSSchema
 
 /// Identifies one operation of a batch in an error message.
 package struct BatchPlace: Equatable, Sendable {

@@ -1,6 +1,6 @@
-import Encoding
-import Schema
-import Primitives
+import FSEncoding
+import FSPrimitives
+import FSSchema
 
 /// One operation of a batch, as written in the request.
 struct BatchRequest {

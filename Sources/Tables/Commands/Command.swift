@@ -1,5 +1,5 @@
-import Schema
-import Primitives
+import FSPrimitives
+import FSSchema
 
 // The command format. Commands are stored in the log, and are the only input to `apply` besides the shard's state.
 //

@@ -1,6 +1,6 @@
-import Encoding
-import Schema
-import Primitives
+import FSEncoding
+import FSPrimitives
+import FSSchema
 
 /// Encodes requests as commands. `bytes` holds one command at a time, and the writer is meant to be reused.
 ///

@@ -1,5 +1,5 @@
-import Schema
-import Primitives
+import FSPrimitives
+import FSSchema
 
 extension RowOutcome {
   func encode(into writer: inout ByteWriter) {

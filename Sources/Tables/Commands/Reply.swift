@@ -1,6 +1,6 @@
-import Encoding
-import Schema
-import Primitives
+import FSEncoding
+import FSPrimitives
+import FSSchema
 
 /// The result of one row operation.
 package enum RowOutcome: Hashable, Sendable {

@@ -1,4 +1,4 @@
-import Primitives
+import FSPrimitives
 
 // The records that a shard stores for writes with an idempotency key. They are in the same tree as the rows, so
 // checkpoints, snapshots and the state hash include them (Docs/Decisions/0025).

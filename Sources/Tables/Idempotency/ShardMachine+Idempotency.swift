@@ -1,6 +1,6 @@
-import Schema
-import Primitives
-import Store
+import FSPrimitives
+import FSSchema
+import FSStore
 
 // Exactly-once writes. A write and the record of its outcome are staged together, so no state contains only one of
 // them.

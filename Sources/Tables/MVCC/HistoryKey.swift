@@ -1,4 +1,4 @@
-import Primitives
+import FSPrimitives
 
 // The MVCC history, which shares the tree with the rows. The latest version of a row is stored under the row's own key,
 // so reading it involves no history. A replaced or deleted version moves to the history, keyed by the version of the

@@ -1,6 +1,6 @@
-import Schema
-import Primitives
-import Store
+import FSPrimitives
+import FSSchema
+import FSStore
 
 // Retention and garbage collection of replaced and deleted row versions.
 //

@@ -1,6 +1,6 @@
-import Schema
-import Primitives
-import Store
+import FSPrimitives
+import FSSchema
+import FSStore
 
 // Pinned snapshots. History is collected from its oldest end, so the oldest pin also protects everything after it. A
 // pin ends when it is released or when it expires on the shard's clock, even if its owner has crashed.

@@ -1,5 +1,5 @@
-import Primitives
-import Store
+import FSPrimitives
+import FSStore
 
 /// A shard's rows as of `version`.
 ///

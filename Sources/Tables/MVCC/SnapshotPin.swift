@@ -1,5 +1,5 @@
-import Schema
-import Primitives
+import FSPrimitives
+import FSSchema
 
 /// A pinned snapshot, which stays readable beyond the history retention period. It is a row of `fs_snapshots`.
 ///

@@ -1,6 +1,6 @@
-import Encoding
-import Schema
-import Primitives
+import FSEncoding
+import FSPrimitives
+import FSSchema
 
 /// The state keys that a scan covers, `lower..<upper`.
 struct KeyRange: Equatable {

@@ -1,5 +1,5 @@
-import Schema
-import Primitives
+import FSPrimitives
+import FSSchema
 
 /// The result of a read. Its JSON is in the buffer passed to `ShardMachine.read`.
 package enum ReadOutcome: Hashable, Sendable {

@@ -1,6 +1,6 @@
-import Encoding
-import Schema
-import Primitives
+import FSEncoding
+import FSPrimitives
+import FSSchema
 
 // The format of a read request, which a node sends to the shard's leader, whether local or remote.
 //

@@ -1,7 +1,7 @@
-import Encoding
-import Schema
-import Primitives
-import Store
+import FSEncoding
+import FSPrimitives
+import FSSchema
+import FSStore
 
 // Reads of the latest state or of a snapshot. A read that misses a page runs again once the page is loaded, and keeps
 // the output it has produced so far. If the shard changed in the meantime, a scan ends its page after the completed

@@ -1,5 +1,5 @@
-import Schema
-import Primitives
+import FSPrimitives
+import FSSchema
 
 /// Checks a shard's state entry by entry, in key order, without a store or a node. It classifies and validates each
 /// entry, and computes the sums that the shard's totals must equal. `fscluster verify` and `fscluster dump` use it.

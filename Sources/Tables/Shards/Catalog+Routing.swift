@@ -1,9 +1,9 @@
 // Routes requests in a table with several shards. A request that cannot be parsed goes to the first shard, whose leader
 // reports the error.
 
-import Encoding
-import Schema
-import Primitives
+import FSEncoding
+import FSPrimitives
+import FSSchema
 
 extension Table {
   package func place(path: [UInt8]) -> KeyPlace? {

@@ -1,5 +1,5 @@
-import Schema
-import Primitives
+import FSPrimitives
+import FSSchema
 
 /// A change to the placement of shards, stored as a row of `fs_jobs`. The current leader of the system shard drives it.
 /// A shard takes part in at most one job at a time.

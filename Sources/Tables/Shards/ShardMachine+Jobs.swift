@@ -1,9 +1,9 @@
 // The system shard's job commands. Split and merge jobs also change the list of shards. Invariant: between any two
 // commands, the shards that are not pending cover each key exactly once.
 
-import Schema
-import Primitives
-import Store
+import FSPrimitives
+import FSSchema
+import FSStore
 
 extension ShardMachine {
   /// Starts a job that has no id. Otherwise updates its state and reason.

@@ -1,9 +1,9 @@
 // Merges two shards (Docs/Decisions/0029). The right shard is frozen, and its rows and idempotency records are
 // replicated through the left shard's log in chunks. The last chunk extends the left shard's span.
 
-import Schema
-import Primitives
-import Store
+import FSPrimitives
+import FSSchema
+import FSStore
 
 extension ShardMachine {
   func splitOrMerge(_ reader: inout ByteReader, _ store: Store) throws(PrepareFailure) -> Reply {

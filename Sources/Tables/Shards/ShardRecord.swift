@@ -1,5 +1,5 @@
-import Schema
-import Primitives
+import FSPrimitives
+import FSSchema
 
 /// The catalog's record of a shard. It is stored in `fs_shards` if the table has ever been split.
 package struct ShardRecord: Hashable, Sendable {

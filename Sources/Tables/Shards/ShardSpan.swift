@@ -1,6 +1,6 @@
-import Encoding
-import Schema
-import Primitives
+import FSEncoding
+import FSPrimitives
+import FSSchema
 
 /// The key range that a shard owns. The shard's own log is authoritative, and the catalog has a copy for routing.
 package struct ShardSpan: Hashable, Sendable {

@@ -1,6 +1,6 @@
-import Schema
-import Primitives
-import Store
+import FSPrimitives
+import FSSchema
+import FSStore
 
 /// Applies a split incrementally (Docs/Decisions/0029). The departing rows are read once to compute their share of the
 /// totals, and their pages are then moved to the child's tree. Old versions and idempotency records are not ordered by

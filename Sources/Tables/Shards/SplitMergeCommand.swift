@@ -1,5 +1,5 @@
-import Schema
-import Primitives
+import FSPrimitives
+import FSSchema
 
 /// One step of a split or merge, applied by a user shard. It has no effect in any other epoch, so retries and late
 /// delivery are safe.

@@ -1,4 +1,4 @@
-import Encoding
+import FSEncoding
 
 /// The grammar of single lines of an HTTP/1.1 request (RFC 9112 and RFC 9110).
 ///

@@ -1,4 +1,4 @@
-import CNghttp2
+import FSCNghttp2
 
 /// Serializes the parts of an HTTP/1.1 response (RFC 9112).
 extension OutputBuffer {

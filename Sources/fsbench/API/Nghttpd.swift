@@ -1,7 +1,7 @@
+import FSPrimitives
+import FSRing
+import FSTransport
 import Foundation
-import Primitives
-import Ring
-import Transport
 
 /// A single-threaded nghttpd that serves one file, as a baseline for the cost of HTTP/2. The process is killed when
 /// this object is released.

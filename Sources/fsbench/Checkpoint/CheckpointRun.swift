@@ -1,6 +1,6 @@
+import FSPrimitives
+import FSTransport
 import Foundation
-import Primitives
-import Transport
 
 /// Writes at a steady rate and measures how the leader's checkpoints affect the writes.
 struct CheckpointRun {

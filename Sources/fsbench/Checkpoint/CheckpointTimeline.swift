@@ -1,4 +1,4 @@
-import Primitives
+import FSPrimitives
 
 /// A node's checkpoint intervals on this machine's clock, reconstructed from samples of the node's metrics.
 ///

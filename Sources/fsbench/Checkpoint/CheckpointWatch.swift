@@ -1,6 +1,6 @@
+import FSPrimitives
+import FSRing
 import Foundation
-import Primitives
-import Ring
 import Synchronization
 
 /// Polls a node's metrics on a separate thread while another thread generates load.

@@ -1,4 +1,4 @@
-import Primitives
+import FSPrimitives
 
 /// Request latencies by arrival time. Stores the longest wait for each millisecond.
 struct Waits {

@@ -1,5 +1,5 @@
 import ArgumentParser
-import Ring
+import FSRing
 
 /// `fsbench disk`: compares 4 KiB reads and durable writes through the ring with fio, to show the overhead of our I/O
 /// layer.

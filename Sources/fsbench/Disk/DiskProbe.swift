@@ -1,5 +1,5 @@
-import Primitives
-import Ring
+import FSPrimitives
+import FSRing
 
 /// Issues random 4 KiB operations on one file at a fixed queue depth, using the ring as the server does.
 final class DiskProbe {

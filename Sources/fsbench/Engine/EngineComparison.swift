@@ -1,5 +1,5 @@
+import FSRing
 import Glibc
-import Ring
 
 /// Collects the results of all rounds. Each round runs the in-memory store, LMDB, the logged store and logged RocksDB.
 struct EngineComparison {

@@ -1,4 +1,4 @@
-import Primitives
+import FSPrimitives
 
 /// The store with a journal on real files. Each group of rows is one log entry and one durable write. A durable group
 /// is applied while the next one is being written, so one write is in flight at a time. No checkpoint is written:

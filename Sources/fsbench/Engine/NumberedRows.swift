@@ -1,4 +1,4 @@
-import Primitives
+import FSPrimitives
 
 /// A data set too large to hold in memory, whose keys and values are computed from the row number. The 16-byte keys
 /// increase with the number and span the whole key space. Values have the same length as in `Rows` and start with the

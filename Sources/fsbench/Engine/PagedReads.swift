@@ -1,6 +1,6 @@
-import Primitives
-import Ring
-import Store
+import FSPrimitives
+import FSRing
+import FSStore
 
 /// Reads random rows from a `PagedStore` at a fixed concurrency. A read that misses a page waits for the page and
 /// retries. Hot rows are read concurrently on a fixed schedule.

@@ -1,6 +1,6 @@
-import Primitives
-import Ring
-import Store
+import FSPrimitives
+import FSRing
+import FSStore
 
 /// The store on a real page file that is larger than its memory. Page I/O bypasses the page cache (O_DIRECT).
 final class PagedStore {

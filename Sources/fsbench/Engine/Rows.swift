@@ -1,4 +1,4 @@
-import Primitives
+import FSPrimitives
 
 /// The data set that all engines share: random 16-byte keys, one 100-byte value and a read order.
 final class Rows {

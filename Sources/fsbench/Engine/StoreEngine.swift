@@ -1,7 +1,7 @@
+import FSPrimitives
+import FSRing
+import FSStore
 import Glibc
-import Primitives
-import Ring
-import Store
 
 /// The store with all pages in memory, driven the way a lane drives it: each insert is its own batch.
 final class StoreEngine: RowEngine {

@@ -1,5 +1,5 @@
+import FSPrimitives
 import Foundation
-import Primitives
 
 /// An on-disk engine whose reads block on I/O.
 protocol BlockingEngine: AnyObject {

@@ -1,5 +1,5 @@
+import FSPrimitives
 import Foundation
-import Primitives
 
 /// A Zipf distribution for hot keys: each rank is drawn in proportion to 1 / (rank + 1)^0.99. Follows Gray et al.,
 /// "Quickly generating billion-record synthetic databases" (SIGMOD 1994), as YCSB does.

@@ -1,5 +1,5 @@
+import FSTransport
 import FileStoreClient
-import Transport
 
 /// The etcd endpoint and the headers common to all calls.
 struct EtcdTarget {

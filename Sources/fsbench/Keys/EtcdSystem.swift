@@ -1,5 +1,5 @@
+import FSTransport
 import FileStoreClient
-import Transport
 
 /// The leader of an etcd cluster, at the endpoint that the user specified.
 final class EtcdSystem: LoadedSystem {

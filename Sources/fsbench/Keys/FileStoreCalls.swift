@@ -1,5 +1,5 @@
+import FSTransport
 import FileStoreClient
-import Transport
 
 /// The FileStore endpoint and the headers common to all requests.
 struct FileStoreTarget {

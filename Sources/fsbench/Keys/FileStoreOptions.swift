@@ -1,7 +1,7 @@
 import ArgumentParser
+import FSTransport
 import FileStoreClient
 import Foundation
-import Transport
 
 /// The options that select the FileStore cluster.
 struct FileStoreOptions: ParsableArguments {

@@ -1,4 +1,4 @@
-import Transport
+import FSTransport
 
 /// The subset of gRPC over HTTP/2 that unary calls need. See
 /// https://github.com/grpc/grpc/blob/master/doc/PROTOCOL-HTTP2.md

@@ -1,4 +1,4 @@
-import Primitives
+import FSPrimitives
 
 /// The keys of a run: numbers encoded in 16 bytes, so that byte order matches numeric order.
 enum Key {

@@ -1,6 +1,6 @@
+import FSPrimitives
+import FSTransport
 import Foundation
-import Primitives
-import Transport
 
 /// Loads the same keys into FileStore and a reference system, then alternates between them with random writes and
 /// reads.

@@ -1,6 +1,6 @@
 import ArgumentParser
+import FSTransport
 import FileStoreClient
-import Transport
 
 /// The options that select the systems under load.
 struct KeysSystemsOptions: ParsableArguments {

@@ -1,5 +1,5 @@
+import FSTransport
 import Glibc
-import Transport
 
 /// One kind of request in a load. An *item* is a number that identifies the subject of a request: a key or a group of
 /// keys.

@@ -1,7 +1,7 @@
+import FSPrimitives
+import FSRing
+import FSTransport
 import FileStoreClient
-import Primitives
-import Ring
-import Transport
 
 /// An HTTP/2 load generator with one thread, one ring and several connections, each with several requests in flight.
 ///

@@ -1,6 +1,6 @@
-import Primitives
-import Ring
-import Transport
+import FSPrimitives
+import FSRing
+import FSTransport
 
 /// One connection of a load: the socket, the HTTP/2 state and the requests in flight.
 ///

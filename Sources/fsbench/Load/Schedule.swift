@@ -1,4 +1,4 @@
-import Primitives
+import FSPrimitives
 
 /// The shape, size and rate of a load.
 struct LoadPlan {

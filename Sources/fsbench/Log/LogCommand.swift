@@ -1,8 +1,8 @@
 import ArgumentParser
+import FSJournal
+import FSPrimitives
+import FSRing
 import Foundation
-import Journal
-import Primitives
-import Ring
 
 /// `fsbench log`: measures durable journal appends. Compares single appends with fio's durable 4 KiB write, and
 /// measures group commit with 64 appends pending.

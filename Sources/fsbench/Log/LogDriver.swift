@@ -1,10 +1,10 @@
-import Schema
-import Journal
-import Primitives
-import Raft
-import Ring
-import Server
-import Tables
+import FSJournal
+import FSPrimitives
+import FSRaft
+import FSRing
+import FSSchema
+import FSServer
+import FSTables
 
 /// Drives the real journal on real files through the ring, with a single Raft group that appends.
 ///

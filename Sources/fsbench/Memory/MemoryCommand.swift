@@ -1,8 +1,8 @@
 import ArgumentParser
+import FSPrimitives
+import FSRing
+import FSStore
 import Glibc
-import Primitives
-import Ring
-import Store
 
 /// `fsbench memory`: compares page frame allocation with the C library's allocator and measures NUMA locality.
 struct MemoryCommand: ParsableCommand {

@@ -1,10 +1,10 @@
-import Journal
-import Node
-import Primitives
-import Ring
-import Server
-import Store
-import Tables
+import FSJournal
+import FSNode
+import FSPrimitives
+import FSRing
+import FSServer
+import FSStore
+import FSTables
 
 /// A node that starts from the data of a killed node. It runs the steps of `Boot` before listening and then the server
 /// loop, on real files but without peers or clients. Checkpoints are not carried out (the page file only grows), so the

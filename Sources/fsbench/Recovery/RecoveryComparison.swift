@@ -1,6 +1,6 @@
+import FSPrimitives
+import FSRing
 import Foundation
-import Primitives
-import Ring
 
 /// A stopwatch for CPU time and for wall-clock time, which includes waiting for the disk.
 private struct Stopwatch {

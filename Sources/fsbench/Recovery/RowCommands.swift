@@ -1,6 +1,6 @@
-import Schema
-import Primitives
-import Tables
+import FSPrimitives
+import FSSchema
+import FSTables
 
 /// Encodes rows as the commands that a node creates for PUT requests. The table has a text key and a text value.
 final class RowCommands {

@@ -1,10 +1,10 @@
+import FSNode
+import FSPrimitives
+import FSRaft
+import FSRing
+import FSStore
+import FSTables
 import Glibc
-import Node
-import Primitives
-import Raft
-import Ring
-import Store
-import Tables
 
 /// Fills the page file of a formatted lane, using the node's commands and the store's checkpoints. Keys are ascending,
 /// so pages are full and each is written once.
@@ -59,7 +59,8 @@ final class StoredRows {
   }
 
   /// Creates the table, inserts `count` rows and checkpoints them. Returns the checkpoint's applied index.
-  func fill(_ count: Int, _ commands: RowCommands, _ initialVoters: Raft.Configuration) throws(BenchError) -> LogIndex {
+  func fill(_ count: Int, _ commands: RowCommands, _ initialVoters: FSRaft.Configuration) throws(BenchError) -> LogIndex
+  {
     try apply(commands.createTable(initialVoter), LogIndex(1), system)
     try preparing { () throws(PrepareFailure) in try store.prepareShard(machine.shard) }
     store.createShard(machine.shard)
@@ -76,7 +77,7 @@ final class StoredRows {
     return last
   }
 
-  private func record(_ applied: LogIndex, _ machine: ShardMachine, _ initialVoters: Raft.Configuration)
+  private func record(_ applied: LogIndex, _ machine: ShardMachine, _ initialVoters: FSRaft.Configuration)
     throws(BenchError)
   {
     let record = ReplicaRecord(

@@ -1,6 +1,6 @@
 import ArgumentParser
+import FSRing
 import Foundation
-import Ring
 
 /// The reason why a benchmark produced no measurements.
 enum BenchError: Error, CustomStringConvertible {

@@ -1,6 +1,6 @@
+import FSRing
 import FileStoreClient
 import Foundation
-import Ring
 
 /// A minimal unencrypted HTTP/1.0 GET, for reading the metrics of other systems.
 enum PlainHTTP {

@@ -1,5 +1,5 @@
+import FSTransport
 import FileStoreClient
-import Transport
 
 /// A numbered set of tables, each with one text column.
 struct ManyTables {

@@ -1,8 +1,8 @@
 import ArgumentParser
+import FSPrimitives
+import FSTransport
 import FileStoreClient
 import Foundation
-import Primitives
-import Transport
 
 /// `fsbench tables`: measures the cost of idle tables and of writes spread over many tables.
 struct TablesCommand: ParsableCommand {

@@ -1,6 +1,6 @@
+import FSPrimitives
+import FSRing
 import Foundation
-import Primitives
-import Ring
 
 /// The directory of a cluster that has nodes on this machine.
 ///

@@ -1,5 +1,5 @@
-import Encoding
-import Primitives
+import FSEncoding
+import FSPrimitives
 import Yams
 
 /// The contents of `DIR/cluster.yaml`, which describes a local cluster.

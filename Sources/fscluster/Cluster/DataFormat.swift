@@ -1,10 +1,10 @@
+import FSNode
+import FSPrimitives
+import FSRaft
+import FSRing
+import FSStore
+import FSTransport
 import Foundation
-import Node
-import Primitives
-import Raft
-import Ring
-import Store
-import Transport
 
 /// Formats the data directories of a new cluster, or of a joining node.
 ///

@@ -1,9 +1,9 @@
-import Encoding
-import Schema
 import ArgumentParser
+import FSEncoding
+import FSSchema
+import FSTables
 import FileStoreClient
 import Foundation
-import Tables
 
 /// `fscluster export TABLE FILE|-`: writes all rows of a table to a file, in key order.
 struct Export: ParsableCommand {

@@ -1,9 +1,9 @@
-import Encoding
-import Schema
 import ArgumentParser
+import FSEncoding
+import FSSchema
+import FSTables
 import FileStoreClient
 import Foundation
-import Tables
 
 /// `fscluster import TABLE FILE|-`: loads the rows of a file into a table.
 struct Import: ParsableCommand {

@@ -1,8 +1,8 @@
-import Encoding
 import ArgumentParser
+import FSEncoding
+import FSPrimitives
+import FSTransport
 import Foundation
-import Primitives
-import Transport
 
 /// `fscluster init`: creates a local cluster: CAs, certificates, and each node's configuration and data directory.
 struct Init: ParsableCommand {

@@ -1,8 +1,8 @@
 import ArgumentParser
+import FSPrimitives
+import FSRing
+import FSSealing
 import Foundation
-import Primitives
-import Ring
-import Sealing
 
 /// `fscluster keys`: manages the encryption keys of local nodes.
 struct Keys: ParsableCommand {

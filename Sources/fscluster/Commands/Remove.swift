@@ -1,5 +1,5 @@
 import ArgumentParser
-import Node
+import FSNode
 
 /// `fscluster remove NODE`: moves all replicas off a node and removes it from the node directory.
 struct Remove: ParsableCommand {

@@ -1,6 +1,6 @@
-import Schema
 import ArgumentParser
-import Tables
+import FSSchema
+import FSTables
 
 /// `fscluster shards [TABLE]`: lists shards and their placement.
 struct Shards: ParsableCommand {

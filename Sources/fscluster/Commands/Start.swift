@@ -1,7 +1,7 @@
 import ArgumentParser
+import FSRing
 import FileStoreClient
 import Foundation
-import Ring
 
 /// `fscluster start [NODE…]`: starts local nodes and waits until they are ready.
 struct Start: ParsableCommand {

@@ -1,8 +1,8 @@
-import Encoding
 import ArgumentParser
+import FSEncoding
+import FSTables
 import FileStoreClient
 import Foundation
-import Tables
 
 /// `fscluster status`: shows the cluster's problems, health and nodes.
 struct Status: ParsableCommand {

@@ -1,7 +1,7 @@
 import ArgumentParser
+import FSTransport
 import FileStoreClient
 import Foundation
-import Transport
 
 /// `fscluster token`: issues a token for a client (`--user`) or a new node (`--join`), or revokes one (`--revoke`).
 struct Token: ParsableCommand {

@@ -1,6 +1,6 @@
-import Encoding
-import Schema
-import Tables
+import FSEncoding
+import FSSchema
+import FSTables
 
 /// Writes rows as CSV that `fscluster import` and PostgreSQL's `COPY` read back unchanged.
 ///

@@ -1,7 +1,7 @@
-import CLinux
+import FSCLinux
+import FSRing
 import FileStoreClient
 import Foundation
-import Ring
 
 /// Keeps a snapshot pinned exactly as long as this process needs it.
 ///

@@ -1,7 +1,7 @@
-import Schema
+import FSSchema
+import FSTables
 import FileStoreClient
 import Glibc
-import Tables
 
 /// Consecutive records of a file, from the time they are parsed until each is acknowledged or rejected.
 final class ImportChunk {

@@ -1,6 +1,6 @@
-import Encoding
+import FSEncoding
+import FSTables
 import Foundation
-import Tables
 
 /// The files that an import writes: rejected rows, acknowledged keys, and the state for `--resume`.
 struct ImportOutputs {

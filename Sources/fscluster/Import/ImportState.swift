@@ -1,6 +1,6 @@
-import Schema
+import FSSchema
+import FSTables
 import Foundation
-import Tables
 
 /// The contents of `FILE.fsimport`: how far an import got. The file is replaced about once a second and when the import ends.
 struct ImportState: Equatable, Codable {

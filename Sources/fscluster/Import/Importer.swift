@@ -1,8 +1,8 @@
-import Encoding
+import FSEncoding
+import FSPrimitives
+import FSTables
 import FileStoreClient
 import Foundation
-import Primitives
-import Tables
 
 /// What an import needs from a client. Tests substitute a fake server.
 protocol ImportClient: AnyObject {

@@ -1,6 +1,6 @@
-import Schema
+import FSSchema
+import FSTables
 import Foundation
-import Tables
 
 /// The part of a table description that import and export need. Other fields are ignored, so that the tables of a newer
 /// server can be imported too.

@@ -1,11 +1,11 @@
-import Encoding
-import Schema
-import Journal
-import Node
-import Primitives
-import Raft
-import Store
-import Tables
+import FSEncoding
+import FSJournal
+import FSNode
+import FSPrimitives
+import FSRaft
+import FSSchema
+import FSStore
+import FSTables
 
 /// A summary of what `dump` printed.
 struct DumpResult {

@@ -1,11 +1,11 @@
-import Encoding
+import FSEncoding
+import FSJournal
+import FSNode
+import FSPrimitives
+import FSRaft
+import FSSealing
+import FSStore
 import Foundation
-import Journal
-import Node
-import Primitives
-import Raft
-import Sealing
-import Store
 
 /// The result of `inspect`.
 struct InspectReport: Codable {

@@ -1,7 +1,7 @@
-import Node
-import Primitives
-import Store
-import Tables
+import FSNode
+import FSPrimitives
+import FSStore
+import FSTables
 
 /// Decides which shard of a checkpoint is authoritative for a row. Two shards can hold the same row during a merge, or
 /// when one of two neighbours lags. The newer of the shards whose span contains the key wins.

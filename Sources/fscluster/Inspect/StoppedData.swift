@@ -1,10 +1,10 @@
-import CLinux
+import FSCLinux
+import FSJournal
+import FSNode
+import FSPrimitives
+import FSSealing
+import FSStore
 import Foundation
-import Journal
-import Node
-import Primitives
-import Sealing
-import Store
 
 /// The data directory of a stopped node, opened for reading.
 final class StoppedData {

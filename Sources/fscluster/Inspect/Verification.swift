@@ -1,10 +1,10 @@
-import Journal
-import Node
-import Primitives
-import Raft
-import Sealing
-import Store
-import Tables
+import FSJournal
+import FSNode
+import FSPrimitives
+import FSRaft
+import FSSealing
+import FSStore
+import FSTables
 
 /// The result of `verify`.
 struct Verification: Codable {

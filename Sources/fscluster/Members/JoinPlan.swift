@@ -1,6 +1,6 @@
+import FSPrimitives
+import FSRing
 import Foundation
-import Primitives
-import Ring
 
 /// The name and address of a node that will join on this machine, validated before anything is changed.
 ///

@@ -1,6 +1,6 @@
+import FSPrimitives
+import FSRing
 import Foundation
-import Primitives
-import Ring
 
 /// Prepares a new local node to become a member. Every step is idempotent.
 ///

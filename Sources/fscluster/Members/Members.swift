@@ -1,6 +1,6 @@
+import FSPrimitives
 import FileStoreClient
 import Foundation
-import Primitives
 
 /// Reads and changes the membership of a cluster.
 ///

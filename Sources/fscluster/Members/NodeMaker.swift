@@ -1,7 +1,7 @@
+import FSPrimitives
+import FSRing
+import FSTransport
 import Foundation
-import Primitives
-import Ring
-import Transport
 
 /// Creates the directory of a joining node, or its missing parts. A new node directory or data directory appears
 /// atomically: it is built under a temporary name and then renamed.

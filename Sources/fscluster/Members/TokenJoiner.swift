@@ -1,9 +1,9 @@
+import FSNode
+import FSPrimitives
+import FSRing
+import FSTransport
 import FileStoreClient
 import Foundation
-import Node
-import Primitives
-import Ring
-import Transport
 
 /// `fscluster join --via`: adds a node on a machine that has only a join token. Every step is idempotent.
 ///

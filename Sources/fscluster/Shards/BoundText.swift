@@ -1,7 +1,7 @@
-import Encoding
-import Schema
+import FSEncoding
+import FSSchema
+import FSTables
 import Foundation
-import Tables
 
 /// Formats a shard boundary like a key in a URL path. `Table.appendPath` accepts only whole keys, but a boundary may
 /// end anywhere. From a decimal or a truncated fixed-width value onward, the encoding (Docs/Formats-tables.md) is shown
@@ -23,7 +23,8 @@ enum BoundText {
     case "bool": return rest.removeFirst() == 0 ? "false" : "true"
     case "int64" where rest.count >= 8: return String(takeNumber(&rest))
     case "timestamp" where rest.count >= 8: return time(microseconds: takeNumber(&rest))
-    case "uuid" where rest.count >= 16: return [4, 2, 2, 2, 6].map { Hex.encode(take($0, &rest)) }.joined(separator: "-")
+    case "uuid" where rest.count >= 16:
+      return [4, 2, 2, 2, 6].map { Hex.encode(take($0, &rest)) }.joined(separator: "-")
     case "text", "bytes":
       let bytes = takeEscaped(&rest)
       if type == "text" { return URLText.encoded(String(decoding: bytes, as: UTF8.self)) }

@@ -1,5 +1,5 @@
-import Schema
-import Tables
+import FSSchema
+import FSTables
 
 /// One row of `fscluster shards`: a shard's placement and the statistics that its leader reports.
 struct ShardLine: Encodable {

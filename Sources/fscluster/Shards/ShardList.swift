@@ -1,7 +1,7 @@
-import Schema
+import FSSchema
+import FSTables
 import FileStoreClient
 import Foundation
-import Tables
 
 /// `GET /v1/shards`, sorted by table and then by key.
 struct ShardList: Decodable {

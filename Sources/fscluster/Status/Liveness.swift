@@ -1,6 +1,6 @@
-import CLinux
+import FSCLinux
+import FSRing
 import Foundation
-import Ring
 
 /// The result of opening a TCP connection to a node's address from this machine.
 enum PortProbe: Equatable {

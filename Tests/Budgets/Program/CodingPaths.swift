@@ -1,9 +1,9 @@
-import Schema
-import Node
-import Primitives
-import Raft
-import Store
-import Tables
+import FSNode
+import FSPrimitives
+import FSRaft
+import FSSchema
+import FSStore
+import FSTables
 
 /// Converts a JSON batch of 100 rows into a command.
 final class BatchPath: HotPath {

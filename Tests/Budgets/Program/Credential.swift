@@ -1,5 +1,5 @@
-import Primitives
-import Transport
+import FSPrimitives
+import FSTransport
 
 /// The client's identity and both TLS contexts.
 struct Credential {

@@ -1,9 +1,9 @@
+import FSNode
+import FSPrimitives
+import FSRing
+import FSServer
+import FSTransport
 import Logging
-import Node
-import Primitives
-import Ring
-import Server
-import Transport
 
 /// The client-facing edge of a `Trio`'s leader, assembled as in `Boot`, with a copy of the `Server` loop.
 final class Edge {

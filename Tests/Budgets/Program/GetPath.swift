@@ -1,7 +1,7 @@
-import CLinux
+import FSCLinux
+import FSPrimitives
+import FSTransport
 import Glibc
-import Primitives
-import Transport
 
 /// Authenticated GETs over HTTP/2, from socket to socket. Covers the turn that receives and answers the requests, and
 /// the turn that sees the send complete.

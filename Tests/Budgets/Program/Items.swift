@@ -1,5 +1,5 @@
-import Node
-import Primitives
+import FSNode
+import FSPrimitives
 
 /// The rows that the paths use, with 11-byte keys and about 100 bytes each.
 enum Items {

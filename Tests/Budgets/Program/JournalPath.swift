@@ -1,6 +1,6 @@
-import Journal
-import Primitives
-import Raft
+import FSJournal
+import FSPrimitives
+import FSRaft
 
 /// Appends 64 separate entries of 100 bytes in one block. Covers building the block and confirming all appends after
 /// the durable write.

@@ -1,8 +1,8 @@
-import Journal
-import Node
-import Primitives
-import Raft
-import Store
+import FSJournal
+import FSNode
+import FSPrimitives
+import FSRaft
+import FSStore
 
 /// A node of `Trio` and its pending effects. Its log accepts every write and is never read back. Its pages stay in
 /// memory.

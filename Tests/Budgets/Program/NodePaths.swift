@@ -1,5 +1,5 @@
-import Node
-import Primitives
+import FSNode
+import FSPrimitives
 
 /// PUTs that replace existing rows, measured on the leader from request to reply. Covers the turns for the requests,
 /// the leader's durable write and each follower's acknowledgement.

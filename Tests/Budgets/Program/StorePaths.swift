@@ -1,6 +1,6 @@
-import Primitives
-import Store
-import Tables
+import FSPrimitives
+import FSStore
+import FSTables
 
 /// An in-memory store with 100 000 rows of random 16-byte keys and 100-byte values. It never checkpoints.
 final class FilledStore {

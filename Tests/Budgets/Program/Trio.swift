@@ -1,8 +1,8 @@
-import Journal
-import Node
-import Primitives
-import Raft
-import Store
+import FSJournal
+import FSNode
+import FSPrimitives
+import FSRaft
+import FSStore
 
 /// Three in-memory nodes that hold the items. Time advances with each turn.
 ///

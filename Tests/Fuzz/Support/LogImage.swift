@@ -1,7 +1,7 @@
-import Primitives
-import Raft
+import FSPrimitives
+import FSRaft
 
-@testable import Journal
+@testable import FSJournal
 
 /// In-memory journal files.
 final class LogFiles: JournalSource {

@@ -1,6 +1,6 @@
-import Primitives
+import FSPrimitives
 
-@testable import Store
+@testable import FSStore
 
 /// An in-memory page file. Copies share their pages until they are written.
 struct PageFile: PageSource {

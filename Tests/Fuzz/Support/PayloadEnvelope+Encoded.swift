@@ -1,6 +1,6 @@
-import Primitives
+import FSPrimitives
 
-@testable import Node
+@testable import FSNode
 
 extension PayloadEnvelope {
   /// Returns the encoding that precedes the messages of a payload.

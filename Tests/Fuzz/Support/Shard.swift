@@ -1,10 +1,10 @@
-import Node
-import Primitives
-import Raft
-import Store
+import FSNode
+import FSPrimitives
+import FSRaft
+import FSStore
 
-@testable import Schema
-@testable import Tables
+@testable import FSSchema
+@testable import FSTables
 
 /// A shard with a few tables and rows, opened from a shared image, and the node logic needed to drive it.
 final class Shard {
@@ -35,7 +35,7 @@ final class Shard {
 
   /// Applies one command. Returns nil if the store is out of space.
   @discardableResult
-  func apply(_ command: [UInt8]) -> Tables.Reply? {
+  func apply(_ command: [UInt8]) -> FSTables.Reply? {
     version += 1
     return command.withBytes { raw in
       missingNothing { () throws(PageDamage) in

@@ -1,9 +1,9 @@
-import Journal
-import Primitives
-import Raft
-import Store
+import FSJournal
+import FSPrimitives
+import FSRaft
+import FSStore
 
-@testable import Node
+@testable import FSNode
 
 /// One node of a three-node cluster, on in-memory files. Unless the input overrides them, its two simulated peers vote
 /// for it and acknowledge its messages.

@@ -1,6 +1,6 @@
-import Primitives
+import FSPrimitives
 
-@testable import Store
+@testable import FSStore
 
 /// A page file with two checkpoints: small rows across several leaves, long values in overflow pages, and an empty
 /// shard. Also records the rows at each checkpoint and the location of every pointer.

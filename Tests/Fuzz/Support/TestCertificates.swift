@@ -1,6 +1,6 @@
-import Primitives
+import FSPrimitives
 
-@testable import Transport
+@testable import FSTransport
 
 /// A cluster's CAs, created once per process.
 enum TestCertificates {

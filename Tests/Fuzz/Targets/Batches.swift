@@ -1,7 +1,7 @@
-import Primitives
+import FSPrimitives
 
-@testable import Schema
-@testable import Tables
+@testable import FSSchema
+@testable import FSTables
 
 extension FuzzTarget {
   /// The body of `POST /v1/batch`.
@@ -17,7 +17,7 @@ extension FuzzTarget {
     switch reply {
     case .batch(let outcomes):
       var json: [UInt8] = []
-      Tables.Reply.appendResults(outcomes, to: &json)
+      FSTables.Reply.appendResults(outcomes, to: &json)
       checkJSON(json)
     case .batchFailed(_, let outcome):
       require(outcome != .malformed, "a generated batch is well-formed")
@@ -52,9 +52,9 @@ extension FuzzTarget {
     shard.checkInvariants()
   }
 
-  private static func checkReplyIsReadBack(_ reply: Tables.Reply) {
+  private static func checkReplyIsReadBack(_ reply: FSTables.Reply) {
     do throws(DecodeError) {
-      let again = try decode(reply.encoded()) { reader throws(DecodeError) in try Tables.Reply(from: &reader) }
+      let again = try decode(reply.encoded()) { reader throws(DecodeError) in try FSTables.Reply(from: &reader) }
       require(again == reply, "a reply survives a round trip")
     } catch { fatalError("cannot decode an encoded reply: \(error.message)") }
   }

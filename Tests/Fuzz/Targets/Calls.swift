@@ -1,10 +1,10 @@
-import Encoding
-import Schema
-import Primitives
-import Tables
+import FSEncoding
+import FSPrimitives
+import FSSchema
+import FSTables
 
-@testable import Node
-@testable import Server
+@testable import FSNode
+@testable import FSServer
 
 extension FuzzTarget {
   /// gRPC calls: a byte that selects the method, then its message. The table has one column per type, named after it.

@@ -1,6 +1,6 @@
-import Primitives
+import FSPrimitives
 
-@testable import Transport
+@testable import FSTransport
 
 extension FuzzTarget {
   /// The bytes that a server sends to our HTTP/2 client.

@@ -1,4 +1,4 @@
-@testable import Server
+@testable import FSServer
 
 extension FuzzTarget {
   /// A node's settings. `FILESTORED_NAME=value` lines are its environment, `--name=value` lines are its flags, and all

@@ -1,8 +1,8 @@
-import Node
-import Primitives
+import FSNode
+import FSPrimitives
 
-@testable import Server
-@testable import Transport
+@testable import FSServer
+@testable import FSTransport
 
 extension FuzzTarget {
   /// An accepted connection from its first byte: HTTP/2, HTTP/1.1, the peer protocol or TLS.

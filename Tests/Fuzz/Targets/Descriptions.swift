@@ -1,7 +1,7 @@
-import Primitives
+import FSPrimitives
 
-@testable import Schema
-@testable import Tables
+@testable import FSSchema
+@testable import FSTables
 
 extension FuzzTarget {
   /// The body of `POST /v1/tables`. A valid table is created, described, dropped and removed.

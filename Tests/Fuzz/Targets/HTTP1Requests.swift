@@ -1,7 +1,7 @@
-import Primitives
+import FSPrimitives
 
-@testable import Server
-@testable import Transport
+@testable import FSServer
+@testable import FSTransport
 
 extension FuzzTarget {
   /// The requests of one HTTP/1.1 connection.

@@ -1,7 +1,7 @@
-import Encoding
-import Primitives
+import FSEncoding
+import FSPrimitives
 
-@testable import Transport
+@testable import FSTransport
 
 extension FuzzTarget {
   /// Tokens: a line with a token as a client sends it, followed by the claims of a signed token.

@@ -1,9 +1,9 @@
 import CFuzzer
 import Glibc
 
-@testable import Encoding
-@testable import Schema
-@testable import Tables
+@testable import FSEncoding
+@testable import FSSchema
+@testable import FSTables
 @testable import fscluster
 
 extension FuzzTarget {

@@ -1,7 +1,7 @@
-import Primitives
-import Raft
+import FSPrimitives
+import FSRaft
 
-@testable import Journal
+@testable import FSJournal
 
 extension FuzzTarget {
   /// Recovery and inspection of a log whose files were edited.

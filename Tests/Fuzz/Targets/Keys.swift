@@ -1,7 +1,7 @@
-import Primitives
+import FSPrimitives
 
-@testable import Schema
-@testable import Tables
+@testable import FSSchema
+@testable import FSTables
 
 extension FuzzTarget {
   /// Keys in paths and in JSON: a line with the table, a line with the key's path segment, then a key as JSON.

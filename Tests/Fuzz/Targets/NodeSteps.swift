@@ -1,7 +1,7 @@
-import Primitives
+import FSPrimitives
 
-@testable import Node
-@testable import Raft
+@testable import FSNode
+@testable import FSRaft
 
 extension FuzzTarget {
   /// Inputs to a running node from clients and peers: arbitrary requests and status messages, and Raft messages with

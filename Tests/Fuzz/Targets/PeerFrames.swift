@@ -1,7 +1,7 @@
-import Primitives
+import FSPrimitives
 
-@testable import Server
-@testable import Transport
+@testable import FSServer
+@testable import FSTransport
 
 extension FuzzTarget {
   /// The stream of frames from a peer, and their contents: hello, payloads and parts.

@@ -1,8 +1,8 @@
-import Primitives
-import Raft
-import Tables
+import FSPrimitives
+import FSRaft
+import FSTables
 
-@testable import Node
+@testable import FSNode
 
 extension FuzzTarget {
   /// A payload from a peer: an envelope and messages.

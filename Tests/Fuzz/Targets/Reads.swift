@@ -1,8 +1,8 @@
-import Primitives
+import FSPrimitives
 
-@testable import Encoding
-@testable import Schema
-@testable import Tables
+@testable import FSEncoding
+@testable import FSSchema
+@testable import FSTables
 
 extension FuzzTarget {
   /// Reads: a line `scan TABLE` and a query, a line `lookup` and JSON, or a line `bytes` and an encoded read as a

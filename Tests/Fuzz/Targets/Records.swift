@@ -1,11 +1,11 @@
-import Schema
-import Primitives
-import Raft
-import Tables
-import Transport
+import FSPrimitives
+import FSRaft
+import FSSchema
+import FSTables
+import FSTransport
 
-@testable import Node
-@testable import Server
+@testable import FSNode
+@testable import FSServer
 
 extension FuzzTarget {
   /// Small binary records. The first byte selects the record type. A trailing checksum, if any, is recomputed.
@@ -24,7 +24,7 @@ extension FuzzTarget {
     case 1: checkRoundTrip(sealed(bytes)) { (bytes) throws(DecodeError) in try startedAgain(bytes) }
     case 2:
       checkRoundTrip(bytes, addsGoal: true) { (bytes) throws(DecodeError) in
-        try Raft.Configuration(decoding: bytes).encoded()
+        try FSRaft.Configuration(decoding: bytes).encoded()
       }
     case 3: checkRoundTrip(bytes) { (bytes) throws(DecodeError) in try rebuilt(bytes) }
     case 4: reply(bytes)
@@ -85,8 +85,8 @@ extension FuzzTarget {
 
   private static func reply(_ bytes: [UInt8]) {
     do throws(DecodeError) {
-      let reply = try decode(bytes) { reader throws(DecodeError) in try Tables.Reply(from: &reader) }
-      let again = try decode(reply.encoded()) { reader throws(DecodeError) in try Tables.Reply(from: &reader) }
+      let reply = try decode(bytes) { reader throws(DecodeError) in try FSTables.Reply(from: &reader) }
+      let again = try decode(reply.encoded()) { reader throws(DecodeError) in try FSTables.Reply(from: &reader) }
       require(again == reply, "a reply survives a round trip")
       _ = reply.rejection(table: "t")
     } catch {}
@@ -115,7 +115,7 @@ extension FuzzTarget {
   private static func recordSeeds() -> [[UInt8]] {
     var peers = PeerMemory()
     peers.noteStart(DirectoryMark(boot: 2, nonce: 3, sequence: 4), of: SoloNode.member(2))
-    let initialVoters = Raft.Configuration(voters: (1...3).map { SoloNode.member($0) })
+    let initialVoters = FSRaft.Configuration(voters: (1...3).map { SoloNode.member($0) })
     let record = ReplicaRecord(
       appliedIndex: LogIndex(5), appliedOrdinal: 1, appliedTerm: Term(2), totals: ShardTotals(),
       configurationIndex: LogIndex(1), configuration: initialVoters,
@@ -134,7 +134,7 @@ extension FuzzTarget {
     ] + replies.map { [4] + $0.encoded() } + SystemTables.all.map { [6] + $0.description.encoded() }
   }
 
-  private static let replies: [Tables.Reply] = [
+  private static let replies: [FSTables.Reply] = [
     .row(.conditionFailed(current: Timestamp(3))), .batch([.created(Timestamp(3)), .checked(nil)]),
     .batchFailed(operation: 2, .rowTooLarge(7)), .tableCreated(SystemTables.revoked.description),
     .tableDropped(TableID(100)), .tableRemoved(TableID(100)), .tableDropping, .closed, .held, .malformed, .nodeSet,

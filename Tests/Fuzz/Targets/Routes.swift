@@ -1,9 +1,9 @@
-import Primitives
-import Tables
+import FSPrimitives
+import FSTables
 
-@testable import Node
-@testable import Server
-@testable import Transport
+@testable import FSNode
+@testable import FSServer
+@testable import FSTransport
 
 extension FuzzTarget {
   /// Requests: a line `METHOD TARGET`, lines `header: value`, an empty line, the body.

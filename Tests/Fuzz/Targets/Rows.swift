@@ -1,8 +1,8 @@
-import Primitives
+import FSPrimitives
 
-@testable import Encoding
-@testable import Schema
-@testable import Tables
+@testable import FSEncoding
+@testable import FSSchema
+@testable import FSTables
 
 extension FuzzTarget {
   /// Single-row writes as clients send them: a line `put|patch|delete TABLE KEY [ETAG|*]`, then JSON.

@@ -1,6 +1,6 @@
-import Primitives
+import FSPrimitives
 
-@testable import Store
+@testable import FSStore
 
 extension FuzzTarget {
   /// Opening, verifying and reading a page file that was edited.

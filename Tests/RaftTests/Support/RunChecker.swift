@@ -1,8 +1,8 @@
 // Checks Raft's safety properties across all replicas over a whole run.
 
-import Primitives
+import FSPrimitives
 
-@testable import Raft
+@testable import FSRaft
 
 /// Collects violations instead of trapping, so that a test can print the seed.
 final class RunChecker {

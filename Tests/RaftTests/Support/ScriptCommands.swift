@@ -10,9 +10,9 @@
 //     lose N after=INDEX [from=INDEX through=INDEX] (damage a crashed replica's log after its checkpoint)
 //     deliver, drop, duplicate [1->2] [KIND] [nth=]     send 1->2 KIND term= … (inject a message)
 
-import Primitives
+import FSPrimitives
 
-@testable import Raft
+@testable import FSRaft
 
 struct ScriptLine {
   let name: String

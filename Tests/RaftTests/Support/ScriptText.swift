@@ -1,8 +1,8 @@
 // The text form of messages and effects in scripts.
 
-import Primitives
+import FSPrimitives
 
-@testable import Raft
+@testable import FSRaft
 
 extension RaftMessage {
   var line: String { "\(from)->\(to) \(term) \(body.text)" }

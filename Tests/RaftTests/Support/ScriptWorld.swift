@@ -1,8 +1,8 @@
 // The environment of a script: passive replicas, one clock, and messages and requests that wait for a command.
 
-import Primitives
+import FSPrimitives
 
-@testable import Raft
+@testable import FSRaft
 
 final class ScriptWorld {
   struct Replica {

@@ -1,8 +1,8 @@
 // The client workload and fault injection.
 
-import Primitives
+import FSPrimitives
 
-@testable import Raft
+@testable import FSRaft
 
 extension TestCluster {
   // MARK: Clients

@@ -1,9 +1,9 @@
 // A seeded, single-threaded simulation of three replicas with virtual time, clock drift, an unreliable network, slow
 // disks and crashes. Most seeds also change the membership among five machines.
 
-import Primitives
+import FSPrimitives
 
-@testable import Raft
+@testable import FSRaft
 
 final class TestCluster {
   struct Replica {

@@ -1,8 +1,8 @@
 // A model of a replica's disk: the durable state and the pending persist requests.
 
-import Primitives
+import FSPrimitives
 
-@testable import Raft
+@testable import FSRaft
 
 struct TestDisk {
   private(set) var hardState = HardState()

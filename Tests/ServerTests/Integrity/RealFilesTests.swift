@@ -1,14 +1,14 @@
+import FSJournal
+import FSNode
+import FSPrimitives
+import FSRing
+import FSStore
 import Foundation
-import Journal
-import Node
-import Primitives
-import Ring
-import Store
 import TestNodes
 import TestScale
 import Testing
 
-@testable import Server
+@testable import FSServer
 
 /// Repeats the in-memory integrity tests on real files, opened as `filestored` opens them. Also tests foreign and
 /// incomplete directories.

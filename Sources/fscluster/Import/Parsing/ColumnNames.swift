@@ -1,5 +1,5 @@
+import FSTables
 import Glibc
-import Tables
 
 /// A list of column names. Names are compared byte by byte, as the server compares them, and not by Unicode equivalence.
 struct ColumnNames {

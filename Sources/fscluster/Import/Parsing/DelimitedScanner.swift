@@ -1,5 +1,5 @@
-import Encoding
-import Tables
+import FSEncoding
+import FSTables
 
 /// Splits one record of a delimited file into fields: CSV (RFC 4180), and the backslash formats of PostgreSQL and MySQL.
 ///

@@ -1,5 +1,5 @@
+import FSTables
 import Glibc
-import Tables
 
 /// Splits a stream into records.
 ///

@@ -1,6 +1,6 @@
-import Encoding
-import Schema
-import Tables
+import FSEncoding
+import FSSchema
+import FSTables
 
 /// Turns records into the `put` operations of a batch.
 ///

@@ -1,6 +1,6 @@
-import Encoding
-import Schema
-import Tables
+import FSEncoding
+import FSSchema
+import FSTables
 
 /// Derives a table's columns from all records of a file, for `--create`.
 ///

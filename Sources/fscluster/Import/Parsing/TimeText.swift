@@ -1,6 +1,6 @@
-import Schema
+import FSSchema
+import FSTables
 import Foundation
-import Tables
 
 /// A date and time as databases write them: `YYYY-MM-DD[( |T)HH:MM[:SS[.fraction]][ ][Z|UTC|±HH[:MM[:SS]]]]`.
 struct TimeText {

@@ -1,7 +1,7 @@
-import Encoding
-import Schema
+import FSEncoding
+import FSSchema
+import FSTables
 import Foundation
-import Tables
 
 /// How a file spells binary values.
 enum BytesEncoding: String, CaseIterable {
@@ -94,11 +94,11 @@ struct ValueConverter {
     switch type {
     case .int64 where number.isCanonicalInt64: out.append(contentsOf: number.text)
     case .int64:
-      guard let exact = Schema.Decimal(number.string), exact.scale == 0, let value = Int64(exactly: exact.coefficient)
+      guard let exact = FSSchema.Decimal(number.string), exact.scale == 0, let value = Int64(exactly: exact.coefficient)
       else { throw invalid(number.text, type) }
       Value.int64(value).appendJSON(to: &out)
     case .decimal:
-      guard number.isCanonicalDecimal || Schema.Decimal(number.string) != nil else {
+      guard number.isCanonicalDecimal || FSSchema.Decimal(number.string) != nil else {
         throw RowError("\(number.text.excerpt) has more than the 38 digits of a decimal")
       }
       _ = appendJSONString(validating: number.text, to: &out)
