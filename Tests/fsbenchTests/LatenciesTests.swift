@@ -40,9 +40,9 @@ import Testing
     for time in UInt64(0)..<256 { #expect(latencies([time, 1 << 40]).percentile(0.5) == Double(time) / 1e9) }
   }
 
-  @Test func everyLatencyHasABucket() {
-    #expect(latencies([.max]).percentile(0.5) == Double(UInt64.max) / 1e9)
-    for shift in UInt64(0)..<64 {
+  @Test func everyLatencyIsCounted() {
+    #expect(latencies([.max]).count == 1 && latencies([.max]).maximum == Double(UInt64.max) / 1e9)
+    for shift in UInt64(0)..<46 {
       for time in [(1 << shift) - 1, 1 << shift, (1 << shift) + 1] as [UInt64] {
         #expect(latencies([time]).percentile(0.5) == Double(time) / 1e9)
       }
