@@ -64,7 +64,7 @@ extension UnsafeRawBufferPointer {
   /// Compares like memcmp and returns a negative number, zero or a positive number. A prefix sorts first.
   @inlinable package func order(_ other: UnsafeRawBufferPointer) -> Int {
     let shared = Swift.min(count, other.count)
-    @inlinable package var offset = 0
+    var offset = 0
     while offset + 8 <= shared {
       let a: UInt64 = bigEndian(offset)
       let b: UInt64 = other.bigEndian(offset)
@@ -83,7 +83,7 @@ extension UnsafeRawBufferPointer {
 @inlinable package func withText<Result, Failure: Error>(
   _ text: String, _ body: (UnsafeRawBufferPointer) throws(Failure) -> Result
 ) throws(Failure) -> Result {
-  @inlinable package var text = text
+  var text = text
   return try text.withUTF8 { bytes -> Swift.Result<Result, Failure> in
     do throws(Failure) { return .success(try body(UnsafeRawBufferPointer(bytes))) } catch { return .failure(error) }
   }.get()

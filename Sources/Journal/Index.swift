@@ -103,13 +103,13 @@ struct ShardLog: Sendable {
 
   @inline(__always) mutating func prefetch(_ depth: PrefetchDepth) {
     switch depth {
-    case .first: withUnsafeBytes(of: &self) { Primitives.prefetch($0.baseAddress, bytes: $0.count + 63) }
+    case .first: withUnsafeBytes(of: &self) { FSPrimitives.prefetch($0.baseAddress, bytes: $0.count + 63) }
     case .second:
-      Primitives.prefetch(list: &spans)
-      Primitives.prefetch(list: &places, bytes: 64)
+      FSPrimitives.prefetch(list: &spans)
+      FSPrimitives.prefetch(list: &places, bytes: 64)
     case .third:
       _ = places.withContiguousMutableStorageIfAvailable {
-        Primitives.prefetch($0.baseAddress?.advanced(by: max(0, $0.count - 1)), bytes: 128)
+        FSPrimitives.prefetch($0.baseAddress?.advanced(by: max(0, $0.count - 1)), bytes: 128)
       }
     }
   }

@@ -19,6 +19,8 @@ package struct JSONError: Error, Equatable {
   /// Byte offset in the text.
   package var offset: Int
 
+  package init(kind: Kind, offset: Int) { (self.kind, self.offset) = (kind, offset) }
+
   package var text: String {
     let what =
       switch kind {

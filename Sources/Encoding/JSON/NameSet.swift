@@ -13,6 +13,8 @@ package struct NameSet {
   /// The unescaped names, concatenated.
   private var text: [UInt8] = []
 
+  package init() {}
+
   /// Returns the mark to pass to `end`.
   package func begin() -> (names: Int, text: Int) { (names.count, text.count) }
 

@@ -44,7 +44,7 @@ extension Replica {
 
 extension RaftGroup.FollowerStatus {
   /// It has said so, and that a checkpoint holds it. The levels that take no entries say nothing of that.
-  var hasState: Bool { ackedSentAt > .zero && (room == .ample || room == .scarce) }
+  var hasState: Bool { ackedSentAt > .zero && (capacity == .ample || capacity == .scarce) }
 }
 
 extension Member {

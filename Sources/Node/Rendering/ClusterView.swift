@@ -186,7 +186,7 @@ struct ClusterView {
     json.add("applied_index", replica.appliedIndex.rawValue)
     json.add("last_index", replica.lastIndex.rawValue)
     json.add("held_by_all_index", replica.heldByAll.rawValue)
-    json.add("state_hash", replica.stateHash.map(hex))
+    json.add("state_hash", replica.stateHash.map { Hex.encode(number: $0) })
     json.add("rows", replica.rows)
     if replica.role == RaftGroup.Role.leader.text, let report = replicaSet.replica(replica.shard)?.place.report {
       json.add("bytes", report.bytes)

@@ -342,12 +342,14 @@ package func formatLane(identity: StoreIdentity, initialVoters: Configuration) -
         UnsafeRawBufferPointer(rebasing: raw[Store.pageBytes...]), fileBytes: UInt64(raw.count), identity: identity,
         limits: limits)
     }
-    try store.prepareShard(ShardID.system)
-    store.createShard(ShardID.system)
-    store.setMetadata(ShardID.system, record.encoded())
-    store.endWrite()
     // Each superblock must have the shard, so that the node can start from either one.
-    for _ in 0..<2 { writeCheckpoint(of: store, to: &image) }
+    for isFirst in [true, false] {
+      try store.prepareShard(ShardID.system)
+      if isFirst { store.createShard(ShardID.system) }
+      store.setMetadata(ShardID.system, record.encoded())
+      store.endWrite()
+      writeCheckpoint(of: store, to: &image)
+    }
   } catch { preconditionFailure("an empty store in memory opens and takes a shard: \(error)") }
   return image
 }

@@ -5,7 +5,7 @@ import FSEncoding
 package final class Table: Sendable {
   package let description: TableDescription
   /// The layout of each column, in table order.
-  package let plans: [ColumnPlan]
+  let plans: [ColumnPlan]
   /// Indexes of the key columns, in key order.
   package let keyColumns: [Int]
   /// Indexes of the variable-length non-key columns, in row order.
@@ -33,6 +33,8 @@ package final class Table: Sendable {
   package var name: String { description.name }
   package var schema: UInt32 { description.schema }
   package var nameBytes: [UInt8] { Array(name.utf8) }
+
+  package func columnID(at index: Int) -> UInt16 { plans[index].id }
 
   package func isNamed(_ other: UnsafeRawBufferPointer) -> Bool { withText(name) { $0.equals(other) } }
 

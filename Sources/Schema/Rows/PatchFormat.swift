@@ -18,7 +18,7 @@ package enum PatchFormat {
 
   /// Calls `change` with each column and the location of its cell in `patch`, or nil for null. Returns false if the
   /// patch is not valid for the table, possibly after some calls to `change`.
-  package static func forEach(
+  static func forEach(
     _ patch: UnsafeRawBufferPointer, _ table: Table, _ change: (ColumnPlan, CellPart?) -> Void
   ) -> Bool {
     var reader = ByteReader(patch)

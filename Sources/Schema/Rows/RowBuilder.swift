@@ -4,6 +4,8 @@ package struct RowBuilder {
   private var head: [UInt8] = []
   private var parts: [CellPart] = []
 
+  package init() {}
+
   /// Starts with the table's defaults.
   package mutating func begin(_ table: Table) {
     head.removeAll(keepingCapacity: true)
@@ -20,9 +22,17 @@ package struct RowBuilder {
     for i in 0..<row.table.variableColumns.count { parts.append(row.variablePart(i)) }
   }
 
+  /// Applies a patch, whose bytes must later be passed to `append` as `input`. Returns false if it is not valid.
+  package mutating func apply(patch: UnsafeRawBufferPointer, _ table: Table) -> Bool {
+    let noScratch = UnsafeRawBufferPointer(start: nil, count: 0)
+    return PatchFormat.forEach(patch, table) { plan, part in
+      set(plan, nullOffset: table.nullOffset, to: part, input: patch, scratch: noScratch)
+    }
+  }
+
   /// Sets a non-key column; nil means null. A fixed-width cell is copied now, and a variable-length cell is copied by
   /// `append`.
-  package mutating func set(
+  mutating func set(
     _ plan: ColumnPlan, nullOffset: Int, to part: CellPart?, input: UnsafeRawBufferPointer,
     scratch: UnsafeRawBufferPointer
   ) {

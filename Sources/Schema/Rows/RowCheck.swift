@@ -35,7 +35,7 @@ extension Table {
     if case .variable = plan.place { cell.isEmpty } else { cell.allSatisfy { $0 == 0 } }
   }
 
-  package func isNull(_ plan: ColumnPlan, _ bytes: UnsafeRawBufferPointer) -> Bool {
+  func isNull(_ plan: ColumnPlan, _ bytes: UnsafeRawBufferPointer) -> Bool {
     guard let bit = plan.nullBit else { return false }
     return bytes[nullOffset + bit / 8] & (1 << UInt8(bit % 8)) != 0
   }

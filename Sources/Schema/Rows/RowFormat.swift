@@ -76,10 +76,10 @@ package struct RowView {
     self.table = table
   }
 
-  package func isNull(_ plan: ColumnPlan) -> Bool { table.isNull(plan, bytes) }
+  func isNull(_ plan: ColumnPlan) -> Bool { table.isNull(plan, bytes) }
 
   /// Returns the cell of a non-key column, or nil if it is null.
-  package func cell(_ plan: ColumnPlan) -> UnsafeRawBufferPointer? {
+  func cell(_ plan: ColumnPlan) -> UnsafeRawBufferPointer? {
     if isNull(plan) { return nil }
     switch plan.place {
     case .fixed(let offset, let width): return bytes.part(offset, width)

@@ -50,7 +50,7 @@ enum CellError: Error {
 extension JSONScanner {
   /// Reads the next value as a cell of `type`, or returns nil for null. Bytes that need conversion are written to
   /// `scratch`.
-  package mutating func cell(
+  mutating func cell(
     _ type: ColumnType, scratch: inout [UInt8], names: inout NameSet
   ) throws(CellError) -> CellPart? {
     let next = peek()

@@ -65,7 +65,7 @@ package enum Value: Hashable, Sendable {
   }
 
   /// Parses all of `text` as one JSON value of `type`.
-  package init(_ type: ColumnType, json text: UnsafeRawBufferPointer) throws(CellError) {
+  init(_ type: ColumnType, json text: UnsafeRawBufferPointer) throws(CellError) {
     var scanner = JSONScanner(text)
     var scratch: [UInt8] = []
     var names = NameSet()

@@ -59,7 +59,7 @@ struct MessageInflater {
         let space = min(buffer.count, bytesMax - output.count)
         stream.pointee.next_out = buffer.baseAddress
         stream.pointee.avail_out = UInt32(space)
-        status = CZlib.inflate(stream, Z_NO_FLUSH)
+        status = FSCZlib.inflate(stream, Z_NO_FLUSH)
         output.append(contentsOf: UnsafeBufferPointer(rebasing: buffer[..<(space - Int(stream.pointee.avail_out))]))
       }
     }

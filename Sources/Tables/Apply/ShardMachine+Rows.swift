@@ -125,11 +125,8 @@ extension ShardMachine {
   private func appendPatched(
     _ patch: UnsafeRawBufferPointer, _ table: Table, _ row: UnsafeRawBufferPointer
   ) -> Int? {
-    let nothing = UnsafeRawBufferPointer(start: nil, count: 0)
     buffers.staging.builder.begin(RowView(row, table))
-    let isPatch = PatchFormat.forEach(patch, table) { plan, part in
-      buffers.staging.builder.set(plan, nullOffset: table.nullOffset, to: part, input: patch, scratch: nothing)
-    }
+    let isPatch = buffers.staging.builder.apply(patch: patch, table)
     return isPatch ? buffers.staging.appendBuiltRow(input: patch, base: row) : nil
   }
 

@@ -76,7 +76,7 @@ struct KeyRange: Equatable {
     }
     // Either guess would silently return the wrong rows to some callers.
     if isText, table.keyColumns.count > 1,
-      text.indices.contains(where: { URLText.escapedByte(at: $0, in: text) == comma })
+      text.indices.contains(where: { Percent.escapedByte(at: $0, in: text) == comma })
     {
       throw table.invalidKey(
         "Table \(table.name) has a composite key (\(table.keyList)), so %2C in start, end or prefix could be "

@@ -136,7 +136,7 @@ package struct ReadWriter {
   private mutating func appendColumns(_ table: Table, _ indexes: [Int]?) {
     if let indexes {
       bytes.appendLittleEndian(UInt16(indexes.count))
-      for index in indexes { bytes.appendLittleEndian(table.plans[index].id) }
+      for index in indexes { bytes.appendLittleEndian(table.columnID(at: index)) }
     } else {
       bytes.appendLittleEndian(ReadFormat.allColumns)
     }

@@ -14,7 +14,7 @@ enum BoundText {
       guard !rest.isEmpty, let value = take(type, from: &rest) else { break }
       values.append(value)
     }
-    if !rest.isEmpty { values.append("0x" + hex(rest)) }
+    if !rest.isEmpty { values.append("0x" + Hex.encode(rest)) }
     return values.joined(separator: ",")
   }
 
