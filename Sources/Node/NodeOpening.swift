@@ -359,11 +359,14 @@ package func formatLane(identity: StoreIdentity, founders: Configuration) -> [UI
         UnsafeRawBufferPointer(rebasing: raw[Store.pageBytes...]), fileBytes: UInt64(raw.count), identity: identity,
         limits: limits)
     }
-    try store.prepareShard(Node.systemShard)
-    store.createShard(Node.systemShard)
-    store.setMetadata(Node.systemShard, record.encoded())
-    store.endWrite()
-    writeCheckpoint(of: store, to: &image)
+    // Each superblock must have the shard, so that the node can start from either one.
+    for isFirst in [true, false] {
+      try store.prepareShard(Node.systemShard)
+      if isFirst { store.createShard(Node.systemShard) }
+      store.setMetadata(Node.systemShard, record.encoded())
+      store.endWrite()
+      writeCheckpoint(of: store, to: &image)
+    }
   } catch { preconditionFailure("an empty store in memory opens and takes a shard: \(error)") }
   return image
 }

@@ -219,6 +219,12 @@ import Testing
     #expect(node.rows.raft.term == .zero)
   }
 
+  @Test(arguments: [0, 1]) func aFormattedLaneOpensFromEitherSuperblock(damaged: Int) throws {
+    var pages = image
+    pages[damaged * Store.pageBytes + 100] ^= 1
+    #expect(try open(pages).rows.appliedIndex == .zero)
+  }
+
   @Test func noFileAndAShortFileAreTold() {
     guard case .noPageFile = refusal({ () throws(OpenRefusal) in try open([]) }) else {
       Issue.record("an empty directory")
