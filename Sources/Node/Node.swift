@@ -1,10 +1,10 @@
-// Node: the composition. One lane's journal and store, the replicas placed on it, the requests that wait, and the
-// links to other nodes, behind one door:
+// A node: one lane's journal and store, its replicas, the pending requests and the links to other nodes. It has one
+// entry point:
 //
 //     node.step(event, at: now, into: &effects)
 //
-// Events are facts (a payload came, a log write is durable, a request arrived), effects are orders (send, write,
-// reply). Production and the simulator run exactly this; what differs is who performs the effects.
+// Events are facts (a payload arrived, a log write is durable, a request arrived). Effects are actions for the driver
+// (send, write, reply). The server and the simulator run the same code and differ only in how they perform the effects.
 //
 // # Components
 //
@@ -15,48 +15,50 @@
 //     Dispatch                      picks the component for a request or a peer message
 //     Cluster, Repair, Storage      background work
 //     Replication, Reads, MVCC      the data path
-//     Routing, Peers                waiting requests, links
+//     Routing, Peers                pending requests, links
 //     Core                          the lane, its replicas, page reads, free space
 //
 // # Shards
 //
-// The first shard is the system's: the catalog, which says what tables there are. Each table begins with a shard of its own, and has
-// more as it is split (ShardLifecycle.swift). Every node knows of every shard; its members have the rows (Vacancy.swift). Leaders tell all nodes how
-// their shards are (ShardReporter.swift), and the leader of the system's has them moved, split and merged (JobRunner.swift).
+// The first shard is the system shard. It stores the catalog, which lists the tables. Each table starts with one shard
+// and gains more by splitting (`ShardLifecycle`). Every node has a replica of every shard, but only members store rows;
+// the other replicas are placeholders. Leaders report the state of their shards to all nodes (`ShardReporter`), and the
+// leader of the system shard runs the jobs that move, split and merge shards (`JobRunner`).
 //
 // # The life of a write
 //
 //     requested ──► plan (parse against the table, encode a command) ──► batch of this turn
-//     turnEnded ──► timestamps ──► one entry ──► Raft ──► persist order ──► Journal ──► one durable write ─┐
+//     turnEnded ──► timestamps ──► one entry ──► Raft ──► persist effect ─► Journal ──► one durable write ─┐
 //                                                 └─────► appends to the followers ──► their journals ─────┤
 //     committed ◄───────────────────────────────────────────────────────────────── a majority has it ◄─────┘
 //         └──► apply, command by command ──► replies, in the same turn
 //
-// A node that does not lead a table's shard forwards the request as it came; the leader parses, decides and answers, and the
-// answer goes back the same way. So every decision about a schema is taken by the one replica that has applied everything.
-// A table that a node does not know may have been made a moment ago: the leader of the system's shard knows.
+// A node that does not lead the shard forwards the request unchanged. The leader parses and executes it, and the reply
+// returns along the same path. Every decision about a schema is therefore made by the one replica that has applied
+// everything. A request for an unknown table goes to the leader of the system shard, because the table may have just
+// been created.
 //
 // # Reads
 //
-// The leader answers at once from its applied state while its lease holds and everything committed is applied.
-// Otherwise Raft confirms the leadership by a round (read-index), and the read waits until the replica has applied so
-// far.
+// While its lease is valid and all committed entries are applied, the leader serves reads directly from its applied
+// state. Otherwise Raft confirms the leadership with a read-index round, and the read waits until that index is
+// applied.
 //
 // # Invariants
 //
-// 1. A write is answered with success only when its entry was applied here or where it was forwarded to; an entry is
-//    applied only when committed, committed only when a majority has it durably.
-// 2. A request is answered exactly once, by its deadline (plus one bucket of the wheel).
-// 3. After `.appended` (or `.forwarded`, for writes) the only refusals are ones that say `unknown`.
-// 4. A command is applied whole or waits for a page; nothing is read or frozen in the middle of one, and nothing is read
-//    in the middle of the entry that writes a staged batch.
-// 5. After a fault of the disk the node sends, acknowledges and answers nothing that could depend on it.
-// 6. A checkpoint names an applied index only after the log through it is durable here.
-// 7. Commands stand in a shard's log in the order of their timestamps.
+// 1. A write succeeds only after its entry was applied, here or on the node to which it was forwarded. An entry is
+//    applied only when committed, and committed only when it is durable on a majority.
+// 2. A request gets exactly one reply, by its deadline (plus one bucket of the deadline wheel).
+// 3. After `.appended` (or `.forwarded`, for writes), a request can fail only with the outcome `unknown`.
+// 4. A command is applied atomically or waits for a page. Nothing is read or frozen in the middle of a command, and
+//    nothing is read in the middle of the entry that writes a staged batch.
+// 5. After a disk fault, the node sends no message, acknowledgement or reply that could depend on the disk.
+// 6. A checkpoint records an applied index only after the local log is durable up to that index.
+// 7. Commands appear in a shard's log in timestamp order.
 //
-// # What it does not do (yet)
+// # Limitations
 //
-// Transactions over several shards.
+// Transactions cannot span shards.
 
 import DequeModule
 import FSJournal
@@ -109,9 +111,9 @@ package final class Node {
   let requestDispatcher: RequestDispatcher
   let peerDispatcher: PeerDispatcher
 
-  /// The start put a snapshot in a state's place: no checkpoint holds that yet.
+  /// Whether startup installed a snapshot that no checkpoint contains yet.
   package let beganWithSnapshot: Bool
-  /// Blocks of the log that this start did without.
+  /// The damaged log blocks that startup skipped.
   package let losses: [JournalDamage]
 
   init(_ opened: OpenedLane, start: NumberedStart, now: Instant) {
@@ -215,7 +217,7 @@ package final class Node {
     lane.connect(self)
   }
 
-  /// Takes one event. Effects are appended to `output`; performing them is the driver's, after `.turnEnded`.
+  /// Handles one event and appends its effects to `output`. The driver performs them after `.turnEnded`.
   package func step(_ event: NodeEvent, at time: Instant, into output: inout NodeEffects) {
     lane.advance(to: time)
     swap(&lane.effects, &output)
@@ -235,7 +237,7 @@ package final class Node {
     case .checkpoint(let event): checkpointer.checkpointStep(event)
     case .pageReadFailed(let read, let errno): repair.pageReadFailed(read, errno)
     case .scrubReadFailed(let read, let errno): scrubber.scrubReadFailed(read, errno)
-    case .peerMemoryWritten(let isDurable): fencing.peersRemembered(isDurable: isDurable)
+    case .peerMemoryWritten(let isDurable): fencing.peerMemoryWriteFinished(isDurable: isDurable)
     case .drainRequested: leadership.drain()
     case .closeRequested: close()
     case .memoryMeasured(let status): statusCollector.noteMemory(status)
@@ -244,17 +246,18 @@ package final class Node {
     }
   }
 
-  /// Those of the turn that goes on.
-  package var touchedReplicas: Int { lane.fault == nil ? replicaSet.attention.touched.count : 0 }
+  /// The number of replicas touched in the current turn.
+  package var touchedReplicas: Int { lane.fault == nil ? replicaSet.readySet.touched.count : 0 }
 
-  /// The earliest moment at which a `.tick` has something to do.
+  /// The earliest time at which a `.tick` has work to do.
   package var nextDeadline: Instant {
     if lane.fault != nil { return router.wheel.nextDeadline }
     var earliest = min(lane.journal.nextDeadline, router.wheel.nextDeadline, checkpointer.checkpoint.growAgainAt)
     if lane.isOpen, !lane.isClosing {
-      earliest = min(earliest, checkpointer.checkpoint.paceAt, scrubber.scrub.nextAt, replicaSet.attention.nextDeadline)
-      earliest = min(min(earliest, router.routing.dueAt), min(choresDeadline, catchUpPacer.catchingUp.turnDueAt))
-      if !peerSet.peers.isEmpty { earliest = min(earliest, liveness.signs.dueAt, fencing.admission.nextDeadline) }
+      earliest = min(earliest, checkpointer.checkpoint.paceAt, scrubber.scrub.nextAt, replicaSet.readySet.nextDeadline)
+      earliest = min(
+        min(earliest, router.routing.dueAt), min(backgroundWorkDeadline, catchUpPacer.catchingUp.turnDueAt))
+      if !peerSet.peers.isEmpty { earliest = min(earliest, liveness.heartbeats.dueAt, fencing.state.nextDeadline) }
     }
     earliest = min(earliest, spaceManager.hasMoreToReclaim ? lane.now : applier.applyDeadline)
     for round in statusCollector.statusRounds { earliest = min(earliest, round.deadline) }
@@ -265,24 +268,25 @@ package final class Node {
     var earliest = min(
       replica.raft.nextDeadline, snapshotSender.snapshotSendingDeadline(replica),
       snapshotReceiver.snapshotReceivingDeadline(replica),
-      replica.membership.membersAt, replica.membership.vacancyAt)
-    if replica.hasLostState { earliest = min(earliest, replica.lost?.askAt ?? .never) }
+      replica.membership.membersAt, replica.membership.placeholderCheckAt)
+    if replica.lacksState { earliest = min(earliest, replica.corruption?.nextRequestAt ?? .never) }
     if replica.history.advanceAt < earliest, replica.isLeader, historyGC.isHistoryAging(replica) {
       earliest = replica.history.advanceAt
     }
     if replica.hasKeysToExpire { earliest = min(earliest, replica.proposals.expiry.deadline) }
-    if proposer.isLetThrough(replica) { earliest = min(earliest, lane.now) }
+    if proposer.canResumeProposing(replica) { earliest = min(earliest, lane.now) }
     return earliest
   }
 
-  /// What is done at intervals waits for the turn of a heartbeat: waking up is most of what an idle node costs.
-  private var choresDeadline: Instant {
+  /// The deadline of periodic work. Such work is delayed so that it shares a turn with a heartbeat, because wake-ups
+  /// are the main cost of an idle node.
+  private var backgroundWorkDeadline: Instant {
     let due = min(reporter.reporting.dueAt, lane.system.isLeader ? jobRunner.jobs.dueAt : .never, compactor.dueAt)
     let canWait = jobRunner.jobs.progress.isEmpty && !compactor.isMovingPages
     return due > lane.now && canWait ? due + lane.settings.raft.idleHeartbeatInterval : due
   }
 
-  /// Whether `/readyz` says yes: there is a leader, and nothing failed.
+  /// Whether `/readyz` succeeds: the system shard has a leader, and the node has not failed and is not draining.
   package var isReady: Bool { lane.fault == nil && !lane.isDraining && lane.system.leader != nil }
   package var failure: NodeFault? { lane.fault }
 
@@ -293,11 +297,11 @@ package final class Node {
     if lane.now >= lane.journal.nextDeadline { raftDriver.journalStep(.tick) }
     checkpointer.growWhenDue()
     scrubber.scrubWhenDue()
-    applier.applyOn()
+    applier.continueApplying()
     guard lane.isOpen, !lane.isClosing else { return }
-    if liveness.giveSignsOfLife(hasRequests: router.requests.count > 0) { timestamps.findWayToOracle() }
+    if liveness.sendNodeHeartbeats(hasRequests: router.requests.count > 0) { timestamps.retryThroughPeer() }
     while let replica = replicaSet.takeDue() {
-      // Mostly something has happened to it since, and its deadline has moved away.
+      // Usually the replica has been active since the timer was set, so its deadline is now later.
       let due = nextDeadline(replica)
       guard due <= lane.now else {
         replicaSet.schedule(replica, at: due)
@@ -313,30 +317,30 @@ package final class Node {
       peerDispatcher.followCatalog()
       if !lane.isClosing { work() }
       replicaSet.forEachTouched {
-        raftDriver.tellCommitted($0)
-        spaceManager.tellLogHeld($0)
+        raftDriver.notifyCommitted($0)
+        spaceManager.updateLogRetention($0)
       }
-      spaceManager.lookAtLogs()
+      spaceManager.trimLogsWhenDue()
       raftDriver.flushJournal()
-      spaceManager.lookAtRoom()
-      spaceManager.tellShortage()
+      spaceManager.updateDiskSpaceState()
+      spaceManager.logShortageChange()
       settleTouched()
     }
     applier.resetBudget()
-    router.resetAnswerBytes()
-    fencing.rememberPeers()
+    router.resetReplyBytes()
+    fencing.writePeerMemoryWhenDue()
     leadership.reportDrained()
     peerSet.sendOutboxes()
   }
 
   private func work() {
     lifecycle.followTables()
-    if quorumRecovery.recovery.areTablesUntold { quorumRecovery.recoverTables() }
+    if quorumRecovery.recovery.hasPendingShards { quorumRecovery.recoverTables() }
     leadSystem()
-    if lane.now >= router.routing.dueAt { router.routeAgain() }
+    if lane.now >= router.routing.dueAt { router.retryRouting() }
     if !router.routing.forwardWindows.isEmpty { router.resumeForwards() }
-    if !proposer.staged.isEmpty { proposer.goOnStaging() }
-    if lane.system.isLeader { replicaSet.prefetchProposing(replicaSet.attention.touched) }
+    if !proposer.staged.isEmpty { proposer.continueStaging() }
+    if lane.system.isLeader { replicaSet.prefetchProposing(replicaSet.readySet.touched) }
     replicaSet.forEachTouched {
       proposer.proposeWithinWindow($0)
       historyGC.proposeAdvance($0)
@@ -344,13 +348,15 @@ package final class Node {
       if $0.membership.membersAt != .never { membership.followMove($0) }
     }
     if lane.now >= catchUpPacer.catchingUp.turnDueAt { catchUpPacer.allowCatchingUp() }
-    timestamps.askForTimestamps()
+    timestamps.requestTimestamps()
     reporter.sendReportsWhenDue()
     spaceManager.reclaimPages()
     if lane.now >= compactor.dueAt, lane.isOpen { compactor.step() }
     replicaSet.forEachTouched {
-      if $0.isVacant || $0.place.isElsewhere || $0.membership.vacancyAt != .never { lifecycle.tendVacancy($0) }
-      repair.askForState($0)
+      if $0.isPlaceholder || $0.place.isElsewhere || $0.membership.placeholderCheckAt != .never {
+        lifecycle.maintainPlaceholder($0)
+      }
+      repair.driveRepair($0)
       snapshotReceiver.receiveSnapshot($0)
       snapshotSender.sendSnapshots($0)
     }
@@ -358,9 +364,9 @@ package final class Node {
     checkpointer.paceCheckpoint()
   }
 
-  /// Ends the turn for those to whom something happened.
+  /// Ends the turn for the touched replicas and sets their timers.
   private func settleTouched() {
-    for replica in replicaSet.attention.touched {
+    for replica in replicaSet.readySet.touched {
       guard replicaSet.settle(replica) else { continue }
       catchUpPacer.noteCatchingUp(replica)
       replicaSet.schedule(replica, at: nextDeadline(replica))
@@ -368,8 +374,8 @@ package final class Node {
     replicaSet.finishTurn()
   }
 
-  /// Makes durable what waits, and seals the log. Nothing may be appended behind that: requests that still wait learn
-  /// what may have happened to them, and the node is deaf from here on.
+  /// Flushes pending writes and seals the log. Nothing may be appended afterwards, so pending requests fail (with an
+  /// unknown outcome if they may have executed) and Raft receives no more events.
   private func close() {
     guard !lane.isClosing else { return }
     lane.beginClosing()
@@ -378,19 +384,20 @@ package final class Node {
     raftDriver.journalStep(.shutdown)
   }
 
-  /// At the end of each turn.
+  /// Does the work of the system shard's leader. Called at the end of each turn.
   private func leadSystem() {
     guard lane.system.isLeader else {
       tableDropper.forgetClosing()
       return
     }
-    historyGC.giveUpKeptWhenShort(lane.system)
+    historyGC.releaseOldestPinIfShortOfSpace(lane.system)
     historyGC.renewTimestamps()
     if lane.now >= jobRunner.jobs.dueAt { jobRunner.runJobs() }
     tableDropper.closeDroppedShards()
   }
 
-  /// Cheap enough for every turn, except for the walk through the logs. Without that, of the replicas of the turn that has ended.
+  /// Checks the invariants of all components. Without `walkingLog`, it skips the logs and visits only the replicas of
+  /// the last turn, which is cheap enough for every turn.
   package func checkInvariants(walkingLog: Bool = true) {
     lane.checkInvariants()
     replicaSet.checkInvariants(visitingAll: walkingLog)
@@ -419,7 +426,7 @@ package final class Node {
     reporter.checkInvariants()
     quorumRecovery.checkInvariants()
     statusCollector.checkInvariants()
-    for replica in walkingLog ? replicaSet.replicas : replicaSet.attention.settled {
+    for replica in walkingLog ? replicaSet.replicas : replicaSet.readySet.settled {
       replica.raft.checkInvariants(walkingLog: walkingLog)
       readPath.checkInvariants(of: replica)
       proposer.checkInvariants(of: replica)
@@ -446,7 +453,7 @@ extension Node: NodeHooks {
     peerSet.clearOutboxes()
   }
 
-  func peerFellSilent(_ node: NodeID) { raftDriver.tellGroups(of: node) { .silent($0) } }
+  func peerFellSilent(_ node: NodeID) { raftDriver.notifyGroups(of: node) { .silent($0) } }
 
   func serveAtOnce(_ replica: Replica, _ request: PendingRequest) -> Bool { readPath.serveAtOnce(replica, request) }
 
@@ -456,32 +463,32 @@ extension Node: NodeHooks {
 
   func internalReply(_ origin: Origin, _ reply: Reply) {
     switch origin {
-    case .freshness(let shard, let asked):
-      replicaSet.replica(shard).map { readPath.toldHowFresh($0, reply, asked: asked) }
+    case .freshness(let shard, let sentAt):
+      replicaSet.replica(shard).map { readPath.handleFreshnessReply($0, reply, sentAt: sentAt) }
     case .timestamps:
-      guard let grant = timestamps.toldTimestamps(reply) else { return }
+      guard let grant = timestamps.handleTimestampReply(reply) else { return }
       let last = proposer.proposeGranted(grant)
-      for handle in grant.reads { readPath.readMoment(handle, through: last) }
+      for handle in grant.reads { readPath.resumeTimestampRead(handle, through: last) }
     case .closing(let shard): tableDropper.shardClosed(shard, reply)
-    case .job(let id, let term): jobRunner.jobAnswered(id, term, reply)
-    case .whole(let handle): historyGC.partAnswered(handle, reply)
+    case .job(let id, let term): jobRunner.handleJobReply(id, term, reply)
+    case .whole(let handle): historyGC.handleHoldReply(handle, reply)
     case .client, .peer, .part: preconditionFailure("the router delivers these replies itself")
     }
   }
 
   func readIndexDecided(_ replica: Replica, _ handle: RequestHandle, at index: LogIndex?) {
-    if let index { readPath.readReady(replica, handle, at: index) } else { readPath.readRefused(replica, handle) }
+    if let index { readPath.readReady(replica, handle, at: index) } else { readPath.readRejected(replica, handle) }
   }
 
   func entriesCommitted(_ replica: Replica) { applier.applyCommitted(replica) }
 
-  func takeToReplay(_ entries: [Entry], _ order: LoadRequest, _ replica: Replica) -> Bool {
-    salvager.takeToReplay(entries, order, replica)
+  func takeToReplay(_ entries: [Entry], _ request: LoadRequest, _ replica: Replica) -> Bool {
+    salvager.takeToReplay(entries, request, replica)
   }
 
-  func persistedOfGone(_ shard: ShardID, _ id: PersistID) { checkpointer.persistedOfGone(shard, id) }
+  func removedShardPersisted(_ shard: ShardID, _ id: PersistID) { checkpointer.removedShardPersisted(shard, id) }
 
-  func journalDrained() { checkpointer.answerCheckpointWait() }
+  func journalDrained() { checkpointer.resumeCheckpointIfLogDurable() }
 
   func writeConfirmed(_ replica: Replica, _ handle: RequestHandle, _ request: PendingRequest) {
     requestDispatcher.writeConfirmed(replica, handle, request)
@@ -493,10 +500,10 @@ extension Node: NodeHooks {
     try requestDispatcher.encodeCatalogChange(replica, operation, catalog)
   }
 
-  func ownCommandsRejected() { tableDropper.forgetClosing() }
+  func internalCommandsRejected() { tableDropper.forgetClosing() }
 
   func commandApplied(_ replica: Replica, _ handle: RequestHandle?, _ outcome: FSTables.Reply) {
-    guard let handle else { return ownApplied(replica, outcome) }
+    guard let handle else { return internalCommandApplied(replica, outcome) }
     if case .jobSet(let id) = outcome { return requestDispatcher.jobApplied(id, handle) }
     writePath.commandApplied(handle, outcome)
   }
@@ -505,7 +512,7 @@ extension Node: NodeHooks {
     lane.routesGeneration += 1
     activity.noteChanged(replica)
     if replica === lane.system { jobRunner.runSoon() }
-    // Splits that wait for the catalog to know their shard may wait no more.
+    // A new generation may unblock splits that wait for their shard to appear in the catalog.
     if replica === lane.system, Generation(of: entry.term) > lane.appliedGeneration { replicaSet.forgetCatalog() }
     if !replica.proposals.appended.isEmpty { membership.membersChanged(replica, entry) }
   }
@@ -523,7 +530,7 @@ extension Node: NodeHooks {
     case .becameLeader(let term):
       lane.statistics.leaderChanges += 1
       lane.effects.notices.append(.becameLeader(replica.shard, term))
-      raftDriver.tellWhoIsAway(replica)
+      raftDriver.notifySilentPeers(replica)
       if replica === lane.system {
         jobRunner.restart()
         placementAdvisor.restart()
@@ -531,16 +538,16 @@ extension Node: NodeHooks {
       }
       activity.noteChanged(replica)
       activity.noteBusy(replica)
-      router.tableLed(replica)
+      router.tableGotLeader(replica)
       router.routeWaiting(replica)
     case .leaderKnown(let leader, let term):
       lane.routesGeneration += 1
       lane.effects.notices.append(.leaderChanged(replica.shard, leader?.node, term))
-      if leader != nil { router.tableLed(replica) }
+      if leader != nil { router.tableGotLeader(replica) }
       if let leader {
         router.leaderChanged(replica, to: leader.node)
-      } else if replica.isNobody {
-        router.nobodyIsKnown(replica)
+      } else if replica.isRemovedWithoutLeader {
+        router.leaderUnknownAfterRemoval(replica)
       }
     case .steppedDown(let term):
       lane.effects.notices.append(.steppedDown(replica.shard, term))
@@ -550,9 +557,10 @@ extension Node: NodeHooks {
     }
   }
 
-  /// Everything appended may or may not become committed by another leader; everything else was not executed.
+  /// Resolves the requests of a former leader. The next leader may or may not commit the appended ones; the others were
+  /// not executed and are rerouted.
   private func lostLeadership(_ replica: Replica) {
-    proposer.abandonAppended(replica, "The leader lost its leadership after it had appended the request.")
+    proposer.abandonAppended(replica, "The leader stepped down after appending the request to its log.")
     proposer.forgetPatchedPages(of: replica)
     if replica === lane.system { tableDropper.lostSystem() }
     replica.forgetClock()
@@ -561,8 +569,8 @@ extension Node: NodeHooks {
     router.rerouteStuck(at: replica)
   }
 
-  /// A command of the node's own was applied.
-  private func ownApplied(_ replica: Replica, _ outcome: FSTables.Reply) {
+  /// Handles the outcome of an internal command.
+  private func internalCommandApplied(_ replica: Replica, _ outcome: FSTables.Reply) {
     switch outcome {
     case .advanced(let isFinished): historyGC.advanceApplied(replica, isFinished: isFinished)
     case .expired(let isFinished): replica.proposals.expiry.isUnfinished = !isFinished

@@ -3,43 +3,43 @@ import FSPrimitives
 import FSRaft
 import FSStore
 
-/// Facts that the driver tells a node, one at a time. Times come beside them.
+/// A fact that the driver reports to a node. The time is passed separately.
 package enum NodeEvent {
   /// `nextDeadline` may have passed.
   case tick
-  /// A payload came over the link from a node whose certificate and hello were checked.
+  /// A payload arrived from a node whose certificate and hello have been verified.
   case received(from: NodeID, payload: [UInt8])
-  /// The link to a node can take payloads.
+  /// The link to a node is ready for payloads.
   case linkOpened(NodeID)
-  /// It cannot; payloads given to it since may be lost.
+  /// The link to a node closed. Payloads sent since it opened may be lost.
   case linkClosed(NodeID)
-  /// That node takes no link from this one, and is of this generation.
+  /// A node in the given generation rejects links from this node.
   case leftBehind(by: NodeID, Generation)
   case requested(Request)
   case journal(JournalEvent)
   case checkpoint(CheckpointEvent)
-  /// A page read failed at the device; the page's bytes come by `pageLoaded` otherwise.
+  /// A page read failed with an I/O error. Successful reads are reported through `pageLoaded`.
   case pageReadFailed(PageRead, errno: Int32)
-  /// The same of a scrubbing read; its bytes come by `scrubbed` otherwise.
+  /// A scrub read failed with an I/O error. Successful reads are reported through `scrubbed`.
   case scrubReadFailed(ScrubRead, errno: Int32)
-  /// The write of `NodeEffects.peerMemory` has ended.
+  /// The write of `NodeEffects.peerMemory` has finished.
   case peerMemoryWritten(isDurable: Bool)
-  /// What the process uses of memory, now and then, for whoever asks how the node is.
+  /// A periodic measurement of the process's memory use, for status replies.
   case memoryMeasured(MemoryStatus)
-  /// What the file system of the data has left, now and then, for the scheduler.
+  /// A periodic measurement of the free space on the data file system, for the scheduler.
   case fileSystemMeasured(freeBytes: UInt64)
-  /// Stop gracefully: hand over leadership, take no new requests.
+  /// Starts a graceful stop: the node transfers leadership and rejects new requests.
   case drainRequested
-  /// After draining: make everything durable and seal the log; `isClosed` tells when.
+  /// After draining, makes everything durable and seals the log. `isClosed` reports completion.
   case closeRequested
-  /// All events of this turn of the loop were told: propose, flush, send.
+  /// All events of this turn have been delivered, so the node proposes, flushes and sends.
   case turnEnded
 }
 
-/// Orders to the driver, filled by `step`, performed and cleared after `turnEnded`. Performing them never enters the
-/// node again but by an event.
+/// Actions for the driver. `step` appends them, and the driver performs and clears them after `turnEnded`. Performing
+/// an effect re-enters the node only through an event.
 package struct NodeEffects {
-  /// One payload is one frame of the link; never split, never merged.
+  /// Each payload is sent as exactly one frame of the link.
   package var sends: [(to: NodeID, payload: [UInt8])] = []
   package var replies: [(id: RequestID, reply: Reply)] = []
   /// Writes, preparations and reads of the log.
@@ -47,97 +47,99 @@ package struct NodeEffects {
   package var checkpoint: [CheckpointEffect] = []
   package var pageReads: [PageRead] = []
   package var scrubReads: [ScrubRead] = []
-  /// To the file `peers`; one at a time.
+  /// A write to the `peers` file. At most one is in flight.
   package var peerMemory: PeerMemory.Write?
-  /// The node will acknowledge nothing more, and why. Told once.
+  /// Set once, when the node fails and stops acknowledging.
   package var failed: NodeFault?
-  /// Answer to `drainRequested`: nothing waits any more.
+  /// Set when the drain started by `drainRequested` has finished.
   package var drained = false
-  /// Lines for the log: what people should know.
+  /// Events to log for operators.
   package var notices: [Notice] = []
 
   package init() {}
 }
 
-/// Why a node stopped acknowledging.
+/// The reason why a node stopped acknowledging.
 package struct NodeFault: Equatable, Sendable {
   /// What failed, where, and what to do.
   package var text: String
   package init(_ text: String) { self.text = text }
 }
 
-/// Something worth a line in the log.
+/// An event that the server logs.
 package enum Notice: Equatable, Sendable {
   case becameLeader(ShardID, Term)
   case leaderChanged(ShardID, NodeID?, Term)
   case steppedDown(ShardID, Term)
-  /// This node is no member of the shard any more, by the configuration committed there.
+  /// The configuration committed at this index removed this node from the shard.
   case removed(ShardID, LogIndex)
-  /// Its rows are given up here, since others have them.
-  case vacated(ShardID)
+  /// This node dropped its rows of the shard, because other nodes store them.
+  case becamePlaceholder(ShardID)
   /// Compaction has moved this many tree paths and overflow pages away from the end of the page file.
   case compacted(moves: Int)
-  /// A split has given the new shard its rows here.
+  /// A split moved rows into the new shard on this node.
   case split(ShardID, into: ShardID)
-  /// A job has begun or has another state, in words.
+  /// A job started or changed state. The string describes the state.
   case job(UInt64, String)
   case checkpointBegan
-  /// Those shards stand in it anew.
+  /// `shards` counts the shards whose records the checkpoint rewrote.
   case checkpointFinished(shards: Int, pages: Int)
   case checkpointFailed(String)
   case undecodable(from: NodeID, String)
-  /// That node runs on an old copy of its data directory, and is not heard.
+  /// The peer runs on a stale copy of its data directory, and its messages are ignored.
   case peerOutdated(NodeID)
-  /// The cluster goes on with these nodes, without its majority.
+  /// The cluster has lost its majority and continues with these nodes.
   case recoveryBegan(Generation, survivors: [NodeID])
-  /// This leader offers the leadership to a node that is better off.
-  case handsOver(ShardID, to: NodeID, HandOverReason)
-  /// Writes are refused, and why; nil: they are taken again.
+  /// This leader is transferring leadership to a better-suited node.
+  case transferringLeadership(ShardID, to: NodeID, TransferReason)
+  /// The reason why writes are now rejected, or nil if they are accepted again.
   case shortage(Shortage?)
-  /// This leader has a snapshot for followers whose entries the log does not have any more. Bytes of keys and values.
+  /// This leader created a snapshot for followers that need truncated entries. `bytes` counts keys and values.
   case snapshotMade(ShardID, LogIndex, bytes: UInt64)
-  /// It cannot be kept any more, or is of no use; another one will be made.
-  case snapshotGivenUp(ShardID, LogIndex)
-  /// This follower is getting one.
+  /// The snapshot cannot be retained any longer or has become useless. Another one will be created.
+  case snapshotAbandoned(ShardID, LogIndex)
+  /// This follower started receiving a snapshot.
   case snapshotOffered(ShardID, from: NodeID, LogIndex, bytes: UInt64)
   case snapshotInstalled(ShardID, LogIndex)
-  /// What came is not what the sender promised.
-  case snapshotRefused(ShardID, from: NodeID, String)
-  /// It has more bytes than there is room for, and is asked for again later.
-  case snapshotHasNoRoom(ShardID, bytes: UInt64)
-  /// Writes are refused for want of room: this snapshot, which somebody asked to be kept, is released.
-  case keptSnapshotGivenUp(Timestamp, owner: String)
-  /// This leader found that a node has other rows than the majority behind an entry.
+  /// The received snapshot does not match the sender's offer.
+  case snapshotRejected(ShardID, from: NodeID, String)
+  /// The snapshot is larger than the free space and will be requested again later.
+  case snapshotLacksSpace(ShardID, bytes: UInt64)
+  /// A pinned snapshot was released because writes are being rejected for lack of space.
+  case pinnedSnapshotReleased(Timestamp, owner: String)
+  /// This leader found that a node's state differs from the majority's after this entry.
   case stateDiverged(ShardID, NodeID, LogIndex)
-  /// This node's copy of the shard's state has a page that cannot be had, described with its place: the leader is asked for another.
-  case stateLost(ShardID, String)
-  /// No snapshot has come for a state that is lost: it is put together of what this node and others can read.
+  /// The local replica has an unreadable page, which the string describes and locates. The node requests a snapshot
+  /// from the leader.
+  case replicaCorrupt(ShardID, String)
+  /// No snapshot arrived for a corrupt replica, so it is being reassembled from the ranges that this node and others
+  /// can read.
   case salvage(ShardID, SalvageStep)
-  /// The other copy is here, and the log goes on behind this entry.
-  case stateRestored(ShardID, LogIndex)
-  /// Replicas differ, and no majority agrees.
+  /// The corrupt replica was replaced, and applying resumes after this entry.
+  case replicaRestored(ShardID, LogIndex)
+  /// The replicas' states differ, and no majority agrees.
   case statesDiffer(ShardID, LogIndex)
-  /// Scrubbing has read everything once.
+  /// The scrubber finished a full pass.
   case scrubFinished(bytes: UInt64)
-  /// Scrubbing found damage, described with place; and what becomes of it.
+  /// The scrubber found damage. The string describes and locates it.
   case scrubDamage(String, ScrubOutcome)
 }
 
 package enum SalvageStep: Equatable, Sendable {
   case began
-  /// The pieces are the state that was lost; or a later one, with the log applied to them.
-  case fits, fitsAfterReplay
-  /// It is tried again later.
-  case doesNotFit
+  /// The salvaged ranges match the replica's state, or match a later state after the log was replayed on them.
+  case matched, matchedAfterReplay
+  /// Verification failed, and the salvage will be retried.
+  case mismatched
 }
 
-/// What keeps a node from leading well.
-package enum HandOverReason: Equatable, Sendable {
-  case noRoom
-  /// Others have entries durably long before this node has.
+/// The reason why a node transfers leadership away.
+package enum TransferReason: Equatable, Sendable {
+  case noSpace
+  /// Other nodes persist entries much sooner than this node.
   case slowDisk
-  case lostState
+  case corruptReplica
   case leaving
-  /// Of the system's shard: the other node needs more of its timestamps.
+  /// For the system shard: the other node uses more timestamps.
   case mostWrites
 }

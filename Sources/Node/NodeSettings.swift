@@ -4,37 +4,38 @@ import FSRaft
 import FSSchema
 import FSTables
 
-/// What a node is told at start and never changes.
+/// A node's settings, which are fixed at startup.
 package struct NodeSettings: Sendable {
-  /// Of these programs.
+  /// The version of FileStore.
   package static let release = "0.1.0"
 
-  /// The cluster's name, for people.
+  /// The cluster's human-readable name.
   package var clusterName: String
-  /// Its identity: 16 random bytes in hex.
+  /// The cluster's identity: 16 random bytes in hex.
   package var clusterID: String
-  /// This node; its incarnation is the data directory's, known when that is opened.
+  /// This node. Its incarnation is that of the data directory and is set when the directory is opened.
   package internal(set) var me: Member
-  /// Address of each node as the configuration file has it. What counts is `Node.nodeDirectory`.
+  /// The node addresses from the configuration file. `Node.nodeDirectory` is authoritative.
   package var addresses: [(node: NodeID, address: String)]
   package var version: String
-  /// How clients reach the addresses: `https`, or `http` where the setting `insecure` allows plain text.
+  /// The URL scheme for clients: `https`, or `http` if the setting `insecure` allows plain text.
   package var scheme = "https"
-  /// Of all groups. That of the system's shard is never quiescent.
+  /// The settings of all Raft groups, except that the system shard never quiesces.
   package var raft: RaftSettings { didSet { share() } }
-  private(set) var ofTables: SharedRaftSettings
-  private(set) var ofSystem: SharedRaftSettings
+  private(set) var tableRaft: SharedRaftSettings
+  private(set) var systemRaft: SharedRaftSettings
   package var limits: NodeLimits
-  /// Those of the node that leads the system's shard count.
+  /// Only the values on the system shard's leader take effect.
   package var placement = PlacementSettings()
   package var labels = NodeLabels()
-  /// How long versions that were replaced or deleted are kept for reads of the past; zero: not at all. The leader's counts.
+  /// How long replaced and deleted versions are retained for historical reads. Zero disables retention. The leader's
+  /// value applies.
   package var historyRetention = Nanoseconds.zero
-  /// Everything on the disk is read again within this time, and compared; zero: not at all.
+  /// The period in which all data on disk is reread and verified. Zero disables scrubbing.
   package var scrubEvery = Nanoseconds.zero
-  /// So often the leader says that time has passed, while something old is kept.
+  /// How often a leader proposes an advance command while old versions are retained.
   var advanceInterval: Nanoseconds { max(.seconds(1), Nanoseconds(historyRetention.rawValue / 8)) }
-  /// Seed of the election timeouts. Drawn by the driver; chosen by the simulator.
+  /// The seed for election timeouts: random in the server, fixed in the simulator.
   package var seed: UInt64
 
   package init(
@@ -50,8 +51,8 @@ package struct NodeSettings: Sendable {
     raft.quiesceAfter = raft.quiesceAfter ?? .seconds(1)
     raft.pacedLagMin = raft.pacedLagMin ?? 64
     self.raft = raft
-    ofTables = SharedRaftSettings(raft)
-    ofSystem = ofTables
+    tableRaft = SharedRaftSettings(raft)
+    systemRaft = tableRaft
     self.limits = limits
     self.seed = seed
     share()
@@ -60,93 +61,96 @@ package struct NodeSettings: Sendable {
   private mutating func share() {
     var system = raft
     system.quiesceAfter = nil
-    (ofTables, ofSystem) = (SharedRaftSettings(raft), SharedRaftSettings(system))
+    (tableRaft, systemRaft) = (SharedRaftSettings(raft), SharedRaftSettings(system))
   }
 }
 
-/// Budgets of one node. Beyond them requests are refused with `overloaded`, never queued.
+/// The resource limits of one node. Requests beyond them are rejected with `overloaded`, never queued.
 package struct NodeLimits: Sendable {
-  /// Requests that wait (for the log, a leader, a page).
+  /// The number of pending requests (waiting for the log, a leader or a page).
   package var requestsMax = 16_384
-  /// Bytes that they hold.
+  /// The total size of pending requests.
   package var requestBytesMax = 96 << 20
-  /// A table's leader proposes nothing while its entries of so many bytes are not applied. No more would be on the way to a follower.
+  /// The proposal window: a user shard's leader stops proposing while this many bytes of entries are unapplied.
+  /// Replication would not have more in flight to a follower anyway.
   package var windowBytes = 4 << 20
-  /// Bytes of answers in one turn, those included that wait for a page. Beyond, reads are refused, and pages of scans end sooner.
-  package var answerBytesMax = 256 << 20
-  /// Bytes of one page of a stream: its reader asks for the next when it has taken most of it.
+  /// Reply bytes per turn, including partial replies that wait for a page. Beyond this, reads are rejected and scan
+  /// pages are cut short.
+  package var replyBytesMax = 256 << 20
+  /// The size of one page of a stream. The reader requests the next page when it has consumed most of the current one.
   package var streamPageBytes = 1 << 20
-  /// What one turn applies: bytes of commands, and `Applier.commandCost` for each. About 2 ms, so that heartbeats, votes and requests
-  /// go on while much is to be applied. A command is applied whole, one in any case.
+  /// The apply budget per turn: command bytes plus `Applier.commandCost` per command. It amounts to about 2 ms, so that
+  /// a backlog does not delay heartbeats, votes and requests. Commands are never split, and at least one is applied.
   package var applyBytesMax = 2 << 20
-  /// Entries behind the checkpoint that a start keeps in memory, the newest ones, in bytes. The others are read again when they
+  /// Bytes of the newest entries after the checkpoint that startup keeps in memory. Older entries are reread when they
   /// are applied or sent.
   package var recoveredBytesMax = 32 << 20
-  /// Entries of one such read to apply them, in bytes; four reads may be under way.
+  /// The size of one read of such entries for applying. Up to four reads are in flight.
   package var backlogReadBytes = 2 << 20
-  /// A checkpoint starts when so many bytes of log came since the last began.
+  /// A checkpoint starts when the log has grown by this much since the previous one started.
   package var checkpointLogBytes: UInt64 = 64 << 20
-  /// It writes its pages within this time, if log and memory do not make it write them sooner.
+  /// A checkpoint spreads its writes over this time, unless log or memory pressure speeds it up.
   package var checkpointTimeMax = Nanoseconds.seconds(10)
-  /// Other nodes wait with theirs until it says that it has ended, and no longer than this.
+  /// The longest time that other nodes postpone their checkpoints while waiting for this node's to finish.
   package var checkpointTurnMax = Nanoseconds.seconds(20)
-  /// So many of them it writes at once.
+  /// The number of pages that a checkpoint writes at once.
   package var checkpointPagesAtOnce = 64
-  /// While a snapshot waits for its end, it writes no slower than this.
+  /// The minimum write rate of a checkpoint that a snapshot is waiting for.
   package var checkpointAwaitedBytesPerSecond: UInt64 = 64 << 20
-  /// Without a turn of the loop in between, the others follow in steps of this length.
+  /// The interval at which a checkpoint issues further writes if no other turn occurs.
   package var checkpointPaceStep = Nanoseconds.milliseconds(5)
-  /// What log and pages may take of the disk together, for people: the limits of both follow from it. Nil: no limit.
+  /// The disk space for log and pages together, from which both limits are derived. Nil means unlimited.
   package var diskBytesMax: UInt64?
-  /// A page file that could not grow for want of room on the disk is tried again after so long.
-  package var growAgainAfter = Nanoseconds.seconds(1)
+  /// The delay before retrying to grow the page file after the disk was full.
+  package var growRetryInterval = Nanoseconds.seconds(1)
   package var compaction = CompactionSettings()
-  /// Scrubbing reads no faster than this, however late it is, with so many reads in flight, and not while so many pages are
-  /// being loaded.
+  /// The scrubber's maximum read rate (even when it is late), its reads in flight, and the number of page loads at
+  /// which it pauses.
   package var scrubBytesPerSecondMax: UInt64 = 16 << 20
   package var scrubReadsMax = 2
   package var scrubYieldsAt = 8
-  /// Segments of the log that are kept for followers which lack their entries, in bytes. Beyond, a follower gets a snapshot.
-  package var logKeptBytesMax: UInt64 = 512 << 20
-  /// A disk that has been full for so long keeps no log for followers that are away.
-  package var logKeptOnFullDisk = Nanoseconds.seconds(5)
-  /// Replicas compare their states behind every entry whose index is a multiple of this.
+  /// Bytes of log segments retained for lagging followers. A follower that lags further gets a snapshot.
+  package var logRetainedBytesMax: UInt64 = 512 << 20
+  /// Once the disk has been full for this long, no log is retained for unreachable followers.
+  package var logRetentionOnFullDisk = Nanoseconds.seconds(5)
+  /// Replicas compare state hashes after every entry whose index is a multiple of this.
   package var compareEvery: UInt64 = 256
-  /// Snapshots are sent no faster than this, all receivers together; but for one that the log behind it would not wait for.
+  /// The send rate for snapshots, over all receivers. A snapshot is exempt if the log after it could not be retained
+  /// for that long.
   package var snapshotBytesPerSecond: UInt64 = 32 << 20
-  /// So much of a snapshot that keeps this rate is sent in one turn, and stored in one, but for a single larger row.
+  /// Bytes of a rate-limited snapshot that are sent, or stored, in one turn. A single larger row exceeds it.
   package var snapshotPartBytes = 64 << 10
-  /// Followers that came back gain on their leaders here at this rate, all together, while nobody waits for them. A message counts as
-  /// `RaftSettings.appendBytesMax`, also one of a single larger entry.
+  /// The total rate at which returning followers gain on the leaders on this node while no commit waits for them. Each
+  /// message counts as `RaftSettings.appendBytesMax`, even if it has a single larger entry.
   package var catchUpBytesPerSecond: UInt64 = 16 << 20
-  /// Such a follower applies what its own log held at the start no faster than this, counted as `applyBytesMax` is.
+  /// The rate at which such a follower applies the entries it recovered from its own log, counted like `applyBytesMax`.
   package var replayBytesPerSecond: UInt64 = 96 << 20
-  /// Bytes of one payload to a peer, but for a single larger message.
+  /// The size of one payload to a peer. A single larger message exceeds it.
   package var payloadBytes = 256 << 10
-  /// Payload bytes collected for one peer in one turn; Raft's own windows keep it below.
+  /// Payload bytes collected for one peer in one turn. Raft's flow control stays below this.
   package var outboxBytesMax = 32 << 20
-  /// How long a status answer waits for other nodes.
+  /// How long a status request waits for other nodes.
   package var statusWait = Nanoseconds.milliseconds(700)
-  /// Requests of more than `smallForwardBytes` are forwarded to a peer while less than this many bytes of them are unanswered.
+  /// Requests larger than `smallForwardBytes` are forwarded to a peer only while fewer bytes than this are in flight.
   package var forwardWindowBytes = 4 << 20
   package var smallForwardBytes = 4 << 10
-  /// How long a forwarded write may go on when its leader was replaced.
+  /// How long a forwarded write still waits for its reply after the leader has changed.
   package var forwardGrace = Nanoseconds.seconds(1)
-  /// The outcome of a write with an idempotency key is kept at least so long, in at most so many bytes of each shard.
+  /// The minimum retention time for the outcomes of idempotent writes, and their maximum size per shard.
   package var idempotencyTime = Nanoseconds.seconds(24 * 3600)
   package var idempotencyBytesMax: UInt64 = 1 << 30
-  /// A batch of more operations is staged, in parts of so many.
+  /// A batch with more operations than this is staged, in parts of this many operations.
   package var partOperations = TableLimits.partOperationsMax
-  /// Bytes of such batches, encoded, that are under way or wait for their turn; or they are one.
+  /// The total encoded size of staged batches that are in progress or queued. A single batch may exceed it.
   package var stagedBytesMax = TableLimits.batchBytesMax * 3 / 2
-  /// Rows and outcomes of writes in one command of a merge.
+  /// The number of rows and idempotency records in one merge command.
   package var mergeEntriesMax = 128
-  /// Deadlines of clients are cut to this.
+  /// Client deadlines are capped at this.
   package var deadlineMax = Nanoseconds.seconds(120)
 
   package init() {}
 
-  /// Sets `snapshotBytesPerSecond`, and the other rates of catching up in the proportion that they have by default.
+  /// Sets `snapshotBytesPerSecond` and scales the other catch-up rates in proportion to their defaults.
   package mutating func setCatchUpRate(_ bytesPerSecond: UInt64) {
     let usual = NodeLimits()
     let factor = Double(bytesPerSecond) / Double(usual.snapshotBytesPerSecond)

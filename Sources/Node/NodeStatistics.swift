@@ -1,40 +1,40 @@
-/// Counters that only grow, for `/metrics`.
+/// Monotonic counters for `/metrics`.
 package struct NodeStatistics: Sendable {
   package var requests: UInt64 = 0
   package var replies: UInt64 = 0
   package var forwarded: UInt64 = 0
   package var redirected: UInt64 = 0
-  /// Requests that came to a shard that did not have their rows any more, or not yet.
+  /// Requests that reached a shard that no longer owned their rows, or did not own them yet.
   package var staleRoutes: UInt64 = 0
-  /// Commands of clients, and those that the leader itself proposes in the background.
+  /// Client commands, and the internal commands that leaders propose in the background.
   package var commandsApplied: UInt64 = 0
-  package var ownCommandsApplied: UInt64 = 0
-  /// Answered from the record of their idempotency key.
+  package var internalCommandsApplied: UInt64 = 0
+  /// Writes whose reply came from the record of their idempotency key.
   package var writesReplayed: UInt64 = 0
   package var entriesApplied: UInt64 = 0
   package var reads: UInt64 = 0
   package var readRounds: UInt64 = 0
   package var overloaded: UInt64 = 0
-  /// Times that writes of a shard began to wait for room in its window.
-  package var writesHeldBack: UInt64 = 0
-  /// Batches that went into the log in parts.
+  /// How often a shard's writes started to wait for credit in its proposal window.
+  package var writesThrottled: UInt64 = 0
+  /// Batches that were written to the log in parts.
   package var batchesStaged: UInt64 = 0
   package var deadlinesMissed: UInt64 = 0
   package var leaderChanges: UInt64 = 0
   package var checkpoints: UInt64 = 0
   package var pageMisses: UInt64 = 0
   package var payloadsUndecodable: UInt64 = 0
-  /// Of the entries of snapshots.
+  /// Bytes of snapshot entries.
   package var snapshotBytesSent: UInt64 = 0
   package var snapshotBytesReceived: UInt64 = 0
   package var snapshotsInstalled: UInt64 = 0
-  package var snapshotsRefused: UInt64 = 0
-  /// Of shards, for a page that could not be had.
-  package var statesLost: UInt64 = 0
+  package var snapshotsRejected: UInt64 = 0
+  /// Replicas that were marked corrupt because of an unreadable page.
+  package var corruptReplicasFound: UInt64 = 0
   package var scrubbedPages: UInt64 = 0
-  /// Of pages and of the log.
+  /// Bytes of pages and of the log.
   package var scrubbedBytes: UInt64 = 0
-  /// Pages that need not be read, as they are to be written anew.
+  /// Pages that were not read because they are about to be rewritten.
   package var scrubSkippedPages: UInt64 = 0
   package var scrubPasses: UInt64 = 0
   package var scrubDamage: UInt64 = 0

@@ -163,7 +163,7 @@ package final class Server {
   private func turn() {
     if phase != .opening { links.tick(now) }
     clients.sweep()
-    if node.onlyCatchesUp != memory.isInBackground { memory.isInBackground.toggle() }
+    if node.isOnlyCatchingUp != memory.isInBackground { memory.isInBackground.toggle() }
     if now >= nextMeasurement { measureResources() }
     if now >= memory.preparesAt { memory.prepare(at: now) }
     if now >= node.nextDeadline { step(.tick) }
@@ -212,7 +212,7 @@ package final class Server {
     arrivals.follow(peers, clients)
     memoryBudget.peers = UInt64(peers.count)
     clients.responder.addresses = directory.addresses.map { ("\($0.node)", "\(configuration.scheme)://\($0.address)") }
-    guard directory.isThisRemoved, !hasLoggedRemoval else { return }
+    guard directory.isSelfRemoved, !hasLoggedRemoval else { return }
     hasLoggedRemoval = true
     log.error(
       "this node was removed from the cluster and the other nodes ignore it; shut it down",
@@ -379,7 +379,7 @@ package final class Server {
     case .peerOutdated(let node):
       log.error("ignoring a peer that runs on a stale copy of its data directory", metadata: ["peer": "\(node)"])
     case .shortage(.cap): log.warning("the log is full: rejecting writes until a checkpoint truncates it")
-    case .handsOver(let shard, let node, let reason):
+    case .transferringLeadership(let shard, let node, let reason):
       log.log(
         level: reason == .mostWrites ? .info : .warning, reason.text,
         metadata: ["shard": "\(shard)", "to": "\(node)"])
@@ -390,7 +390,7 @@ package final class Server {
       log.info(
         "created a snapshot for a replica that needs entries no longer in the log",
         metadata: ["shard": "\(shard)", "applied": "\(index)", "bytes": "\(bytes)"])
-    case .snapshotGivenUp(let shard, let index):
+    case .snapshotAbandoned(let shard, let index):
       log.info(
         "abandoned snapshot; a new one will be created", metadata: ["shard": "\(shard)", "applied": "\(index)"])
     case .snapshotOffered(let shard, let node, let index, let bytes):
@@ -399,15 +399,15 @@ package final class Server {
         metadata: ["shard": "\(shard)", "from": "\(node)", "applied": "\(index)", "bytes": "\(bytes)"])
     case .snapshotInstalled(let shard, let index):
       log.info("installed snapshot", metadata: ["shard": "\(shard)", "applied": "\(index)"])
-    case .snapshotRefused(let shard, let node, let text):
+    case .snapshotRejected(let shard, let node, let text):
       log.error(
         "discarded a snapshot that failed verification",
         metadata: ["shard": "\(shard)", "from": "\(node)", "reason": "\(text)"])
-    case .snapshotHasNoRoom(let shard, let bytes):
+    case .snapshotLacksSpace(let shard, let bytes):
       log.error(
         "not enough space for a snapshot: free disk space or raise disk-limit",
         metadata: ["shard": "\(shard)", "bytes": "\(bytes)"])
-    case .keptSnapshotGivenUp(let snapshot, let owner):
+    case .pinnedSnapshotReleased(let snapshot, let owner):
       log.warning(
         "released a pinned snapshot to free space for writes",
         metadata: ["snapshot": "\(snapshot.rawValue)", "owner": "\(owner)"])
@@ -415,17 +415,17 @@ package final class Server {
       log.error(
         "a replica has diverged from the majority; repairing it from the leader",
         metadata: ["shard": "\(shard)", "peer": "\(node)", "index": "\(index)"])
-    case .stateLost(let shard, let text):
+    case .replicaCorrupt(let shard, let text):
       log.error(
         "replica is corrupt; requesting a snapshot from the leader",
         metadata: ["shard": "\(shard)", "damage": "\(text)"])
     case .compacted(let moves): log.info("compacted the page file", metadata: ["moves": "\(moves)"])
-    case .vacated(let shard):
+    case .becamePlaceholder(let shard):
       log.info("dropping the local data of a shard that is stored on other nodes", metadata: ["shard": "\(shard)"])
     case .split(let shard, let new): log.info("split shard", metadata: ["shard": "\(shard)", "new": "\(new)"])
     case .job(let id, let text): log.info("\(text)", metadata: ["job": "\(id)"])
     case .salvage(let shard, let step): log.warning(step.text, metadata: ["shard": "\(shard)"])
-    case .stateRestored(let shard, let index):
+    case .replicaRestored(let shard, let index):
       log.info("replica repaired", metadata: ["shard": "\(shard)", "applied": "\(index)"])
     case .statesDiffer(let shard, let index):
       log.error(
@@ -442,11 +442,11 @@ package final class Server {
   private func report(damage text: String, _ outcome: ScrubOutcome) {
     let metadata: Logger.Metadata = ["damage": "\(text)"]
     switch outcome {
-    case .mending: log.error("scrub found corruption", metadata: metadata)
+    case .repairing: log.error("scrub found corruption", metadata: metadata)
     case .rewritten: log.warning("rewrote a corrupt page from memory to a new location", metadata: metadata)
     case .gone: log.info("the corrupt data is no longer referenced", metadata: metadata)
     case .later: log.warning("a corrupt page has moved; leaving it to the next scrub", metadata: metadata)
-    case .stateLost: log.error("scrub found corruption; rebuilding the local replica", metadata: metadata)
+    case .replicaCorrupt: log.error("scrub found corruption; rebuilding the local replica", metadata: metadata)
     case .fatal: log.error("scrub found corruption that this node cannot repair", metadata: metadata)
     }
   }
@@ -559,13 +559,13 @@ final class SignalReader {
   }
 }
 
-extension HandOverReason {
+extension TransferReason {
   fileprivate var text: Logger.Message {
     switch self {
-    case .noRoom: "transferring leadership: out of space"
+    case .noSpace: "transferring leadership: out of space"
     case .leaving: "transferring leadership: the shard is moving off this node"
     case .slowDisk: "transferring leadership: the disk is slow"
-    case .lostState: "transferring leadership: the replica is corrupt"
+    case .corruptReplica: "transferring leadership: the replica is corrupt"
     case .mostWrites: "transferring leadership: moving the timestamp oracle to the node with the most writes"
     }
   }
@@ -575,8 +575,8 @@ extension SalvageStep {
   fileprivate var text: Logger.Message {
     switch self {
     case .began: "no replica sent an intact snapshot; salvaging the shard from fragments"
-    case .fits, .fitsAfterReplay: "the salvaged shard passed verification"
-    case .doesNotFit: "the salvaged shard failed verification; this and other nodes will retry"
+    case .matched, .matchedAfterReplay: "the salvaged shard passed verification"
+    case .mismatched: "the salvaged shard failed verification; this and other nodes will retry"
     }
   }
 }

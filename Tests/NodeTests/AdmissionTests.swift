@@ -4,7 +4,7 @@ import Testing
 
 @testable import FSNode
 
-/// A node on an old copy of its data directory is not heard, and learns why.
+/// Disk fencing: peers ignore a node that runs on a stale copy of its data directory, and tell it why.
 @Suite struct AdmissionTests {
   private let world: Harness
   private let leader: Harness.Machine
@@ -31,18 +31,18 @@ import Testing
     world.pass(.seconds(3))
   }
 
-  private var isRefused: Bool { world.machines[follower].node.failure?.text.contains("an old copy") == true }
+  private var isFenced: Bool { world.machines[follower].node.failure?.text.contains("an old copy") == true }
 
-  @Test func aCopyOfARunningNodeIsRefusedAndNeverStartsAgain() throws {
+  @Test func aCopyOfARunningNodeIsFencedAndCannotRestart() throws {
     let backup = world.machines[follower].files.copied()
     try put(1)
     try restore(backup)
-    #expect(isRefused)
+    #expect(isFenced)
     try put(2)
     #expect(throws: OpenError.self) { try world.restart(follower) }
   }
 
-  @Test func aCloneIsRefusedHoweverOftenItHasStarted() throws {
+  @Test func aCloneIsFencedHoweverOftenItHasStarted() throws {
     let clone = world.machines[follower].files.copied()
     try world.restart(follower)
     world.pass(.seconds(1))
@@ -50,11 +50,11 @@ import Testing
     for _ in 0..<3 { try restore(clone) }
     world.isolated = []
     world.pass(.seconds(1))
-    #expect(isRefused)
+    #expect(isFenced)
   }
 
-  /// It was started beside copies of the others, as in a drill, and takes the real ones for outdated.
-  @Test func whatACopyThinksOfOthersStopsNobody() throws {
+  /// The copy first ran with copies of the other nodes, as in a restore drill, so it considers the real nodes stale.
+  @Test func aStaleCopyCannotFenceOtherNodes() throws {
     let drill = try Harness(3)
     for index in drill.machines.indices { drill.machines[index].files = world.machines[index].files.copied() }
     drill.isolated = [1, 2, 3]
@@ -68,8 +68,8 @@ import Testing
     #expect(leader.notices.contains(.peerOutdated(NodeID(UInt32(follower + 1)))))
   }
 
-  /// The two would be a majority, of which nobody has the write.
-  @Test func aCopyElectsNobodyWhoLacksWhatTheOriginalAcknowledged() throws {
+  /// The copy and the lagging follower would form a majority in which no node has the write.
+  @Test func aStaleCopyCannotElectALeaderThatLacksAnAcknowledgedWrite() throws {
     let backup = world.machines[follower].files.copied()
     world.machines[other].holdsLog = true
     try put(1)
@@ -78,19 +78,19 @@ import Testing
     try world.restart(other)
     world.isolated = [leader.identity.node.rawValue]
     try restore(backup)
-    #expect(isRefused && !world.machines[other].node.rows.isLeader)
+    #expect(isFenced && !world.machines[other].node.rows.isLeader)
     world.isolated = []
     let reply = world.reply(world.request(try world.elect(), Harness.get))
     #expect(reply?.status == 200)
   }
 
-  @Test func aDirectoryThatWasMovedAndStartsThatNobodySawAreAdmitted() throws {
+  @Test func aMovedDirectoryAndUnobservedRestartsAreNotFenced() throws {
     try put(1)
     world.isolated = [UInt32(follower + 1)]
     for _ in 0..<3 { try restore(world.machines[follower].files.copied()) }
     world.isolated = []
     try put(2)
-    #expect(!isRefused && world.machines[follower].node.rows.appliedIndex == leader.node.rows.appliedIndex)
+    #expect(!isFenced && world.machines[follower].node.rows.appliedIndex == leader.node.rows.appliedIndex)
   }
 }
 
@@ -99,7 +99,7 @@ import Testing
 
   @Test func theListOfPeersHasItsGoldenBytes() {
     var memory = PeerMemory()
-    memory.refusedBy = NodeID(7)
+    memory.rejectedBy = NodeID(7)
     memory.noteStart(DirectoryMark(boot: 4, nonce: 5, sequence: 6), of: member)
     var body = Array("FSpeers1".utf8) + [1, 0, 0, 0, 0, 0, 0, 0, 7, 0, 0, 0, 1, 0, 0, 0, 2, 0, 0, 0]
     for number: UInt8 in 3...6 { body += [number, 0, 0, 0, 0, 0, 0, 0] }
@@ -107,7 +107,7 @@ import Testing
     #expect(memory.nextWrite == PeerMemory.Write(offset: 16384, bytes: body))
   }
 
-  @Test func aChangedByteOfTheNewerSlotLeavesTheOlderOne() {
+  @Test func aCorruptNewerSlotFallsBackToTheOlderSlot() {
     var (memory, file) = (PeerMemory(), [UInt8](repeating: 0, count: PeerMemory.fileBytes))
     for boot: UInt64 in 1...2 {
       memory.noteStart(DirectoryMark(boot: boot, nonce: 5, sequence: 6), of: member)

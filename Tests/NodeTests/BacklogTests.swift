@@ -4,7 +4,7 @@ import Testing
 
 @testable import FSNode
 
-/// Much is applied a turn's share at a time, and what a start leaves on disk is read back for whoever needs it.
+/// A large backlog is applied within a budget per turn. Entries that recovery leaves on disk are read back on demand.
 @Suite struct BacklogTests {
   private func put(_ key: Int) -> Operation {
     .put(RowPath(table: "t", key: Array("k\(key)".utf8)), body: Array("{\"v\":\(key)}".utf8), .none)
@@ -20,12 +20,12 @@ import Testing
     return limits
   }
 
-  private func agree(_ world: Harness) {
+  private func expectReplicasAgree(_ world: Harness) {
     #expect(Set(world.machines.map(\.node.rows.totals.stateHash)).count == 1)
     #expect(Set(world.machines.map(\.node.rows.appliedIndex)).count == 1)
   }
 
-  @Test func aStartWithoutLeaderGetsToTheTablesThatWereKnown() throws {
+  @Test func startupRestoresKnownTablesWithoutALeader() throws {
     let world = try Harness(3, limits: limits(recovered: 0))
     world.request(try world.elect(), Harness.createTable)
     world.pass(.seconds(1))
@@ -35,7 +35,7 @@ import Testing
     #expect(world.machines[0].node.replicaSet.replica(Harness.rows)?.members.voters.count == 3)
   }
 
-  @Test func aTurnAppliesItsShareAndTheNextOneGoesOn() throws {
+  @Test func eachTurnAppliesOnlyItsBudget() throws {
     var limits = NodeLimits()
     limits.applyBytesMax = 1
     let world = try Harness(1, limits: limits)
@@ -49,7 +49,7 @@ import Testing
       #expect(writes.map { world.reply($0) != nil } == (0..<5).map { $0 < applied })
       #expect(node.node.rows.appliedIndex == before && !node.node.rows.isBetweenEntries && world.reply(read) == nil)
       #expect(node.node.hasMoreToApply && node.node.nextDeadline <= world.now)
-      world.tell(node, .tick)
+      world.deliver(node, .tick)
       world.settle()
     }
     #expect(
@@ -57,7 +57,7 @@ import Testing
     #expect(world.reply(writes[4])?.status == 201 && text(world.reply(read)).contains("\"v\":4"))
   }
 
-  @Test(arguments: [0, 900, 100_000]) func aStartAppliesWhatItKeptAndWhatItLeftOnDisk(recovered: Int) throws {
+  @Test(arguments: [0, 900, 100_000]) func startupAppliesCachedAndOnDiskEntries(recovered: Int) throws {
     let world = try Harness(1, limits: limits(recovered: recovered))
     let node = try world.elect()
     world.request(node, Harness.createTable)
@@ -73,14 +73,14 @@ import Testing
     for key in [0, 40, 79] { #expect(text(world.reply(world.request(node, get(key)))).contains("\"v\":\(key)")) }
   }
 
-  /// What the log itself says to be committed needs no leader.
-  @Test func aStartAppliesWhatItsLogCallsCommitted() throws {
+  /// Entries that the log itself marks as committed are applied without a leader.
+  @Test func startupAppliesEntriesThatTheLogMarksCommitted() throws {
     let world = try Harness(3, limits: limits(recovered: 100_000))
     let leader = try world.elect()
     world.request(leader, Harness.createTable)
     for key in 0..<20 { world.request(leader, put(key)) }
     world.pass(.seconds(1))
-    agree(world)
+    expectReplicasAgree(world)
     let (totals, applied) = (leader.node.rows.totals, leader.node.rows.appliedIndex)
     let index = try #require(world.machines.firstIndex { $0 !== leader })
     try world.restart(index)
@@ -90,10 +90,10 @@ import Testing
       node.rows.raft.commitIndex == node.rows.appliedIndex && node.rows.raft.appliedIndex == node.rows.appliedIndex)
     world.pass(.seconds(1))
     #expect(node.rows.totals == totals && node.rows.appliedIndex >= applied)
-    agree(world)
+    expectReplicasAgree(world)
   }
 
-  @Test func readsThatEndInAnyOrderAreAppliedInTheLogs() throws {
+  @Test func readsThatCompleteOutOfOrderAreAppliedInLogOrder() throws {
     let world = try Harness(1, limits: limits(recovered: 0))
     let node = try world.elect()
     world.request(node, Harness.createTable)
@@ -102,7 +102,7 @@ import Testing
     try world.restart(0)
     node.holdsReads = true
     _ = try world.elect()
-    // The table's creation is read back first.
+    // The entry that creates the table is read back first.
     while node.node.replicaSet.replica(Harness.rows) == nil { world.completeReads(node) }
     _ = try world.elect()
     #expect(node.node.rows.appliedIndex == .zero && node.reads.count == Backlog.partsMax)
@@ -120,11 +120,11 @@ import Testing
     try world.restart(0)
     node.holdsReads = true
     _ = try world.elect()
-    world.tell(node, .journal(.readFailed(try #require(node.reads.first).id, errno: 5)))
+    world.deliver(node, .journal(.readFailed(try #require(node.reads.first).id, errno: 5)))
     #expect(node.node.failure?.text.contains("errno 5") == true)
   }
 
-  /// It has promised nobody anything. One of several may have.
+  /// A single voter has granted no lease before its restart. One of several voters may have.
   @Test(arguments: [1, 3]) func theOnlyVoterLeadsAtOnceAndOneOfSeveralWaits(nodes: Int) throws {
     let world = try Harness(nodes)
     _ = try world.elect()
@@ -134,7 +134,7 @@ import Testing
     #expect((world.now - start <= .milliseconds(20)) == (nodes == 1))
   }
 
-  @Test func aFollowerIsFedWithWhatItsLeadersStartLeftOnDisk() throws {
+  @Test func aRestartedLeaderReplicatesEntriesFromDisk() throws {
     let world = try Harness(3, limits: limits(recovered: 0))
     world.isolated = [3]
     let leader = try world.elect()
@@ -145,11 +145,11 @@ import Testing
     let next = try world.elect()
     #expect(next.identity.node != NodeID(3))
     world.pass(.seconds(1))
-    agree(world)
+    expectReplicasAgree(world)
     #expect(text(world.reply(world.request(world.machines[2], get(19)))).contains("\"v\":19"))
   }
 
-  @Test func whatIsOnDiskAndNeverCommittedIsReplaced() throws {
+  @Test func uncommittedEntriesOnDiskAreOverwritten() throws {
     let world = try Harness(3, limits: limits(recovered: 0))
     let old = try world.elect()
     world.request(old, Harness.createTable)
@@ -163,12 +163,12 @@ import Testing
     for key in 10..<13 { #expect(world.reply(world.request(leader, put(key)))?.status == 201) }
     world.isolated = []
     world.pass(.seconds(2))
-    agree(world)
+    expectReplicasAgree(world)
     #expect(old.node.rows.raft.lastIndex == leader.node.rows.raft.lastIndex)
     #expect(world.reply(world.request(leader, get(0)))?.status == 404)
   }
 
-  @Test func pagesThatManyCommandsMissAreOrderedTogether() throws {
+  @Test func pageMissesOfManyCommandsAreReadTogether() throws {
     var limits = NodeLimits()
     limits.checkpointLogBytes = 1
     let world = try Harness(1, limits: limits)
@@ -182,11 +182,11 @@ import Testing
     try world.restart(0)
     _ = try world.elect()
     #expect(world.reply(world.request(node, put(0)))?.status == 200)
-    node.pagesOrderedMax = 0
+    node.pageReadsPerTurnMax = 0
     let writes = stride(from: 0, to: 3000, by: 50).map { world.begin(node, put($0)) }
     world.settle()
     #expect(writes.allSatisfy { world.reply($0)?.status == 200 })
-    #expect(node.pagesOrderedMax >= 8, "\(node.pagesOrderedMax)")
-    #expect(node.node.statistics.pageMisses < 40, "each once: \(node.node.statistics.pageMisses)")
+    #expect(node.pageReadsPerTurnMax >= 8, "\(node.pageReadsPerTurnMax)")
+    #expect(node.node.statistics.pageMisses < 40, "each page is missed only once: \(node.node.statistics.pageMisses)")
   }
 }

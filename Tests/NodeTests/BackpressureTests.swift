@@ -14,8 +14,8 @@ import Testing
     var limits = NodeLimits()
     limits.forwardWindowBytes = 40_000
     world = try ShardTests.World(retention: .seconds(60), limits: limits)
-    try world.ask(ShardTests.World.batch(0..<10))
-    try world.ask(ShardTests.World.batch(10..<20, bytes: 20_000))
+    try world.execute(ShardTests.World.batch(0..<10))
+    try world.execute(ShardTests.World.batch(10..<20, bytes: 20_000))
   }
 
   private func read(_ operation: Operation, limit: Int, at node: Int) throws -> NodeReply {
@@ -31,7 +31,7 @@ import Testing
     let small = try read(.get(path(1), columns: nil), limit: 4096, at: node)
     #expect(small.status == 200)
     let get = Operation.get(path(10), columns: nil)
-    let version = try #require(try world.ask(get).etag)
+    let version = try #require(try world.execute(get).etag)
     for operation in [get, .follower(get), .snapshot(version, get)] {
       let first = try read(operation, limit: 4096, at: node)
       let needed = try #require(first.responseBytesNeeded)
@@ -54,7 +54,7 @@ import Testing
   @Test(arguments: [false, true]) func aLookupSucceedsOnceItsLimitHasGrown(isSplit: Bool) throws {
     if isSplit { try world.split(at: 15) }
     let lookup = Operation.lookup(body: Array(#"{"table":"t","keys":\#(Array(0..<20))}"#.utf8))
-    let expected = try world.ask(lookup).body
+    let expected = try world.execute(lookup).body
     for node in 0..<3 {
       var (limit, reply) = (4096, try read(lookup, limit: 4096, at: node))
       while let needed = reply.responseBytesNeeded {
@@ -79,7 +79,7 @@ import Testing
   @Test func largeWritesAreForwardedAWindowAtATimeAndSmallOnesPass() throws {
     let (follower, large) = try flood()
     let small = harness.begin(follower, put(99, bytes: 1))
-    harness.tell(follower, .turnEnded)
+    harness.deliver(follower, .turnEnded)
     #expect(follower.effects.sends.reduce(0) { $0 + $1.1.count } < 45_000)
     harness.settle()
     let versions = try large.map { try #require(harness.reply($0)?.etag) }

@@ -4,7 +4,7 @@ import Testing
 
 @testable import FSNode
 
-/// How fast a checkpoint writes its pages, and what that leaves to others.
+/// The rate at which a checkpoint writes its pages.
 @Suite struct CheckpointPaceTests {
   private let limits: NodeLimits = {
     var limits = NodeLimits()
@@ -22,7 +22,7 @@ import Testing
       .init(now: Instant(nanoseconds: now), logBytes: log, dirtyPages: dirty, dirtyPagesMax: 800), limits)
   }
 
-  @Test func itFollowsTheLogThroughHalfOfItsWay() {
+  @Test func thePaceFollowsLogGrowthOverHalfTheInterval() {
     #expect(due() == 10)
     #expect(due(log: 505) == 10)
     #expect(due(log: 750) == 250)
@@ -30,7 +30,7 @@ import Testing
     #expect(due(log: 1_500) == 1_000 && due(log: 99_999) == 1_000)
   }
 
-  @Test func whileASnapshotWaitsItGoesOnAtARateFromWhereItWas() {
+  @Test func aWaitingSnapshotSwitchesThePaceToAFixedRate() {
     var (limits, awaited) = (limits, pace)
     limits.checkpointAwaitedBytesPerSecond = UInt64(100 * Store.pageBytes)
     awaited.time = .seconds(1_000)
@@ -41,7 +41,7 @@ import Testing
     #expect(awaited.due(facts(250), limits) == 250 && awaited.due(facts(252), limits) == 450)
   }
 
-  @Test func itFollowsTimeIfTheLogIsSlower() {
+  @Test func thePaceFollowsTimeWhenTheLogGrowsSlowly() {
     #expect(due(now: 6_000) == 250 && due(now: 6_000, log: 1_000) == 500)
     #expect(due(now: 9_000) == 1_000 && due(now: 1 << 40) == 1_000)
     var hurried = pace
@@ -50,8 +50,8 @@ import Testing
       hurried.due(.init(now: pace.begunAt, logBytes: 500, dirtyPages: 0, dirtyPagesMax: 800), limits) == 1_000)
   }
 
-  /// 1 600 dirty or frozen pages there may be.
-  @Test func itKeepsMemoryFree() {
+  /// The limit is 1,600 dirty or frozen pages.
+  @Test func thePaceRisesToKeepMemoryFree() {
     #expect(due(dirty: 600) == 10)
     #expect(due(dirty: 900) == 300)
     #expect(due(log: 1_000, dirty: 900) == 500)

@@ -4,7 +4,7 @@ import Testing
 
 @testable import FSNode
 
-/// Nodes make their checkpoints one after the other.
+/// Nodes stagger their checkpoints.
 @Suite struct CheckpointTurnTests {
   private static let me = Member(node: NodeID(2), incarnation: Incarnation(7))
   private static func voters(_ count: Int) -> [Member] {
@@ -18,23 +18,23 @@ import Testing
     return turns.isTurn(of: try #require(VoterSeat(Self.me, voters)), among: voters, at: at(now))
   }
 
-  @Test func aMajorityOfTheVotersIsLeftAlone() throws {
+  @Test func onlyAMinorityOfVotersCheckpointsAtOnce() throws {
     let seats = try [1, 2, 3, 4, 5, 7].map { try #require(VoterSeat(Self.voters($0)[0], Self.voters($0))) }
     #expect(seats.map(\.writersMax) == [1, 1, 1, 1, 2, 3])
     #expect(seats.map(\.turns) == [2, 2, 3, 4, 3, 3])
     #expect(VoterSeat(Self.me, Self.voters(1)) == nil)
   }
 
-  @Test func itWaitsUntilTheOtherHasEnded() throws {
+  @Test func aNodeWaitsUntilAnotherNodesCheckpointEnds() throws {
     var turns = CheckpointTurns()
     turns.heard(NodeID(1), writesFor: .seconds(20), at: at(0))
     #expect(try !isTurn(&turns, of: 3, at: 5_000))
     turns.heard(NodeID(1), writesFor: .zero, at: at(5_100))
-    #expect(try !isTurn(&turns, of: 3, at: 5_100), "the voter before it would begin now")
+    #expect(try !isTurn(&turns, of: 3, at: 5_100), "the preceding voter goes first")
     #expect(try isTurn(&turns, of: 3, at: 5_120))
   }
 
-  @Test func oneThatIsSilentDoesNotHoldTheOthersForEver() throws {
+  @Test func aSilentNodeDoesNotBlockOthersForever() throws {
     var turns = CheckpointTurns()
     turns.heard(NodeID(1), writesFor: .seconds(20), at: at(0))
     #expect(try !isTurn(&turns, of: 3, at: 20_000 - 1))
@@ -47,20 +47,20 @@ import Testing
     #expect(try isTurn(&turns, of: 3, at: 30_020))
   }
 
-  @Test func whoDoesNotVoteIsInNobodysWay() throws {
+  @Test func aNonVoterDoesNotDelayCheckpoints() throws {
     var turns = CheckpointTurns()
     turns.heard(NodeID(9), writesFor: .seconds(20), at: at(0))
     #expect(try !isTurn(&turns, of: 3, at: 0))
     #expect(try isTurn(&turns, of: 3, at: 20))
   }
 
-  /// All three get the same log at the same time, and began together.
+  /// All three nodes start together and receive the same log at the same time.
   @Test func threeNodesUnderLoadTakeTurns() throws {
     var limits = NodeLimits()
     limits.checkpointLogBytes = 3_000_000
     limits.checkpointPagesAtOnce = 4
-    let room = Harness.Room(frames: 2_048, segmentBytes: 16 << 20, logBytesMax: 256 << 20)
-    let world = try Harness(3, limits: limits, room: room)
+    let resources = Harness.Resources(frames: 2_048, segmentBytes: 16 << 20, logBytesMax: 256 << 20)
+    let world = try Harness(3, limits: limits, resources: resources)
     let leader = try world.elect()
     let table =
       #"{"name":"t","columns":[{"name":"k","type":"text"},{"name":"v","type":"text"}],"primary_key":["k"]}"#

@@ -18,7 +18,7 @@ import Testing
   private func makeNode() throws -> (Harness, Harness.Machine) {
     var limits = NodeLimits()
     limits.compaction.pagesMin = 32
-    let (world, node) = try Harness.withTexts(limits, frames: 2048, segmentBytes: 4 << 20)
+    let (world, node) = try Harness.withTextTable(limits, frames: 2048, segmentBytes: 4 << 20)
     let table =
       #"{"name":"dropped","columns":[{"name":"k","type":"text"},{"name":"v","type":"text"}],"primary_key":["k"]}"#
     world.request(node, .createTable(body: Array(table.utf8)))

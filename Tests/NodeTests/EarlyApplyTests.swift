@@ -3,12 +3,12 @@ import Testing
 
 @testable import FSNode
 
-/// Where a start stops to apply what its log calls committed, and that the loop goes on from there.
+/// Startup applies committed log entries up to a limit, and the event loop continues from there.
 @Suite struct EarlyApplyTests {
   private func makeWorld(logBytes: UInt64, frames: Int) throws -> (Harness, Harness.Machine) {
     var limits = NodeLimits()
     limits.checkpointLogBytes = logBytes
-    return try Harness.withTexts(limits, frames: frames, segmentBytes: 16 << 20)
+    return try Harness.withTextTable(limits, frames: frames, segmentBytes: 16 << 20)
   }
 
   private func put(_ row: Int, _ text: String) -> Operation {
@@ -16,11 +16,11 @@ import Testing
     return .put(RowPath(table: "t", key: key), body: Array(#"{"v":"\#(text)"}"#.utf8), .none)
   }
 
-  @Test func aCheckpointThatWouldBeDueEndsIt() throws {
+  @Test func applyingStopsWhenACheckpointWouldBeDue() throws {
     let (world, node) = try makeWorld(logBytes: .max, frames: 8_192)
     for row in 0..<300 { world.request(node, put(row, String(repeating: "x", count: 30_000))) }
     let (totals, last) = (node.node.rows.totals, node.node.rows.appliedIndex)
-    world.room.frames = 1_024
+    world.resources.frames = 1_024
     try world.restart(0)
     // Each row takes two pages of its own.
     let pages = 2 * Int(node.node.rows.appliedIndex.rawValue)
@@ -31,12 +31,12 @@ import Testing
     #expect(node.node.rows.totals == totals && node.node.rows.appliedIndex > last)
   }
 
-  /// In the middle of an entry.
-  @Test func manyPagesThatAreNotInMemoryEndIt() throws {
+  /// Startup stops in the middle of an entry.
+  @Test func applyingStopsAfterManyPageMisses() throws {
     let (world, node) = try makeWorld(logBytes: 1_500_000, frames: 4_096)
     for row in 0..<600 { world.request(node, put(row, String(repeating: "x", count: 3_000))) }
     let filled = node.checkpoints
-    // Behind the others, until those are in a checkpoint, and none is due.
+    // Append more rows until the earlier ones are in a checkpoint and no checkpoint is due.
     var row = 600
     while node.checkpoints < filled + 2 {
       world.request(node, put(row, String(repeating: "x", count: 3_000)))

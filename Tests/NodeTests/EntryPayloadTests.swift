@@ -25,21 +25,21 @@ import Testing
     #expect(payload([[7, 8], []]) == [2, 2, 0, 0, 0] + timestamp + [2, 0, 0, 0, 7, 8, 0, 0, 0, 0])
   }
 
-  @Test func commandsComeBackInOrder() throws {
+  @Test func commandsAreDecodedInOrder() throws {
     let all: [[UInt8]] = [[1], [], [2, 3, 4]]
     #expect(try commands(EntryCursor(payload(all))) == all)
     #expect(try commands(EntryCursor(payload(all), skipping: 2)) == [[2, 3, 4]])
     #expect(try EntryCursor(payload(all), skipping: 3).isAtEnd)
   }
 
-  @Test func commandsHaveTimestampsOneBehindTheOther() throws {
+  @Test func commandsHaveConsecutiveTimestamps() throws {
     var cursor = try EntryCursor(payload([[1], [2], [3]]), skipping: 1)
     #expect(cursor.version == Timestamp(0x56))
     try cursor.advance()
     #expect(cursor.version == Timestamp(0x57))
   }
 
-  @Test func aPayloadHasNoSpareRoomHoweverItsBufferGrew() throws {
+  @Test func aPayloadHasLittleSpareCapacity() throws {
     var builder = EntryBuilder()
     for count in [1, 2, 3, 40, 700, 3, 1, 4000, 2] {
       let all = (0..<count).map { [UInt8](repeating: UInt8(truncatingIfNeeded: $0), count: 90 + $0 % 70) }
@@ -50,7 +50,7 @@ import Testing
     }
   }
 
-  @Test func aBuilderIsEmptyAfterItsEnd() {
+  @Test func aBuilderIsEmptyAfterFinishing() {
     var builder = EntryBuilder()
     builder.append([1])
     _ = builder.finish()
@@ -62,17 +62,17 @@ import Testing
   @Test func anEntryIsFullByCountAndByBytes() {
     var many = EntryBuilder()
     for _ in 0..<EntryBuilder.commandsMax { many.append([]) }
-    #expect(!many.hasRoom(for: []))
+    #expect(!many.canAppend([]))
 
     var large = EntryBuilder()
     large.append([UInt8](repeating: 0, count: EntryBuilder.bytesMax - 100))
-    #expect(large.hasRoom(for: [UInt8](repeating: 0, count: 79)))
-    #expect(!large.hasRoom(for: [UInt8](repeating: 0, count: 80)))
-    // One command may be larger than an entry of several.
-    #expect(EntryBuilder().hasRoom(for: [UInt8](repeating: 0, count: EntryBuilder.commandBytesMax)))
+    #expect(large.canAppend([UInt8](repeating: 0, count: 79)))
+    #expect(!large.canAppend([UInt8](repeating: 0, count: 80)))
+    // A single command may exceed the size limit of an entry with several commands.
+    #expect(EntryBuilder().canAppend([UInt8](repeating: 0, count: EntryBuilder.commandBytesMax)))
   }
 
-  @Test func malformedPayloadsAreRefused() throws {
+  @Test func malformedPayloadsAreRejected() throws {
     let good = payload([[1, 2], [3]])
     #expect(throws: DecodeError.self) { try EntryCursor(good, skipping: 3) }
     #expect(throws: DecodeError.self) { try EntryCursor([1] + good.dropFirst()) }

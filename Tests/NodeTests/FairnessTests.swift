@@ -3,16 +3,16 @@ import Testing
 
 @testable import FSNode
 
-/// A table that is flooded leaves room for the others.
+/// A table that is flooded with writes does not starve other tables.
 @Suite struct FairnessTests {
   private typealias Machine = Harness.Machine
 
-  /// The machine leads the tables `t` and `quiet`.
+  /// Returns a cluster and the machine that leads the tables `t` and `quiet`.
   private func makeWorld(_ count: Int, queueBytes: Int = 1 << 20, requestsMax: Int = 1000) throws -> (Harness, Machine)
   {
     var limits = NodeLimits()
     (limits.windowBytes, limits.requestsMax) = (2 << 10, requestsMax)
-    let world = try Harness(count, limits: limits, room: Harness.Room(waitingBytesMax: queueBytes))
+    let world = try Harness(count, limits: limits, resources: Harness.Resources(waitingBytesMax: queueBytes))
     let leader = try world.elect()
     for (number, name) in ["t", "quiet"].enumerated() {
       let columns = #"[{"name":"k","type":"text"},{"name":"v","type":"text"}]"#
@@ -34,10 +34,10 @@ import Testing
     return .put(RowPath(table: table, key: Array("r\(row)".utf8)), body: Array(body.utf8), .none)
   }
 
-  /// Each in a turn of its own, while neither disks nor links do anything.
+  /// Submits each write in its own turn, without performing disk or network I/O in between.
   private func flood(_ world: Harness, _ leader: Machine, count: Int, bytes: Int) -> [UInt64] {
     (0..<count).map { row in
-      defer { world.tell(leader, .turnEnded) }
+      defer { world.deliver(leader, .turnEnded) }
       return world.begin(leader, put("t", row, bytes: bytes))
     }
   }
@@ -50,14 +50,14 @@ import Testing
     let quiet = world.request(leader, put("quiet", 0, bytes: 1))
     let order = leader.replies.map(\.id).filter { flood.contains($0) || $0 == quiet }
     #expect(try #require(order.firstIndex(of: quiet)) <= 3)
-    // No time had to pass for the others either.
+    // The flooding writes also completed without the clock advancing.
     let versions = try flood.map { try #require(world.reply($0)?.etag) }
     #expect(versions == versions.sorted() && Set(versions + [world.reply(quiet)?.etag]).count == 41)
   }
 
-  /// By the log's queue, or by the table of requests.
+  /// The limit is either the journal's queue or the request table.
   @Test(arguments: [(30_000, 1000), (1 << 20, 30)])
-  func onlyTheFloodedTableIsRefused(queueBytes: Int, requestsMax: Int) throws {
+  func onlyWritesToTheFloodedTableAreRejected(queueBytes: Int, requestsMax: Int) throws {
     let (world, leader) = try makeWorld(1, queueBytes: queueBytes, requestsMax: requestsMax)
     let flood = flood(world, leader, count: 40, bytes: 1000)
     let quiet = world.request(leader, put("quiet", 0, bytes: 1000))
@@ -69,18 +69,18 @@ import Testing
   @Test func twoFloodedTablesTogetherHoldNoMoreThanTheQueue() throws {
     let (world, leader) = try makeWorld(1, queueBytes: 30_000)
     let writes = (0..<80).map { row in
-      defer { world.tell(leader, .turnEnded) }
+      defer { world.deliver(leader, .turnEnded) }
       return world.begin(leader, put(row % 2 == 0 ? "t" : "quiet", row, bytes: 1000))
     }
     world.settle()
     let statuses = writes.map { world.reply($0)?.status }
     let taken = statuses.count { $0 == 201 }
-    // The queue, and a window of three for each table.
+    // The queue's capacity, plus a window of three writes per table.
     #expect((28...36).contains(taken))
     #expect(statuses.count { $0 == 429 } == writes.count - taken)
   }
 
-  @Test func whatWaitsGoesToTheNextLeader() throws {
+  @Test func queuedWritesAreForwardedToTheNextLeader() throws {
     let (world, leader) = try makeWorld(3)
     let flood = flood(world, leader, count: 10, bytes: 1000)
     lead(Harness.rows, at: try #require(world.machines.first { $0 !== leader }), world)

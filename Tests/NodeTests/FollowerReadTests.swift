@@ -5,7 +5,7 @@ import Testing
 
 @testable import FSNode
 
-/// Reads that a follower answers by itself, with how old they can be.
+/// Reads that a follower serves locally, and the staleness that it reports.
 @Suite struct FollowerReadTests {
   private let read = Operation.follower(Harness.get)
 
@@ -14,13 +14,13 @@ import Testing
     let leader = try world.elect()
     world.request(leader, Harness.createTable)
     world.request(leader, Harness.put(1))
-    // The followers have not heard yet that it is committed.
+    // The followers do not know yet that the write is committed.
     return (world, leader, try #require(world.machines.first { $0 !== leader }))
   }
 
   private func text(_ reply: Reply?) -> String { String(decoding: reply?.body ?? [], as: UTF8.self) }
 
-  @Test func theFirstReadAsksTheLeaderAndTheNextOnesDoNot() throws {
+  @Test func onlyTheFirstReadContactsTheLeader() throws {
     let (world, _, follower) = try world()
     let first = try #require(world.reply(world.request(follower, read)))
     #expect(first.staleness == .zero && text(first).contains("\"v\":1"))
@@ -33,13 +33,13 @@ import Testing
     #expect(follower.node.statistics.forwarded == forwarded + 1)
   }
 
-  @Test func aLeaderAnswersWithThePresent() throws {
+  @Test func aLeaderReportsZeroStaleness() throws {
     let (world, leader, _) = try world()
     #expect(world.reply(world.request(leader, read))?.staleness == .zero)
   }
 
-  /// The age that is said is never below the true one, and beyond the limit nothing is said.
-  @Test func aNodeThatIsCutOffSaysHowOldItsRowsAreAndThenNothing() throws {
+  /// The reported staleness is never less than the true staleness. Beyond the limit, the read fails.
+  @Test func aPartitionedNodeReportsStalenessAndThenRejectsReads() throws {
     let (world, leader, follower) = try world()
     world.request(follower, read)
     let fresh = world.now
@@ -60,24 +60,24 @@ import Testing
     #expect(world.reply(late)?.problem?.code == .noQuorum)
   }
 
-  @Test func aFollowerThatLagsWaitsUntilItHasWhatTheLeaderHad() throws {
+  @Test func aLaggingFollowerWaitsUntilItReachesTheLeadersIndex() throws {
     let (world, leader, follower) = try world()
-    // Its answers arrive, what it is sent does not: it hears of the new row only later.
+    // Drop Raft messages to the follower but not from it, so that it receives the new row late.
     var isCut = true
-    world.tampers = { node, payload in
+    world.interceptor = { node, payload in
       guard isCut, node == follower.identity.node else { return payload }
       return try Harness.dropping(from: payload) { _ in true }
     }
     world.request(leader, Harness.put(2))
     let id = world.request(follower, read)
-    #expect(world.reply(id) == nil, "it does not have yet what was acknowledged")
+    #expect(world.reply(id) == nil, "the follower does not have the acknowledged write yet")
     isCut = false
     world.pass(.milliseconds(200))
     #expect(text(world.reply(id)).contains("\"v\":2"))
   }
 
-  /// It waits for a page while this node loses the leadership: it is not sent to whoever leads next.
-  @Test func aReadOfThisNodeStaysHereWhenTheLeadershipGoes() throws {
+  /// A read that waits for a page while the node loses leadership is not forwarded to the next leader.
+  @Test func aLocalReadIsNotForwardedWhenLeadershipIsLost() throws {
     let (world, leader, _) = try world()
     let waiting = PendingRequest(
       origin: .client(RequestID(99)), deadline: world.now + .seconds(60), shard: ShardID(1), operation: read,

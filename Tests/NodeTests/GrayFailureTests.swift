@@ -4,11 +4,12 @@ import Testing
 
 @testable import FSNode
 
-/// Parts that are slow, or silent, and not broken: a disk that takes its time, a leader that is cut off.
+/// Components that are slow or silent but have not failed, such as a slow disk or a partitioned leader.
 @Suite struct GrayFailureTests {
   private let second = Nanoseconds.seconds(1)
 
-  /// When a disk that takes `write` for each write, under constant load, is told to be too slow; nil: not within ten seconds.
+  /// Returns the time until a disk with latency `write` is detected as slow under constant load, or nil if that does
+  /// not happen within ten seconds.
   private func slow(after write: Nanoseconds) -> Nanoseconds? {
     var lag = DiskLag()
     var (committed, durable, now) = (LogIndex(1), LogIndex(1), Instant(nanoseconds: 1))
@@ -17,44 +18,44 @@ import Testing
     while now - begun < .seconds(10) {
       now = now + .milliseconds(1)
       committed = committed.next
-      if let order = writing, order.done <= now { (durable, writing) = (order.index, nil) }
+      if let pending = writing, pending.done <= now { (durable, writing) = (pending.index, nil) }
       if writing == nil { writing = (committed, now + write) }
-      if lag.look(committed: committed, durable: durable, now: now) { return now - begun }
+      if lag.observe(committed: committed, durable: durable, now: now) { return now - begun }
     }
     return nil
   }
 
-  @Test func aPageThatDoesNotComeIsASlowDiskAndManyThatComeAreNot() {
+  @Test func onlyAStalledPageReadIndicatesASlowDisk() {
     var stall = Stall<PageID>()
     let looks: [(page: UInt32?, milliseconds: UInt64)] = [
       (1, 0), (2, 400), (2, 800), (2, 900), (2, 950), (nil, 1000), (nil, 2000),
     ]
     let found = looks.map {
-      stall.look(awaiting: $0.page.map { PageID($0) }, now: .zero + .milliseconds($0.milliseconds))
+      stall.observe(awaiting: $0.page.map { PageID($0) }, now: .zero + .milliseconds($0.milliseconds))
     }
     #expect(found == [false, false, false, true, false, false, false])
   }
 
-  @Test func aDiskIsTooSlowWithinTwoSecondsOrNotAtAll() throws {
+  @Test func aSlowDiskIsDetectedWithinTwoSecondsAndAFastOneNever() throws {
     #expect(slow(after: .milliseconds(1)) == nil)
     #expect(slow(after: .milliseconds(10)) == nil)
     #expect(try #require(slow(after: .milliseconds(100))) < .seconds(2))
     #expect(try #require(slow(after: .seconds(10))) < second)
   }
 
-  @Test func oneStallOfADiskIsForgiven() {
+  @Test func aSingleDiskStallIsTolerated() {
     var lag = DiskLag()
     let start = Instant(nanoseconds: 1)
-    var slow = lag.look(committed: LogIndex(5), durable: LogIndex(4), now: start)
-    slow = slow || lag.look(committed: LogIndex(5), durable: LogIndex(5), now: start + .milliseconds(350))
+    var slow = lag.observe(committed: LogIndex(5), durable: LogIndex(4), now: start)
+    slow = slow || lag.observe(committed: LogIndex(5), durable: LogIndex(5), now: start + .milliseconds(350))
     for index in 6...20 {
       let index = LogIndex(UInt64(index))
-      slow = slow || lag.look(committed: index, durable: index, now: start + second)
+      slow = slow || lag.observe(committed: index, durable: index, now: start + second)
     }
     #expect(!slow && lag.mean < .milliseconds(10))
   }
 
-  @Test func aLeaderWhoseDiskHangsHandsOver() throws {
+  @Test func aLeaderWhoseDiskHangsTransfersLeadership() throws {
     let world = try Harness(3)
     let old = try world.elect()
     world.request(old, Harness.createTable)
@@ -63,11 +64,11 @@ import Testing
     world.pass(second)
     let new = try world.leader()
     #expect(new !== old)
-    #expect(old.notices.contains(.handsOver(Harness.rows, to: new.identity.node, .slowDisk)))
-    #expect(world.reply(world.request(old, Harness.put(2)))?.status == 200, "it passes on what it is asked")
+    #expect(old.notices.contains(.transferringLeadership(Harness.rows, to: new.identity.node, .slowDisk)))
+    #expect(world.reply(world.request(old, Harness.put(2)))?.status == 200, "the old leader forwards requests")
   }
 
-  @Test(arguments: [true, false]) func aLeaderThatIsOnlyReadHandsOverIfPagesDoNotCome(hangs: Bool) throws {
+  @Test(arguments: [true, false]) func aLeaderWithOnlyReadsTransfersLeadershipIfPageReadsHang(hangs: Bool) throws {
     var limits = NodeLimits()
     limits.checkpointLogBytes = 1
     let world = try Harness(3, limits: limits)
@@ -87,8 +88,8 @@ import Testing
     #expect(world.reply(world.request(old, .get(paths[100], columns: nil)))?.status == 200)
   }
 
-  @Test func aLeaderThatCannotReadItsLogLeavesALaggardToAnother() throws {
-    let world = try Harness(3, room: .init(cacheBytesMax: 0))
+  @Test func aLeaderThatCannotReadItsLogForAFollowerTransfersLeadership() throws {
+    let world = try Harness(3, resources: .init(cacheBytesMax: 0))
     let old = try world.elect()
     world.request(old, Harness.createTable)
     let away = try #require(world.machines.first { $0 !== old })
@@ -100,8 +101,8 @@ import Testing
     #expect(try world.leader() !== old && away.node.rows.totals == old.node.rows.totals)
   }
 
-  /// Alone with its disk it would wait for ever: there is nobody who does better.
-  @Test func aSlowLeaderThatIsNeededStays() throws {
+  /// Commits need this leader's disk, so transferring leadership would not help.
+  @Test func aSlowLeaderThatTheQuorumNeedsKeepsLeading() throws {
     let world = try Harness(3)
     let leader = try world.elect()
     world.request(leader, Harness.createTable)
@@ -113,7 +114,7 @@ import Testing
     #expect(leader.node.rows.isLeader)
   }
 
-  @Test func aWriteThatWasSentToALeaderThatFellSilentIsAnsweredWithItsSuccessor() throws {
+  @Test func aWriteForwardedToASilentLeaderFailsOnceASuccessorIsElected() throws {
     let world = try Harness(3)
     let old = try world.elect()
     world.request(old, Harness.createTable)
@@ -128,8 +129,8 @@ import Testing
     #expect(world.now - begun < .milliseconds(1500))
   }
 
-  /// A slow disk is no full one: what comes meanwhile waits, and nobody is told that there is no room.
-  @Test func writesWaitForSegmentsThatAreBeingMade() throws {
+  /// A slow disk is not a full disk: writes wait instead of failing for lack of space.
+  @Test func writesWaitForSegmentsBeingCreated() throws {
     let world = try Harness(3)
     let leader = try world.elect()
     let table =
@@ -141,7 +142,7 @@ import Testing
       world.pass(.milliseconds(5))
       return world.request(leader, .put(RowPath(table: "t", key: Array("\(row)".utf8)), body: body, .none))
     }
-    #expect(writes.contains { world.reply($0) == nil }, "more than the segments that are there take")
+    #expect(writes.contains { world.reply($0) == nil }, "the writes exceed the existing segments")
     for machine in world.machines { world.releaseSegments(of: machine) }
     world.pass(second)
     #expect(writes.allSatisfy { world.reply($0)?.status == 201 })

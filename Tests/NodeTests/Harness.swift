@@ -1,5 +1,5 @@
-// One to three nodes in memory, driven by hand: disks complete at once unless held, links deliver at once unless cut,
-// and time stands still unless a test moves it.
+// An in-memory cluster that tests drive step by step. Disk I/O completes at once unless it is held, links deliver at
+// once unless they are cut, and the clock advances only when a test advances it.
 
 import FSJournal
 import FSPlacement
@@ -11,10 +11,10 @@ import Testing
 
 @testable import FSNode
 
-/// Tables has one too.
+/// Disambiguates `Reply`, which Tables also declares.
 typealias NodeReply = Reply
 
-/// A lane's files in memory. Everything written is durable.
+/// A lane's files in memory. Every write is durable immediately.
 final class MemoryFiles: LaneFiles {
   var pages: [UInt8]
   var segments: [(number: UInt32, bytes: [UInt8])] = []
@@ -24,7 +24,7 @@ final class MemoryFiles: LaneFiles {
 
   init(pages: [UInt8]) { self.pages = pages }
 
-  /// A backup.
+  /// Returns a copy of all files, like a backup.
   func copied() -> MemoryFiles {
     let copy = MemoryFiles(pages: pages)
     (copy.segments, copy.boots, copy.peers) = (segments, boots, peers)
@@ -67,29 +67,29 @@ final class Harness {
     var files: MemoryFiles
     var node: Node
     var effects = NodeEffects()
-    /// Log writes are ordered, but do not complete.
+    /// Log writes are issued but never complete.
     var holdsLog = false
-    /// Page writes are ordered, but do not complete; only these were.
+    /// Page writes are issued but wait in `heldPages`.
     var holdsPages = false
     var heldPages: [CheckpointEffect] = []
     var pagesWritten = 0
-    /// Segments of the log are ordered, and take their time.
+    /// New log segments are requested but wait in `heldSegments`.
     var holdsSegments = false
     var heldSegments: [JournalEffect] = []
-    /// Nothing on its disk can grow.
+    /// No file on the disk can grow.
     var isDiskFull = false
-    /// How often its page file was cut off.
+    /// The number of times that the page file was truncated.
     var shrinks = 0
-    /// Reads of the log wait for `completeReads`.
+    /// Log reads wait for `completeReads`.
     var holdsReads = false
     var reads: [JournalRead] = []
-    /// Pages are ordered, and never come.
+    /// Page reads are issued but never complete.
     var losesPageReads = false
-    /// The most pages that were ordered in one turn.
-    var pagesOrderedMax = 0
-    /// Reads of the log that were performed.
+    /// The largest number of page reads issued in one turn.
+    var pageReadsPerTurnMax = 0
+    /// The number of log reads performed.
     var readCount = 0
-    /// Scrubbing reads, and when they were ordered; all fail if wanted.
+    /// The scrub reads and the times they were issued. They all fail while `failsScrubs` is set.
     var scrubs: [(read: ScrubRead, at: Instant)] = []
     var failsScrubs = false
     var notices: [Notice] = []
@@ -106,28 +106,28 @@ final class Harness {
 
   var machines: [Machine] = []
   var now = Instant(nanoseconds: 1_000_000_000)
-  /// These nodes hear nobody, and nobody hears them.
+  /// The nodes that can neither send nor receive.
   var isolated: Set<UInt32> = []
-  /// What becomes of a payload on its way.
-  var tampers: ((NodeID, [UInt8]) throws -> [UInt8])?
+  /// Rewrites a payload in transit. The first argument is the receiver.
+  var interceptor: ((NodeID, [UInt8]) throws -> [UInt8])?
   private var boots: UInt64 = 0
   private var requests: UInt64 = 0
   private let limits: NodeLimits
-  var room: Room
+  var resources: Resources
   private let retention: Nanoseconds
 
-  /// Memory and log of each node, and whether it scrubs.
-  struct Room {
+  /// The memory, disk, Raft, scrub and placement settings of each node.
+  struct Resources {
     var frames = 512
     var segmentBytes: UInt64 = 256 << 10
     var logBytesMax: UInt64 = 8 << 20
     var scrubEvery = Nanoseconds.zero
-    /// Entries that Raft keeps in memory though they are applied.
+    /// The size of the cache of applied Raft entries.
     var cacheBytesMax = RaftSettings().cacheBytesMax
     var appendBytesMax = RaftSettings().appendBytesMax
     var waitingBytesMax = JournalSettings().waitingBytesMax
     var placement = PlacementSettings()
-    /// By node.
+    /// Maps a node number to the size limit of its page file, in pages.
     var pagesMax: (UInt32) -> UInt32 = { _ in 2048 }
   }
 
@@ -151,19 +151,20 @@ final class Harness {
 
   static func open(
     _ files: MemoryFiles, _ identity: StoreIdentity, of count: Int, nonce: UInt64,
-    now: Instant, _ limits: NodeLimits = NodeLimits(), _ room: Room = Room(), _ retention: Nanoseconds = .zero
+    now: Instant, _ limits: NodeLimits = NodeLimits(), _ resources: Resources = Resources(),
+    _ retention: Nanoseconds = .zero
   ) throws(OpenError) -> Node {
     var journal = JournalSettings()
-    journal.segmentBytes = room.segmentBytes
-    journal.logBytesMax = room.logBytesMax
+    journal.segmentBytes = resources.segmentBytes
+    journal.logBytesMax = resources.logBytesMax
     journal.reserveBytes = 1 << 20
-    journal.waitingBytesMax = room.waitingBytesMax
-    var store = StoreLimits(framesMax: room.frames, pagesMax: room.pagesMax(identity.node.rawValue))
+    journal.waitingBytesMax = resources.waitingBytesMax
+    var store = StoreLimits(framesMax: resources.frames, pagesMax: resources.pagesMax(identity.node.rawValue))
     store.growPages = 64
     var settings = settings(identity.node.rawValue, of: count, limits)
     settings.historyRetention = retention
-    (settings.scrubEvery, settings.placement) = (room.scrubEvery, room.placement)
-    (settings.raft.cacheBytesMax, settings.raft.appendBytesMax) = (room.cacheBytesMax, room.appendBytesMax)
+    (settings.scrubEvery, settings.placement) = (resources.scrubEvery, resources.placement)
+    (settings.raft.cacheBytesMax, settings.raft.appendBytesMax) = (resources.cacheBytesMax, resources.appendBytesMax)
     var boots = files.boots
     let node = try Node.open(
       settings, identity: identity, start: boots.begin(nonce: nonce, peers: PeerMemory(file: files.peers)),
@@ -175,28 +176,28 @@ final class Harness {
   }
 
   init(
-    _ count: Int, limits: NodeLimits = NodeLimits(), room: Room = Room(), retention: Nanoseconds = .zero
+    _ count: Int, limits: NodeLimits = NodeLimits(), resources: Resources = Resources(), retention: Nanoseconds = .zero
   ) throws {
     self.limits = limits
-    self.room = room
+    self.resources = resources
     self.retention = retention
     for number in 1...UInt32(count) {
       let identity = Harness.identity(number)
       let files = MemoryFiles(pages: formatLane(identity: identity, initialVoters: Harness.initialVoters(count)))
       boots += 1
-      let node = try Harness.open(files, identity, of: count, nonce: boots, now: now, limits, room, retention)
+      let node = try Harness.open(files, identity, of: count, nonce: boots, now: now, limits, resources, retention)
       machines.append(Machine(identity: identity, files: files, node: node))
     }
-    for machine in machines { tell(machine, .turnEnded) }
+    for machine in machines { deliver(machine, .turnEnded) }
     connect()
   }
 
-  /// One node that leads, with a table `t` of texts: key `k`, value `v`.
-  static func withTexts(
+  /// Returns a single-node cluster with a table `t` that has the text columns `k` (the key) and `v`.
+  static func withTextTable(
     _ limits: NodeLimits, frames: Int, segmentBytes: UInt64
   ) throws -> (Harness, Machine) {
-    let room = Room(frames: frames, segmentBytes: segmentBytes, logBytesMax: 16 * segmentBytes)
-    let world = try Harness(1, limits: limits, room: room)
+    let resources = Resources(frames: frames, segmentBytes: segmentBytes, logBytesMax: 16 * segmentBytes)
+    let world = try Harness(1, limits: limits, resources: resources)
     let node = try world.elect()
     let table =
       #"{"name":"t","columns":[{"name":"k","type":"text"},{"name":"v","type":"text"}],"primary_key":["k"]}"#
@@ -204,7 +205,7 @@ final class Harness {
     return (world, node)
   }
 
-  /// A process starts again on what its disk holds.
+  /// Restarts a node from its files, as after a crash.
   func restart(_ index: Int) throws {
     let machine = machines[index]
     boots += 1
@@ -212,12 +213,12 @@ final class Harness {
     machine.reads = []
     machine.node = try Harness.open(
       machine.files, machine.identity, of: machines.count, nonce: boots, now: now,
-      limits, room, retention)
-    tell(machine, .turnEnded)
+      limits, resources, retention)
+    deliver(machine, .turnEnded)
     connect()
   }
 
-  /// A machine that knows nobody's log, with an empty disk: another one, or in the place of one that lost its disk.
+  /// Adds a machine with an empty disk. It replaces any machine with the same number, as after a disk loss.
   @discardableResult
   func join(_ number: UInt32, incarnation: UInt64? = nil) throws -> Machine {
     var identity = Harness.identity(number)
@@ -229,42 +230,42 @@ final class Harness {
     boots += 1
     machines.removeAll { $0.identity.node.rawValue == number }
     let node = try Harness.open(
-      files, identity, of: max(Int(number), machines.count), nonce: boots, now: now, limits, room, retention)
+      files, identity, of: max(Int(number), machines.count), nonce: boots, now: now, limits, resources, retention)
     let machine = Machine(identity: identity, files: files, node: node)
     machines.append(machine)
-    tell(machine, .turnEnded)
+    deliver(machine, .turnEnded)
     connect()
     return machine
   }
 
   func connect() {
     for machine in machines {
-      for other in machines where other !== machine { tell(machine, .linkOpened(other.identity.node)) }
+      for other in machines where other !== machine { deliver(machine, .linkOpened(other.identity.node)) }
     }
     settle()
   }
 
-  func tell(_ machine: Machine, _ event: NodeEvent) { machine.node.step(event, at: now, into: &machine.effects) }
+  func deliver(_ machine: Machine, _ event: NodeEvent) { machine.node.step(event, at: now, into: &machine.effects) }
 
-  /// Ends turns and performs orders until nothing more is ordered.
+  /// Ends turns and performs effects until no node produces any more.
   func settle() {
-    var isMoving = true
-    while isMoving {
-      isMoving = false
+    var hasProgress = true
+    while hasProgress {
+      hasProgress = false
       for machine in machines {
-        tell(machine, .turnEnded)
+        deliver(machine, .turnEnded)
         var effects = NodeEffects()
         swap(&effects, &machine.effects)
-        if perform(effects, machine) { isMoving = true }
+        if perform(effects, machine) { hasProgress = true }
         machine.node.checkInvariants()
       }
     }
   }
 
   private func perform(_ effects: NodeEffects, _ machine: Machine) -> Bool {
-    for order in effects.journal { performJournal(order, machine) }
-    for order in effects.checkpoint { performCheckpoint(order, machine) }
-    machine.pagesOrderedMax = max(machine.pagesOrderedMax, effects.pageReads.count)
+    for effect in effects.journal { performJournal(effect, machine) }
+    for effect in effects.checkpoint { performCheckpoint(effect, machine) }
+    machine.pageReadsPerTurnMax = max(machine.pageReadsPerTurnMax, effects.pageReads.count)
     for read in effects.scrubReads { performScrub(read, machine) }
     for read in effects.pageReads where !machine.losesPageReads {
       let start = Int(read.fileOffset)
@@ -274,12 +275,12 @@ final class Harness {
     if let start = machine.node.openedStart { machine.files.boots.noteOpened(start) }
     if let write = effects.peerMemory {
       machine.files.peers.replaceSubrange(Int(write.offset)..<Int(write.offset) + write.bytes.count, with: write.bytes)
-      tell(machine, .peerMemoryWritten(isDurable: true))
+      deliver(machine, .peerMemoryWritten(isDurable: true))
     }
     for (to, payload) in effects.sends where !isCut(machine.identity.node, to) {
       guard let target = machines.first(where: { $0.identity.node == to }) else { continue }
-      let came = (try? tampers?(to, payload)) ?? payload
-      tell(target, .received(from: machine.identity.node, payload: came))
+      let delivered = (try? interceptor?(to, payload)) ?? payload
+      deliver(target, .received(from: machine.identity.node, payload: delivered))
     }
     for (id, reply) in effects.replies { machine.replies.append((id.rawValue, reply)) }
     if effects.drained { machine.drained = true }
@@ -290,14 +291,14 @@ final class Harness {
 
   private func performScrub(_ read: ScrubRead, _ machine: Machine) {
     machine.scrubs.append((read, now))
-    if machine.failsScrubs { return tell(machine, .scrubReadFailed(read, errno: 5)) }
+    if machine.failsScrubs { return deliver(machine, .scrubReadFailed(read, errno: 5)) }
     let bytes =
       switch read {
       case .page(let page): Array(machine.files.pages[Int(page.fileOffset)..<Int(page.fileOffset) + page.count])
-      case .log(let piece):
+      case .log(let chunk):
         Array(
-          machine.files.segments.first { $0.number == piece.file }?
-            .bytes[Int(piece.offset)..<Int(piece.offset) + piece.count] ?? [])
+          machine.files.segments.first { $0.number == chunk.file }?
+            .bytes[Int(chunk.offset)..<Int(chunk.offset) + chunk.count] ?? [])
       }
     bytes.withUnsafeBytes { machine.node.scrubbed(read, bytes: $0, at: now, into: &machine.effects) }
   }
@@ -306,18 +307,18 @@ final class Harness {
     isolated.contains(a.rawValue) || isolated.contains(b.rawValue)
   }
 
-  private func performJournal(_ order: JournalEffect, _ machine: Machine) {
-    switch order {
+  private func performJournal(_ effect: JournalEffect, _ machine: Machine) {
+    switch effect {
     case .write(let write):
       guard !machine.holdsLog else { return }
       machine.files.writeLog(write.file, write.offset, machine.node.bytes(of: write))
-      tell(machine, .journal(.written(write.id)))
-    case .prepare where machine.holdsSegments: machine.heldSegments.append(order)
+      deliver(machine, .journal(.written(write.id)))
+    case .prepare where machine.holdsSegments: machine.heldSegments.append(effect)
     case .prepare(let prepare) where prepare.isFresh && machine.isDiskFull:
-      tell(machine, .journal(.segmentFailed(file: prepare.file, errno: Harness.noRoom)))
+      deliver(machine, .journal(.segmentFailed(file: prepare.file, errno: Harness.noSpaceErrno)))
     case .prepare(let prepare):
       machine.files.prepare(prepare.file, bytes: prepare.bytes)
-      tell(machine, .journal(.segmentReady(file: prepare.file)))
+      deliver(machine, .journal(.segmentReady(file: prepare.file)))
     case .remove(let file): machine.files.segments.removeAll { $0.number == file }
     case .read(let read) where machine.holdsReads: machine.reads.append(read)
     case .read(let read): performRead(read, machine)
@@ -333,7 +334,7 @@ final class Harness {
     }
   }
 
-  /// The reads that wait complete, the last one first.
+  /// Completes the held log reads in reverse order.
   func completeReads(_ machine: Machine) {
     let reads = machine.reads
     machine.reads = []
@@ -341,63 +342,63 @@ final class Harness {
     settle()
   }
 
-  private func performCheckpoint(_ order: CheckpointEffect, _ machine: Machine) {
+  private func performCheckpoint(_ effect: CheckpointEffect, _ machine: Machine) {
     let pages = machine.files
-    switch order {
-    case .grow where machine.isDiskFull: tell(machine, .checkpoint(.failed(.grow, errno: Harness.noRoom)))
+    switch effect {
+    case .grow where machine.isDiskFull: deliver(machine, .checkpoint(.failed(.grow, errno: Harness.noSpaceErrno)))
     case .grow(let bytes):
       pages.pages.append(contentsOf: [UInt8](repeating: 0, count: max(0, Int(bytes) - pages.pages.count)))
-      tell(machine, .checkpoint(.grown))
+      deliver(machine, .checkpoint(.grown))
     case .shrink(let bytes):
       pages.pages.removeLast(max(0, pages.pages.count - Int(bytes)))
       machine.shrinks += 1
-      tell(machine, .checkpoint(.shrunk))
-    case .writePage where machine.holdsPages: machine.heldPages.append(order)
+      deliver(machine, .checkpoint(.shrunk))
+    case .writePage where machine.holdsPages: machine.heldPages.append(effect)
     case .writePage(let page, let offset):
       machine.pagesWritten += 1
       pages.pages.overwrite(at: Int(offset), with: machine.node.bytes(of: page))
-      tell(machine, .checkpoint(.written(page)))
-    case .sync: tell(machine, .checkpoint(.synced))
+      deliver(machine, .checkpoint(.written(page)))
+    case .sync: deliver(machine, .checkpoint(.synced))
     case .writeSuperblock(let page, let offset):
       pages.pages.overwrite(at: Int(offset), with: machine.node.bytes(of: page))
       machine.checkpoints += 1
-      tell(machine, .checkpoint(.superblockWritten))
+      deliver(machine, .checkpoint(.superblockWritten))
     default: break
     }
   }
 
-  // MARK: - What tests say
+  // MARK: - Test actions
 
-  /// Lets time pass in steps of 5 ms, with ticks. As in a server there is no turn when nothing is due.
+  /// Advances the clock in steps of 5 ms. As in a server, a node gets a tick only when its deadline is due.
   func pass(_ length: Nanoseconds) {
     let end = now + length
     settle()
     while now < end {
       now = now + .milliseconds(5)
       let due = machines.filter { $0.node.nextDeadline <= now }
-      for machine in due { tell(machine, .tick) }
+      for machine in due { deliver(machine, .tick) }
       if !due.isEmpty { settle() }
     }
   }
 
-  /// Lets so many of the page writes that were held complete.
+  /// Completes the first `count` held page writes.
   func releasePages(_ count: Int, of machine: Machine) {
     let released = machine.heldPages.prefix(count)
     machine.heldPages.removeFirst(released.count)
     machine.holdsPages = false
-    for order in released { performCheckpoint(order, machine) }
+    for effect in released { performCheckpoint(effect, machine) }
     machine.holdsPages = true
     settle()
   }
 
   func releaseSegments(of machine: Machine) {
     machine.holdsSegments = false
-    for order in machine.heldSegments { performJournal(order, machine) }
+    for effect in machine.heldSegments { performJournal(effect, machine) }
     machine.heldSegments = []
     settle()
   }
 
-  /// Waits until somebody leads and everybody knows.
+  /// Waits until the system shard and the first table have leaders. Returns the table's leader once it can serve reads.
   func elect() throws -> Machine {
     for _ in 0..<400 {
       pass(.milliseconds(10))
@@ -405,12 +406,12 @@ final class Harness {
       let system = machines.first { $0.node.isLeader && !isolated.contains($0.identity.node.rawValue) }
       if let leader, system != nil, leader.node.rows.raft.canServeRead(at: now) { return leader }
     }
-    throw NobodyLeads()
+    throw NoLeaderError()
   }
 
-  struct NobodyLeads: Error {}
+  struct NoLeaderError: Error {}
 
-  /// Who leads now; after a change of leader only once it is settled.
+  /// Returns the current leader of the first table, after waiting for any leader change to finish.
   func leader() throws -> Machine {
     let leaders = machines.filter { $0.node.rows.isLeader && !isolated.contains($0.identity.node.rawValue) }
     if let leader = leaders.first, leaders.count == 1, !leader.node.rows.raft.isTransferring { return leader }
@@ -418,7 +419,7 @@ final class Harness {
   }
 
   /// ENOSPC.
-  static let noRoom: Int32 = 28
+  static let noSpaceErrno: Int32 = 28
 
   @discardableResult
   func request(
@@ -428,14 +429,14 @@ final class Harness {
     return begin(machine, operation, timeout: timeout)
   }
 
-  /// A request that comes in the same turn as the next one.
+  /// Submits a request without ending the turn, so that the next request arrives in the same turn.
   func begin(
     _ machine: Machine, _ operation: Operation, timeout: Nanoseconds = .seconds(10), responseBytesMax: Int = .max
   ) -> UInt64 {
     requests += 1
     var request = Request(id: RequestID(requests), deadline: now + timeout, operation: operation)
     request.responseBytesMax = responseBytesMax
-    tell(machine, .requested(request))
+    deliver(machine, .requested(request))
     return requests
   }
 
@@ -446,7 +447,7 @@ final class Harness {
     return nil
   }
 
-  /// The payload without some of Raft's messages.
+  /// Returns the payload without the Raft messages that match `isLost`.
   static func dropping(from payload: [UInt8], where isLost: (RaftMessage) -> Bool) throws -> [UInt8] {
     var rest = ByteWriter(continuing: Array(payload[..<PayloadEnvelope.byteCount]))
     for message in try PeerMessage.decodeAll(payload, from: PayloadEnvelope.byteCount) {
@@ -456,7 +457,7 @@ final class Harness {
     return rest.bytes
   }
 
-  /// On every node.
+  /// Creates a table with a replica on every node.
   static let createTable = Operation.createTable(
     body: Array(
       #"{"name":"t","columns":[{"name":"k","type":"text"},{"name":"v","type":"int64"}],"primary_key":["k"],"replicas":9}"#

@@ -23,11 +23,11 @@ import struct FSTables.IdempotencyKey
   }
 
   private func once(_ write: Operation, _ key: String = "k", user: String = "ada", sequence: UInt64 = 0) -> Operation {
-    .once(IdempotencyKey(user: user, key: Array(key.utf8), sequence: sequence), write)
+    .idempotent(IdempotencyKey(user: user, key: Array(key.utf8), sequence: sequence), write)
   }
 
   @discardableResult
-  private func ask(_ operation: Operation) throws -> Reply {
+  private func execute(_ operation: Operation) throws -> Reply {
     try #require(world.reply(world.request(follower, operation)))
   }
 
@@ -38,7 +38,7 @@ import struct FSTables.IdempotencyKey
   private func expectReplay(of first: Reply, by write: Operation, sourceLocation: SourceLocation = #_sourceLocation)
     throws
   {
-    var again = try ask(write)
+    var again = try execute(write)
     #expect(again.isReplayed && !first.isReplayed, sourceLocation: sourceLocation)
     again.isReplayed = false
     #expect(again == first, sourceLocation: sourceLocation)
@@ -46,62 +46,62 @@ import struct FSTables.IdempotencyKey
 
   private var recordBytes: UInt64 { leader.node.rows.machine.totals.idempotency.bytes }
 
-  @Test func aRepeatGetsTheFirstAnswerAndChangesNothing() throws {
-    let first = try ask(once(Harness.put(1)))
-    let later = try ask(Harness.put(2))
+  @Test func aRetryGetsTheFirstReplyAndChangesNothing() throws {
+    let first = try execute(once(Harness.put(1)))
+    let later = try execute(Harness.put(2))
     try expectReplay(of: first, by: once(Harness.put(1)))
-    #expect(try ask(Harness.get).etag == later.etag && first.status == 201)
+    #expect(try execute(Harness.get).etag == later.etag && first.status == 201)
   }
 
-  @Test func aRefusalIsRepeatedThoughItsReasonIsGone() throws {
+  @Test func aRejectionIsReplayedAfterItsCauseIsGone() throws {
     let text =
       #"{"operations":[{"op":"put","table":"t","key":"b","row":{"v":1}},{"op":"check","table":"t","key":"a"}]}"#
     let batch = once(.batch(body: Array(text.utf8)))
-    let first = try ask(batch)
+    let first = try execute(batch)
     #expect(first.problem?.code == .rowNotFound && first.problem?.key == "a")
-    try ask(Harness.put(1))
+    try execute(Harness.put(1))
     try expectReplay(of: first, by: batch)
     #expect(leader.node.rows.machine.totals.rows == 1)
   }
 
   @Test func aKeyBelongsToOneRequestOfOneUserAndRow() throws {
-    try ask(once(Harness.put(1)))
-    #expect(try ask(once(Harness.put(2))).problem?.code == .idempotencyMismatch)
-    #expect(try ask(once(Harness.put(2), user: "bob")).status == 200)
-    #expect(try ask(once(put(row: "b"))).status == 201)
+    try execute(once(Harness.put(1)))
+    #expect(try execute(once(Harness.put(2))).problem?.code == .idempotencyMismatch)
+    #expect(try execute(once(Harness.put(2), user: "bob")).status == 200)
+    #expect(try execute(once(put(row: "b"))).status == 201)
   }
 
-  @Test func aSlotRemembersItsLastWriteAndRefusesOlderOnes() throws {
-    try ask(once(put(row: "a"), sequence: 1))
+  @Test func aSlotRemembersItsLastWriteAndRejectsOlderOnes() throws {
+    try execute(once(put(row: "a"), sequence: 1))
     let bytes = recordBytes
     let last = once(put(row: "b", .ifNoneMatch), sequence: 5)
-    try expectReplay(of: try ask(last), by: last)
-    #expect(try ask(once(put(row: "a"), sequence: 1)).problem?.code == .idempotencyMismatch)
+    try expectReplay(of: try execute(last), by: last)
+    #expect(try execute(once(put(row: "a"), sequence: 1)).problem?.code == .idempotencyMismatch)
     #expect(recordBytes == bytes)
   }
 
-  @Test func aFullBudgetRefusesNewKeysAndForgetsNothingEarly() throws {
-    let replies = try (0..<25).map { try ask(once(Harness.put($0), "\($0)")) }
+  @Test func aFullBudgetRejectsNewKeysAndEvictsNothingEarly() throws {
+    let replies = try (0..<25).map { try execute(once(Harness.put($0), "\($0)")) }
     #expect(replies[10].status == 200 && replies[24].problem?.code == .overloaded)
     world.pass(.seconds(10))
     try expectReplay(of: replies[0], by: once(Harness.put(0), "0"))
     world.pass(.seconds(2))
     #expect(recordBytes == 0)
-    #expect(try ask(once(Harness.put(24), "24")).status == 200)
+    #expect(try execute(once(Harness.put(24), "24")).status == 200)
   }
 
-  @Test func aSlotIsKeptFromItsLastUseOn() throws {
-    try ask(once(Harness.put(1), sequence: 1))
+  @Test func aSlotExpiresRelativeToItsLastUse() throws {
+    try execute(once(Harness.put(1), sequence: 1))
     world.pass(.milliseconds(3900))
-    let first = try ask(once(Harness.put(2), sequence: 2))
+    let first = try execute(once(Harness.put(2), sequence: 2))
     world.pass(.seconds(10))
     try expectReplay(of: first, by: once(Harness.put(2), sequence: 2))
     world.pass(.seconds(2))
     #expect(recordBytes == 0)
   }
 
-  @Test func recordsOutlastARestartOfAll() throws {
-    let first = try ask(once(Harness.put(1)))
+  @Test func recordsSurviveARestartOfAllNodes() throws {
+    let first = try execute(once(Harness.put(1)))
     world.pass(.seconds(2))
     let bytes = recordBytes
     for index in 0..<3 { try world.restart(index) }
@@ -118,10 +118,10 @@ import struct FSTables.IdempotencyKey
     #expect(world.reply(request)?.status == 201)
   }
 
-  @Test func whatWasSentIsNeverCalledNotExecuted() throws {
+  @Test func aForwardedWriteIsNeverReportedAsNotExecuted() throws {
     world.isolated = [follower.identity.node.rawValue]
     let request = world.request(follower, once(Harness.put(1)), timeout: .seconds(1))
-    world.tell(follower, .linkClosed(leader.identity.node))
+    world.deliver(follower, .linkClosed(leader.identity.node))
     world.pass(.seconds(2))
     #expect(world.reply(request)?.problem?.retry == .unknown)
   }
@@ -134,9 +134,9 @@ import struct FSTables.IdempotencyKey
     #expect(throws: DecodeError.self) {
       try decode(nested) { reader throws(DecodeError) in try Operation(from: &reader) }
     }
-    // The hash is of all keys and values of the tree: name, fingerprint, record and expiry.
-    try ask(once(Harness.put(1)))
-    try ask(once(Harness.put(2), sequence: 1))
+    // The hash covers all keys and values in the tree: name, fingerprint, record and expiry.
+    try execute(once(Harness.put(1)))
+    try execute(once(Harness.put(2), sequence: 1))
     #expect(leader.node.rows.machine.totals.stateHash == 7_364_580_214_514_157_579)
   }
 }

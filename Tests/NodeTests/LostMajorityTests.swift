@@ -6,11 +6,11 @@ import struct FSTables.NodeRecord
 
 @testable import FSNode
 
-/// The nodes that are left go on without a majority, on an operator's word.
+/// Recovery from the loss of a majority: the surviving nodes continue when an operator requests it.
 @Suite struct LostMajorityTests {
   private typealias Machine = Harness.Machine
 
-  /// The first of the machines leads.
+  /// Returns a cluster and its machines, leader first.
   private func makeWorld(_ count: Int) throws -> (Harness, [Machine]) {
     let world = try Harness(count)
     let leader = try world.elect()
@@ -21,7 +21,7 @@ import struct FSTables.NodeRecord
   }
 
   @discardableResult
-  private func ask(_ world: Harness, _ machine: Machine, _ operation: Operation) throws -> Reply {
+  private func execute(_ world: Harness, _ machine: Machine, _ operation: Operation) throws -> Reply {
     let id = world.request(machine, operation, timeout: .seconds(5))
     for _ in 0..<600 where world.reply(id) == nil { world.pass(.milliseconds(10)) }
     return try #require(world.reply(id))
@@ -32,11 +32,11 @@ import struct FSTables.NodeRecord
     world.pass(.seconds(2))
   }
 
-  /// Asks the survivors in turn, as `fscluster` does. Returns the report.
+  /// Requests recovery from each survivor in turn, as `fscluster` does. Returns the report.
   @discardableResult
   private func recover(_ world: Harness) throws -> String {
     for machine in world.machines where !world.isolated.contains(machine.identity.node.rawValue) {
-      let reply = try ask(world, machine, .recover(lost: world.isolated.map(NodeID.init)))
+      let reply = try execute(world, machine, .recover(lost: world.isolated.map(NodeID.init)))
       if reply.problem?.retry == .elsewhere { continue }
       try #require(reply.status == 202, "\(reply)")
       return String(decoding: reply.body, as: UTF8.self)
@@ -44,35 +44,35 @@ import struct FSTables.NodeRecord
     throw Problem.noQuorum
   }
 
-  @Test func oneOfThreeGoesOnAndSaysWhatItHas() throws {
+  @Test func aSingleSurvivorContinuesAndReportsWhatItRetained() throws {
     let (world, all) = try makeWorld(3)
-    let kept = try #require(try ask(world, all[0], Harness.get).etag)
+    let retained = try #require(try execute(world, all[0], Harness.get).etag)
     world.isolated = [all[2].identity.node.rawValue]
-    // Another leader of the catalog gives out timestamps of which the survivor knows nothing.
+    // Later catalog leaders issue timestamps that the survivor never sees.
     for target in [1, 0, 1] {
-      try ask(world, all[0], .transferLeadership(Node.systemShard, to: all[target].identity.node))
+      try execute(world, all[0], .transferLeadership(Node.systemShard, to: all[target].identity.node))
     }
-    let lost = try #require(try ask(world, all[0], Harness.put(2)).etag)
+    let lost = try #require(try execute(world, all[0], Harness.put(2)).etag)
     lose(all[..<2], world)
-    #expect(try recover(world).contains(#""table":"t","kept_through":"\#(kept)""#))
-    #expect(try ask(world, all[2], Harness.get).etag == kept)
-    #expect(try ask(world, all[2], Harness.put(3)).etag ?? .zero > lost)
+    #expect(try recover(world).contains(#""table":"t","preserved_through":"\#(retained)""#))
+    #expect(try execute(world, all[2], Harness.get).etag == retained)
+    #expect(try execute(world, all[2], Harness.put(3)).etag ?? .zero > lost)
   }
 
-  @Test(arguments: [3, 4]) func theBestLogOfTheSurvivorsCounts(behind: Int) throws {
+  @Test(arguments: [3, 4]) func theMostCompleteSurvivingLogWins(behind: Int) throws {
     let (world, all) = try makeWorld(5)
     world.isolated = [all[behind].identity.node.rawValue]
-    let written = try ask(world, all[0], Harness.put(2))
+    let written = try execute(world, all[0], Harness.put(2))
     lose(all[..<3], world)
     try recover(world)
-    for survivor in all[3...] { #expect(try ask(world, survivor, Harness.get).etag == written.etag) }
+    for survivor in all[3...] { #expect(try execute(world, survivor, Harness.get).etag == written.etag) }
   }
 
-  /// Two of three survivors would be a majority of them.
-  @Test func nobodyIsElectedWithoutASurvivorThatHasMore() throws {
+  /// Two of the three survivors would be a majority of the survivors.
+  @Test func noLeaderIsElectedWithoutTheSurvivorThatHasTheLongestLog() throws {
     let (world, all) = try makeWorld(7)
     world.isolated = Set(all[4...5].map(\.identity.node.rawValue))
-    try ask(world, all[0], .revoke(kind: .token, serial: "ab"))
+    try execute(world, all[0], .revoke(kind: .token, serial: "ab"))
     lose(all[..<4], world)
     try recover(world)
     for _ in 0..<100 where all[4...].contains(where: { $0.node.generation == .zero }) { world.pass(.milliseconds(10)) }
@@ -81,74 +81,74 @@ import struct FSTables.NodeRecord
     #expect(all[4...].allSatisfy { $0.node.isRevoked(.token, serial: "ab") })
   }
 
-  @Test func itIsRefusedWithAMajorityAndForOtherNodesThanAreGone() throws {
+  @Test func recoveryIsRejectedWithAQuorumOrTheWrongListOfLostNodes() throws {
     let (world, all) = try makeWorld(3)
     lose([all[0]], world)
-    #expect(try ask(world, all[2], .recover(lost: [all[0].identity.node])).problem?.code == .conflict)
+    #expect(try execute(world, all[2], .recover(lost: [all[0].identity.node])).problem?.code == .conflict)
     lose(all[..<2], world)
-    #expect(try ask(world, all[2], .recover(lost: [all[0].identity.node])).problem?.code == .conflict)
-    #expect(try ask(world, all[2], .recover(lost: nil)).status == 200)
+    #expect(try execute(world, all[2], .recover(lost: [all[0].identity.node])).problem?.code == .conflict)
+    #expect(try execute(world, all[2], .recover(lost: nil)).status == 200)
     #expect(all[2].node.generation == .zero)
   }
 
-  @Test(arguments: [false, true]) func theLostStopWhenTheyComeBack(afterRestart: Bool) throws {
+  @Test(arguments: [false, true]) func lostNodesStopWhenTheyReturn(afterRestart: Bool) throws {
     let (world, all) = try makeWorld(3)
     lose(all[..<2], world)
     try recover(world)
-    let written = try ask(world, all[2], Harness.put(2))
+    let written = try execute(world, all[2], Harness.put(2))
     if afterRestart { try world.restart(Int(all[2].identity.node.rawValue) - 1) }
     lose([], world)
-    #expect(all[..<2].allSatisfy { $0.node.failure?.text.contains("recovered without it") == true })
-    #expect(try ask(world, all[2], Harness.get).etag == written.etag && written.status == 200)
+    #expect(all[..<2].allSatisfy { $0.node.failure?.text.contains("recovered without this node") == true })
+    #expect(try execute(world, all[2], Harness.get).etag == written.etag && written.status == 200)
   }
 
-  @Test(arguments: [0, 100, 300, 600] as [UInt64]) func afterARestartAtAnyMomentItIsAskedForAgain(after: UInt64) throws
+  @Test(arguments: [0, 100, 300, 600] as [UInt64]) func recoveryCanBeRetriedAfterARestartAtAnyTime(after: UInt64) throws
   {
     let (world, all) = try makeWorld(5)
     lose(all[..<3], world)
     try recover(world)
     world.pass(.milliseconds(after))
     for survivor in all[3...] { try world.restart(Int(survivor.identity.node.rawValue) - 1) }
-    if try ask(world, all[3], Harness.put(2)).problem != nil { try recover(world) }
-    #expect(try ask(world, all[4], Harness.put(3)).status == 200)
+    if try execute(world, all[3], Harness.put(2)).problem != nil { try recover(world) }
+    #expect(try execute(world, all[4], Harness.put(3)).status == 200)
   }
 
   @Test func aNodeThatWasBeingReplacedSurvivesWithItsTables() throws {
     let (world, all) = try makeWorld(3)
     let new = try join(world, by: all[0])
-    world.tampers = { $0 == NodeID(4) ? try Harness.dropping(from: $1) { $0.shard == Harness.rows } : $1 }
-    try ask(world, all[0], .changeMembers(.nodes(add: [NodeID(4)], remove: [all[2].identity.node])))
+    world.interceptor = { $0 == NodeID(4) ? try Harness.dropping(from: $1) { $0.shard == Harness.rows } : $1 }
+    try execute(world, all[0], .changeMembers(.nodes(add: [NodeID(4)], remove: [all[2].identity.node])))
     world.pass(.seconds(3))
     try #require(all[2].node.lane.system.raft.removedAt != nil && new.node.rows.raft.lastIndex == .zero)
     lose(all[..<2], world)
-    world.tampers = nil
+    world.interceptor = nil
     try recover(world)
-    #expect(try ask(world, new, Harness.get).status == 200)
+    #expect(try execute(world, new, Harness.get).status == 200)
   }
 
-  /// Two of three are being replaced. With either pair gone nobody is elected, and so nobody can give the change up.
+  /// Two of three nodes are being replaced. If either pair is lost, no leader can be elected to cancel the change.
   @Test(arguments: [false, true]) func aJointConfigurationIsLeftWithEitherMajorityLost(areNewLost: Bool) throws {
     let (world, old) = try makeWorld(3)
     let new = [try join(world, by: old[0]), try join(world, 5, by: old[0])]
     let lost = areNewLost ? new : Array(old[1...])
-    world.tampers = { [unowned world] _, payload in
+    world.interceptor = { [unowned world] _, payload in
       guard world.isolated.isEmpty, !old[0].node.lane.system.raft.configuration.outgoing.isEmpty else { return payload }
       world.isolated = Set(lost.map(\.identity.node.rawValue))
       return try Harness.dropping(from: payload) { _ in true }
     }
-    try ask(
+    try execute(
       world, old[0], .changeMembers(.nodes(add: new.map(\.identity.node), remove: old[1...].map(\.identity.node))))
     world.pass(.seconds(3))
     try #require(!old[0].node.lane.system.raft.configuration.outgoing.isEmpty)
-    #expect(try ask(world, old[0], .changeMembers(.cancel)).problem?.code == .noQuorum)
+    #expect(try execute(world, old[0], .changeMembers(.cancel)).problem?.code == .noQuorum)
     try recover(world)
     world.pass(.seconds(3))
     let configuration = old[0].node.lane.system.raft.configuration
     #expect(configuration.isSettled && configuration.members.allSatisfy { !world.isolated.contains($0.node.rawValue) })
-    #expect(try ask(world, old[0], Harness.put(2)).status == 200)
+    #expect(try execute(world, old[0], Harness.put(2)).status == 200)
   }
 
-  @Test func aDamagedLogCountsUpToItsFirstGap() {
+  @Test func aCorruptLogIsUsedUpToItsFirstGap() {
     let initialVoters = Harness.initialVoters(3)
     var restored = RestoredGroup(
       hardState: HardState(term: Term(1)), configuration: initialVoters, configurationIndex: .zero, appliedIndex: .zero,
@@ -170,7 +170,7 @@ import struct FSTables.NodeRecord
   private func join(_ world: Harness, _ number: UInt32 = 4, by member: Machine) throws -> Machine {
     let new = try world.join(number)
     let record = NodeRecord(node: NodeID(number), incarnation: new.identity.incarnation, address: "n\(number):1")
-    try ask(world, member, .setNode(record))
+    try execute(world, member, .setNode(record))
     world.pass(.milliseconds(100))
     world.connect()
     return new
@@ -180,10 +180,10 @@ import struct FSTables.NodeRecord
     let (world, all) = try makeWorld(3)
     lose(all[..<2], world)
     try recover(world)
-    try ask(world, all[2], Harness.put(2))
-    for lost in all[..<2] { #expect(try ask(world, all[2], .removeNode(lost.identity.node)).status == 204) }
+    try execute(world, all[2], Harness.put(2))
+    for lost in all[..<2] { #expect(try execute(world, all[2], .removeNode(lost.identity.node)).status == 204) }
     let new = try join(world, by: all[2])
-    try ask(world, all[2], .changeMembers(.nodes(add: [NodeID(4)], remove: [])))
+    try execute(world, all[2], .changeMembers(.nodes(add: [NodeID(4)], remove: [])))
     world.pass(.seconds(4))
     #expect(new.node.rows.raft.configuration.voters.count == 2)
     #expect(new.node.rows.stateHash == all[2].node.rows.stateHash)

@@ -6,17 +6,17 @@ import struct Foundation.Data
 
 @testable import FSNode
 
-/// A replica that cannot read its tree gets the leader's, keeps its log, and answers nothing meanwhile.
+/// A replica whose tree is corrupt fetches the leader's tree. Meanwhile it keeps its log and serves no requests.
 @Suite struct LostStateTests {
-  /// Some hundred rows in pages on the disk.
+  /// Returns a cluster with a few hundred rows in pages on disk.
   private func makeWorld(
     _ count: Int = 3, checkpointLogBytes: UInt64 = 100_000, scrubEvery: Nanoseconds = .zero
   ) throws -> Harness {
     var limits = NodeLimits()
     limits.checkpointLogBytes = checkpointLogBytes
-    var room = Harness.Room(frames: 512, segmentBytes: 64 << 10)
-    room.scrubEvery = scrubEvery
-    let world = try Harness(count, limits: limits, room: room)
+    var resources = Harness.Resources(frames: 512, segmentBytes: 64 << 10)
+    resources.scrubEvery = scrubEvery
+    let world = try Harness(count, limits: limits, resources: resources)
     let table = #"{"name":"t","columns":[{"name":"k","type":"text"},{"name":"v","type":"text"}],"primary_key":["k"]}"#
     world.request(try world.elect(), .createTable(body: Array(table.utf8)))
     for row in 0..<300 { try put(world, row) }
@@ -33,8 +33,8 @@ import struct Foundation.Data
       reply?.status == 201 || reply?.status == 200, "row \(row): \(reply.map(String.init(describing:)) ?? "-")")
   }
 
-  /// Turns a bit over in a leaf, and takes all out of memory. What reads all rows meets it.
-  private func rot(_ machine: Harness.Machine) throws {
+  /// Evicts all clean pages and flips a bit in one leaf on disk. Reading all rows hits the corruption.
+  private func corrupt(_ machine: Harness.Machine) throws {
     for page in 2..<machine.node.storeStatistics.pages where machine.node.isCleanInMemory(PageID(UInt32(page))) {
       machine.node.lane.store.evict(PageID(UInt32(page)))
     }
@@ -43,67 +43,67 @@ import struct Foundation.Data
       machine.files.pages[Int(page.fileOffset) + 9000] ^= 16
       return
     }
-    Issue.record("no page of the table is on the disk only")
+    Issue.record("every page of the table is in memory")
   }
 
-  private func lost(_ machine: Harness.Machine) -> Bool {
-    machine.notices.contains { if case .stateLost(Harness.rows, _) = $0 { true } else { false } }
+  private func wasFoundCorrupt(_ machine: Harness.Machine) -> Bool {
+    machine.notices.contains { if case .replicaCorrupt(Harness.rows, _) = $0 { true } else { false } }
   }
 
   private func restored(_ machine: Harness.Machine) -> Bool {
-    machine.notices.contains { if case .stateRestored(Harness.rows, _) = $0 { true } else { false } }
+    machine.notices.contains { if case .replicaRestored(Harness.rows, _) = $0 { true } else { false } }
   }
 
   private func expectEqual(_ world: Harness) throws {
     world.pass(.seconds(1))
     #expect(Set(world.machines.map { $0.node.rows.totals.stateHash }).count == 1)
     #expect(Set(world.machines.map(\.node.rows.appliedIndex)).count == 1)
-    #expect(world.machines.allSatisfy { $0.node.failure == nil && $0.node.lostStates == 0 })
+    #expect(world.machines.allSatisfy { $0.node.failure == nil && $0.node.corruptReplicas == 0 })
   }
 
-  @Test func aFollowerWhoseTreeIsDamagedGetsAnother() throws {
+  @Test func aFollowerWithACorruptTreeIsRebuilt() throws {
     let world = try makeWorld()
     let leader = try world.leader()
     let follower = try #require(world.machines.first { $0 !== leader })
-    try rot(follower)
+    try corrupt(follower)
     let last = follower.node.rows.raft.lastIndex
-    for row in 0..<300 where !lost(follower) { try put(world, row) }
-    try #require(lost(follower))
-    #expect(follower.node.rows.raft.lastIndex > last, "it goes on to keep the log")
+    for row in 0..<300 where !wasFoundCorrupt(follower) { try put(world, row) }
+    try #require(wasFoundCorrupt(follower))
+    #expect(follower.node.rows.raft.lastIndex > last, "the follower continues to append entries")
     let read = world.request(follower, .follower(.get(path(1), columns: nil)))
     #expect(world.reply(read)?.problem?.code == .notReady || restored(follower))
     for row in 0..<20 { try put(world, row) }
     world.pass(.seconds(5))
     #expect(restored(follower))
-    #expect(follower.node.rows.installed == 0, "its log goes on")
+    #expect(follower.node.rows.installed == 0, "the follower keeps its log")
     try expectEqual(world)
   }
 
-  @Test func aLeaderWhoseTreeIsDamagedHandsOverAndItsReadsAreAnswered() throws {
+  @Test func aLeaderWithACorruptTreeTransfersLeadershipAndItsReadsSucceed() throws {
     let world = try makeWorld()
     let leader = try world.leader()
-    try rot(leader)
-    for row in 0..<300 where !lost(leader) {
+    try corrupt(leader)
+    for row in 0..<300 where !wasFoundCorrupt(leader) {
       let reply = world.reply(world.request(leader, .get(path(row), columns: nil)))
       world.pass(.milliseconds(300))
-      #expect(reply?.status == 200 || lost(leader))
+      #expect(reply?.status == 200 || wasFoundCorrupt(leader))
     }
-    try #require(lost(leader))
+    try #require(wasFoundCorrupt(leader))
     world.pass(.seconds(5))
-    #expect(leader.replies.allSatisfy { [200, 201].contains($0.reply.status) }, "the new leader answers for it")
+    #expect(leader.replies.allSatisfy { [200, 201].contains($0.reply.status) }, "the new leader serves the requests")
     #expect(restored(leader))
     try expectEqual(world)
   }
 
-  /// The damage is found again by whoever reads there.
-  @Test func aRestartBeforeTheOtherTreeIsHereBeginsAnew() throws {
+  /// The next read of the page detects the corruption again.
+  @Test func repairStartsOverAfterARestart() throws {
     let world = try makeWorld()
     let leader = try world.leader()
     let index = try #require(world.machines.firstIndex { $0 !== leader })
     let follower = world.machines[index]
-    try rot(follower)
-    for row in 0..<300 where !lost(follower) { try put(world, row) }
-    try #require(lost(follower))
+    try corrupt(follower)
+    for row in 0..<300 where !wasFoundCorrupt(follower) { try put(world, row) }
+    try #require(wasFoundCorrupt(follower))
     try world.restart(index)
     follower.notices = []
     for row in 0..<300 { try put(world, row) }
@@ -111,21 +111,21 @@ import struct Foundation.Data
     try expectEqual(world)
   }
 
-  /// Nobody uses the table, and all its replicas sleep.
-  @Test func scrubbingMendsAnIdleTable() throws {
+  /// The table is idle and all its replicas are quiescent.
+  @Test func scrubbingRepairsAnIdleTable() throws {
     let world = try makeWorld(scrubEvery: .seconds(10))
     let leader = try world.leader()
     let follower = try #require(world.machines.first { $0 !== leader })
     world.pass(.seconds(5))
     #expect(follower.node.rows.raft.isQuiescent)
-    try rot(follower)
+    try corrupt(follower)
     world.pass(.seconds(40))
-    #expect(lost(follower) && restored(follower))
-    #expect(world.machines.allSatisfy { $0.node.failure == nil && $0.node.lostStates == 0 })
+    #expect(wasFoundCorrupt(follower) && restored(follower))
+    #expect(world.machines.allSatisfy { $0.node.failure == nil && $0.node.corruptReplicas == 0 })
   }
 
-  /// Turns a bit over in every page of the file that has these bytes, and takes all out of memory.
-  private func rot(_ machine: Harness.Machine, pagesWith text: String) {
+  /// Evicts all clean pages and flips a bit in every page on disk that contains `text`.
+  private func corrupt(_ machine: Harness.Machine, pagesWith text: String) {
     let mark = Array(text.utf8)
     for number in 2..<machine.node.storeStatistics.pages {
       let page = PageID(UInt32(number))
@@ -137,7 +137,7 @@ import struct Foundation.Data
     }
   }
 
-  /// Rows 20, 120 and 220 get values by which their pages are found, of so many bytes.
+  /// Gives rows 20, 120 and 220 values of `valueBytes` bytes, with markers that identify their pages.
   private func makeMarkedWorld(valueBytes: Int) throws -> Harness {
     let world = try makeWorld(scrubEvery: .seconds(2))
     for row in 0..<300 {
@@ -153,13 +153,13 @@ import struct Foundation.Data
     world.machines.contains { $0.notices.contains(.salvage(Harness.rows, step)) }
   }
 
-  /// In a leaf, and in the pages of a long value.
-  @Test(arguments: [1000, 40_000]) func whereEachReplicaLostAnotherPageTheyPutThemTogether(valueBytes: Int) throws {
+  /// The corruption is in a leaf, or in the pages of a long value.
+  @Test(arguments: [1000, 40_000]) func replicasThatLostDifferentPagesRepairEachOther(valueBytes: Int) throws {
     let world = try makeMarkedWorld(valueBytes: valueBytes)
     let hash = world.machines[0].node.rows.totals.stateHash
-    for (machine, row) in zip(world.machines, [20, 120, 220]) { rot(machine, pagesWith: "mark-\(row)-") }
+    for (machine, row) in zip(world.machines, [20, 120, 220]) { corrupt(machine, pagesWith: "mark-\(row)-") }
     world.pass(.seconds(15))
-    #expect(world.machines.allSatisfy(lost) && saw(.fits, world))
+    #expect(world.machines.allSatisfy(wasFoundCorrupt) && saw(.matched, world))
     try expectEqual(world)
     #expect(world.machines[0].node.rows.totals.stateHash == hash)
     for row in [20, 120, 220] {
@@ -167,7 +167,7 @@ import struct Foundation.Data
     }
   }
 
-  @Test func aRangeThatIsAdoptedLosesWhatTheOtherLacks() throws {
+  @Test func adoptingARangeDeletesRowsThatTheSourceLacks() throws {
     let node = try makeWorld(1).machines[0].node
     let before = node.rows.totals
     func leaf(from start: [UInt8]) throws -> SalvagedRange {
@@ -182,22 +182,22 @@ import struct Foundation.Data
     #expect(node.rows.totals == before)
   }
 
-  @Test func whatAllReplicasLostIsNotMadeUpAndIsReadAgainLater() throws {
+  @Test func aPageLostOnAllReplicasIsUnavailableAndIsRereadLater() throws {
     let world = try makeMarkedWorld(valueBytes: 1000)
-    for machine in world.machines { rot(machine, pagesWith: "mark-120-") }
+    for machine in world.machines { corrupt(machine, pagesWith: "mark-120-") }
     world.pass(.seconds(10))
     let read = world.request(world.machines[0], .get(path(120), columns: nil), timeout: .seconds(1))
     world.pass(.seconds(2))
     #expect(world.reply(read)?.problem?.retry == .later)
-    #expect(saw(.began, world) && world.machines.allSatisfy { $0.node.lostStates == 1 && $0.node.failure == nil })
-    // The same bit turns back.
-    rot(world.machines[1], pagesWith: "mark-120-")
+    #expect(saw(.began, world) && world.machines.allSatisfy { $0.node.corruptReplicas == 1 && $0.node.failure == nil })
+    // Flip the same bit back.
+    corrupt(world.machines[1], pagesWith: "mark-120-")
     world.pass(.seconds(20))
-    #expect(saw(.doesNotFit, world))
+    #expect(saw(.mismatched, world))
     try expectEqual(world)
   }
 
-  /// A block of the log that others say was durable.
+  /// Corrupts a log block that later blocks record as durable.
   private func loseLogBlock(_ machine: Harness.Machine, back: Int = 4) throws {
     func blocks(_ bytes: [UInt8]) -> [(use: UInt64, offset: Int)] {
       var (found, offset): ([(use: UInt64, offset: Int)], Int) = ([], 0)
@@ -231,21 +231,21 @@ import struct Foundation.Data
     #expect(follower.node.losses.count == 1 && follower.node.lostLogs > 0)
     let installed = follower.node.rows.installed
     world.pass(.milliseconds(200))
-    // Others lead, and requests that come here get there.
+    // The node forwards requests to the leader.
     let body = Array(#"{"v":"through the one that has lost some"}"#.utf8)
     let reply = world.reply(world.request(follower, .put(path(1), body: body, .none)))
     #expect(reply?.status == 200)
     world.pass(.seconds(5))
-    #expect(follower.node.lostLogs == 0 && follower.node.rows.installed == installed, "entries are enough")
+    #expect(follower.node.lostLogs == 0 && follower.node.rows.installed == installed, "no snapshot is needed")
     try expectEqual(world)
-    // The next start finds the damage, and what came behind it.
+    // The next startup finds the corrupt block and also the entries that were written after it.
     try world.restart(index)
     #expect(follower.node.losses.count == 1 && follower.node.lostLogs == 0)
     try put(world, 7)
     try expectEqual(world)
   }
 
-  @Test func whereAMajorityLostPartOfItsLogTheOneThatHasAllLeads() throws {
+  @Test func theReplicaWithAnIntactLogLeadsWhenAMajorityLostEntries() throws {
     let world = try makeWorld(checkpointLogBytes: 1 << 30)
     for row in 0..<5 { try put(world, row) }
     world.pass(.seconds(1))
@@ -259,7 +259,7 @@ import struct Foundation.Data
     try expectEqual(world)
   }
 
-  @Test func whereEachReplicaLostAnotherPartTheyPutItTogether() throws {
+  @Test func replicasThatLostDifferentLogBlocksRepairEachOther() throws {
     let world = try makeWorld(checkpointLogBytes: 1 << 30)
     for row in 0..<20 { try put(world, row) }
     world.pass(.seconds(1))
@@ -278,10 +278,10 @@ import struct Foundation.Data
     #expect(throws: OpenError.self) { try world.restart(0) }
   }
 
-  @Test func theOnlyReplicaEndsTheNode() throws {
+  @Test func corruptionOfTheOnlyReplicaStopsTheNode() throws {
     let world = try makeWorld(1)
     let node = world.machines[0]
-    try rot(node)
+    try corrupt(node)
     for row in 0..<300 where node.node.failure == nil { world.request(node, .get(path(row), columns: nil)) }
     #expect(node.node.failure?.text.contains("is damaged") == true)
   }

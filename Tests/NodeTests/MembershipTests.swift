@@ -5,7 +5,7 @@ import Testing
 
 @testable import FSNode
 
-/// Nodes come, go and are replaced while the cluster runs: by the address book, then by a change of the members.
+/// Adding, removing and replacing nodes in a running cluster: first in the node directory, then by a membership change.
 @Suite struct MembershipTests {
   private typealias Machine = Harness.Machine
 
@@ -15,14 +15,14 @@ import Testing
       node: identity.node, incarnation: identity.incarnation, address: "\(identity.node):1", isRemoved: isRemoved)
   }
 
-  private func change(_ world: Harness, add: [UInt32] = [], remove: [UInt32] = []) throws -> Node.Answer {
+  private func change(_ world: Harness, add: [UInt32] = [], remove: [UInt32] = []) throws -> ChangeResult {
     let leader = try world.leader()
     let change = NodesChange.nodes(add: add.map(NodeID.init), remove: remove.map(NodeID.init))
     let reply = try #require(world.reply(world.request(leader, .changeMembers(change))))
-    return Node.Answer(status: reply.status, detail: reply.problem?.detail ?? "")
+    return ChangeResult(status: reply.status, detail: reply.problem?.detail ?? "")
   }
 
-  private func met(_ world: Harness, _ machine: Machine) throws {
+  private func register(_ world: Harness, _ machine: Machine) throws {
     #expect(world.reply(world.request(try world.leader(), .setNode(record(machine))))?.status == 204)
     world.pass(.milliseconds(100))
     world.connect()
@@ -50,7 +50,7 @@ import Testing
     world.pass(.seconds(1))
     #expect(joined.node.rows.raft.lastIndex == .zero && !joined.node.rows.isLeader)
     #expect(try change(world, add: [4]).status == 404)
-    try met(world, joined)
+    try register(world, joined)
     #expect(try change(world, add: [4]).status == 202)
     world.pass(.seconds(1))
     #expect(!joined.notices.contains { if case .removed = $0 { true } else { false } })
@@ -58,7 +58,7 @@ import Testing
       #expect(voters(machine) == [1, 2, 3, 4] && machine.node.rows.raft.configuration.isSettled)
     }
     #expect(joined.node.rows.totals.stateHash == (try world.leader()).node.rows.totals.stateHash)
-    // Of four voters three are needed: the new one counts.
+    // The quorum is three of four voters, so the new node's vote counts.
     let others = world.machines.filter { !$0.node.rows.isLeader && $0 !== joined }
     world.isolated = [others[0].identity.node.rawValue]
     try put(world, 2)
@@ -68,12 +68,12 @@ import Testing
     #expect(world.reply(stuck) == nil)
   }
 
-  @Test func whatAJoinedNodeIsLastsOverStarts() throws {
+  @Test func membershipOfAJoinedNodeSurvivesRestarts() throws {
     let world = try makeWorld(3)
     let joined = try world.join(4)
-    // Before it has heard of anything too.
+    // Also restart the node before it has received anything.
     try world.restart(3)
-    try met(world, joined)
+    try register(world, joined)
     _ = try change(world, add: [4])
     world.pass(.seconds(1))
     try world.restart(3)
@@ -92,7 +92,7 @@ import Testing
     let dead = try #require(world.machines.first { $0 !== leader }).identity.node.rawValue
     world.isolated = [dead]
     let joined = try world.join(4)
-    try met(world, joined)
+    try register(world, joined)
     #expect(try change(world, add: [4], remove: [dead]).status == 202)
     world.pass(.seconds(1))
     #expect(voters(joined) == [1, 2, 3, 4].filter { $0 != dead })
@@ -102,7 +102,7 @@ import Testing
     try put(world, 2)
   }
 
-  @Test func aRemovedNodeIsTold() throws {
+  @Test func aRemovedNodeIsNotified() throws {
     let world = try makeWorld(3)
     let leader = try world.leader()
     let gone = try #require(world.machines.first { $0 !== leader })
@@ -116,29 +116,29 @@ import Testing
     #expect(world.reply(world.request(leader, .removeNode(NodeID(9))))?.status == 404)
     world.pass(.seconds(2))
     #expect(leader.node.rows.isLeader && !gone.node.rows.isLeader)
-    let refused = world.reply(world.request(gone, Harness.put(7)))?.problem
-    #expect(refused?.code == .notReady && refused?.retry == .elsewhere, "it believes in no leader any more")
+    let rejected = world.reply(world.request(gone, Harness.put(7)))?.problem
+    #expect(rejected?.code == .notReady && rejected?.retry == .elsewhere, "the node has no leader")
     #expect(!gone.node.isReady)
   }
 
-  /// The new node gets the catalog at once, and the table not for a long time.
+  /// The new node receives the catalog at once, but messages for the table are dropped.
   @Test(arguments: [1, 3], [false, true])
-  func writesGoOnWhileATableFollowsTheReplacementOfItsLeader(count: Int, isInformed: Bool) throws {
+  func writesContinueWhileATablesLeaderIsReplaced(count: Int, isInformed: Bool) throws {
     let world = try makeWorld(count)
     let (old, new) = (try world.leader(), try world.join(UInt32(count + 1)))
-    try met(world, new)
-    world.tampers = { node, payload in
+    try register(world, new)
+    world.interceptor = { node, payload in
       let isCutOff = !isInformed && node == old.identity.node && old.node.lane.system.raft.removedAt != nil
       return try Harness.dropping(from: payload) { $0.shard == Harness.rows ? node == new.identity.node : isCutOff }
     }
     #expect(try change(world, add: [UInt32(count + 1)], remove: [old.identity.node.rawValue]).status == 202)
     world.pass(.seconds(3))
-    #expect(old.node.lane.system.isNobody != isInformed && old.node.rows.isLeader == (count == 1))
+    #expect(old.node.lane.system.isRemovedWithoutLeader != isInformed && old.node.rows.isLeader == (count == 1))
     let leader = try #require(world.machines.first { $0.node.rows.isLeader })
     #expect(world.reply(world.request(leader, Harness.put(2)))?.status == 200)
   }
 
-  @Test func whatReachesALeavingLeaderIsAnsweredSoon() throws {
+  @Test func requestsToALeavingLeaderGetPromptReplies() throws {
     let world = try makeWorld(3)
     let leader = try world.leader()
     #expect(try change(world, remove: [leader.identity.node.rawValue]).status == 202)
@@ -158,29 +158,29 @@ import Testing
     let leader = try world.leader()
     #expect(try change(world, remove: [leader.identity.node.rawValue]).status == 202)
     world.pass(.milliseconds(300))
-    // What waited at it for its commit or a leader is answered.
+    // A request that waits at the old leader for a commit or a new leader gets a reply.
     let waiting = world.begin(leader, Harness.put(3))
     let next = try #require(world.machines.first { $0.node.rows.isLeader && $0 !== leader })
     #expect(voters(next) == [1, 2, 3].filter { $0 != leader.identity.node.rawValue })
     world.pass(.seconds(1))
     #expect(!leader.node.rows.isLeader)
     #expect(world.reply(waiting) != nil)
-    // It had the catalog sent until the table had left it.
+    // The node kept receiving the catalog until the table had moved off it.
     world.pass(.seconds(2))
-    let refused = world.reply(world.request(leader, Harness.put(7)))?.problem
-    #expect(refused?.code == .notReady && refused?.retry == .elsewhere)
+    let rejected = world.reply(world.request(leader, Harness.put(7)))?.problem
+    #expect(rejected?.code == .notReady && rejected?.retry == .elsewhere)
     try put(world, 8)
   }
 
-  @Test func aNodeThatLostItsDiskComesBackInItsPlace() throws {
+  @Test func aNodeThatLostItsDiskRejoinsUnderItsNumber() throws {
     let world = try makeWorld(3)
     let leader = try world.leader()
     let lost = try #require(world.machines.first { $0 !== leader }).identity.node.rawValue
     let back = try world.join(lost, incarnation: 77)
     world.pass(.seconds(2))
-    // What it is without being asked for: nobody.
+    // The node is not a member until it is added explicitly.
     #expect(back.node.rows.raft.lastIndex == .zero)
-    try met(world, back)
+    try register(world, back)
     #expect(try change(world, add: [lost]).status == 202)
     world.pass(.seconds(1))
     let members = (try world.leader()).node.rows.raft.configuration
@@ -190,11 +190,11 @@ import Testing
     #expect(try change(world, add: [lost]).status == 409)
   }
 
-  @Test func aChangeIsGivenUp() throws {
+  @Test func aChangeCanBeCancelled() throws {
     let world = try makeWorld(3)
     let leader = try world.leader()
     let joined = try world.join(4)
-    try met(world, joined)
+    try register(world, joined)
     world.isolated = [4]
     #expect(try change(world, add: [4]).status == 202)
     #expect(try change(world, remove: [1]).detail.contains("DELETE /v1/members/change"))
@@ -211,12 +211,12 @@ import Testing
     .createTable(body: Array(#"{"name":"\#(name)","columns":[{"name":"k","type":"text"}],"primary_key":["k"]}"#.utf8))
   }
 
-  /// Those who leave may never hear of it, and it would wait for their votes for ever.
-  @Test func noTableIsFoundedOnNodesThatLeave() throws {
+  /// The leaving nodes might never learn of the table, which would then wait for their votes forever.
+  @Test func noTableIsCreatedOnLeavingNodes() throws {
     let world = try makeWorld(3)
     let leader = try #require(world.machines.first { $0.node.isLeader })
     let others = world.machines.filter { $0 !== leader }.map(\.identity.node)
-    try met(world, try world.join(4))
+    try register(world, try world.join(4))
     world.isolated = [4]
     let leaving = Operation.changeMembers(.nodes(add: [NodeID(4)], remove: others))
     let (created, early) = (world.begin(leader, createTable("a")), world.begin(leader, leaving))
@@ -238,7 +238,7 @@ import Testing
         name: name.map(NodeID.init), incarnation: Harness.identity(4).incarnation, address: address, publicKey: key))
   }
 
-  @Test func aTokenLetsOneNodeJoinWhoeverLeadsAndWhateverRestarts() throws {
+  @Test func aTokenAdmitsOneNodeAcrossLeaderChangesAndRestarts() throws {
     let world = try makeWorld(3)
     let (leader, follower) = (try world.leader(), try #require(world.machines.first { !$0.node.isLeader }))
     func code(_ operation: Operation) -> ErrorCode? {
@@ -248,7 +248,7 @@ import Testing
     }
     #expect(code(.join(token: "a", .enter)) == .nodeNotFound)
     #expect(code(enrol("a", name: 2, at: "n4")) == .nodeInUse && code(enrol("a", at: "n2")) == .nodeInUse)
-    // In one turn both are planned with the same token, and with the same number.
+    // Within one turn, the second request conflicts with the first on the token, and the third on the node number.
     let rivals = [enrol("a", at: "n4"), enrol("a", name: 7, at: "n7", key: "other"), enrol("b", at: "n5")].map {
       world.begin(leader, $0)
     }
@@ -261,13 +261,13 @@ import Testing
     try world.join(4)
     #expect(code(.join(token: "a", .enter)) == nil)
     world.pass(.seconds(2))
-    #expect(follower.node.joinStanding("a")?.member == "voter")
+    #expect(follower.node.joinStatus("a")?.member == "voter")
     #expect(code(.changeMembers(.nodes(add: [], remove: [NodeID(4)]))) == nil)
     world.pass(.seconds(5))
     #expect(code(.removeNode(NodeID(4))) == nil)
     #expect(code(enrol("a", at: "n4")) == .forbidden && code(.join(token: "a", .enter)) == .nodeNotFound)
     #expect(code(enrol("b", name: 4, at: "n4")) == .nodeInUse && code(enrol("b", at: "n4")) == nil)
-    #expect(world.machines.contains { $0.node.joinStanding("b")?.record.node == NodeID(5) })
+    #expect(world.machines.contains { $0.node.joinStatus("b")?.record.node == NodeID(5) })
   }
 
   @Test func aFollowerForwardsAChange() throws {
@@ -285,9 +285,9 @@ import Testing
   @Test func aNewNodeGetsASnapshotWhenTheLogIsGone() throws {
     var limits = NodeLimits()
     limits.checkpointLogBytes = 100_000
-    limits.logKeptBytesMax = 0
+    limits.logRetainedBytesMax = 0
     let world = try Harness(
-      3, limits: limits, room: .init(segmentBytes: 64 << 10, logBytesMax: 2 << 20, cacheBytesMax: 0))
+      3, limits: limits, resources: .init(segmentBytes: 64 << 10, logBytesMax: 2 << 20, cacheBytesMax: 0))
     world.request(try world.elect(), Harness.createTable)
     for row in 0..<150 {
       let key = Array("row-\(row)-".utf8) + [UInt8](repeating: UInt8(ascii: "k"), count: 400)
@@ -296,7 +296,7 @@ import Testing
       world.pass(.milliseconds(10))
     }
     let joined = try world.join(4)
-    try met(world, joined)
+    try register(world, joined)
     #expect(try change(world, add: [4]).status == 202)
     world.pass(.seconds(5))
     #expect(joined.notices.contains { if case .snapshotInstalled = $0 { true } else { false } })
@@ -314,9 +314,7 @@ extension MembershipTests {
   }
 }
 
-extension Node {
-  fileprivate struct Answer {
-    var status: UInt16
-    var detail: String
-  }
+private struct ChangeResult {
+  var status: UInt16
+  var detail: String
 }

@@ -6,7 +6,7 @@ import Testing
 
 @testable import FSNode
 
-/// The address book: what is set is known to every node that applied it, and counts over the configuration.
+/// The node directory. A record is known to every node that has applied it, and overrides the configured address.
 @Suite struct NodeDirectoryTests {
   private typealias Machine = Harness.Machine
 
@@ -15,7 +15,7 @@ import Testing
       node: NodeID(node), incarnation: Incarnation(UInt64(node) * 17), address: address, isRemoved: isRemoved)
   }
 
-  /// Set, and known to all.
+  /// Sets the record and waits until all nodes have applied it.
   private func set(_ record: NodeRecord, _ world: Harness, by machine: Machine) throws {
     #expect(world.reply(world.request(machine, .setNode(record)))?.status == 204)
     world.pass(.milliseconds(200))
@@ -25,7 +25,7 @@ import Testing
     machine.node.nodeDirectory.addresses.map { "\($0.node)=\($0.address)" }
   }
 
-  @Test func aFollowerForwardsARecordAndAllKnowIt() throws {
+  @Test func aFollowerForwardsARecordAndAllNodesApplyIt() throws {
     let world = try Harness(3)
     let leader = try world.elect()
     let follower = try #require(world.machines.first { $0 !== leader })
@@ -40,7 +40,7 @@ import Testing
     #expect(follower.node.statistics.forwarded == 1)
   }
 
-  @Test func tablesAreNoChangeOfTheDirectory() throws {
+  @Test func creatingATableDoesNotChangeTheDirectory() throws {
     let world = try Harness(1)
     let leader = try world.elect()
     let before = leader.node.directoryGeneration
@@ -50,7 +50,7 @@ import Testing
     #expect(leader.node.directoryGeneration == before)
   }
 
-  @Test func whatCannotBeRecordedIsRefusedByTheLeader() throws {
+  @Test func theLeaderRejectsInvalidRecords() throws {
     let world = try Harness(3)
     let leader = try world.elect()
     let follower = try #require(world.machines.first { $0 !== leader })
@@ -63,9 +63,9 @@ import Testing
     #expect(world.reply(world.request(follower, .setNode(record(999, "h:1"))))?.problem?.code == .tooLarge)
   }
 
-  /// By way of itself. A follower need not learn that what it asked for is committed.
+  /// The request is sent to the node that it removes. A follower may never learn that its request was committed.
   @Test(arguments: [true, false])
-  func aRemovedNodeIsNeitherSentToNorHeard(isLeader: Bool) throws {
+  func noMessagesAreExchangedWithARemovedNode(isLeader: Bool) throws {
     let world = try Harness(3)
     let leader = try world.elect()
     let removed = isLeader ? leader : try #require(world.machines.first { $0 !== leader })
@@ -73,12 +73,12 @@ import Testing
     try set(record(gone.rawValue, "\(gone)", isRemoved: true), world, by: removed)
     world.pass(.seconds(2))
     let others = world.machines.filter { $0 !== removed }
-    #expect(others.filter { $0.node.rows.isLeader }.count == 1, "the others lead themselves")
+    #expect(others.filter { $0.node.rows.isLeader }.count == 1, "the others elect a leader")
     for machine in others {
       #expect(machine.node.nodeDirectory.addresses.map(\.node).contains(gone) == false)
-      #expect(!machine.node.peerSet.isLinkOpen(gone) && !machine.node.nodeDirectory.isThisRemoved)
+      #expect(!machine.node.peerSet.isLinkOpen(gone) && !machine.node.nodeDirectory.isSelfRemoved)
     }
-    #expect(removed.node.nodeDirectory.isThisRemoved == isLeader)
+    #expect(removed.node.nodeDirectory.isSelfRemoved == isLeader)
     let next = try #require(others.first { $0.node.rows.isLeader })
     let status = world.request(next, .nodesStatus)
     world.pass(.seconds(1))
@@ -86,7 +86,7 @@ import Testing
     #expect(!body.contains(#""id":"\#(gone)""#) && body.contains(#""id":"\#(next.identity.node)""#))
   }
 
-  @Test func aNodeThatComesBackIsHeardOnANewLink() throws {
+  @Test func aRestoredNodeCommunicatesOverANewLink() throws {
     let world = try Harness(3)
     let leader = try world.elect()
     let other = try #require(world.machines.first { $0 !== leader })
@@ -94,34 +94,34 @@ import Testing
     try set(record(number, "\(other.identity.node)", isRemoved: true), world, by: leader)
     world.pass(.seconds(1))
     let applied = other.node.rows.appliedIndex
-    // No request brings it back; an older catalog can, after a lost majority.
+    // No request can restore a removed node, but an older catalog can after the loss of a majority.
     try leader.node.lane.commands.setNode(record(number, "elsewhere:1"))
-    leader.node.proposer.batchOwn(leader.node.lane.system)
+    leader.node.proposer.batchInternal(leader.node.lane.system)
     world.pass(.milliseconds(200))
-    #expect(!leader.node.peerSet.isLinkOpen(other.identity.node), "until the driver says so")
+    #expect(!leader.node.peerSet.isLinkOpen(other.identity.node), "the driver has not reopened the link yet")
     for (machine, peer) in [(leader, other), (other, leader)] {
-      world.tell(machine, .linkClosed(peer.identity.node))
-      world.tell(machine, .linkOpened(peer.identity.node))
+      world.deliver(machine, .linkClosed(peer.identity.node))
+      world.deliver(machine, .linkOpened(peer.identity.node))
     }
     world.pass(.seconds(1))
     #expect(other.node.rows.appliedIndex > applied && other.node.rows.appliedIndex == leader.node.rows.appliedIndex)
-    #expect(!other.node.nodeDirectory.isThisRemoved)
+    #expect(!other.node.nodeDirectory.isSelfRemoved)
   }
 
-  @Test func aLinkOfANodeThatNobodyRecordedIsNotTakenUp() throws {
+  @Test func aLinkFromAnUnknownNodeIsIgnored() throws {
     let world = try Harness(1)
     let leader = try world.elect()
-    world.tell(leader, .linkOpened(NodeID(9)))
+    world.deliver(leader, .linkOpened(NodeID(9)))
     #expect(!leader.node.peerSet.isLinkOpen(NodeID(9)))
     try set(record(9, "h9:1"), world, by: leader)
-    world.tell(leader, .linkOpened(NodeID(9)))
+    world.deliver(leader, .linkOpened(NodeID(9)))
     #expect(leader.node.peerSet.isLinkOpen(NodeID(9)))
     #expect(leader.node.peerSet.peers.map(\.node) == [NodeID(9)])
   }
 
-  /// From the log alone, and from a checkpoint.
+  /// Restarts from the log alone, or from a checkpoint.
   @Test(arguments: [false, true])
-  func aStartKnowsWhatWasSet(fromCheckpoint: Bool) throws {
+  func recordsSurviveARestart(fromCheckpoint: Bool) throws {
     var limits = NodeLimits()
     if fromCheckpoint { limits.checkpointLogBytes = 1 }
     let world = try Harness(1, limits: limits)
@@ -137,19 +137,19 @@ import Testing
     #expect(world.machines[0].node.peerSet.peers.map(\.node) == [NodeID(2)])
   }
 
-  /// A node is removed with its directory of data, and its number for good.
-  @Test func aRemovedNumberDoesNotReturn() throws {
+  /// A removal applies to one incarnation of a node, and retires the node's number permanently.
+  @Test func aRemovedNumberCannotBeReused() throws {
     let world = try Harness(1)
     let leader = try world.elect()
     let former = NodeRecord(node: NodeID(1), incarnation: Incarnation(1), address: "n1", isRemoved: true)
     try set(former, world, by: leader)
-    #expect(!leader.node.nodeDirectory.isThisRemoved)
+    #expect(!leader.node.nodeDirectory.isSelfRemoved)
     try set(record(1, "n1", isRemoved: true), world, by: leader)
-    #expect(leader.node.nodeDirectory.isThisRemoved && addresses(leader).isEmpty)
+    #expect(leader.node.nodeDirectory.isSelfRemoved && addresses(leader).isEmpty)
     for incarnation: UInt64 in [17, 18] {
       let again = NodeRecord(node: NodeID(1), incarnation: Incarnation(incarnation), address: "n1")
       #expect(world.reply(world.request(leader, .setNode(again)))?.problem?.code == .nodeInUse)
     }
-    #expect(leader.node.nodeDirectory.isThisRemoved && addresses(leader).isEmpty)
+    #expect(leader.node.nodeDirectory.isSelfRemoved && addresses(leader).isEmpty)
   }
 }

@@ -9,7 +9,7 @@ import Testing
 @Suite struct NodeTests {
   private func text(_ reply: Reply?) -> String { String(decoding: reply?.body ?? [], as: UTF8.self) }
 
-  @Test func aSingleVoterServesAndRemembers() throws {
+  @Test func aSingleVoterServesRequestsAndPersistsWrites() throws {
     let world = try Harness(1)
     let node = try world.elect()
     #expect(world.reply(world.request(node, Harness.createTable))?.status == 201)
@@ -20,7 +20,7 @@ import Testing
     #expect(text(world.reply(world.request(again, Harness.get))).contains("\"v\":2"))
   }
 
-  @Test func anyNodeAnswersAndAllReplicasAgree() throws {
+  @Test func anyNodeServesRequestsAndAllReplicasAgree() throws {
     let world = try Harness(3)
     let leader = try world.elect()
     let follower = try #require(world.machines.first { $0 !== leader })
@@ -34,8 +34,8 @@ import Testing
     #expect(Set(world.machines.map(\.node.rows.appliedIndex)).count == 1)
   }
 
-  /// The next election would need a term above it, and after a restart again.
-  @Test func theLastTermOfAllIsNotTakenFromAPeer() throws {
+  /// The next election would need a higher term, even after a restart.
+  @Test func theMaximumTermIsRejectedFromAPeer() throws {
     let world = try Harness(3)
     let members = Harness.initialVoters(3).voters
     var writer = ByteWriter()
@@ -45,7 +45,7 @@ import Testing
         shard: Node.systemShard, from: members[1], to: members[0], term: Term(.max), body: .voteReply(granted: false))
     ).encode(into: &writer)
     PayloadEnvelope(incarnation: members[1].incarnation, session: 1 << 40, sequence: 1).patch(into: &writer)
-    world.tell(world.machines[0], .received(from: NodeID(2), payload: writer.bytes))
+    world.deliver(world.machines[0], .received(from: NodeID(2), payload: writer.bytes))
     #expect(world.machines[0].node.statistics.payloadsUndecodable == 1)
     world.isolated = [2]
     _ = try world.elect()
@@ -60,7 +60,7 @@ import Testing
     #expect(world.reply(write) == nil)
   }
 
-  @Test func aDeposedLeaderDoesNotKnowWhatBecameOfItsWrites() throws {
+  @Test func aDeposedLeaderReportsUnknownOutcomesForItsWrites() throws {
     let world = try Harness(3)
     let leader = try world.elect()
     world.request(leader, Harness.createTable)
@@ -85,8 +85,9 @@ import Testing
     #expect(world.reply(world.request(leader, Harness.get)) == nil)
   }
 
-  /// The process that forwarded a write is gone when the leader answers it, and the next one has forwarded another.
-  @Test func anAnswerToARequestOfAnEarlierStartIsNobodys() throws {
+  /// The node restarts after forwarding a write, and has forwarded another one by the time the leader replies to the
+  /// first.
+  @Test func aReplyToARequestFromBeforeARestartIsIgnored() throws {
     let world = try Harness(3)
     let leader = try world.elect()
     world.request(leader, Harness.createTable)
@@ -104,10 +105,10 @@ import Testing
     world.isolated = []
     world.pass(.milliseconds(300))
     #expect(world.reply(lost) == nil)
-    #expect(world.reply(write)?.status == 200, "it replaces what the first one made")
+    #expect(world.reply(write)?.status == 200, "the second write replaces the first one's row")
   }
 
-  @Test func deadlinesSayWhetherAnythingMayHaveHappened() throws {
+  @Test func deadlineErrorsSayWhetherTheWriteMayHaveExecuted() throws {
     let world = try Harness(3)
     let leader = try world.elect()
     world.request(leader, Harness.createTable)
@@ -123,21 +124,21 @@ import Testing
     #expect(world.reply(nobody)?.problem?.retry == .later)
   }
 
-  /// The deadline passes in the turn that has taken the write in: what is said of it holds after that turn.
-  @Test func aWriteThatExpiresInItsTurnIsNotSaidToBeUndone() throws {
+  /// The deadline passes in the turn that accepted the write. The error must still be true after that turn.
+  @Test func aWriteThatExpiresInItsTurnHasAnUnknownOutcome() throws {
     let world = try Harness(1)
     let node = try world.elect()
     world.request(node, Harness.createTable)
     let write = world.begin(node, Harness.put(1), timeout: .milliseconds(1))
     world.now = world.now + .milliseconds(200)
-    world.tell(node, .tick)
+    world.deliver(node, .tick)
     world.settle()
     let problem = try #require(world.reply(write)?.problem)
     #expect(problem.code == .deadlineExceeded && problem.retry == .unknown)
     #expect(world.reply(world.request(node, Harness.get))?.status == 200)
   }
 
-  @Test func aRequestThatIsTooLateIsRefusedAtOnce() throws {
+  @Test func anExpiredRequestIsRejectedImmediately() throws {
     let world = try Harness(1)
     let node = try world.elect()
     let late = world.request(node, Harness.createTable, timeout: .zero)
@@ -151,7 +152,7 @@ import Testing
     _ = try world.elect()
     #expect(world.machines.allSatisfy { $0.checkpoints > 0 })
     for index in world.machines.indices { try world.restart(index) }
-    // A leader's first entry names the configuration; its followers have it before it is committed.
+    // A leader's first entry contains the configuration, and followers receive it before it is committed.
     let leader = try world.elect()
     #expect(world.reply(world.request(leader, Harness.createTable))?.status == 201)
   }
@@ -162,32 +163,32 @@ import Testing
     let follower = try #require(world.machines.first { $0 !== leader })
     world.request(leader, Harness.createTable)
     follower.holdsLog = true
-    world.tell(follower, .closeRequested)
-    // Entries, ticks and requests go on to come.
+    world.deliver(follower, .closeRequested)
+    // Entries, ticks and requests continue to arrive.
     world.request(leader, Harness.put(1))
-    let refused = world.request(follower, Harness.put(2))
-    #expect(world.reply(refused)?.problem?.code == .draining)
+    let rejected = world.request(follower, Harness.put(2))
+    #expect(world.reply(rejected)?.problem?.code == .draining)
     world.pass(.seconds(2))
     #expect(leader.node.rows.isLeader)
   }
 
-  @Test func aLeaderThatClosesTellsWhatItDoesNotKnow() throws {
+  @Test func aClosingLeaderReportsUnknownOutcomes() throws {
     let world = try Harness(3)
     let leader = try world.elect()
     world.request(leader, Harness.createTable)
     world.isolated = [leader.identity.node.rawValue]
     let write = world.request(leader, Harness.put(1))
-    world.tell(leader, .closeRequested)
+    world.deliver(leader, .closeRequested)
     world.settle()
     #expect(world.reply(write)?.problem?.code == .outcomeUnknown)
     #expect(leader.node.isClosed)
     world.pass(.seconds(2))
   }
 
-  @Test func aDrainingLeaderHandsOver() throws {
+  @Test func aDrainingLeaderTransfersLeadership() throws {
     let world = try Harness(3)
     let leader = try world.elect()
-    world.tell(leader, .drainRequested)
+    world.deliver(leader, .drainRequested)
     world.pass(.seconds(1))
     #expect(leader.drained)
     #expect(!leader.node.rows.isLeader)
@@ -210,7 +211,7 @@ import Testing
     } catch { return error }
   }
 
-  @Test func aFormattedLaneOpensWithItsFounders() throws {
+  @Test func aFormattedLaneOpensWithItsInitialVoters() throws {
     #expect(try readIdentity(MemoryFiles(pages: image)) == identity)
     let node = try open(image)
     #expect(node.rows.raft.configuration == Harness.initialVoters(3))
@@ -225,7 +226,7 @@ import Testing
     #expect(try open(pages).rows.appliedIndex == .zero)
   }
 
-  @Test func noFileAndAShortFileAreTold() {
+  @Test func missingAndTruncatedFilesAreReported() {
     guard case .noPageFile = rejection({ () throws(OpenError) in try open([]) }) else {
       Issue.record("an empty directory")
       return
@@ -236,7 +237,7 @@ import Testing
     }
   }
 
-  @Test func aForeignFileIsRefused() {
+  @Test func aForeignFileIsRejected() {
     let foreign = [UInt8](repeating: 0x41, count: 4 * Store.pageBytes)
     guard case .store = rejection({ () throws(OpenError) in try open(foreign) }) else {
       Issue.record("a foreign file")
@@ -245,7 +246,7 @@ import Testing
     #expect(throws: OpenError.self) { try readIdentity(MemoryFiles(pages: foreign)) }
   }
 
-  @Test func anotherNodesFileIsRefused() {
+  @Test func anotherNodesFileIsRejected() {
     var other = identity
     other.node = NodeID(2)
     guard case .store = rejection({ () throws(OpenError) in try open(image, as: other) }) else {
@@ -260,7 +261,7 @@ import Testing
     }
   }
 
-  @Test func damagedSuperblocksAndPagesAreRefused() {
+  @Test func corruptSuperblocksAndPagesAreRejected() {
     var bad = image
     for page in 0..<2 { bad[page * Store.pageBytes + 100] ^= 1 }
     #expect(rejection { () throws(OpenError) in try open(bad) } != nil)

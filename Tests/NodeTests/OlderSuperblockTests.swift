@@ -4,17 +4,19 @@ import Testing
 
 @testable import FSNode
 
-/// Either superblock alone recovers: the newest one rots after several checkpoints, and nothing that was acknowledged is missing.
+/// Either superblock is enough for recovery. If the newest one is corrupted after several checkpoints, no acknowledged
+/// write is lost.
 @Suite struct OlderSuperblockTests {
   private func makeWorld() throws -> Harness {
     var limits = NodeLimits()
     limits.checkpointLogBytes = 150_000
-    let world = try Harness(1, limits: limits, room: Harness.Room(segmentBytes: 64 << 10, logBytesMax: 2 << 20))
+    let world = try Harness(
+      1, limits: limits, resources: Harness.Resources(segmentBytes: 64 << 10, logBytesMax: 2 << 20))
     world.request(try world.elect(), Harness.createTable)
     return world
   }
 
-  /// Writes rows until so many checkpoints more are durable.
+  /// Writes rows until `checkpoints` more checkpoints are durable.
   private func write(_ world: Harness, _ rows: inout Int, checkpoints: Int) throws {
     let node = try world.elect()
     let end = node.checkpoints + checkpoints
@@ -44,7 +46,7 @@ import Testing
     }
   }
 
-  /// The epoch of each superblock that can be read.
+  /// Returns the epoch of each superblock, or nil for one that is unreadable.
   private func epochs(_ node: Harness.Machine) -> [Epoch?] {
     (0..<2).map { slot in
       let bytes = Array(node.files.pages[slot * Store.pageBytes..<(slot + 1) * Store.pageBytes])
@@ -52,31 +54,31 @@ import Testing
     }
   }
 
-  private func rotNewest(_ node: Harness.Machine) throws {
+  private func corruptNewest(_ node: Harness.Machine) throws {
     let found = epochs(node)
     let newest = try #require(found[0]) > #require(found[1]) ? 0 : 1
     node.files.pages[newest * Store.pageBytes + 300] ^= 0x20
   }
 
-  @Test func theNewestSuperblockRotsAndNothingIsMissing() throws {
+  @Test func corruptionOfTheNewestSuperblockLosesNothing() throws {
     let world = try makeWorld()
     let node = world.machines[0]
     var rows = 0
     for round in 1...4 {
       try write(world, &rows, checkpoints: round)
       let freed = node.node.journalStatistics.segmentsFreed
-      if round > 1 { #expect(freed > 0, "the log is freed all the same") }
-      try rotNewest(node)
+      if round > 1 { #expect(freed > 0, "log segments are still freed") }
+      try corruptNewest(node)
       try world.restart(0)
       try expectAll(world, rows)
       #expect(epochs(node).count { $0 == nil } == 1, "until the next checkpoint")
     }
     try write(world, &rows, checkpoints: 1)
-    #expect(epochs(node).allSatisfy { $0 != nil }, "a checkpoint mends it")
+    #expect(epochs(node).allSatisfy { $0 != nil }, "a checkpoint repairs the superblock")
   }
 
-  /// Right after a start the older superblock holds what it held before: nothing that it needs goes before the next checkpoint.
-  @Test func afterAStartTheOlderOneStillRecovers() throws {
+  /// A restart does not change the older superblock, so nothing that it needs may be freed before the next checkpoint.
+  @Test func theOlderSuperblockStillRecoversAfterARestart() throws {
     let world = try makeWorld()
     let node = world.machines[0]
     var rows = 0
@@ -86,16 +88,17 @@ import Testing
       _ = try world.elect()
       world.pass(.milliseconds(100))
     }
-    try rotNewest(node)
+    try corruptNewest(node)
     try world.restart(0)
     try expectAll(world, rows)
   }
 
-  /// When the log is full and only the older superblock needs it, a checkpoint of nothing new lets it go.
+  /// When the log is full and only the older superblock needs it, an empty checkpoint frees it.
   @Test func aFullLogIsFreedWithoutNewWrites() throws {
     var limits = NodeLimits()
     limits.checkpointLogBytes = .max
-    let world = try Harness(1, limits: limits, room: Harness.Room(segmentBytes: 256 << 10, logBytesMax: 2 << 20))
+    let world = try Harness(
+      1, limits: limits, resources: Harness.Resources(segmentBytes: 256 << 10, logBytesMax: 2 << 20))
     let node = try world.elect()
     world.request(node, Harness.createTable)
     for value in 0..<2000 { world.request(node, Harness.put(value)) }

@@ -18,7 +18,7 @@ import Testing
     #expect(try PayloadEnvelope(payload.bytes) == envelope)
   }
 
-  @Test func aShortPayloadIsRefused() {
+  @Test func aShortPayloadIsRejected() {
     for count in 0..<PayloadEnvelope.byteCount {
       #expect(throws: DecodeError.truncated) { try PayloadEnvelope([UInt8](repeating: 1, count: count)) }
     }
@@ -26,7 +26,7 @@ import Testing
 }
 
 @Suite struct OutboxTests {
-  /// What an outbox hands out: each payload's number and the ids of its messages.
+  /// Drains the outbox. Returns each payload's sequence number and the IDs of its messages.
   private func take(_ outbox: inout Outbox, _ sent: inout UInt64) throws -> [(number: UInt64, ids: [UInt64])] {
     var payloads: [[UInt8]] = []
     outbox.take(envelope(7, 0), sent: &sent) { payloads.append($0) }
@@ -34,7 +34,7 @@ import Testing
       let envelope = try PayloadEnvelope(payload)
       #expect(envelope.session == 7 && envelope.incarnation == Incarnation(1))
       let ids = try PeerMessage.decodeAll(payload, from: PayloadEnvelope.byteCount).map { message -> UInt64 in
-        guard case .statusRequest(let id) = message else { throw DecodeError.invalid("another message") }
+        guard case .statusRequest(let id) = message else { throw DecodeError.invalid("unexpected message") }
         return id
       }
       return (envelope.sequence, ids)
@@ -44,7 +44,7 @@ import Testing
   @Test func messagesArePackedInOrderIntoNumberedPayloads() throws {
     var outbox = Outbox()
     var sent: UInt64 = 4
-    // 13 bytes each: a payload is full with the second.
+    // Each message has 13 bytes, so the second one fills a payload.
     for id in 1...5 { outbox.append(.statusRequest(id: UInt64(id)), payloadBytes: 20) }
     #expect(!outbox.isEmpty && outbox.bytes == 65)
     let first = try take(&outbox, &sent)
@@ -57,7 +57,7 @@ import Testing
     #expect(second.map(\.ids) == [[6]])
   }
 
-  @Test func anEmptiedOutboxHandsOutNothing() throws {
+  @Test func aClearedOutboxProducesNoPayloads() throws {
     var outbox = Outbox()
     var sent: UInt64 = 0
     for id in 1...3 { outbox.append(.statusRequest(id: UInt64(id)), payloadBytes: 20) }
@@ -68,40 +68,40 @@ import Testing
 }
 
 @Suite struct ReplayWindowTests {
-  @Test func aPayloadIsTakenOnce() {
+  @Test func aPayloadIsAcceptedOnce() {
     var window = ReplayWindow()
     let results = [1, 1, 2, 2, 1].map { window.accept(envelope(5, $0)) }
     #expect(results == [true, false, true, false, false])
   }
 
-  @Test func latePayloadsAreTakenWithinTheWindow() {
+  @Test func latePayloadsAreAcceptedWithinTheWindow() {
     var window = ReplayWindow()
     let results = [100, 99, 37, 36, 99].map { window.accept(envelope(5, $0)) }
     #expect(results == [true, true, true, false, false])
   }
 
-  @Test func anOlderSessionIsRefusedAndANewerOneBeginsAgain() {
+  @Test func anOlderSessionIsRejectedAndANewerOneResetsTheWindow() {
     var window = ReplayWindow()
     let envelopes: [(UInt64, UInt64)] = [(2, 50), (1, 51), (3, 1), (2, 52), (3, 1)]
     let results = envelopes.map { window.accept(envelope($0.0, $0.1)) }
     #expect(results == [true, false, true, false, false])
   }
 
-  @Test func anotherDirectoryOfANodeCountsAnew() {
+  @Test func eachIncarnationHasItsOwnWindow() {
     var windows = ReplayWindows()
     func accept(_ incarnation: UInt64, _ session: UInt64, _ sequence: UInt64) -> Bool {
       windows.accept(PayloadEnvelope(incarnation: Incarnation(incarnation), session: session, sequence: sequence))
     }
     #expect(accept(1, 9, 1))
     #expect(accept(2, 1, 1) && accept(2, 1, 2) && !accept(2, 1, 1))
-    // What the old one had sent comes late, and twice.
+    // Payloads from the old incarnation arrive late and duplicated.
     #expect(!accept(1, 9, 1) && accept(1, 9, 2) && !accept(1, 8, 3))
     for other in 3...6 { #expect(accept(UInt64(other), 1, 1)) }
     #expect(!accept(6, 1, 1) && accept(1, 9, 1))
   }
 
-  /// Against a plain model: the set of all that was taken, and the highest.
-  @Test func reorderedAndDoubledPayloadsAsInAModel() {
+  /// The reference model is the set of accepted sequence numbers and their maximum.
+  @Test func reorderedAndDuplicatedPayloadsMatchTheModel() {
     var random = SeededRandom(seed: 3)
     var window = ReplayWindow()
     var taken: Set<UInt64> = []

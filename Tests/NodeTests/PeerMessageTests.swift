@@ -7,7 +7,7 @@ import Testing
 
 @testable import FSNode
 
-/// A message of every kind, with every field used somewhere.
+/// Sample messages of every kind. Each field is used in at least one of them.
 enum PeerSamples {
   static let a = Member(node: NodeID(1), incarnation: Incarnation(0x1111))
   static let b = Member(node: NodeID(2), incarnation: Incarnation(0x2222_3333_4444_5555))
@@ -70,7 +70,7 @@ enum PeerSamples {
     .setNode(NodeRecord(node: NodeID(4), incarnation: Incarnation(.max), address: "n4:1")),
     .setNode(NodeRecord(node: NodeID(0), incarnation: Incarnation(0), address: "", isRemoved: true)),
     .renewSnapshot(Timestamp(7), milliseconds: .max),
-    .pinSnapshot(owner: "ada", milliseconds: .max), .releaseSnapshot(Timestamp(.max)), .listSnapshots, .presentVersion,
+    .pinSnapshot(owner: "ada", milliseconds: .max), .releaseSnapshot(Timestamp(.max)), .listSnapshots, .latestVersion,
   ]
 
   static var replies: [ForwardOutcome] {
@@ -105,7 +105,7 @@ enum PeerSamples {
   private static var scrub: ScrubStatus {
     var scrub = ScrubStatus()
     (scrub.state, scrub.percent, scrub.passes, scrub.damage, scrub.rewritten) = (.running, 42, 300, 2, 1)
-    scrub.finishedBefore = .seconds(9)
+    scrub.timeSinceLastPass = .seconds(9)
     return scrub
   }
 
@@ -123,8 +123,8 @@ enum PeerSamples {
         .statusRequest(id: 1), .statusReply(id: 1, status),
         .stateHash(ShardID(1), StateHash(index: LogIndex(512), hash: 0xABCD)), .checkpointing(.seconds(5)), .alive,
         .recovery(survivors: Configuration(voters: [a])),
-        .admission(.starts([Boots.Boot(number: 3, nonce: 4)])), .admission(.startsWanted),
-        .admission(.outdated(nonce: 4)),
+        .fencing(.starts([Boots.Boot(number: 3, nonce: 4)])), .fencing(.startsWanted),
+        .fencing(.outdated(nonce: 4)),
       ] + snapshots.map { .snapshot(ShardID(1), $0) }
   }
 
@@ -153,7 +153,7 @@ private func encoded(_ messages: [PeerMessage]) -> [UInt8] {
 }
 
 @Suite struct PeerMessageTests {
-  @Test func everyKindComesBackAsItWas() throws {
+  @Test func everyKindOfMessageRoundTrips() throws {
     for message in PeerSamples.all {
       #expect(try PeerMessage.decodeAll(encoded([message])) == [message])
     }
@@ -166,10 +166,10 @@ private func encoded(_ messages: [PeerMessage]) -> [UInt8] {
         == [
           6, 32, 0, 0, 0,  // kind, length
           1, 0, 0, 0, 0, 0, 0, 0,  // shard
-          3, 7, 0, 0, 1, 0, 0, 0, 0,  // rows, of this snapshot
-          1, 2, 1, 2,  // behind this key
+          3, 7, 0, 0, 1, 0, 0, 0, 0,  // rows, snapshot ID
+          1, 2, 1, 2,  // after this key
           0xAF, 0xC1, 0x61, 0x2E,  // checksum
-          1, 0,  // ends the request, not the last ones
+          1, 0,  // ends the request, not the snapshot
           4, 1, 9, 1, 5,  // key and value
         ])
   }
@@ -189,7 +189,7 @@ private func encoded(_ messages: [PeerMessage]) -> [UInt8] {
     #expect(writer.bytes == [28, 1, 0x74, 1, 4, 5, 0, 0, 0, 0, 0, 0, 0, 1, 0x61, 1, 0x6B])
   }
 
-  @Test func rowsThatWereChangedOnTheirWayAreRefused() {
+  @Test func rowsCorruptedInTransitAreRejected() {
     var bytes = encoded([.snapshot(ShardID(1), PeerSamples.snapshots[6])])
     bytes[bytes.count - 1] ^= 1
     #expect(throws: DecodeError.self) { try PeerMessage.decodeAll(bytes) }
@@ -240,10 +240,10 @@ private func encoded(_ messages: [PeerMessage]) -> [UInt8] {
     let head: [UInt8] = [
       1, 0, 0, 0, 0, 1, 1, 0x11, 0x11, 0, 0, 0, 0, 0, 0, 2, 0x55, 0x55, 0x44, 0x44, 0x33, 0x33, 0x22, 0x22, 0xAC, 0x02,
     ]
-    // Kind, accepted, match, received, sent at, round, room, quiesces.
+    // Kind, accepted, match, received, sent at, round, capacity, quiesces.
     let accepted = head + [6, 1, 8, 9, 77, 0, 0, 0, 0, 0, 0, 0, 4, 0, 1]
     #expect(encoded([PeerSamples.raft(PeerSamples.raftBodies[5])]) == accepted.withLength())
-    // Kind, rejected, previous index, hint index, hint term, sent at, round, room, quiesces.
+    // Kind, rejected, previous index, hint index, hint term, sent at, round, capacity, quiesces.
     let rejected = head + [6, 2, 7, 3, 2, 0, 0, 0, 0, 0, 0, 0, 0, 0, 2, 0]
     #expect(encoded([PeerSamples.raft(PeerSamples.raftBodies[6])]) == rejected.withLength())
   }
@@ -254,7 +254,7 @@ private func encoded(_ messages: [PeerMessage]) -> [UInt8] {
     let limits = [2, 3] + Array("one".utf8) + [3] + Array("two".utf8)
     let leader = [2, 1, 6] + Array("leader".utf8) + [4, 2, 10, 9, 11, 8]
     let state: [UInt8] = [1, 0xCD, 0xAB, 0, 0, 0, 0, 0, 0, 3, 0x80, 0x20, 0x80, 0x80, 0x80, 0x80, 4, 0]
-    // Without leader, without state hash.
+    // No leader and no state hash.
     let follower = [2, 8] + Array("follower".utf8) + [4, 0, 10, 9, 11, 8, 0, 0, 0, 0, 0]
     let disk: [UInt8] = [1, 2, 3, 0x80, 1, 5]
     // Running, percent, passes, damage, rewritten, 9 s since the last pass.
@@ -264,12 +264,12 @@ private func encoded(_ messages: [PeerMessage]) -> [UInt8] {
     #expect(encoded([.statusReply(id: 1, PeerSamples.status)]) == expected.withLength())
   }
 
-  /// Those of every kind that stand in no other test: any byte that changes changes this.
+  /// Covers the kinds of message that have no golden test of their own.
   @Test func allSamplesHaveTheirGoldenChecksum() {
     #expect(crc32c(encoded(PeerSamples.all)) == 0x3B6F_7829)
   }
 
-  @Test func aTruncatedPayloadIsRefusedAtEveryLength() {
+  @Test func aTruncatedPayloadIsRejectedAtEveryLength() {
     for message in PeerSamples.all {
       let bytes = encoded([message])
       for count in 1..<bytes.count {
@@ -278,7 +278,7 @@ private func encoded(_ messages: [PeerMessage]) -> [UInt8] {
     }
   }
 
-  @Test func unknownKindsAreSkippedAndBytesBehindAMessageRefused() throws {
+  @Test func unknownKindsAreSkippedAndTrailingBytesAreRejected() throws {
     let known = PeerMessage.statusRequest(id: 3)
     #expect(try PeerMessage.decodeAll([200, 2, 0, 0, 0, 9, 9] + encoded([known])) == [known])
     #expect(throws: DecodeError.self) {
@@ -286,32 +286,32 @@ private func encoded(_ messages: [PeerMessage]) -> [UInt8] {
     }
   }
 
-  /// Whatever bytes come: refused, or messages that can be encoded again and mean the same.
-  @Test func damagedPayloadsNeverTrap() throws {
+  /// Arbitrary bytes are either rejected or decode to messages that survive a round trip.
+  @Test func corruptPayloadsNeverTrap() throws {
     var random = SeededRandom(seed: 11)
     let samples = PeerSamples.all.map { encoded([$0]) }
-    var understood = 0
+    var decoded = 0
     for _ in 0..<20_000 {
       var bytes = samples[Int(random.below(UInt64(samples.count)))]
       for _ in 0...random.below(3) {
         let place = Int(random.below(UInt64(bytes.count)))
-        // Varints of many bytes come from runs of high bits.
+        // Runs of 0xFF produce long varints.
         bytes[place] = random.chance(1, outOf: 3) ? 0xFF : UInt8(truncatingIfNeeded: random.next())
       }
       guard let messages = try? PeerMessage.decodeAll(bytes) else { continue }
-      understood += 1
+      decoded += 1
       #expect(try PeerMessage.decodeAll(encoded(messages)) == messages)
     }
-    #expect(understood > 100)
+    #expect(decoded > 100)
   }
 
-  /// So that a short message cannot make its receiver take memory for many entries.
-  @Test func moreEntriesThanTheMessageHasBytesForAreRefused() throws {
+  /// Otherwise a short message could make its receiver allocate memory for many entries.
+  @Test func anEntryCountThatExceedsTheMessageSizeIsRejected() throws {
     let none = Append(
       previousIndex: .zero, previousTerm: .zero, entries: [], commit: .zero, heldByAll: .zero, sentAt: .zero,
       readRound: 0)
     let short = (encoded([PeerSamples.raft(.append(none))]).dropLast() + [0xFF, 0xFF, 0x03]).withLength()
-    #expect(throws: DecodeError.invalid("more entries than the message has bytes for")) {
+    #expect(throws: DecodeError.invalid("entry count exceeds the message size")) {
       try PeerMessage.decodeAll(short)
     }
     var full = none
@@ -320,7 +320,7 @@ private func encoded(_ messages: [PeerMessage]) -> [UInt8] {
     #expect(try PeerMessage.decodeAll(encoded([message])) == [message])
   }
 
-  @Test func numbersBeyondEveryLogAreRefused() {
+  @Test func outOfRangeLogIndexesAreRejected() {
     let append = Append(
       previousIndex: LogIndex(.max), previousTerm: Term(1),
       entries: [Entry(index: LogIndex(1), term: Term(1), kind: .noop, payload: [])], commit: .zero, heldByAll: .zero,
@@ -328,13 +328,13 @@ private func encoded(_ messages: [PeerMessage]) -> [UInt8] {
     #expect(throws: DecodeError.self) { try PeerMessage.decodeAll(encoded([PeerSamples.raft(.append(append))])) }
   }
 
-  @Test func anUnknownLevelOfRoomIsRefused() {
+  @Test func anUnknownCapacityLevelIsRejected() {
     var bytes = encoded([PeerSamples.raft(PeerSamples.raftBodies[5])])
     bytes[bytes.count - 1] = 4
     #expect(throws: DecodeError.self) { try PeerMessage.decodeAll(bytes) }
   }
 
-  @Test func termsBeyondEveryElectionAreRefused() {
+  @Test func outOfRangeTermsAreRejected() {
     let last = Term(.max)
     let append = Append(
       previousIndex: .zero, previousTerm: last, entries: [], commit: .zero, heldByAll: .zero, sentAt: .zero,
@@ -358,7 +358,7 @@ private func encoded(_ messages: [PeerMessage]) -> [UInt8] {
 }
 
 extension [UInt8] {
-  /// With the length of the one message patched in, so that golden bytes can be written without counting.
+  /// Returns the message with its length field filled in, so that golden bytes need no manual counting.
   fileprivate func withLength() -> [UInt8] {
     var copy = self
     let length = UInt32(count - 5)

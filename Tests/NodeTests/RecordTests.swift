@@ -20,7 +20,7 @@ import Testing
     #expect(boots.encoded() == body + (0..<4).map { UInt8(truncatingIfNeeded: checksum >> (8 * UInt32($0))) })
   }
 
-  @Test func startsAreNumberedAndComeBack() throws {
+  @Test func bootsAreNumberedAndRoundTrip() throws {
     var boots = Boots(directory: 7)
     #expect(boots.last == nil)
     #expect(boots.add(nonce: 11) == Boots.Boot(number: 1, nonce: 11))
@@ -30,11 +30,11 @@ import Testing
     boots.noteOpened(OpenedStart(boot: 2, file: 9))
     #expect(try Boots(decoding: boots.encoded()) == boots)
     _ = boots.add(nonce: 13)
-    #expect(boots.opened == OpenedStart(boot: 2, file: 9), "until the next start has its start block")
+    #expect(boots.opened == OpenedStart(boot: 2, file: 9), "unchanged until the next boot writes its start block")
   }
 
-  /// Behind a right checksum: nobody opened what nobody started.
-  @Test func anOpenedStartThatWasNeverCountedIsRefused() {
+  /// The checksum is valid, but the opened boot is not in the list.
+  @Test func anOpenedBootThatIsNotListedIsRejected() {
     for (boot, file): (UInt64, UInt32) in [(3, 1), (1, 0), (0, 1)] {
       var writer = ByteWriter()
       writer.writeBytes(Array("FSboots2".utf8))
@@ -42,21 +42,21 @@ import Testing
       for number in [file, 1] { writer.write(number) }
       for number: UInt64 in [2, 5] { writer.write(number) }
       writer.write(crc32c(writer.bytes))
-      #expect(throws: DecodeError.invalid("a start that was opened and never counted")) {
+      #expect(throws: DecodeError.invalid("the opened boot is not in the boot history")) {
         try Boots(decoding: writer.bytes)
       }
     }
   }
 
-  @Test func anotherFormatOfTheListIsRefusedByName() {
+  @Test func anUnknownFormatIsRejectedWithASpecificError() {
     var bytes = Array(Boots(directory: 7).encoded().dropLast(4))
     bytes[7] = UInt8(ascii: "4")
     let sum = crc32c(bytes)
     bytes += (0..<4).map { UInt8(truncatingIfNeeded: sum >> (8 * UInt32($0))) }
-    #expect(throws: DecodeError.invalid("a list of starts of another format")) { try Boots(decoding: bytes) }
+    #expect(throws: DecodeError.invalid("unsupported boot history format")) { try Boots(decoding: bytes) }
   }
 
-  @Test func onlyTheNewestAreKept() throws {
+  @Test func onlyTheNewestBootsAreRetained() throws {
     var boots = Boots(directory: 7)
     for nonce in 0..<UInt64(Boots.countMax) + 10 { _ = boots.add(nonce: nonce) }
     #expect(boots.list.count == Boots.countMax)
@@ -64,7 +64,7 @@ import Testing
     #expect(try Boots(decoding: boots.encoded()) == boots)
   }
 
-  @Test func everyDamageIsRefused() {
+  @Test func everyCorruptionIsRejected() {
     var boots = Boots(directory: 7)
     _ = boots.add(nonce: 1)
     let good = boots.encoded()
@@ -77,8 +77,8 @@ import Testing
     #expect(throws: DecodeError.self) { try Boots(decoding: good + [0]) }
   }
 
-  /// Behind a right checksum: the next start has a number above all before.
-  @Test func numbersThatDoNotRiseAreRefused() {
+  /// The checksum is valid, but each boot number must be higher than all earlier ones.
+  @Test func bootNumbersThatDoNotIncreaseAreRejected() {
     for numbers: [UInt64] in [[0], [1, 1], [2, 1], [.max]] {
       var writer = ByteWriter()
       writer.writeBytes(Boots(directory: 7).encoded().dropLast(8))
@@ -89,7 +89,7 @@ import Testing
         writer.write(UInt64(0))
       }
       writer.write(crc32c(writer.bytes))
-      #expect(throws: DecodeError.invalid("starts that do not rise")) { try Boots(decoding: writer.bytes) }
+      #expect(throws: DecodeError.invalid("boot numbers are not increasing")) { try Boots(decoding: writer.bytes) }
     }
   }
 }
@@ -104,7 +104,7 @@ import Testing
     totals.history.clock = 0x77
     let member = Member(node: NodeID(2), incarnation: Incarnation(0x22))
     return ReplicaRecord(
-      appliedIndex: LogIndex(9), appliedOrdinal: 1, appliedTerm: Term(4), presentVersion: Timestamp(0x99),
+      appliedIndex: LogIndex(9), appliedOrdinal: 1, appliedTerm: Term(4), latestVersion: Timestamp(0x99),
       totals: totals, configurationIndex: LogIndex(1), configuration: Configuration(voters: [member]),
       hardState: HardState(term: Term(5), vote: member))
   }
@@ -121,15 +121,15 @@ import Testing
     #expect(record.encoded() == expected)
   }
 
-  @Test func itComesBackWithAndWithoutAVote() throws {
+  @Test func aRecordRoundTripsWithAndWithoutAVote() throws {
     #expect(try ReplicaRecord(decoding: record.encoded()) == record)
     var unvoted = record
     unvoted.hardState.vote = nil
     #expect(try ReplicaRecord(decoding: unvoted.encoded()) == unvoted)
   }
 
-  /// Behind a right checksum: the next index or term would not exist.
-  @Test func numbersBeyondEveryLogAreRefused() {
+  /// The checksum is valid, but the next index or term would overflow.
+  @Test func outOfRangeIndexesAndTermsAreRejected() {
     let changes: [(inout ReplicaRecord) -> Void] = [
       { $0.appliedIndex = LogIndex(.max) }, { $0.configurationIndex = LogIndex(.max) },
       { $0.appliedTerm = Term(.max) }, { $0.hardState.term = Term(.max) },
@@ -141,7 +141,7 @@ import Testing
     }
   }
 
-  @Test func truncatedAndLongerRecordsAreRefused() {
+  @Test func truncatedAndOverlongRecordsAreRejected() {
     let good = record.encoded()
     for count in 0..<good.count {
       #expect(throws: DecodeError.self) { try ReplicaRecord(decoding: Array(good[..<count])) }

@@ -10,7 +10,7 @@ import Testing
     )
   }
 
-  @Test func aHandleIsNeverUsedAgain() throws {
+  @Test func aHandleIsNeverReused() throws {
     var table = RequestTable(countMax: 4, bytesMax: 10_000, boot: 1)
     let firstInserted = table.insert(request())
     let first = try #require(firstInserted)
@@ -26,7 +26,7 @@ import Testing
     #expect(table.count == 1)
   }
 
-  @Test func whatIsPrintedInPartIsCountedUntilItIsTakenOrGone() throws {
+  @Test func partialReadsAreCountedUntilTakenOrRemoved() throws {
     var table = RequestTable(countMax: 4, bytesMax: 10_000, boot: 1)
     let inserted = [table.insert(request()), table.insert(request())]
     let handles = try inserted.map { try #require($0) }
@@ -42,7 +42,7 @@ import Testing
     #expect(late == nil && table.partialBytes == 0)
   }
 
-  @Test func aLaterStartsHandlesAreOthers() {
+  @Test func handlesAreUniqueAcrossRestarts() {
     var handles: Set<RequestHandle> = []
     for boot in [UInt64(1), 2, 0xFFFF, 0x1_0000] {
       var table = RequestTable(countMax: 3, bytesMax: 10_000, boot: boot)
@@ -55,7 +55,7 @@ import Testing
     #expect(handles.count == 400)
   }
 
-  @Test func aFullTableRefusesByCountAndByBytes() throws {
+  @Test func aFullTableRejectsByCountAndByBytes() throws {
     var few = RequestTable(countMax: 1, bytesMax: 10_000, boot: 1)
     let handleInserted = few.insert(request())
     let handle = try #require(handleInserted)
@@ -71,7 +71,7 @@ import Testing
     #expect(result6 == nil)
   }
 
-  @Test func deadlinesComeInTimeAndOnce() {
+  @Test func deadlinesFireOnTimeAndOnce() {
     var wheel = DeadlineWheel(now: Instant(nanoseconds: 5_000_000_000))
     let start = Instant(nanoseconds: 5_000_000_000)
     for n in 0..<100 { wheel.add(RequestHandle(UInt64(n)), deadline: start + .milliseconds(UInt64(n) * 1300)) }

@@ -5,7 +5,7 @@ import Testing
 @testable import FSNode
 
 @Suite struct RevocationTests {
-  /// A node that was told to revoke this.
+  /// Returns a node on which `serial` has been revoked.
   private func node(revoking kind: Revocation.Kind, _ serial: String) throws -> Node {
     let world = try Harness(1)
     let machine = try world.elect()
@@ -14,7 +14,7 @@ import Testing
   }
 
   @Test(arguments: ["ab12ef", "AB12EF", "aB12eF"])
-  func aSerialIsRevokedInWhateverCaseItIsGiven(given: String) throws {
+  func serialsAreCaseInsensitive(given: String) throws {
     for kind in [Revocation.Kind.certificate, .token] {
       let node = try node(revoking: kind, given)
       for presented in ["ab12ef", "AB12EF"] { #expect(node.isRevoked(kind, serial: presented), "\(presented)") }
@@ -29,13 +29,13 @@ import Testing
     #expect(!node.isRevoked(.certificate, serial: "b12"))
   }
 
-  @Test func aTokensSerialIsAText() throws {
+  @Test func aTokensSerialIsAString() throws {
     let node = try node(revoking: .token, "00ab12")
     #expect(node.isRevoked(.token, serial: "00ab12"))
     #expect(!node.isRevoked(.token, serial: "ab12"))
   }
 
-  @Test func anEmptySerialIsRefused() throws {
+  @Test func anEmptySerialIsRejected() throws {
     let world = try Harness(1)
     let machine = try world.elect()
     let reply = world.reply(world.request(machine, .revoke(kind: .certificate, serial: "")))

@@ -4,7 +4,7 @@ import FSTables
 @testable import FSNode
 
 extension Node {
-  /// The replica of the first table; of the system's shard as long as there is none.
+  /// The replica of the first table, or of the system shard until that table exists.
   var rows: Replica { replicaSet.replica(Harness.rows) ?? lane.system }
 }
 

@@ -6,24 +6,24 @@ import Testing
 
 @testable import FSNode
 
-/// What a cluster does about its shards unasked, and where it puts none.
+/// Automatic placement: the moves, splits and merges that a cluster starts, and the nodes that it avoids.
 @Suite struct SchedulingTests {
   private typealias World = ShardTests.World
-  private let splitsItself = #","auto_split":true"#
+  private let autoSplit = #","auto_split":true"#
 
-  /// Four nodes. The table is on three of them; the first of those leads everything.
-  private struct Four {
+  /// Four nodes, three of which hold the table. The first holder leads every shard.
+  private struct FourNodes {
     let world: World
     let holders: [NodeID]
     let spare: NodeID
 
-    init(more: String = "", _ adjust: (inout Harness.Room) -> Void = { _ in }) throws {
+    init(more: String = "", _ adjust: (inout Harness.Resources) -> Void = { _ in }) throws {
       world = try World(nodes: 4, more: more, adjust: adjust)
       let holders = world.harness.machines[0].node.rows.members.voters.map(\.node)
       (self.holders, spare) = (holders, try #require((1...4).map(NodeID.init).first { !holders.contains($0) }))
       try world.fill(30)
       for shard in [Node.systemShard, Harness.rows] {
-        try world.ask(.transferLeadership(shard, to: holders[0]))
+        try world.execute(.transferLeadership(shard, to: holders[0]))
         world.harness.pass(.seconds(1))
       }
     }
@@ -32,9 +32,13 @@ import Testing
     var voters: Set<NodeID> { Set(machine(holders[0]).node.rows.members.voters.map(\.node)) }
 
     @discardableResult
-    func ask(_ operation: Operation) throws -> NodeReply { try world.ask(operation, at: Int(holders[0].rawValue) - 1) }
-    func text(_ operation: Operation) throws -> String { String(decoding: try ask(operation).body, as: UTF8.self) }
-    func remove(_ node: NodeID) throws -> Problem? { try ask(.changeMembers(.nodes(add: [], remove: [node]))).problem }
+    func execute(_ operation: Operation) throws -> NodeReply {
+      try world.execute(operation, at: Int(holders[0].rawValue) - 1)
+    }
+    func text(_ operation: Operation) throws -> String { String(decoding: try execute(operation).body, as: UTF8.self) }
+    func remove(_ node: NodeID) throws -> Problem? {
+      try execute(.changeMembers(.nodes(add: [], remove: [node]))).problem
+    }
 
     func silence(_ node: NodeID) {
       world.harness.isolated = [node.rawValue]
@@ -42,8 +46,8 @@ import Testing
     }
   }
 
-  @Test func aNodeThatComesAndGoesIsSuspectForAWhile() throws {
-    let four = try Four { $0.placement.suspectFor = .seconds(5) }
+  @Test func aFlappingNodeIsSuspectForAWhile() throws {
+    let four = try FourNodes { $0.placement.suspectFor = .seconds(5) }
     func state() -> String? {
       four.machine(four.holders[0]).node.placementAdvisor.nodeViews.first { $0.member.node == four.spare }.map {
         "\($0.state)"
@@ -61,7 +65,7 @@ import Testing
   }
 
   @Test func theClusterIsNotBalancedBeforeAllHaveReportedNorWhileAReplicaMoves() throws {
-    let four = try Four()
+    let four = try FourNodes()
     func isBalanced() throws -> Bool { try four.text(.listJobs(.running)).contains(#""balanced":true"#) }
     #expect(try isBalanced())
     let leader = four.machine(four.holders[0]).node
@@ -69,7 +73,7 @@ import Testing
     #expect(!leader.placementAdvisor.isBalanced(leader.placementAdvisor.nodeViews), "as before a node's first report")
     four.world.harness.pass(.seconds(1))
     four.world.harness.isolated = [four.spare.rawValue]
-    try four.ask(.job(.move(Harness.rows, from: four.holders[2], to: four.spare)))
+    try four.execute(.job(.move(Harness.rows, from: four.holders[2], to: four.spare)))
     four.world.harness.pass(.seconds(1))
     #expect(try !isBalanced())
     four.world.harness.isolated = []
@@ -77,11 +81,11 @@ import Testing
     #expect(try isBalanced() && four.voters.contains(four.spare))
   }
 
-  @Test func aNodeStaysWhileNobodyCanTakeItsReplicas() throws {
-    let four = try Four()
+  @Test func aNodeCannotBeRemovedWhileNoOtherCanTakeItsReplicas() throws {
+    let four = try FourNodes()
     four.silence(four.spare)
-    let refused = try four.remove(four.holders[2])
-    #expect(refused?.code == .conflict && refused?.detail.contains("[100]: \(four.spare) is silent") == true)
+    let rejected = try four.remove(four.holders[2])
+    #expect(rejected?.code == .conflict && rejected?.detail.contains("[100]: \(four.spare) is down") == true)
     #expect(try four.remove(four.spare) == nil)
     four.world.harness.pass(.seconds(1))
     #expect(try four.remove(four.holders[2]) == nil)
@@ -89,71 +93,72 @@ import Testing
     #expect(four.voters == Set(four.holders.prefix(2)))
   }
 
-  @Test func aChangeThatLosesItsLastPlaceSaysSoAndAnotherOneEndsIt() throws {
-    let four = try Four()
-    // Nobody has noticed yet.
+  @Test func aRemovalWithNoTargetLeftReportsWhyAndASecondRemovalCompletesIt() throws {
+    let four = try FourNodes()
+    // The failure has not been detected yet.
     four.world.harness.isolated = [four.spare.rawValue]
     #expect(try four.remove(four.holders[2]) == nil)
     four.world.harness.pass(.seconds(3))
-    #expect(try four.text(.nodesStatus).contains("[100]: \(four.spare) is silent"))
+    #expect(try four.text(.nodesStatus).contains("[100]: \(four.spare) is down"))
     #expect(try four.remove(four.spare) == nil)
     four.world.harness.pass(.seconds(35))
     #expect(try four.text(.nodesStatus).contains(#""change":null"#) && four.voters == Set(four.holders.prefix(2)))
   }
 
   @Test func nothingIsSplitOnANodeWhoseRemovalIsInTheLog() throws {
-    let four = try Four(more: splitsItself) { $0.placement.splitBytes = 20_000 }
+    let four = try FourNodes(more: autoSplit) { $0.placement.splitBytes = 20_000 }
     let (leader, leaving) = (four.machine(four.holders[0]).node, four.holders[2])
-    // The last step of the change reaches nobody, so it is not applied.
-    four.world.harness.tampers = { _, payload in
+    // Drop the last step of the change, so that it is not applied.
+    four.world.harness.interceptor = { _, payload in
       try Harness.dropping(from: payload) { message in
         guard message.shard == Node.systemShard, case .append(let append) = message.body else { return false }
         return !append.entries.isEmpty && leader.lane.system.raft.configuration.membership(of: leaving) == nil
       }
     }
     #expect(try four.remove(leaving) == nil)
-    #expect(try four.ask(World.batch(0..<30, bytes: 1000)).status == 200)
+    #expect(try four.execute(World.batch(0..<30, bytes: 1000)).status == 200)
     four.world.harness.pass(.seconds(6))
     #expect(leader.isLeader && leader.placementAdvisor.nodeViews.count == 4)
-    four.world.harness.tampers = nil
+    four.world.harness.interceptor = nil
     four.world.harness.pass(.seconds(10))
     let splits = four.world.catalog.jobs.filter { $0.kind == .split }
     #expect(!splits.isEmpty && !splits.flatMap(\.members).map(\.node).contains(leaving))
   }
 
-  @Test(arguments: [false, true]) func aNodeThatHasLeftHearsOfTheNodesThatItsShardsMayGoTo(isDamaged: Bool) throws {
-    let four = try Four()
+  @Test(arguments: [false, true]) func aRemovedNodeLearnsOfNodesThatItsShardsMayMoveTo(isDamaged: Bool) throws {
+    let four = try FourNodes()
     let (harness, leaving) = (four.world.harness, four.machine(four.holders[2]))
-    // Nothing gets to the spare node, so the shard stays where it is.
-    harness.tampers = { to, payload in
+    // The spare node receives nothing for the shard, so the shard cannot move.
+    harness.interceptor = { to, payload in
       try Harness.dropping(from: payload) { to == four.spare && $0.shard == Harness.rows }
     }
     #expect(try four.remove(four.holders[2]) == nil)
     harness.pass(.seconds(2))
-    try four.ask(.transferLeadership(Node.systemShard, to: four.holders[1]))
-    if isDamaged { leaving.node.repair.loseState(of: leaving.node.lane.system, "a test says so") }
+    try four.execute(.transferLeadership(Node.systemShard, to: four.holders[1]))
+    if isDamaged { leaving.node.repair.handleCorruption(of: leaving.node.lane.system, "injected by a test") }
     let record = NodeRecord(node: NodeID(5), incarnation: Incarnation(85), address: "n5")
-    #expect(try four.ask(.setNode(record)).problem == nil)
+    #expect(try four.execute(.setNode(record)).problem == nil)
     harness.pass(.seconds(2))
     #expect(leaving.node.catalog.node(NodeID(5)) == record)
-    harness.tampers = nil
+    harness.interceptor = nil
     harness.pass(.seconds(5))
-    #expect(!four.voters.contains(four.holders[2]) && leaving.node.lane.system.isNobody)
+    #expect(!four.voters.contains(four.holders[2]) && leaving.node.lane.system.isRemovedWithoutLeader)
   }
 
-  @Test(arguments: [false, true]) func aCopyIsGivenUpWhenTheLatestLeaderKnowsNothingOfItsMove(isLatest: Bool) throws {
-    let four = try Four()
+  @Test(arguments: [false, true]) func aReplicaIsDiscardedWhenTheLatestLeaderDoesNotKnowOfItsMove(isLatest: Bool) throws
+  {
+    let four = try FourNodes()
     let (harness, leader, spare) = (four.world.harness, four.holders[0], four.machine(four.spare).node.rows)
-    try four.ask(.transferLeadership(Node.systemShard, to: four.holders[1]))
+    try four.execute(.transferLeadership(Node.systemShard, to: four.holders[1]))
     harness.pass(.seconds(1))
-    // Only the learner hears that it is one.
-    harness.tampers = { [learner = four.spare] to, payload in
+    // Only the learner receives the entry that adds it.
+    harness.interceptor = { [learner = four.spare] to, payload in
       try Harness.dropping(from: payload) { message in
         guard message.shard == Harness.rows, case .append(let append) = message.body else { return false }
         return to != learner && message.from.node == leader && !append.entries.isEmpty
       }
     }
-    #expect(try four.ask(.job(.move(Harness.rows, from: four.holders[2], to: four.spare))).problem == nil)
+    #expect(try four.execute(.job(.move(Harness.rows, from: four.holders[2], to: four.spare))).problem == nil)
     harness.pass(.seconds(1))
     #expect(spare.machine.totals.rows == 30 && spare.raft.configurationIndex > spare.raft.commitIndex)
     harness.isolated = [leader.rawValue]
@@ -164,10 +169,10 @@ import Testing
       let vote = RaftMessage(
         shard: spare.shard, from: raft.configuration.voters[0], to: raft.me, term: later, body: .vote(request))
       four.machine(four.spare).node.raftDriver.stepRaft(spare, .received(vote))
-      harness.tampers = { _, payload in try Harness.dropping(from: payload) { $0.term == later } }
+      harness.interceptor = { _, payload in try Harness.dropping(from: payload) { $0.term == later } }
     }
     let job = try #require(four.world.catalog.jobs.last).id
-    #expect(try four.world.ask(.job(.cancel(job: job)), at: Int(four.holders[1].rawValue) - 1).problem == nil)
+    #expect(try four.world.execute(.job(.cancel(job: job)), at: Int(four.holders[1].rawValue) - 1).problem == nil)
     harness.pass(.seconds(3))
     #expect(spare.place.isElsewhere && spare.machine.totals.rows == (isLatest ? 0 : 30))
   }
@@ -177,62 +182,65 @@ import Testing
     let holder = world.harness.machines[0].node.rows.members.voters[0].node
     let others = (1...5).map(NodeID.init).filter { $0 != holder }
     let (asked, target) = (Int(others[0].rawValue) - 1, others[1])
-    try world.ask(.transferLeadership(Node.systemShard, to: others[0]))
+    try world.execute(.transferLeadership(Node.systemShard, to: others[0]))
     world.harness.pass(.seconds(1))
     world.harness.isolated = [holder.rawValue, target.rawValue]
-    #expect(try world.ask(.job(.move(Harness.rows, from: holder, to: target)), at: asked).problem == nil)
+    #expect(try world.execute(.job(.move(Harness.rows, from: holder, to: target)), at: asked).problem == nil)
     world.harness.pass(.seconds(1))
-    #expect(try world.ask(.changeMembers(.nodes(add: [], remove: [target])), at: asked).problem == nil)
+    #expect(try world.execute(.changeMembers(.nodes(add: [], remove: [target])), at: asked).problem == nil)
     world.harness.pass(.seconds(1))
-    #expect(try world.ask(.removeNode(target), at: asked).problem?.detail.contains("may have moved shard 100") == true)
+    #expect(
+      try world.execute(.removeNode(target), at: asked).problem?.detail.contains("may have moved shard 100") == true)
     world.harness.isolated = [target.rawValue]
     world.harness.pass(.seconds(3))
-    #expect(try world.ask(.removeNode(target), at: asked).problem == nil)
+    #expect(try world.execute(.removeNode(target), at: asked).problem == nil)
   }
 
-  @Test func theReplicasOfADeadNodeAreMadeAnewAndNotSooner() throws {
-    let four = try Four { $0.placement.deadAfter = .seconds(10) }
+  @Test func aDeadNodesReplicasAreRebuiltOnlyAfterTheTimeout() throws {
+    let four = try FourNodes { $0.placement.deadAfter = .seconds(10) }
     four.silence(four.holders[2])
     #expect(
       try four.text(.clusterStatus).contains(
-        "1 of its replicas are made anew on others when it has been silent for 10 s"))
+        "1 of its replicas will be rebuilt on other nodes once it has been down for 10 s"))
     four.world.harness.pass(.seconds(6))
     #expect(four.voters == Set(four.holders))
     four.world.harness.pass(.seconds(6))
     #expect(four.voters == [four.holders[0], four.holders[1], four.spare])
     #expect(four.machine(four.spare).node.rows.totals.rows == 30)
     #expect(four.world.catalog.jobs.contains { $0.reason.contains("has been silent for 10 s") })
-    #expect(try !four.text(.clusterStatus).contains("made anew"))
+    #expect(try !four.text(.clusterStatus).contains("will be rebuilt"))
   }
 
-  @Test(arguments: ["drained", "short of room"]) func nothingIsMovedToANodeThatIs(_ state: String) throws {
-    let four = try Four { $0.pagesMax = { $0 == 1 ? 256 : 8192 } }
+  @Test(arguments: ["drained", "low on disk space"]) func nothingIsMovedToADrainedOrNearlyFullNode(_ state: String)
+    throws
+  {
+    let four = try FourNodes { $0.pagesMax = { $0 == 1 ? 256 : 8192 } }
     try #require(four.spare == NodeID(1))
     if state == "drained" {
-      #expect(try four.ask(.job(.drain(four.spare))).status == 202)
+      #expect(try four.execute(.job(.drain(four.spare))).status == 202)
     } else {
       let table =
         #"{"name":"all","columns":[{"name":"k","type":"int64"},{"name":"v","type":"text"}],"primary_key":["k"],"replicas":4}"#
-      try four.ask(.createTable(body: Array(table.utf8)))
+      try four.execute(.createTable(body: Array(table.utf8)))
       let row = Array(#"{"v":"\#(String(repeating: "x", count: 100_000))"}"#.utf8)
       for key in 0..<100 where four.machine(four.spare).node.shortage == nil {
-        try four.ask(.put(RowPath(table: "all", key: Array("\(key)".utf8)), body: row, .none))
+        try four.execute(.put(RowPath(table: "all", key: Array("\(key)".utf8)), body: row, .none))
       }
     }
     four.world.harness.pass(.seconds(1))
-    let refused = try four.ask(.job(.move(Harness.rows, from: four.holders[1], to: four.spare))).problem
-    #expect(refused?.code == .conflict && refused?.detail.contains("it is \(state)") == true)
+    let rejected = try four.execute(.job(.move(Harness.rows, from: four.holders[1], to: four.spare))).problem
+    #expect(rejected?.code == .conflict && rejected?.detail.contains("it is \(state)") == true)
     #expect(four.voters == Set(four.holders))
   }
 
   @Test func replicasLeaveANodeWhoseFileSystemFills() throws {
-    let four = try Four()
+    let four = try FourNodes()
     let small = four.machine(four.holders[2])
-    // Ten times the step by which the page file grows, and so what is free in it.
-    for key in 0..<110 { try four.ask(World.batch([key], bytes: 100_000)) }
+    // Write ten times the page file's growth step, which bounds the free space inside the file.
+    for key in 0..<110 { try four.execute(World.batch([key], bytes: 100_000)) }
     four.world.harness.pass(.seconds(6))
     #expect(four.voters == Set(four.holders))
-    four.world.harness.tell(small, .fileSystemMeasured(freeBytes: 0))
+    four.world.harness.deliver(small, .fileSystemMeasured(freeBytes: 0))
     four.world.harness.pass(.seconds(10))
     #expect(four.voters == [four.holders[0], four.holders[1], four.spare])
     #expect(four.world.catalog.jobs.last?.reason.hasPrefix("the disk of \(four.holders[2])") == true)
@@ -244,27 +252,27 @@ import Testing
     try world.fill(50, bytes: 2000)
     world.harness.pass(.seconds(10))
     for _ in 0..<6 {
-      try world.ask(operation)
+      try world.execute(operation)
       world.harness.pass(.seconds(1))
     }
     #expect((60...110).contains(world.harness.machines[0].node.rows.place.load))
   }
 
   @Test func aTableSplitsAsItGrowsAndMergesAsItShrinks() throws {
-    let world = try World(more: splitsItself) {
+    let world = try World(more: autoSplit) {
       ($0.placement.splitBytes, $0.placement.mergeAfter) = (100_000, .seconds(5))
     }
     try world.fill(300, bytes: 1000)
     world.harness.pass(.seconds(20))
     #expect(world.shards.count >= 4 && world.catalog.jobs.allSatisfy { $0.kind != .merge })
     #expect(try world.keys() == Array(0..<300))
-    for key in 10..<300 { try world.ask(.delete(path(key), .none)) }
+    for key in 10..<300 { try world.execute(.delete(path(key), .none)) }
     world.harness.pass(.seconds(40))
     #expect(try world.shards == [Harness.rows] && world.keys() == Array(0..<10))
   }
 
   @Test(arguments: [1, 50]) func loadSplitsAShardUnlessItIsOneKey(keys: Int) throws {
-    let world = try World(nodes: 1, more: splitsItself) { $0.placement.splitLoad = 400 }
+    let world = try World(nodes: 1, more: autoSplit) { $0.placement.splitLoad = 400 }
     try world.fill(50)
     for _ in 0..<8 {
       for number in 0..<601 {
@@ -272,7 +280,7 @@ import Testing
       }
       world.harness.pass(.seconds(1))
     }
-    let isNoted = String(decoding: try world.ask(.nodesStatus).body, as: UTF8.self).contains("one hot key")
+    let isNoted = String(decoding: try world.execute(.nodesStatus).body, as: UTF8.self).contains("one hot key")
     #expect(isNoted == (keys == 1) && (world.shards.count == 1) == (keys == 1))
   }
 

@@ -4,9 +4,9 @@ import Testing
 
 @testable import FSNode
 
-/// Reading everything again in a given time, and what follows from damage.
+/// The scrubber rereads all data within a given period and handles the corruption that it finds.
 @Suite struct ScrubTests {
-  /// A node of some fifty pages, most of them leaves, after a checkpoint.
+  /// Returns a checkpointed node with about fifty pages, mostly leaves.
   private func makeWorld(
     every time: Nanoseconds = .seconds(10), change: (inout NodeLimits) -> Void = { _ in }
   ) throws -> (Harness, Harness.Machine) {
@@ -14,9 +14,9 @@ import Testing
     limits.checkpointLogBytes = 400_000
     limits.checkpointTimeMax = .milliseconds(10)
     change(&limits)
-    var room = Harness.Room(frames: 512, segmentBytes: 1 << 20, logBytesMax: 32 << 20)
-    room.scrubEvery = time
-    let world = try Harness(1, limits: limits, room: room)
+    var resources = Harness.Resources(frames: 512, segmentBytes: 1 << 20, logBytesMax: 32 << 20)
+    resources.scrubEvery = time
+    let world = try Harness(1, limits: limits, resources: resources)
     let node = try world.elect()
     let table =
       #"{"name":"t","columns":[{"name":"k","type":"text"},{"name":"v","type":"text"}],"primary_key":["k"]}"#
@@ -36,15 +36,15 @@ import Testing
     node.notices.compactMap { if case .scrubDamage(_, let outcome) = $0 { outcome } else { nil } }
   }
 
-  /// A page of the newest trees whose content is in memory, and as it is on the disk: one of the last read, so a leaf.
+  /// Returns a page of the current trees that is clean in memory. It is among the last pages scrubbed, so it is a leaf.
   private func leaf(_ node: Harness.Machine) throws -> PageID {
     let pages = node.scrubs.compactMap { if case .page(let read) = $0.read { read.page } else { nil } }
     return try #require(pages.last { node.node.lane.store.isCleanInMemory($0) })
   }
 
-  private func rot(_ node: Harness.Machine, _ page: PageID) { node.files.pages[Int(page.fileOffset) + 12_345] ^= 8 }
+  private func corrupt(_ node: Harness.Machine, _ page: PageID) { node.files.pages[Int(page.fileOffset) + 12_345] ^= 8 }
 
-  // MARK: Pace
+  // MARK: Pacing
 
   @Test func aPassIsSpreadOverItsTimeAndTheNextOneFollows() throws {
     let (world, node) = try makeWorld(every: .seconds(100))
@@ -52,7 +52,7 @@ import Testing
     #expect(node.node.statistics.scrubPasses == 0)
     let status = node.node.scrubStatus
     #expect(status.state == .running && (80...99).contains(status.percent), "\(status.percent)")
-    // Pages that are dirty have their share of the time, too.
+    // Dirty pages also get their share of the time.
     let pages = node.scrubs.filter { if case .page = $0.read { true } else { false } }
     let gaps = zip(pages.dropFirst(), pages).map { ($0.at - $1.at).rawValue }
     let mean = gaps.reduce(0, +) / UInt64(gaps.count)
@@ -64,10 +64,10 @@ import Testing
     world.pass(.seconds(104))
     #expect(node.node.statistics.scrubPasses == 2 && node.scrubs.count >= 2 * reads - 2)
     #expect(node.node.statistics.scrubDamage == 0 && damages(node).isEmpty)
-    #expect(node.node.scrubStatus.finishedBefore.map { $0 < .seconds(20) } == true)
+    #expect(node.node.scrubStatus.timeSinceLastPass.map { $0 < .seconds(20) } == true)
   }
 
-  @Test func aRestartBeginsAnew() throws {
+  @Test func aRestartBeginsANewPass() throws {
     let (world, node) = try makeWorld(every: .seconds(100))
     world.pass(.seconds(60))
     let before = node.scrubs.count
@@ -81,13 +81,13 @@ import Testing
       })
   }
 
-  @Test func offMeansNever() throws {
+  @Test func aDisabledScrubberReadsNothing() throws {
     let (world, node) = try makeWorld(every: .zero)
     world.pass(.seconds(30))
     #expect(node.scrubs.isEmpty && node.node.scrubStatus.state == .off)
   }
 
-  @Test func itReadsNoFasterThanItMay() throws {
+  @Test func scrubbingRespectsItsRateLimit() throws {
     let (world, node) = try makeWorld(every: .seconds(1)) { $0.scrubBytesPerSecondMax = 256 << 10 }
     let before = node.node.statistics.scrubbedBytes
     world.pass(.seconds(10))
@@ -95,46 +95,46 @@ import Testing
     #expect(read <= 10 * 256 << 10 + 512 << 10 && read > 5 * 256 << 10, "\(read)")
   }
 
-  /// Here so many pages are always being loaded.
-  @Test func whoWaitsForPagesComesFirst() throws {
+  /// With a threshold of zero, the scrubber always yields to page loads.
+  @Test func scrubbingYieldsToPageLoads() throws {
     let (world, node) = try makeWorld(every: .seconds(1)) { $0.scrubYieldsAt = 0 }
     world.pass(.seconds(5))
     #expect(node.scrubs.isEmpty && node.node.scrubStatus.state == .running)
-    #expect(node.node.nextDeadline <= world.now + .milliseconds(5), "it looks again soon")
+    #expect(node.node.nextDeadline <= world.now + .milliseconds(5), "the scrubber checks again soon")
   }
 
-  @Test func thePaceMakesUpForWhatIsLateAtItsRate() {
+  @Test func aLatePassCatchesUpWithinTheRateLimit() {
     var pace = ScrubPace(begunAt: Instant(nanoseconds: 1_000), time: .seconds(10))
     #expect(pace.due(of: 1 << 20, rate: 1 << 20) == pace.begunAt)
-    pace.note(ordered: 1 << 19, at: pace.begunAt)
+    pace.note(issued: 1 << 19, at: pace.begunAt)
     #expect(pace.due(of: 1 << 20, rate: 1 << 30) == pace.begunAt + .seconds(5))
     #expect(pace.due(of: 1 << 20, rate: 1 << 15) == pace.begunAt + .seconds(16))
-    // A quarter more, when six seconds have passed: a half of the rest, for which there are four.
-    pace.note(ordered: 1 << 18, at: pace.begunAt + .seconds(6))
+    // Another quarter after six seconds. That is half of the remainder, for which four seconds are left.
+    pace.note(issued: 1 << 18, at: pace.begunAt + .seconds(6))
     #expect(pace.due(of: 1 << 20, rate: 1 << 30) == pace.begunAt + .seconds(8))
-    // There is less than there was, or more.
+    // The total shrinks or grows during the pass.
     #expect(pace.due(of: 0, rate: 1 << 30) == pace.begunAt + .seconds(10))
     #expect(pace.due(of: 3 << 19, rate: 1 << 30) == pace.begunAt + .seconds(7))
-    pace.note(ordered: 1 << 18, at: pace.begunAt + .seconds(11))
-    #expect(pace.due(of: 2 << 20, rate: 1 << 30) == pace.orderedAt + .microseconds(244) + Nanoseconds(140))
+    pace.note(issued: 1 << 18, at: pace.begunAt + .seconds(11))
+    #expect(pace.due(of: 2 << 20, rate: 1 << 30) == pace.issuedAt + .microseconds(244) + Nanoseconds(140))
   }
 
-  // MARK: Damage
+  // MARK: Corruption
 
-  @Test func aPageInMemoryIsRewrittenAndTheNodeGoesOn() throws {
+  @Test func aCachedPageIsRewrittenAndTheNodeContinues() throws {
     let (world, node) = try makeWorld()
     world.pass(.seconds(11))
     let (page, checkpoints) = (try leaf(node), node.checkpoints)
-    rot(node, page)
+    corrupt(node, page)
     world.pass(.seconds(22))
-    #expect(damages(node) == [.mending, .rewritten])
+    #expect(damages(node) == [.repairing, .rewritten])
     guard
       case .scrubDamage(let text, _)? = node.notices.first(where: { if case .scrubDamage = $0 { true } else { false } })
     else { return }
     #expect(
       text.hasPrefix("page \(page.rawValue) at offset \(page.fileOffset) is damaged: its checksum does not match ("))
     #expect(node.node.statistics.scrubDamage == 1 && node.node.statistics.scrubRewritten == 1)
-    #expect(node.checkpoints >= checkpoints + 2, "no superblock leads to the damage")
+    #expect(node.checkpoints >= checkpoints + 2, "no superblock references the corrupt page")
     #expect(node.node.failure == nil && verify(node).isEmpty)
     try world.restart(0)
     _ = try world.elect()
@@ -163,26 +163,26 @@ import Testing
     return findings
   }
 
-  @Test func eachSuperblockIsWrittenAnew() throws {
+  @Test func aCorruptSuperblockIsRewritten() throws {
     for slot in 0..<2 {
       let (world, node) = try makeWorld()
       world.pass(.seconds(11))
       node.files.pages[slot * Store.pageBytes + 3000] ^= 1
       world.pass(.seconds(22))
-      #expect(damages(node) == [.mending, .rewritten] && node.node.failure == nil)
+      #expect(damages(node) == [.repairing, .rewritten] && node.node.failure == nil)
       #expect(verify(node).isEmpty)
     }
   }
 
-  /// As when a load meets it.
-  @Test func damageThatIsNotInMemoryEndsTheNode() throws {
+  /// The node fails as it would if a page load had found the corruption.
+  @Test func corruptionOfAnUncachedPageStopsTheNode() throws {
     let (world, node) = try makeWorld()
     world.pass(.seconds(11))
     let page = try leaf(node)
-    rot(node, page)
+    corrupt(node, page)
     node.node.lane.store.evict(page)
     world.pass(.seconds(22))
-    #expect(damages(node) == [.mending, .fatal])
+    #expect(damages(node) == [.repairing, .fatal])
     let failure = try #require(node.node.failure?.text)
     #expect(failure.contains("page \(page.rawValue) at offset \(page.fileOffset) is damaged"), "\(failure)")
     #expect(node.node.ownStatus().state == "failed" && node.node.statistics.scrubDamage == 1)
@@ -191,19 +191,19 @@ import Testing
     #expect(node.scrubs.count == count)
   }
 
-  @Test func damageOfTheLogEndsTheNode() throws {
+  @Test func logCorruptionStopsTheNode() throws {
     let (world, node) = try makeWorld()
     world.pass(.seconds(11))
-    let piece = try #require(
+    let chunk = try #require(
       node.scrubs.compactMap { if case .log(let read) = $0.read { read } else { nil } }.first)
-    let place = try #require(node.files.segments.firstIndex { $0.number == piece.file })
-    node.files.segments[place].bytes[Int(piece.offset) + 500] ^= 1
+    let place = try #require(node.files.segments.firstIndex { $0.number == chunk.file })
+    node.files.segments[place].bytes[Int(chunk.offset) + 500] ^= 1
     world.pass(.seconds(22))
     #expect(damages(node) == [.fatal])
-    #expect(node.node.failure?.text.contains("log segment \(piece.file) at offset") == true)
+    #expect(node.node.failure?.text.contains("log segment \(chunk.file) at offset") == true)
   }
 
-  @Test func aReadThatFailsIsDamage() throws {
+  @Test func aFailedReadCountsAsCorruption() throws {
     let (world, node) = try makeWorld()
     world.pass(.seconds(11))
     try #require(node.node.statistics.scrubPasses >= 1)
@@ -216,8 +216,8 @@ import Testing
     #expect(node.node.failure == nil && verify(node).isEmpty)
   }
 
-  /// Writers and checkpoints without end, and each page read again many times.
-  @Test func underWritesNothingSoundIsDamage() throws {
+  /// Writes and checkpoints run continuously while each page is scrubbed many times.
+  @Test func concurrentWritesCauseNoFalsePositives() throws {
     let (world, node) = try makeWorld(every: .seconds(1)) { $0.checkpointLogBytes = 100_000 }
     for round in 0..<400 {
       put(world, node, round * 37 % 230, round % 90 == 0 ? 50_000 : 2000)

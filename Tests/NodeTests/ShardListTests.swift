@@ -6,7 +6,7 @@ import Testing
 /// `GET /v1/shards` never claims that a shard has no replicas.
 @Suite struct ShardListTests {
   private func list(_ world: ShardTests.World, at node: Int = 0) throws -> String {
-    String(decoding: try world.ask(.listShards(table: nil), at: node).body, as: UTF8.self)
+    String(decoding: try world.execute(.listShards(table: nil), at: node).body, as: UTF8.self)
   }
 
   /// Creates tables `t0`, `t1` and so on, whose replicas spread over the nodes.
@@ -14,7 +14,7 @@ import Testing
     for number in 0..<count {
       let table =
         #"{"name":"t\#(number)","columns":[{"name":"k","type":"int64"}],"primary_key":["k"],"replicas":\#(replicas)}"#
-      try world.ask(.createTable(body: Array(table.utf8)))
+      try world.execute(.createTable(body: Array(table.utf8)))
     }
   }
 
@@ -24,12 +24,12 @@ import Testing
     let harness = world.harness
     let leader = try #require(harness.machines.first { $0.node.isLeader })
     var ids: [UInt64] = []
-    harness.tampers = { receiver, payload in
+    harness.interceptor = { receiver, payload in
       if receiver == leader.identity.node { ids.append(harness.begin(leader, .listShards(table: nil))) }
       return payload
     }
     try createTables(1, replicas: 3, in: world)
-    harness.tampers = nil
+    harness.interceptor = nil
     harness.pass(.seconds(1))
     for id in ids {
       let text = String(decoding: try #require(harness.reply(id)).body, as: UTF8.self)

@@ -6,38 +6,38 @@ import Testing
 
 @testable import FSNode
 
-/// Splits, merges and moves of a table whose keys are numbers.
+/// Splits, merges and moves of a table with integer keys.
 @Suite struct ShardTests {
   final class World {
     let harness: Harness
 
     init(
       nodes: Int = 3, replicas: Int = 3, retention: Nanoseconds = .zero, more: String = "",
-      limits: NodeLimits = NodeLimits(), adjust: (inout Harness.Room) -> Void = { _ in }
+      limits: NodeLimits = NodeLimits(), adjust: (inout Harness.Resources) -> Void = { _ in }
     ) throws {
-      var room = Harness.Room(frames: 4096, pagesMax: { _ in 8192 })
-      adjust(&room)
-      harness = try Harness(nodes, limits: limits, room: room, retention: retention)
+      var resources = Harness.Resources(frames: 4096, pagesMax: { _ in 8192 })
+      adjust(&resources)
+      harness = try Harness(nodes, limits: limits, resources: resources, retention: retention)
       _ = try harness.elect()
       harness.pass(.seconds(1))
       let columns = #"[{"name":"k","type":"int64"},{"name":"v","type":"text"}]"#
       let table = #"{"name":"t","columns":\#(columns),"primary_key":["k"],"replicas":\#(replicas)\#(more)}"#
-      #expect(try ask(.createTable(body: Array(table.utf8))).status == 201)
+      #expect(try execute(.createTable(body: Array(table.utf8))).status == 201)
     }
 
     var catalog: Catalog { (harness.machines.first { $0.node.isLeader } ?? harness.machines[0]).node.catalog }
     var shards: [ShardID] { catalog.shards.map(\.id) }
 
     @discardableResult
-    func ask(_ operation: Operation, at node: Int = 0) throws -> NodeReply {
+    func execute(_ operation: Operation, at node: Int = 0) throws -> NodeReply {
       let id = harness.request(harness.machines[node], operation)
       while harness.reply(id) == nil { harness.pass(.milliseconds(5)) }
       return try #require(harness.reply(id))
     }
 
     @discardableResult
-    func run(_ order: JobOrder) throws -> Job.State? {
-      #expect(try ask(.job(order)).problem == nil)
+    func run(_ order: JobRequest) throws -> Job.State? {
+      #expect(try execute(.job(order)).problem == nil)
       for _ in 0..<200 where catalog.jobs.contains(where: { !$0.isOver }) { harness.pass(.milliseconds(50)) }
       return catalog.jobs.last?.state
     }
@@ -56,17 +56,17 @@ import Testing
 
     func fill(_ count: Int, bytes: Int = 1) throws {
       for first in stride(from: 0, to: count, by: 50) {
-        #expect(try ask(Self.batch(first..<min(count, first + 50), bytes: bytes)).status == 200)
+        #expect(try execute(Self.batch(first..<min(count, first + 50), bytes: bytes)).status == 200)
       }
     }
 
-    /// Of all pages.
-    func keys(at moment: Timestamp? = nil, _ adjust: (inout ScanQuery) -> Void = { _ in }) throws -> [Int] {
+    /// Returns the keys from all pages of a scan.
+    func keys(at timestamp: Timestamp? = nil, _ adjust: (inout ScanQuery) -> Void = { _ in }) throws -> [Int] {
       var (query, keys) = (ScanQuery(table: "t"), [Int]())
       (query.lines, query.columns) = (true, Array("k".utf8))
       adjust(&query)
       repeat {
-        let page = try ask(moment.map { .snapshot($0, .scan(query)) } ?? .scan(query))
+        let page = try execute(timestamp.map { .snapshot($0, .scan(query)) } ?? .scan(query))
         #expect(page.problem == nil)
         keys += String(decoding: page.body, as: UTF8.self).split { !$0.isNumber }.compactMap { Int($0) }
         query.cursor = page.cursor
@@ -85,7 +85,7 @@ import Testing
 
   private func path(_ key: Int) -> RowPath { RowPath(table: "t", key: Array("\(key)".utf8)) }
 
-  @Test func readsGoOverAllShardsInOrder() throws {
+  @Test func readsSpanAllShardsInOrder() throws {
     let world = try World()
     try world.fill(60)
     for key in [30, 10, 11, 100, -5] { try world.split(at: key) }
@@ -99,47 +99,47 @@ import Testing
     let lookup = Operation.lookup(body: Array(#"{"keys": [59, 10,200,0,31], "table":"t","columns":["k"]}"#.utf8))
     for operation in [lookup, .follower(lookup)] {
       #expect(
-        try world.ask(operation, at: 1).body == Array(#"{"rows":[{"k":59},{"k":10},null,{"k":0},{"k":31}]}"#.utf8))
+        try world.execute(operation, at: 1).body == Array(#"{"rows":[{"k":59},{"k":10},null,{"k":0},{"k":31}]}"#.utf8))
     }
-    let refused = try world.ask(World.batch([1, 2, 40])).problem
+    let rejected = try world.execute(World.batch([1, 2, 40])).problem
     #expect(
-      refused?.code == .crossShard && refused?.operation == 2 && refused?.detail.hasSuffix("105 and 101.") == true)
-    #expect(try world.ask(.dropTable("t")).status == 204)
+      rejected?.code == .crossShard && rejected?.operation == 2 && rejected?.detail.hasSuffix("105 and 101.") == true)
+    #expect(try world.execute(.dropTable("t")).status == 204)
     world.harness.pass(.seconds(1))
     #expect(world.harness.machines.allSatisfy { $0.node.shards == [Node.systemShard] })
   }
 
-  @Test func aSplitWritesNoRowsAgainAndBothShardsHaveThePast() throws {
+  @Test func aSplitRewritesNoRowsAndBothShardsRetainHistory() throws {
     let world = try World(nodes: 1, retention: .seconds(600))
     try world.fill(1500, bytes: 2000)
-    let moment = try world.ask(.get(path(1499), columns: nil)).etag
-    for key in [5, 1400] { try world.ask(.delete(path(key), .none)) }
+    let timestamp = try world.execute(.get(path(1499), columns: nil)).etag
+    for key in [5, 1400] { try world.execute(.delete(path(key), .none)) }
     try world.split(at: 1490)
     try world.crashAll()
     let before = world.harness.machines[0].pagesWritten
     try world.split(at: 300)
     #expect(world.harness.machines[0].pagesWritten - before < 20, "150 pages of rows have changed shards")
-    #expect(try world.keys(at: moment) == Array(0..<1500))
+    #expect(try world.keys(at: timestamp) == Array(0..<1500))
     #expect(try world.keys().count == 1498)
-    #expect(try world.run(.merge(world.shards[1])) == .cancelled, "it keeps older versions")
+    #expect(try world.run(.merge(world.shards[1])) == .cancelled, "the shard retains old versions")
   }
 
-  @Test func aKeyedWriteIsKnownAfterSplitAndMerge() throws {
+  @Test func idempotencyKeysSurviveSplitAndMerge() throws {
     let world = try World()
     func once(_ name: String, _ keys: [Int]) -> Operation {
-      .once(IdempotencyKey(user: "u", key: Array(name.utf8)), World.batch(keys))
+      .idempotent(IdempotencyKey(user: "u", key: Array(name.utf8)), World.batch(keys))
     }
     try world.fill(300)
-    try world.ask(once("across", [20, 1]))
+    try world.execute(once("across", [20, 1]))
     try world.split(at: 10)
-    #expect(try world.ask(once("across", [20, 1])).isReplayed)
-    #expect(try !world.ask(once("right", [30])).isReplayed)
+    #expect(try world.execute(once("across", [20, 1])).isReplayed)
+    #expect(try !world.execute(once("right", [30])).isReplayed)
     #expect(try world.run(.merge(Harness.rows)) == .done)
-    #expect(try world.ask(once("right", [30])).isReplayed)
+    #expect(try world.execute(once("right", [30])).isReplayed)
     #expect(try world.keys() == Array(0..<300) && world.shards == [Harness.rows])
   }
 
-  @Test func aShardOutlivesItsParentThroughACrashOfAll() throws {
+  @Test func aShardOutlivesItsParentAcrossACrashOfAllNodes() throws {
     let world = try World()
     try world.fill(30)
     for key in [10, 20] { try world.split(at: key) }
@@ -148,24 +148,24 @@ import Testing
     #expect(try world.keys() == Array(0..<30))
   }
 
-  @Test func aDropEndsThoughAllCrashBeforeACheckpointHasTheNewestShard() throws {
+  @Test func aDropCompletesIfAllNodesCrashBeforeTheNewestShardIsCheckpointed() throws {
     let world = try World()
     try world.fill(30)
     try world.split(at: 10)
     for machine in world.harness.machines { machine.holdsPages = true }
     #expect(try world.run(.split(world.shards[1], at: "20")) == .saving)
     let newest = world.shards[2]
-    world.harness.tampers = { _, payload in try Harness.dropping(from: payload) { $0.shard == newest } }
+    world.harness.interceptor = { _, payload in try Harness.dropping(from: payload) { $0.shard == newest } }
     world.harness.request(world.harness.machines[0], .dropTable("t"))
     world.harness.pass(.seconds(1))
-    world.harness.tampers = nil
+    world.harness.interceptor = nil
     for machine in world.harness.machines { (machine.holdsPages, machine.heldPages) = (false, []) }
     try world.crashAll()
     world.harness.pass(.seconds(3))
     #expect(world.shards.isEmpty)
   }
 
-  @Test func aMergeEndsWhereAWholePieceCannotBePrepared() throws {
+  @Test func aMergeCompletesWhenAWholeChunkCannotBePrepared() throws {
     let world = try World(nodes: 1) { $0.pagesMax = { _ in 1024 } }
     try world.fill(300)
     try world.split(at: 10)
@@ -173,23 +173,23 @@ import Testing
     #expect(try world.shards == [Harness.rows] && world.keys() == Array(0..<300))
   }
 
-  @Test func aNodeThatIsShortOfRoomCountsForASplitOnceItHasTheRows() throws {
+  @Test func aNodeLowOnSpaceCountsForASplitOnceItHasTheRows() throws {
     let world = try World { $0.pagesMax = { $0 == 3 ? 256 : 8192 } }
     let (harness, short) = (world.harness, world.harness.machines[2].node)
-    for shard in [Node.systemShard, Harness.rows] { try world.ask(.transferLeadership(shard, to: NodeID(1))) }
-    for key in 0..<100 where short.shortage == nil { try world.ask(World.batch([key], bytes: 100_000)) }
+    for shard in [Node.systemShard, Harness.rows] { try world.execute(.transferLeadership(shard, to: NodeID(1))) }
+    for key in 0..<100 where short.shortage == nil { try world.execute(World.batch([key], bytes: 100_000)) }
     harness.pass(.seconds(1))
-    try #require(short.spaceBudget.roomLevel == .scarce)
+    try #require(short.spaceBudget.capacityLevel == .scarce)
     harness.machines[1].holdsPages = true
-    harness.tampers = { to, payload in
+    harness.interceptor = { to, payload in
       try Harness.dropping(from: payload) { to == NodeID(3) && $0.shard == Harness.rows }
     }
-    try world.ask(.job(.split(Harness.rows, at: "5")))
+    try world.execute(.job(.split(Harness.rows, at: "5")))
     harness.pass(.milliseconds(700))
     #expect(world.catalog.jobs.last?.state == .saving)
-    harness.tampers = nil
+    harness.interceptor = nil
     harness.pass(.seconds(3))
-    #expect(world.catalog.jobs.last?.state == .done && short.spaceBudget.roomLevel == .scarce)
+    #expect(world.catalog.jobs.last?.state == .done && short.spaceBudget.capacityLevel == .scarce)
   }
 
   @Test func theOnlyReplicaMovesAwayAndBackThroughCrashes() throws {
@@ -206,32 +206,32 @@ import Testing
       #expect(try world.run(.move(shard, from: from, to: to)) == .done)
       try world.crashAll()
       #expect(try holders() == [to] && world.keys() == Array(0..<30))
-      let read = try world.ask(.follower(.get(path(20), columns: nil)), at: Int(from.rawValue) - 1)
+      let read = try world.execute(.follower(.get(path(20), columns: nil)), at: Int(from.rawValue) - 1)
       #expect(read.status == 200 && read.staleness != nil)
     }
   }
 
-  @Test func aMoveThatCannotEndSaysWhyAndIsCancelled() throws {
+  @Test func aStuckMoveReportsWhyAndCanBeCancelled() throws {
     let world = try World(nodes: 4)
     let voters = world.harness.machines[0].node.rows.members.voters.map(\.node)
     let spare = try #require(world.harness.machines.first { !voters.contains($0.identity.node) }).identity.node
     let asked = Int(voters[0].rawValue) - 1
-    try world.ask(.transferLeadership(Node.systemShard, to: voters[0]))
+    try world.execute(.transferLeadership(Node.systemShard, to: voters[0]))
     world.harness.pass(.seconds(1))
     world.harness.isolated = [spare.rawValue]
-    #expect(try world.ask(.job(.move(Harness.rows, from: voters[1], to: spare)), at: asked).status == 202)
+    #expect(try world.execute(.job(.move(Harness.rows, from: voters[1], to: spare)), at: asked).status == 202)
     world.harness.pass(.seconds(2))
     #expect(
-      String(decoding: try world.ask(.listJobs(.one(1)), at: asked).body, as: UTF8.self).contains(
-        "\(spare) (silent) to get a copy"))
-    #expect(try world.ask(.job(.split(Harness.rows, at: "1")), at: asked).problem?.code == .conflict)
-    try world.ask(.job(.cancel(job: 1)), at: asked)
+      String(decoding: try world.execute(.listJobs(.one(1)), at: asked).body, as: UTF8.self).contains(
+        "\(spare) (down) to catch up"))
+    #expect(try world.execute(.job(.split(Harness.rows, at: "1")), at: asked).problem?.code == .conflict)
+    try world.execute(.job(.cancel(job: 1)), at: asked)
     world.harness.pass(.seconds(3))
     #expect(world.catalog.job(1)?.state == .cancelled)
     #expect(world.harness.machines[asked].node.rows.raft.configuration.members.map(\.node) == voters)
   }
 
-  @Test func aShardThatNoSurvivorHasSaysSoAndCanBeDropped() throws {
+  @Test func aShardWithNoSurvivingReplicaIsUnrecoverableAndCanBeDropped() throws {
     let world = try World(replicas: 1)
     try world.fill(30)
     try world.split(at: 10)
@@ -240,38 +240,39 @@ import Testing
     world.harness.isolated = [lost.rawValue]
     world.harness.pass(.seconds(3))
     #expect(
-      try world.ask(.changeMembers(.nodes(add: [], remove: [lost])), at: asked).problem?.detail.contains("[100, 101]")
+      try world.execute(.changeMembers(.nodes(add: [], remove: [lost])), at: asked).problem?.detail.contains(
+        "[100, 101]")
         == true)
-    #expect(try world.ask(.recover(lost: [lost]), at: asked).problem == nil)
+    #expect(try world.execute(.recover(lost: [lost]), at: asked).problem == nil)
     world.harness.pass(.seconds(5))
-    #expect(try world.ask(.get(path(20), columns: nil), at: asked).problem == .forfeit(ShardID(101)))
-    #expect(try world.ask(.scan(ScanQuery(table: "t")), at: asked).problem == .forfeit(Harness.rows))
-    #expect(try world.ask(.dropTable("t"), at: asked).status == 204)
+    #expect(try world.execute(.get(path(20), columns: nil), at: asked).problem == .unrecoverable(ShardID(101)))
+    #expect(try world.execute(.scan(ScanQuery(table: "t")), at: asked).problem == .unrecoverable(Harness.rows))
+    #expect(try world.execute(.dropTable("t"), at: asked).status == 204)
   }
 
-  @Test func keysThatOnlyGrowAreSpreadByTheirHash() throws {
+  @Test func sequentialKeysAreSpreadByHashPartitioning() throws {
     let world = try World(nodes: 1, more: #","partition":"hash","shards":5"#)
     world.harness.pass(.seconds(5))
     for key in 0..<200 {
-      #expect(try world.ask(.put(path(key), body: Array(#"{"k":\#(key),"v":""}"#.utf8), .none)).status == 201)
+      #expect(try world.execute(.put(path(key), body: Array(#"{"k":\#(key),"v":""}"#.utf8), .none)).status == 201)
     }
     #expect(
       world.shards.map { world.harness.machines[0].node.view(of: $0)?.totals.rows ?? 0 }.count {
         (25...55).contains($0)
       } == 5)
-    #expect(try world.ask(World.batch([7])).status == 200)
+    #expect(try world.execute(World.batch([7])).status == 200)
     #expect(try world.keys().sorted() == Array(0..<200))
     #expect(try world.keys { $0.prefix = Array("7".utf8) } == [7])
     var query = ScanQuery(table: "t")
     query.start = Array("7".utf8)
-    #expect(try world.ask(.scan(query)).problem?.code == .invalidArgument)
+    #expect(try world.execute(.scan(query)).problem?.code == .invalidArgument)
   }
 
   @Test func theOracleMovesToTheNodeThatLeadsMostWrites() throws {
     let world = try World()
     let writer = try #require(world.harness.machines.firstIndex { !$0.node.isLeader })
     let node = world.harness.machines[writer]
-    #expect(try world.ask(.transferLeadership(Harness.rows, to: node.identity.node)).status == 204)
+    #expect(try world.execute(.transferLeadership(Harness.rows, to: node.identity.node)).status == 204)
     for _ in 0..<32 where !node.node.isLeader {
       for _ in 0..<600 { _ = world.harness.begin(node, .delete(path(1), .none)) }
       world.harness.pass(.seconds(1))
@@ -279,17 +280,17 @@ import Testing
     #expect(node.node.isLeader)
   }
 
-  @Test func reportsAndOrdersAreReadAsWrittenAndRefusedWhenCutShort() throws {
+  @Test func reportsAndCommandsRoundTripAndAreRejectedWhenTruncated() throws {
     let (shard, members) = (ShardID(101), Harness.initialVoters(3))
     let report = ShardReport(
       shard: shard, term: Term(2), configuration: members, configurationIndex: LogIndex(3), isCommitted: true, bytes: 4,
       load: 5, retainedBytes: 8, epoch: 6, hasHotKey: true, splitKey: [7])
     let steps: [SplitMergeCommand.Step] = [.fence, .freeze, .split(at: [1], into: shard), .absorb([2])]
-    let orders: [ShardOrder] = [
-      .hold(milliseconds: 1, epoch: 2), .close, .place(members.voters), .piece(from: [3]), .confirmSaved,
+    let orders: [ShardAdminCommand] = [
+      .hold(milliseconds: 1, epoch: 2), .close, .place(members.voters), .readChunk(from: [3]), .confirmSaved,
     ]
     var operations = (orders + steps.map { .splitOrMerge(SplitMergeCommand($0, epoch: 9)) }).map {
-      Operation.steer(shard, $0)
+      Operation.shardAdmin(shard, $0)
     }
     operations += [
       .listJobs(.running), .listJobs(.ended), .listJobs(.one(1)), .job(.move(shard, from: NodeID(1), to: NodeID(2))),
@@ -310,10 +311,10 @@ import Testing
     }
   }
 
-  @Test func whatMakesNoSenseIsRefused() throws {
+  @Test func invalidJobsAreRejected() throws {
     let world = try World()
     try world.split(at: 10)
-    let orders: [(JobOrder, ErrorCode)] = [
+    let orders: [(JobRequest, ErrorCode)] = [
       (.split(Harness.rows, at: "10"), .invalidArgument), (.split(ShardID(101), at: "10"), .invalidArgument),
       (.split(Harness.rows, at: "ten"), .invalidKey), (.split(Node.systemShard, at: "1"), .notFound),
       (.merge(ShardID(101)), .invalidArgument),
@@ -321,7 +322,7 @@ import Testing
       (.cancel(job: 1), .invalidArgument), (.cancel(job: 2), .jobNotFound),
     ]
     for (order, code) in orders {
-      for node in 0..<2 { #expect(try world.ask(.job(order), at: node).problem?.code == code, "\(order)") }
+      for node in 0..<2 { #expect(try world.execute(.job(order), at: node).problem?.code == code, "\(order)") }
     }
     #expect(world.catalog.jobs.count == 1)
   }

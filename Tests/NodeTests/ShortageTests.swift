@@ -7,28 +7,28 @@ import Testing
 
 @testable import FSNode
 
-/// Disks that have no room any more, and data that fill their limit: on some nodes or on all of them.
+/// Behavior when disks are full or data reaches its size limit, on some nodes or on all.
 @Suite struct ShortageTests {
   private static let createWide = Operation.createTable(
     body: Array(
       #"{"name":"w","columns":[{"name":"k","type":"int64"},{"name":"s","type":"text"}],"primary_key":["k"]}"#.utf8))
   private static func path(_ key: Int) -> RowPath { RowPath(table: "w", key: Array("\(key)".utf8)) }
-  /// A row of a page, or of several.
+  /// Returns a put of a row that fills about `pages` pages.
   private static func wide(_ key: Int, pages: Int = 1) -> Operation {
     let text = String(repeating: String(repeating: "x", count: 150), count: 100 * pages)
     return .put(path(key), body: Array("{\"s\":\"\(text)\"}".utf8), .none)
   }
 
   private func text(_ reply: Reply?) -> String { String(decoding: reply?.body ?? [], as: UTF8.self) }
-  private struct NeverRefused: Error {}
+  private struct WritesDidNotResumeError: Error {}
 
-  /// Writes until a write is refused; how many were taken, and why not more.
+  /// Writes until a write is rejected. Returns the number of accepted writes and the error, if any.
   private func fill(
     _ world: Harness, rows: Int, from first: Int = 0, _ write: (Int) -> Operation = { wide($0) }
   ) throws -> (taken: Int, problem: Problem?) {
     for row in first..<first + rows {
       var problem = try attempt(world, write(row))
-      // A leader that is alone without room hands over: the next attempt finds another one.
+      // If only the leader is out of space, it transfers leadership and the retry reaches the new leader.
       for _ in 0..<2 where problem?.code == .diskFull {
         world.pass(.milliseconds(500))
         problem = try attempt(world, write(row))
@@ -44,23 +44,23 @@ import Testing
     return try #require(world.reply(id)).problem
   }
 
-  private func writesComeBack(_ world: Harness, within limit: Nanoseconds = .seconds(5)) throws {
+  private func waitUntilWritesResume(_ world: Harness, within limit: Nanoseconds = .seconds(5)) throws {
     let end = world.now + limit
     while world.now < end {
       if world.reply(world.request(try world.leader(), Self.wide(100_000)))?.problem == nil { return }
       world.pass(.milliseconds(100))
     }
-    throw NeverRefused()
+    throw WritesDidNotResumeError()
   }
 
-  private func allAreEqual(_ world: Harness) {
+  private func expectReplicasAgree(_ world: Harness) {
     world.pass(.seconds(3))
     #expect(Set(world.machines.map(\.node.rows.appliedIndex)).count == 1)
     #expect(Set(world.machines.map(\.node.rows.stateHash)).count == 1)
     #expect(world.machines.allSatisfy { $0.node.failure == nil })
   }
 
-  @Test func aTableThatFellAsleepWhileDisksWereFullTakesWritesAgain() throws {
+  @Test func aTableThatQuiescedWhileDisksWereFullAcceptsWritesAgain() throws {
     let world = try Harness(3)
     world.request(try world.elect(), Self.createWide)
     let leader = try world.elect()
@@ -74,10 +74,10 @@ import Testing
     #expect(world.reply(world.request(leader, Self.wide(1)))?.status == 201)
   }
 
-  /// It is in the log: it has to be applied, on the smallest node too.
+  /// Once the batch is in the log, even the smallest node must be able to apply it.
   @Test(arguments: [Nanoseconds.zero, .seconds(60)])
-  func aBatchThatWantsMoreMemoryThanThereIsIsApplied(retention: Nanoseconds) throws {
-    let world = try Harness(3, room: .init(logBytesMax: 64 << 20, pagesMax: { _ in 30_000 }), retention: retention)
+  func aBatchLargerThanMemoryIsApplied(retention: Nanoseconds) throws {
+    let world = try Harness(3, resources: .init(logBytesMax: 64 << 20, pagesMax: { _ in 30_000 }), retention: retention)
     let node = try world.elect()
     world.request(node, Harness.createTable)
     func batch(_ first: Int, _ operation: (Int) -> String) throws {
@@ -92,13 +92,13 @@ import Testing
     for first in stride(from: 0, to: 4000, by: 400) {
       try batch(first) { #"{"op":"delete","table":"t","key":"k\#($0 * 31 % 4000)"}"# }
     }
-    allAreEqual(world)
+    expectReplicasAgree(world)
   }
 
-  /// A patch of a few bytes makes a row of many pages, and the one before is kept: admitted by their bytes, a few dozen of them would
-  /// want more pages than there are, once they are in the log, and hold up all that stands behind them.
-  @Test func patchesOfLongRowsAreAdmittedByWhatTheyMake() throws {
-    let world = try Harness(3, room: .init(frames: 2048, logBytesMax: 64 << 20), retention: .seconds(3600))
+  /// A patch of a few bytes creates a row of many pages, and the previous version is retained. If patches were admitted
+  /// by request size, a few dozen committed ones would need more pages than exist and block all later entries.
+  @Test func patchesOfLongRowsAreAdmittedByTheirResultSize() throws {
+    let world = try Harness(3, resources: .init(frames: 2048, logBytesMax: 64 << 20), retention: .seconds(3600))
     let node = try world.elect()
     world.request(
       node,
@@ -108,7 +108,7 @@ import Testing
             + #"{"name":"n","type":"int64","nullable":true}],"primary_key":["k"]}"#).utf8)))
     let leader = try world.leader()
     var rows = 0
-    while leader.node.storeRoom.total > leader.node.storeRoom.low + 60 {
+    while leader.node.storeFreeSpace.total > leader.node.storeFreeSpace.low + 60 {
       #expect(try attempt(world, Self.wide(rows, pages: 40)) == nil)
       world.pass(.milliseconds(100))
       rows += 1
@@ -118,17 +118,17 @@ import Testing
       world.begin(leader, .patch(Self.path($0), body: Array(#"{"n":1}"#.utf8), .none), timeout: .seconds(5))
     }
     world.pass(.seconds(8))
-    let refused = patches.filter { world.reply($0)?.problem?.code == .diskFull }
-    #expect(patches.allSatisfy { world.reply($0)?.status == 200 || refused.contains($0) })
-    #expect(!refused.isEmpty)
+    let rejected = patches.filter { world.reply($0)?.problem?.code == .diskFull }
+    #expect(patches.allSatisfy { world.reply($0)?.status == 200 || rejected.contains($0) })
+    #expect(!rejected.isEmpty)
     #expect(world.reply(world.request(try world.leader(), .delete(Self.path(5), .none)))?.status == 204)
-    allAreEqual(world)
+    expectReplicasAgree(world)
   }
 
   // MARK: The log
 
-  /// What a node that is away lacks would keep all of it: that node gets a snapshot instead.
-  @Test func onAFullDiskTheLogIsNotKeptForWhoIsAway() throws {
+  /// Retaining the entries that an absent node lacks would pin the whole log, so that node gets a snapshot instead.
+  @Test func onAFullDiskTheLogIsNotRetainedForAnAbsentNode() throws {
     let world = try Harness(3)
     let node = try world.elect()
     world.request(node, Harness.createTable)
@@ -136,15 +136,15 @@ import Testing
     world.isolated = [other.identity.node.rawValue]
     for machine in world.machines { machine.isDiskFull = true }
     let (written, problem) = try fill(world, rows: 2000) { Harness.put($0) }
-    #expect(problem?.code == .diskFull && problem?.detail.contains("no room") == true)
-    #expect(node.node.lane.journal.shortage == .disk, "who is away for a moment finds what it lacks")
+    #expect(problem?.code == .diskFull && problem?.detail.contains("Free disk space") == true)
+    #expect(node.node.lane.journal.shortage == .disk, "the log is retained during a short absence")
     #expect(node.notices.contains(.shortage(.disk)))
     #expect(text(world.reply(world.request(node, Harness.get))).contains("\"v\""))
     let delete = Operation.delete(RowPath(table: "t", key: Array("a".utf8)), .none)
     #expect(world.reply(world.request(node, delete))?.status == 204)
     let status = world.request(node, .clusterStatus)
     world.pass(.seconds(1))
-    #expect(text(world.reply(status)).contains("\(node.identity.node): the disk has no room"))
+    #expect(text(world.reply(status)).contains("\(node.identity.node): the disk is full"))
     world.pass(.seconds(5))
     #expect(try fill(world, rows: 2000, from: written) { Harness.put($0) }.problem == nil)
     #expect(node.node.lane.journal.fileCount <= 5)
@@ -152,13 +152,13 @@ import Testing
     world.pass(.seconds(3))
     #expect(node.node.shortage == nil)
     #expect(try attempt(world, Harness.put(2001)) == nil)
-    allAreEqual(world)
+    expectReplicasAgree(world)
   }
 
-  /// Pages that hold a checkpoint up, a full log behind it: deletes go on, and what is deleted makes room. A node that comes back
-  /// before may find no room for a snapshot either: that stops nobody.
+  /// A lack of pages blocks the checkpoint, so the log fills too. Deletes still succeed and free space. A node that
+  /// returns earlier may have no space for a snapshot either, which must not stop any node.
   @Test(arguments: [false, true])
-  func deletesMakeRoomOnFullDisksWhileANodeIsAway(comesBackEarly: Bool) throws {
+  func deletesFreeSpaceOnFullDisksWhileANodeIsAbsent(comesBackEarly: Bool) throws {
     let world = try Harness(3)
     let node = try world.elect()
     world.request(node, Self.createWide)
@@ -178,12 +178,12 @@ import Testing
       let reply = try #require(world.reply(world.request(try world.leader(), .delete(Self.path(row), .none))))
       #expect(reply.status == 204, "\(row): \(reply.problem?.detail ?? "")")
     }
-    try writesComeBack(world)
+    try waitUntilWritesResume(world)
     world.isolated = []
-    allAreEqual(world)
+    expectReplicasAgree(world)
   }
 
-  @Test func onAFullDiskTheLogLivesFromWhatItHas() throws {
+  @Test func onAFullDiskTheLogReusesItsSegments() throws {
     let world = try Harness(1)
     let node = try world.elect()
     world.request(node, Harness.createTable)
@@ -194,7 +194,7 @@ import Testing
     #expect(text(world.reply(world.request(try world.elect(), Harness.get))).contains("\"v\":1499"))
   }
 
-  @Test func onAFullDiskANodeStartsAgainAndAgain() throws {
+  @Test func onAFullDiskANodeCanRestartRepeatedly() throws {
     let world = try Harness(1)
     let node = try world.elect()
     world.request(node, Harness.createTable)
@@ -206,8 +206,8 @@ import Testing
     #expect(node.node.failure == nil)
   }
 
-  /// Entries that only this node has keep its log, so no segment can be used again.
-  @Test func aStartWithoutRoomWaitsAndSaysSo() throws {
+  /// Entries that only this node has pin its log, so no segment can be reused.
+  @Test func startupWithoutFreeSpaceWaitsAndReportsIt() throws {
     let world = try Harness(3)
     let node = try world.elect()
     world.request(node, Self.createWide)
@@ -215,7 +215,7 @@ import Testing
     for row in 0..<20 { world.request(node, Self.wide(row)) }
     node.isDiskFull = true
     let position = Int(node.identity.node.rawValue) - 1
-    // The first start takes the segment that was ready.
+    // The first restart uses the spare segment.
     try world.restart(position)
     node.notices = []
     try world.restart(position)
@@ -226,18 +226,18 @@ import Testing
     world.isolated = []
     world.pass(.seconds(3))
     #expect(world.reply(world.request(try world.leader(), Self.wide(1000)))?.status == 201)
-    allAreEqual(world)
+    expectReplicasAgree(world)
   }
 
   // MARK: The pages
 
-  /// Whose disks are full, and whether a limit or the disk itself ends them.
+  /// The nodes that run out of space, and whether they hit a configured limit or a full disk.
   struct FullNodes: Sendable {
     var nodes: Set<UInt32>
     var byLimit: Bool
 
-    /// Small worlds: all of them with FILESTORE_LONG_TESTS in the environment, otherwise one.
-    static let taken: [FullNodes] =
+    /// All combinations if FILESTORE_LONG_TESTS is set, otherwise one.
+    static let cases: [FullNodes] =
       scaled(
         [FullNodes(nodes: [1, 3], byLimit: true)],
         long: [[1], [2], [3], [1, 2], [1, 3], [2, 3], [1, 2, 3]].flatMap { nodes in
@@ -245,26 +245,26 @@ import Testing
         })
   }
 
-  @Test(arguments: FullNodes.taken)
-  func fullNodesRefuseWritesAndGoOnByThemselves(world taken: FullNodes) throws {
-    let (full, byLimit) = (taken.nodes, taken.byLimit)
-    var room = Harness.Room()
-    room.pagesMax = { byLimit && full.contains($0) ? 300 : 640 }
-    let world = try Harness(3, room: room)
+  @Test(arguments: FullNodes.cases)
+  func fullNodesRejectWritesAndRecoverAutomatically(scenario: FullNodes) throws {
+    let (full, byLimit) = (scenario.nodes, scenario.byLimit)
+    var resources = Harness.Resources()
+    resources.pagesMax = { byLimit && full.contains($0) ? 300 : 640 }
+    let world = try Harness(3, resources: resources)
     world.request(try world.elect(), Self.createWide)
     if !byLimit { for machine in world.machines { machine.isDiskFull = full.contains(machine.identity.node.rawValue) } }
     let (written, problem) = try fill(world, rows: 330)
     if full.count == 1 {
-      #expect(problem == nil, "the others go on")
+      #expect(problem == nil, "the other nodes continue")
       let stuck = world.machines[Int(full.first!) - 1]
-      #expect(!stuck.node.rows.isLeader && stuck.node.shortage != nil && stuck.node.rows.apply.applyStall == .room)
+      #expect(!stuck.node.rows.isLeader && stuck.node.shortage != nil && stuck.node.rows.apply.applyStall == .space)
       let checkpoints = stuck.checkpoints
       world.pass(.seconds(20))
-      #expect(stuck.checkpoints <= checkpoints + 2, "what gives nothing back is not tried again and again")
+      #expect(stuck.checkpoints <= checkpoints + 2, "checkpoints that free nothing are not retried")
       guard !byLimit else { return }
       stuck.isDiskFull = false
       world.pass(.seconds(2))
-      return allAreEqual(world)
+      return expectReplicasAgree(world)
     }
     #expect(problem?.code == .diskFull && problem?.retry == .later && written > 20 && written < 330)
     let leader = try world.leader()
@@ -273,20 +273,20 @@ import Testing
       let reply = try #require(world.reply(world.request(try world.leader(), .delete(Self.path(row), .none))))
       #expect(reply.status == 204, "\(row): \(reply.problem?.detail ?? "")")
     }
-    // Nobody made room but the deletes.
-    try writesComeBack(world)
-    allAreEqual(world)
+    // Only the deletes have freed space.
+    try waitUntilWritesResume(world)
+    expectReplicasAgree(world)
     for machine in world.machines { machine.isDiskFull = false }
     for index in 0..<3 { try world.restart(index) }
     _ = try world.elect()
-    allAreEqual(world)
+    expectReplicasAgree(world)
   }
 
-  /// The same rows are put over and over: only what the snapshots keep grows.
-  @Test func keptSnapshotsGoWhenWritesHaveNoRoom() throws {
-    var room = Harness.Room()
-    room.pagesMax = { _ in 1280 }
-    let world = try Harness(1, room: room)
+  /// The same rows are overwritten repeatedly, so only the versions retained for the snapshots grow.
+  @Test func pinnedSnapshotsAreReleasedWhenWritesRunOutOfSpace() throws {
+    var resources = Harness.Resources()
+    resources.pagesMax = { _ in 1280 }
+    let world = try Harness(1, resources: resources)
     let node = try world.elect()
     world.request(node, Self.createWide)
     #expect(try fill(world, rows: 20, { Self.wide($0, pages: 8) }).problem == nil)
@@ -295,28 +295,28 @@ import Testing
     }
     _ = try fill(world, rows: 150) { Self.wide($0 % 20, pages: 8) }
     world.pass(.seconds(12))
-    let givenUp = node.notices.compactMap {
-      if case .keptSnapshotGivenUp(let snapshot, _) = $0 { snapshot } else { nil }
+    let released = node.notices.compactMap {
+      if case .pinnedSnapshotReleased(let snapshot, _) = $0 { snapshot } else { nil }
     }
-    #expect(givenUp.count == 2 && givenUp == givenUp.sorted())
+    #expect(released.count == 2 && released == released.sorted())
     #expect(try fill(world, rows: 150) { Self.wide($0 % 20, pages: 8) }.problem == nil)
-    #expect(node.node.keptSnapshotCount == 0 && node.node.failure == nil)
+    #expect(node.node.pinnedSnapshotCount == 0 && node.node.failure == nil)
   }
 
-  /// Else a new leader would give up what is kept before the first answers come.
-  @Test func whoWasNotHeardYetIsNotShortOfRoom() {
-    var room = VotersRoom()
-    room.hasMajority = false
-    #expect(!room.isMajorityShort)
-    room.short = [NodeID(2)]
-    #expect(room.isMajorityShort)
+  /// Otherwise a new leader would release pinned snapshots before the first replies arrive.
+  @Test func aVoterThatHasNotRepliedIsNotConsideredLowOnSpace() {
+    var space = VoterSpace()
+    space.hasMajority = false
+    #expect(!space.isMajorityShort)
+    space.short = [NodeID(2)]
+    #expect(space.isMajorityShort)
   }
 
-  /// What is dropped is emptied in the background, which makes room as deletes do.
-  @Test func aDroppedTableIsEmptiedThoughWritesAreRefused() throws {
-    var room = Harness.Room()
-    room.pagesMax = { _ in 1280 }
-    let world = try Harness(3, room: room)
+  /// A dropped table is emptied in the background, which frees space as deletes do.
+  @Test func aDroppedTableIsEmptiedWhileWritesAreRejected() throws {
+    var resources = Harness.Resources()
+    resources.pagesMax = { _ in 1280 }
+    let world = try Harness(3, resources: resources)
     let node = try world.elect()
     world.request(node, Self.createWide)
     #expect(try fill(world, rows: 300, { Self.wide($0, pages: 8) }).problem?.code == .diskFull)
@@ -330,24 +330,24 @@ import Testing
         "\(node.lane.store.freeSpace) \(node.rows.totals.rows) rows")
     }
     #expect(world.reply(world.request(try world.leader(), Self.createWide))?.status == 201)
-    allAreEqual(world)
+    expectReplicasAgree(world)
   }
 
-  /// Older versions are kept in pages, too: they age and go while writes are refused.
-  @Test func olderVersionsGoThoughWritesAreRefused() throws {
-    var room = Harness.Room()
-    room.pagesMax = { _ in 1280 }
-    let world = try Harness(1, room: room, retention: .seconds(60))
+  /// Retained versions occupy pages too. They expire and are garbage collected while writes are rejected.
+  @Test func oldVersionsAreCollectedWhileWritesAreRejected() throws {
+    var resources = Harness.Resources()
+    resources.pagesMax = { _ in 1280 }
+    let world = try Harness(1, resources: resources, retention: .seconds(60))
     world.request(try world.elect(), Self.createWide)
     let (written, problem) = try fill(world, rows: 1000) { Self.wide($0 % 20, pages: 8) }
     #expect(problem?.code == .diskFull && written > 20)
     world.pass(.seconds(90))
     #expect(world.machines[0].node.shortage == nil && world.machines[0].node.rows.totals.history.records == 0)
-    try writesComeBack(world)
+    try waitUntilWritesResume(world)
   }
 
-  /// The end of the file goes back to the disk, and what is left can be opened.
-  @Test func pagesThatNobodyNeedsAreGivenBack() throws {
+  /// The end of the page file is returned to the file system, and the truncated file can still be opened.
+  @Test func unusedPagesAreReturnedToTheFileSystem() throws {
     var limits = NodeLimits()
     limits.checkpointLogBytes = 40_000
     let world = try Harness(1, limits: limits)

@@ -7,16 +7,16 @@ import Testing
 
 @testable import FSNode
 
-/// A node that was away too long gets the leader's state, beside running traffic, and loses nothing by a crash at any time.
+/// A node that was absent for too long receives a snapshot while traffic continues, and survives a crash at any point.
 @Suite struct SnapshotTests {
   private func makeWorld(_ change: (inout NodeLimits) -> Void = { _ in }) throws -> Harness {
     var limits = NodeLimits()
     limits.checkpointLogBytes = 100_000
-    limits.logKeptBytesMax = 0
+    limits.logRetainedBytesMax = 0
     limits.payloadBytes = 4 << 10
     change(&limits)
-    let room = Harness.Room(segmentBytes: 64 << 10, logBytesMax: 2 << 20, cacheBytesMax: 0)
-    let world = try Harness(3, limits: limits, room: room)
+    let resources = Harness.Resources(segmentBytes: 64 << 10, logBytesMax: 2 << 20, cacheBytesMax: 0)
+    let world = try Harness(3, limits: limits, resources: resources)
     world.request(try world.elect(), Harness.createTable)
     return world
   }
@@ -34,8 +34,8 @@ import Testing
     world.pass(.milliseconds(300))
   }
 
-  /// A follower that hears nothing of so many writes that nobody has their entries any more.
-  private func leaveBehind(_ world: Harness, rows: Int = 150) throws -> Harness.Machine {
+  /// Isolates a follower and writes until no log has the entries that it lacks. Returns the follower.
+  private func makeLaggingFollower(_ world: Harness, rows: Int = 150) throws -> Harness.Machine {
     let leader = try world.elect()
     let away = try #require(world.machines.first { $0 !== leader })
     world.isolated = [away.identity.node.rawValue]
@@ -60,23 +60,24 @@ import Testing
     machine.notices.count { if case .snapshotInstalled = $0 { true } else { false } }
   }
 
-  @Test func aNodeThatWasAwayGetsTheStateAndGoesOn() throws {
+  @Test func aReturningNodeInstallsASnapshotAndContinues() throws {
     let world = try makeWorld()
-    let away = try leaveBehind(world)
+    let away = try makeLaggingFollower(world)
     world.isolated = []
     world.pass(.seconds(3))
     #expect(installed(away) == 1)
     #expect(world.machines.allSatisfy { !$0.node.rows.raft.hasFollowerAwaitingSnapshot })
     try expectEqual(world)
-    // The place that the old state took is free again, and nothing is held back for the snapshot.
+    // The old state's pages are free again, and no pages are held for the snapshot.
     world.pass(.seconds(5))
     #expect(try away.node.lane.store.shards() == [Node.systemShard, Harness.rows])
     #expect(world.machines.allSatisfy { $0.node.lane.store.heldBytes == 0 })
     for machine in world.machines { machine.node.lane.store.checkInvariants() }
   }
 
-  /// Its catalog counts its own changes, here as many as the one before: what was made of that one is made anew.
-  @Test func theAddressBookThatCameWithTheStateCounts() throws {
+  /// The installed catalog has the same change count as the one it replaces. State derived from the old catalog must
+  /// still be rebuilt.
+  @Test func theNodeDirectoryInASnapshotTakesEffect() throws {
     let world = try makeWorld()
     let leader = try world.elect()
     func set(_ address: String) throws {
@@ -92,23 +93,23 @@ import Testing
     #expect(address(away) == "old:1")
     let generation = away.node.catalogGeneration
     world.isolated = [away.identity.node.rawValue]
-    // More than the log would carry along.
+    // Write more entries than the journal would relocate.
     for number in 0..<300 {
       let record = NodeRecord(node: NodeID(9), incarnation: Incarnation(9), address: "other:\(number + 1)")
       try #require(world.reply(world.request(leader, .setNode(record)))?.status == 204)
     }
     try set("new:1")
-    try #require(try leaveBehind(world) === away)
+    try #require(try makeLaggingFollower(world) === away)
     world.isolated = []
     world.pass(.seconds(3))
     #expect(away.node.lane.system.installed == 1 && away.node.catalogGeneration == generation)
     #expect(address(away) == "new:1" && address(leader) == "new:1")
   }
 
-  @Test func rowsThatItHadAndThatWereDeletedMeanwhileAreGone() throws {
+  @Test func aSnapshotRemovesRowsDeletedWhileTheNodeWasAbsent() throws {
     let world = try makeWorld()
     try put(world, 0..<50)
-    let away = try leaveBehind(world)
+    let away = try makeLaggingFollower(world)
     for row in 0..<50 {
       let reply = world.reply(world.request(try world.leader(), .delete(path(row), .none)))
       try #require(reply?.status == 204)
@@ -120,9 +121,9 @@ import Testing
     #expect(away.node.rows.totals.rows == world.machines.first { $0 !== away }?.node.rows.totals.rows)
   }
 
-  /// What is wrong with rows that come whole: a sender that has a fault.
+  /// The ways in which a faulty sender can corrupt rows that still have a valid checksum.
   enum Fault: CaseIterable {
-    case changedValue, keysOutOfOrder, missingRow, rubbish
+    case changedValue, keysOutOfOrder, missingRow, garbage
   }
 
   private func changed(_ rows: SnapshotRows, _ fault: Fault) throws -> SnapshotRows {
@@ -137,7 +138,7 @@ import Testing
         return reader.offset
       }
       rows.payload.removeFirst(first)
-    case .rubbish: rows.payload = [0xFF, 0xFF, 0xFF, 0xFF, 0x0F]
+    case .garbage: rows.payload = [0xFF, 0xFF, 0xFF, 0xFF, 0x0F]
     }
     rows.checksum = crc32c(rows.payload)
     return rows
@@ -156,33 +157,33 @@ import Testing
     return Array(payload[..<PayloadEnvelope.byteCount]) + writer.bytes
   }
 
-  /// It is thrown away, said, and another one is asked for; the old state stays meanwhile.
-  @Test(arguments: Fault.allCases) func whatIsNotWhatWasPromisedIsRefused(fault: Fault) throws {
+  /// The receiver discards the snapshot, reports it and requests another. It keeps its old state meanwhile.
+  @Test(arguments: Fault.allCases) func aSnapshotThatDoesNotMatchItsOfferIsRejected(fault: Fault) throws {
     let world = try makeWorld()
-    let away = try leaveBehind(world)
+    let away = try makeLaggingFollower(world)
     let before = away.node.rows.totals.stateHash
     var count = 0
-    world.tampers = { to, payload in
+    world.interceptor = { to, payload in
       to == away.identity.node ? try self.tamper(payload, fault, &count) : payload
     }
     world.isolated = []
-    for _ in 0..<400 where away.node.statistics.snapshotsRefused == 0 { world.pass(.milliseconds(5)) }
-    #expect(count == 1 && away.node.statistics.snapshotsRefused == 1 && installed(away) == 0)
+    for _ in 0..<400 where away.node.statistics.snapshotsRejected == 0 { world.pass(.milliseconds(5)) }
+    #expect(count == 1 && away.node.statistics.snapshotsRejected == 1 && installed(away) == 0)
     #expect(away.node.rows.totals.stateHash == before)
-    #expect(away.notices.contains { if case .snapshotRefused = $0 { true } else { false } })
-    // The sender makes another one, though not at once.
+    #expect(away.notices.contains { if case .snapshotRejected = $0 { true } else { false } })
+    // The sender creates another snapshot after a delay.
     world.pass(.seconds(12))
-    #expect(installed(away) == 1 && away.node.statistics.snapshotsRefused == 1)
+    #expect(installed(away) == 1 && away.node.statistics.snapshotsRejected == 1)
     try expectEqual(world)
     #expect(try away.node.lane.store.shards() == [Node.systemShard, Harness.rows])
   }
 
-  @Test func afterALostPartItGoesOnFromThere() throws {
+  @Test func aTransferResumesFromALostPart() throws {
     let world = try makeWorld()
-    let away = try leaveBehind(world)
-    // The key behind which each part begins.
+    let away = try makeLaggingFollower(world)
+    // The key after which each part begins.
     var parts: [[UInt8]?] = []
-    world.tampers = { _, payload in
+    world.interceptor = { _, payload in
       let before = parts.count
       for case .snapshot(Harness.rows, .rows(_, let rows)) in try PeerMessage.decodeAll(
         payload, from: PayloadEnvelope.byteCount)
@@ -193,18 +194,18 @@ import Testing
     }
     world.isolated = []
     for _ in 0..<400 where parts.count < 4 { world.pass(.milliseconds(5)) }
-    // The parts behind it tell of the loss.
+    // The following parts reveal the gap.
     world.pass(.milliseconds(500))
     try #require(installed(away) == 1 && parts.count > 4)
     #expect(parts[...3].map { part in parts.count { $0 == part } } == [1, 1, 1, 2])
     try expectEqual(world)
   }
 
-  @Test func itLeavesInSmallPartsAtItsRate() throws {
+  @Test func aSnapshotIsSentInSmallPartsAtTheConfiguredRate() throws {
     let world = try makeWorld { ($0.snapshotBytesPerSecond, $0.snapshotPartBytes) = (5_000, 1_000) }
-    let away = try leaveBehind(world)
+    let away = try makeLaggingFollower(world)
     var longest = 0
-    world.tampers = { _, payload in
+    world.interceptor = { _, payload in
       for case .snapshot(Harness.rows, .rows(_, let rows)) in try PeerMessage.decodeAll(
         payload, from: PayloadEnvelope.byteCount)
       {
@@ -217,8 +218,8 @@ import Testing
     let before = away.node.statistics.snapshotBytesReceived
     world.pass(.seconds(4))
     #expect((18_000...22_000).contains(away.node.statistics.snapshotBytesReceived - before))
-    #expect((700...1_020).contains(longest) && away.node.onlyCatchesUp)
-    // Once a write waits for it, in whole payloads.
+    #expect((700...1_020).contains(longest) && away.node.isOnlyCatchingUp)
+    // Once a write depends on the receiver, parts fill whole payloads.
     let leader = try world.leader()
     world.isolated = [try #require(world.machines.first { $0 !== leader && $0 !== away }).identity.node.rawValue]
     world.request(leader, .put(path(0), body: Array(#"{"v":1}"#.utf8), .none))
@@ -226,7 +227,7 @@ import Testing
     #expect(longest > 3_000)
   }
 
-  @Test func theOtherRatesOfCatchingUpFollowThatOfSnapshots() {
+  @Test func catchUpRatesDeriveFromTheSnapshotRate() {
     var limits = NodeLimits()
     limits.setCatchUpRate(2 << 20)
     #expect(limits.snapshotBytesPerSecond == 2 << 20 && limits.catchUpBytesPerSecond == 1 << 20)
@@ -234,9 +235,9 @@ import Testing
     #expect(limits.replayBytesPerSecond == 6 << 20 && limits.checkpointAwaitedBytesPerSecond == 4 << 20)
   }
 
-  @Test func writesGoOnWhileItIsSent() throws {
+  @Test func writesContinueDuringATransfer() throws {
     let world = try makeWorld { $0.snapshotBytesPerSecond = 20_000 }
-    let away = try leaveBehind(world)
+    let away = try makeLaggingFollower(world)
     world.isolated = []
     try put(world, 150..<170)
     #expect(installed(away) == 0)
@@ -245,9 +246,9 @@ import Testing
     try expectEqual(world)
   }
 
-  @Test func aWriteThatNeedsItsReceiverDoesNotWaitForTheRate() throws {
+  @Test func aWriteThatNeedsTheReceiverBypassesTheRateLimit() throws {
     let world = try makeWorld { $0.snapshotBytesPerSecond = 4_000 }
-    let away = try leaveBehind(world)
+    let away = try makeLaggingFollower(world)
     world.isolated = []
     world.pass(.seconds(2))
     let leader = try world.leader()
@@ -258,12 +259,13 @@ import Testing
     #expect(world.reply(write)?.status == 200 && installed(away) >= 1)
   }
 
-  /// A start at any moment of it: before, in the middle, after the record in the log, before and after the next checkpoints.
+  /// Restarts the receiver before and during the transfer, after the log record, and before and after the next
+  /// checkpoints.
   @Test(
     arguments: scaled([20, 200, 600, 1500], long: [0, 20, 60, 100, 150, 200, 250, 300, 400, 600, 900, 1500, 2500]))
-  func aStartAtAnyMomentLosesNothing(milliseconds: UInt64) throws {
+  func aRestartAtAnyTimeLosesNothing(milliseconds: UInt64) throws {
     let world = try makeWorld { $0.snapshotBytesPerSecond = 60_000 }
-    let away = try leaveBehind(world)
+    let away = try makeLaggingFollower(world)
     world.isolated = []
     world.pass(.milliseconds(milliseconds))
     try world.restart(try #require(world.machines.firstIndex { $0 === away }))
@@ -275,10 +277,10 @@ import Testing
     #expect(try away.node.lane.store.shards() == [Node.systemShard, Harness.rows])
   }
 
-  /// The log says that the snapshot is installed, and no checkpoint was made since: a start puts it in place.
-  @Test func aStartRightAfterTheLogsRecordPutsItInPlace() throws {
+  /// The log records the snapshot as installed, but no checkpoint has followed, so startup completes the installation.
+  @Test func aRestartRightAfterTheLogRecordCompletesTheInstallation() throws {
     let world = try makeWorld()
-    let away = try leaveBehind(world)
+    let away = try makeLaggingFollower(world)
     world.isolated = []
     for _ in 0..<2000 where installed(away) == 0 { world.pass(.milliseconds(5)) }
     let index = try #require(world.machines.firstIndex { $0 === away })
@@ -288,13 +290,13 @@ import Testing
     #expect(away.node.beganWithSnapshot)
     #expect(away.node.rows.appliedIndex >= applied)
     away.holdsPages = false
-    // Either superblock leads to it.
+    // Recovery from either superblock reaches the snapshot.
     try expectEqual(world)
   }
 
-  @Test func aLeaderThatChangesMeanwhileIsNoTrouble() throws {
+  @Test func aTransferSurvivesALeaderChange() throws {
     let world = try makeWorld { $0.snapshotBytesPerSecond = 60_000 }
-    let away = try leaveBehind(world)
+    let away = try makeLaggingFollower(world)
     world.isolated = []
     world.pass(.milliseconds(200))
     let leader = try world.leader()
@@ -307,9 +309,9 @@ import Testing
     #expect(world.machines.allSatisfy { $0.node.lane.store.heldBytes == 0 })
   }
 
-  @Test func oneOfALostMajorityIsGivenUp() throws {
+  @Test func aSnapshotFromALostMajorityIsDiscarded() throws {
     let world = try makeWorld()
-    let away = try leaveBehind(world)
+    let away = try makeLaggingFollower(world)
     (world.isolated, away.holdsPages) = ([], true)
     world.pass(.seconds(2))
     try #require(away.node.rows.receiving.isSettling)
@@ -321,18 +323,18 @@ import Testing
     #expect(world.reply(request)?.status == 202 && !away.node.rows.receiving.hasIncoming)
   }
 
-  /// The log behind the first one is gone before it has come; behind the second it is kept.
-  @Test func oneSnapshotDoesNotFollowTheOtherUnderSteadyWrites() throws {
+  /// The entries after the first snapshot are truncated before it arrives. Those after the second are retained.
+  @Test func steadyWritesDoNotCauseEndlessSnapshots() throws {
     let world = try makeWorld { $0.snapshotBytesPerSecond = 10_000 }
-    let away = try leaveBehind(world)
+    let away = try makeLaggingFollower(world)
     world.isolated = []
     for _ in 0..<50 { try put(world, 0..<10) }
     #expect(installed(away) == 2)
     #expect(try away.node.rows.appliedIndex == world.leader().node.rows.appliedIndex)
   }
 
-  @Test func aFullLogRefusesNoWritesForANodeThatIsAway() throws {
-    let world = try makeWorld { $0.logKeptBytesMax = 512 << 10 }
+  @Test func anAbsentNodeDoesNotCauseAFullLogToRejectWrites() throws {
+    let world = try makeWorld { $0.logRetainedBytesMax = 512 << 10 }
     let leader = try world.elect()
     let away = try #require(world.machines.first { $0 !== leader })
     world.isolated = [away.identity.node.rawValue]
@@ -341,9 +343,9 @@ import Testing
     #expect(leader.node.lane.journal.liveBytes <= 1 << 20)
   }
 
-  /// A long log that is kept for others gets no shorter by checkpoints.
-  @Test func noMoreCheckpointsAreMadeWhileANodeIsAway() throws {
-    let world = try makeWorld { $0.logKeptBytesMax = 1 << 20 }
+  /// Checkpoints cannot shorten a log that is retained for other nodes.
+  @Test func anAbsentNodeCausesNoExtraCheckpoints() throws {
+    let world = try makeWorld { $0.logRetainedBytesMax = 1 << 20 }
     let leader = try world.elect()
     world.isolated = [try #require(world.machines.first { $0 !== leader }).identity.node.rawValue]
     let before = (leader.node.statistics.checkpoints, leader.node.journalStatistics.bytesWritten)
@@ -355,15 +357,15 @@ import Testing
     #expect(checkpoints <= bytes / 100_000 + 2, "\(bytes) bytes of log")
   }
 
-  @Test func whatIsGoingOnIsSaid() throws {
+  @Test func theStatusReportsTransferProgress() throws {
     let world = try makeWorld { $0.snapshotBytesPerSecond = 20_000 }
-    let away = try leaveBehind(world)
+    let away = try makeLaggingFollower(world)
     world.isolated = []
     world.pass(.milliseconds(500))
     let leader = try world.leader()
-    let said = leader.node.ownStatus().limits.joined()
-    #expect(said.contains("lacks entries that the log no longer has"))
-    #expect(said.contains("bytes of a snapshot are sent"))
-    #expect(away.node.ownStatus().limits.joined().contains("a snapshot comes from"))
+    let limitsText = leader.node.ownStatus().limits.joined()
+    #expect(limitsText.contains("needs entries that are no longer in the log"))
+    #expect(limitsText.contains("sending a snapshot"))
+    #expect(away.node.ownStatus().limits.joined().contains("receiving a snapshot from"))
   }
 }

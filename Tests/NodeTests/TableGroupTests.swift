@@ -5,7 +5,7 @@ import Testing
 
 @testable import FSNode
 
-/// Each table has a group of its own, which is made, sleeps, is woken and goes with it.
+/// Each table has its own Raft group, which is created and dropped with the table and is quiescent while idle.
 @Suite struct TableGroupTests {
   private let world: Harness
 
@@ -50,7 +50,7 @@ import Testing
     return try #require(machine.node.replicaSet.replica(table.id.shard)).raft
   }
 
-  /// The followers hear that the table is gone only with the next heartbeat.
+  /// The followers learn of the drop only with the next heartbeat.
   @Test func aTableThatWasJustDroppedIsNotFoundAtAnyNode() {
     create("t")
     let dropped = world.request(world.machines[0], .dropTable("t"))
@@ -88,7 +88,7 @@ import Testing
     world.pass(.milliseconds(100))
     #expect(world.machines.allSatisfy { $0.node.shards.count == 2 })
     #expect(put("a", 1, at: 2)?.problem?.code == .tableNotFound)
-    // Nor does a start find it again, or miss it.
+    // A restart neither restores the dropped table nor fails because it is missing.
     world.pass(.seconds(2))
     try world.restart(0)
     world.pass(.seconds(2))
@@ -96,7 +96,7 @@ import Testing
     #expect(put("b", 1)?.status == 201)
   }
 
-  @Test func aTableThatNoCheckpointHasIsThereAfterAStart() throws {
+  @Test func aTableSurvivesARestartWithoutACheckpoint() throws {
     create("a")
     #expect(put("a", 5)?.status == 201)
     for machine in 0..<3 { try world.restart(machine) }
@@ -104,7 +104,7 @@ import Testing
     #expect(get("a")?.body.contains(UInt8(ascii: "5")) == true)
   }
 
-  @Test func anEtagIsNewerThanWhatWasAnsweredBeforeWhateverTheTable() throws {
+  @Test func etagsIncreaseAcrossTables() throws {
     create("a")
     create("b")
     var etags: [Timestamp] = []
@@ -112,7 +112,7 @@ import Testing
     #expect(etags == etags.sorted() && Set(etags).count == etags.count)
   }
 
-  @Test func aBatchIsOfOneTable() {
+  @Test func aBatchCannotSpanTables() {
     create("a")
     create("b")
     let body =
@@ -125,13 +125,13 @@ import Testing
 
   // MARK: Quiescence
 
-  @Test func anIdleTableSleepsAndWakesOnUse() throws {
+  @Test func anIdleTableQuiescesAndWakesOnUse() throws {
     create("a")
     #expect(put("a", 1)?.status == 201)
     world.pass(.seconds(3))
     #expect(try world.machines.allSatisfy { try raft($0, "a").isQuiescent })
     #expect(world.machines.allSatisfy { !$0.node.raft.isQuiescent })
-    // Nobody campaigns, however long that lasts.
+    // No replica campaigns, however long the group is quiescent.
     let term = try raft(world.machines[0], "a").term
     world.pass(.seconds(20))
     #expect(try world.machines.allSatisfy { try raft($0, "a").term == term && raft($0, "a").isQuiescent })
@@ -140,7 +140,7 @@ import Testing
     #expect(try world.machines.contains { try !raft($0, "a").isQuiescent })
   }
 
-  @Test func aSleepingTableIsLedByAnotherNodeWhenItsLeaderIsSilent() throws {
+  @Test func aQuiescentTableElectsANewLeaderWhenItsLeaderIsSilent() throws {
     create("a")
     world.pass(.seconds(3))
     let leader = try #require(try world.machines.first { try raft($0, "a").isLeader })
@@ -148,7 +148,7 @@ import Testing
     world.pass(.milliseconds(1500))
     let others = world.machines.filter { $0 !== leader }
     #expect(try others.contains { try raft($0, "a").isLeader })
-    // It sleeps again, without the one that is away.
+    // The group becomes quiescent again without the isolated node.
     world.pass(.seconds(3))
     #expect(try others.allSatisfy { try raft($0, "a").isQuiescent })
     world.isolated = []
@@ -164,14 +164,14 @@ import Testing
     #expect(try !raft(world.machines[0], "a").isQuiescent)
   }
 
-  @Test func whoLeadsATableNoMoreHasNothingToDoForItsMembers() throws {
+  @Test func aFormerLeaderHasNoMembershipWorkPending() throws {
     create("a")
     world.pass(.seconds(3))
     let leader = try #require(try world.machines.first { try raft($0, "a").isLeader })
     let system = try #require(world.machines.first { $0.node.isLeader })
     let gone = try #require(world.machines.first { $0 !== leader && $0 !== system })
     _ = world.request(system, .changeMembers(.nodes(add: [], remove: [gone.identity.node])))
-    // It woke the others, and would have gone on in a moment.
+    // The leader has woken the followers and is about to change the configuration.
     #expect(try !raft(leader, "a").isQuiescent && raft(leader, "a").configuration.voters.count == 3)
     world.isolated = [leader.identity.node.rawValue]
     world.pass(.seconds(3))
@@ -179,7 +179,7 @@ import Testing
     #expect(leader.node.nextDeadline > world.now)
   }
 
-  @Test func sleepingTablesFollowTheMembers() throws {
+  @Test func quiescentTablesFollowMembershipChanges() throws {
     create("a")
     world.pass(.seconds(3))
     let leader = try world.leader()

@@ -5,13 +5,13 @@ import Testing
 @testable import FSNode
 
 @Suite struct TimestampOracleTests {
-  @Test func timestampsFollowEachOtherWithinAWindow() {
+  @Test func timestampsAreConsecutiveWithinAWindow() {
     var oracle = TimestampOracle()
     #expect(oracle.take(3, at: LogIndex(5), in: Term(1)) == Timestamp(5 << 20))
     #expect(oracle.take(1, at: LogIndex(9), in: Term(1)) == Timestamp(5 << 20 + 3))
   }
 
-  @Test func aWindowThatIsUsedUpNeedsAnotherEntry() {
+  @Test func anExhaustedWindowNeedsAnotherEntry() {
     var oracle = TimestampOracle()
     for part: UInt64 in 0..<4 {
       #expect(oracle.take(1 << 18, at: LogIndex(5), in: Term(1)) == Timestamp(5 << 20 + part << 18))
@@ -20,8 +20,8 @@ import Testing
     #expect(oracle.take(1, at: LogIndex(6), in: Term(1)) == Timestamp(6 << 20))
   }
 
-  /// Others led in between, and gave out more.
-  @Test func aNodeThatLeadsAgainBeginsBehindWhatItCommittedThen() {
+  /// Other leaders have issued timestamps in between.
+  @Test func aReelectedLeaderStartsANewWindow() {
     var oracle = TimestampOracle()
     #expect(oracle.take(1, at: LogIndex(5), in: Term(1)) == Timestamp(5 << 20))
     #expect(oracle.take(1, at: LogIndex(8), in: Term(3)) == Timestamp(8 << 20))

@@ -116,7 +116,7 @@ private final class Faults: FaultLayer, Sendable {
     faults.arm()
     #expect(try write(40, client).contains(503))
     let rejected = try client.send(.put, "/v1/tables/t/rows/more", #"{"v":"x"}"#)
-    #expect(rejected.problem?.code == "disk-full" && rejected.problem?.detail.contains("no room") == true)
+    #expect(rejected.problem?.code == "disk-full" && rejected.problem?.detail.contains("Free disk space") == true)
     #expect(try client.send(.get, "/v1/tables/t/rows/0?columns=k").status == 200)
     #expect(try client.metric("filestore_log_full") == 1)
     #expect(cluster.node(1).lines.contains("the disk is full"))

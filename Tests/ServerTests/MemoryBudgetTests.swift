@@ -48,7 +48,7 @@ import Testing
     budget.apply(to: &journal)
     budget.apply(to: &edge)
     #expect(settings.raft.cacheBytesMax == 8 << 20 && settings.raft.unappliedBytesMax == 16 << 20)
-    #expect(settings.limits.requestBytesMax == 24 << 20 && settings.limits.answerBytesMax == 16 << 20)
+    #expect(settings.limits.requestBytesMax == 24 << 20 && settings.limits.replyBytesMax == 16 << 20)
     #expect(settings.limits.outboxBytesMax == 24 << 20 && settings.limits.recoveredBytesMax == 8 << 20)
     #expect(journal.waitingBytesMax == 16 << 20)
     #expect(edge.connectionsMax == 128 && edge.connectionBytesMax == 16 << 20)

@@ -19,7 +19,7 @@ import Testing
   }
 
   @Test func aLeaderIsNamedWithItsAddress() {
-    var problem = Problem(.draining, "Ask another node.")
+    var problem = Problem(.draining, "Try another node.")
     problem.leader = "n2"
     let text = String(decoding: problemBody(problem, requestID: "1", leaderAddress: "https://h:1"), as: UTF8.self)
     #expect(text.contains(#""leader":"n2","leader_address":"https://h:1""#))

@@ -83,9 +83,9 @@ import Testing
     query.limit = Array("5".utf8)
     query.order = Array("desc".utf8)
     #expect(route(.get, "/v1/tables/t/rows?start=a%2C+b%2B&limit=%35&%6Frder=desc") == .operation(.scan(query)))
-    #expect(refusal(.get, "/v1/tables/t/rows?limit=5&limit=6") == .invalidArgument)
-    #expect(refusal(.get, "/v1/tables/t/rows?start=a&end_key=1") == .invalidArgument)
-    #expect(refusal(.get, "/v1/tables/t/rows?first=5") == .invalidArgument)
+    #expect(errorCode(.get, "/v1/tables/t/rows?limit=5&limit=6") == .invalidArgument)
+    #expect(errorCode(.get, "/v1/tables/t/rows?start=a&end_key=1") == .invalidArgument)
+    #expect(errorCode(.get, "/v1/tables/t/rows?first=5") == .invalidArgument)
   }
 
   @Test func aScanIsStreamedIfTheClientAcceptsNDJSON() {
@@ -94,7 +94,7 @@ import Testing
     let accept: [KnownHeader: String] = [.accept: "application/json, Application/X-NDJSON;q=0.9"]
     #expect(route(.get, "/v1/tables/t/rows?limit=50000", accept) == .stream(query, rowsMax: 50000))
     #expect(route(.get, "/v1/tables/t/rows", accept) == .stream(ScanQuery(table: "t"), rowsMax: nil))
-    #expect(refusal(.get, "/v1/tables/t/rows?limit=0", accept) == .invalidArgument)
+    #expect(errorCode(.get, "/v1/tables/t/rows?limit=0", accept) == .invalidArgument)
   }
 
   @Test func conditionsAreReadStrictly() {
@@ -109,11 +109,11 @@ import Testing
     #expect(condition([.ifMatch: "\"no version of ours\""]) == .ifMatch(.zero))
     #expect(condition([.ifMatch: "\"012\""]) == .ifMatch(.zero))
     for wrong in ["12", "\"12", "*", "W/\"12\"", "\"1\", \"2\""] {
-      #expect(refusal(.delete, "/v1/tables/t/rows/a", [.ifMatch: wrong]) == .invalidArgument, "\(wrong)")
+      #expect(errorCode(.delete, "/v1/tables/t/rows/a", [.ifMatch: wrong]) == .invalidArgument, "\(wrong)")
     }
-    #expect(refusal(.delete, "/v1/tables/t/rows/a", [.ifMatch: "\"1\"", .ifNoneMatch: "*"]) == .invalidArgument)
-    #expect(refusal(.put, "/v1/tables/t/rows/a", [.ifNoneMatch: "\"1\""]) == .invalidArgument)
-    #expect(refusal(.get, "/v1/tables/t/rows/a", [.ifMatch: "\"1\""]) == .invalidArgument)
+    #expect(errorCode(.delete, "/v1/tables/t/rows/a", [.ifMatch: "\"1\"", .ifNoneMatch: "*"]) == .invalidArgument)
+    #expect(errorCode(.put, "/v1/tables/t/rows/a", [.ifNoneMatch: "\"1\""]) == .invalidArgument)
+    #expect(errorCode(.get, "/v1/tables/t/rows/a", [.ifMatch: "\"1\""]) == .invalidArgument)
   }
 
   @Test func aDeadlineIsBetweenOneMillisecondAndTwoMinutes() {
@@ -124,7 +124,7 @@ import Testing
     #expect(milliseconds("1") == 1)
     #expect(milliseconds("120000") == 120_000)
     for wrong in ["0", "120001", "", "-1", "1.5", "ten", "99999999999999999999"] {
-      #expect(refusal(.get, "/v1/tables", [.fsTimeout: wrong]) == .invalidArgument, "\(wrong)")
+      #expect(errorCode(.get, "/v1/tables", [.fsTimeout: wrong]) == .invalidArgument, "\(wrong)")
     }
   }
 
@@ -138,10 +138,10 @@ import Testing
       route(.get, "/v1/tables/t/rows", [.fsRead: "snapshot=12", .accept: "application/x-ndjson"])
         == .stream(ScanQuery(table: "t"), rowsMax: nil, snapshot: Timestamp(12)))
     for number in ["", "0", "x", "1x", "-1", "18446744073709551615", "18446744073709551616"] {
-      #expect(refusal(.get, "/v1/tables/t/rows/a", [.fsRead: "snapshot=\(number)"]) == .invalidArgument, "\(number)")
+      #expect(errorCode(.get, "/v1/tables/t/rows/a", [.fsRead: "snapshot=\(number)"]) == .invalidArgument, "\(number)")
     }
-    #expect(refusal(.put, "/v1/tables/t/rows/a", body: "{}", past) == .invalidArgument)
-    #expect(refusal(.delete, "/v1/tables/t/rows/a", past) == .invalidArgument)
+    #expect(errorCode(.put, "/v1/tables/t/rows/a", body: "{}", past) == .invalidArgument)
+    #expect(errorCode(.delete, "/v1/tables/t/rows/a", past) == .invalidArgument)
   }
 
   @Test func rowReadsCanBeServedByFollowers() {
@@ -150,8 +150,8 @@ import Testing
     #expect(route(.get, "/v1/tables/t/rows/a", here) == .operation(.follower(get)))
     #expect(route(.get, "/v1/tables/t/rows", here) == .operation(.follower(.scan(ScanQuery(table: "t")))))
     #expect(
-      refusal(.get, "/v1/tables/t/rows", [.fsRead: "follower", .accept: "application/x-ndjson"]) == .invalidArgument)
-    #expect(refusal(.put, "/v1/tables/t/rows/a", body: "{}", here) == .invalidArgument)
+      errorCode(.get, "/v1/tables/t/rows", [.fsRead: "follower", .accept: "application/x-ndjson"]) == .invalidArgument)
+    #expect(errorCode(.put, "/v1/tables/t/rows/a", body: "{}", here) == .invalidArgument)
   }
 
   @Test func delayAndClockFaultsAreParsed() {
@@ -161,9 +161,9 @@ import Testing
     for body in [
       "{}", #"{"disk_delay":"1s"}"#, #"{"disk_delay":"60001ms"}"#, #"{"disk_delay":"ms"}"#, #"{"clock_ahead":"1h"}"#,
     ] {
-      #expect(refusal(.put, "/v1/faults", body: body) == .invalidArgument, "\(body)")
+      #expect(errorCode(.put, "/v1/faults", body: body) == .invalidArgument, "\(body)")
     }
-    #expect(refusal(.get, "/v1/faults") == .methodNotAllowed)
+    #expect(errorCode(.get, "/v1/faults") == .methodNotAllowed)
   }
 
   @Test func diskAndNetworkFaultsAreParsed() {
@@ -171,7 +171,7 @@ import Testing
     let both = FaultOrder(isDiskFull: false, networkDelay: .milliseconds(50))
     #expect(route(.put, "/v1/faults", body: #"{"disk_full":"off","network_delay":"50ms"}"#) == .faults(both))
     for body in [#"{"disk_error":"yes"}"#, #"{"disk_full":""}"#, #"{"network_delay":"60001ms"}"#] {
-      #expect(refusal(.put, "/v1/faults", body: body) == .invalidArgument, "\(body)")
+      #expect(errorCode(.put, "/v1/faults", body: body) == .invalidArgument, "\(body)")
     }
   }
 
@@ -179,36 +179,37 @@ import Testing
     let order = FaultOrder(deafTo: [NodeID(2), NodeID(3)])
     #expect(route(.put, "/v1/faults", body: #"{"drop_from":"n2,n3"}"#) == .faults(order))
     #expect(route(.put, "/v1/faults", body: #"{"drop_from":""}"#) == .faults(FaultOrder(deafTo: [])))
-    #expect(refusal(.put, "/v1/faults", body: #"{"drop_from":"n2,all"}"#) == .invalidArgument)
+    #expect(errorCode(.put, "/v1/faults", body: #"{"drop_from":"n2,all"}"#) == .invalidArgument)
   }
 
   @Test func anIdempotencyKeyAppliesOnlyToRowWrites() {
     let key = IdempotencyKey(user: "", key: Array("x".utf8), sequence: 7)
     #expect(
-      route(.post, "/v1/batch", [.idempotencyKey: "x", .fsSequence: "7"]) == .operation(.once(key, .batch(body: []))))
+      route(.post, "/v1/batch", [.idempotencyKey: "x", .fsSequence: "7"])
+        == .operation(.idempotent(key, .batch(body: []))))
     let wrong: [[KnownHeader: String]] = [
       [.idempotencyKey: ""], [.idempotencyKey: "a b"], [.idempotencyKey: String(repeating: "x", count: 65)],
       [.fsSequence: "1"],
       [.idempotencyKey: "x", .fsSequence: "0"], [.idempotencyKey: "x", .fsSequence: "-1"],
     ]
-    for headers in wrong { #expect(refusal(.post, "/v1/batch", headers) == .invalidArgument, "\(headers)") }
-    #expect(refusal(.post, "/v1/tables", [.idempotencyKey: "x"]) == .invalidArgument)
+    for headers in wrong { #expect(errorCode(.post, "/v1/batch", headers) == .invalidArgument, "\(headers)") }
+    #expect(errorCode(.post, "/v1/tables", [.idempotencyKey: "x"]) == .invalidArgument)
   }
 
   @Test func unimplementedFeaturesAreUnsupportedAndUnknownOnesInvalid() {
-    #expect(refusal(.get, "/v1/tables", [.fsRead: "follower"]) == .invalidArgument)
-    #expect(refusal(.get, "/v1/tables", [.fsRead: "snapshot=12"]) == .invalidArgument)
-    #expect(refusal(.get, "/v1/tables", [.fsRead: "dirty"]) == .invalidArgument)
-    #expect(refusal(.get, "/v1/tables", [.fsRead: "linearizable"]) == nil)
-    #expect(refusal(.get, "/v1/tables", [.fsRoute: "direct"]) == nil)
-    #expect(refusal(.get, "/v1/tables", [.fsRoute: "any"]) == .invalidArgument)
+    #expect(errorCode(.get, "/v1/tables", [.fsRead: "follower"]) == .invalidArgument)
+    #expect(errorCode(.get, "/v1/tables", [.fsRead: "snapshot=12"]) == .invalidArgument)
+    #expect(errorCode(.get, "/v1/tables", [.fsRead: "dirty"]) == .invalidArgument)
+    #expect(errorCode(.get, "/v1/tables", [.fsRead: "linearizable"]) == nil)
+    #expect(errorCode(.get, "/v1/tables", [.fsRoute: "direct"]) == nil)
+    #expect(errorCode(.get, "/v1/tables", [.fsRoute: "any"]) == .invalidArgument)
     #expect(route(.get, "/v1/shards?watch=true&table=t") == .watchShards(table: "t"))
-    #expect(refusal(.get, "/v1/shards?watch=1") == .invalidArgument)
-    #expect(refusal(.get, "/v1/tables", [.fsTransaction: "1"]) == .notSupported)
-    #expect(refusal(.get, "/v1/tables", unknown: "fs-nonsense") == .invalidArgument)
-    #expect(refusal(.patch, "/v1/tables/t", body: "{}") == .notSupported)
+    #expect(errorCode(.get, "/v1/shards?watch=1") == .invalidArgument)
+    #expect(errorCode(.get, "/v1/tables", [.fsTransaction: "1"]) == .notSupported)
+    #expect(errorCode(.get, "/v1/tables", unknown: "fs-nonsense") == .invalidArgument)
+    #expect(errorCode(.patch, "/v1/tables/t", body: "{}") == .notSupported)
     for path in ["/v1/transactions", "/v1/sql"] {
-      #expect(refusal(.get, path) == .notSupported, "\(path)")
+      #expect(errorCode(.get, path) == .notSupported, "\(path)")
     }
   }
 
@@ -216,7 +217,7 @@ import Testing
     for path in [
       "/", "/v1", "/v1/", "/v1/nothing", "/v2/tables", "*", "/v1/tables/t/columns", "/v1/tables/t/rows/a/b/c/d",
     ] {
-      #expect(refusal(.get, path) == .notFound, "\(path)")
+      #expect(errorCode(.get, path) == .notFound, "\(path)")
     }
     guard case .rejected(let problem, let allow) = route(.post, "/v1/tables/t/rows/a", body: "{}") else {
       Issue.record("POST of a row should be rejected")
@@ -224,22 +225,22 @@ import Testing
     }
     #expect(problem.code == .methodNotAllowed)
     #expect(allow == "GET, HEAD, PUT, PATCH, DELETE")
-    #expect(refusal(.get, "/v1/batch") == .methodNotAllowed)
-    #expect(refusal(.put, "/v1/tables") == .methodNotAllowed)
-    #expect(refusal(.post, "/healthz") == .methodNotAllowed)
-    #expect(refusal(.options, "/v1/cluster") == .methodNotAllowed)
+    #expect(errorCode(.get, "/v1/batch") == .methodNotAllowed)
+    #expect(errorCode(.put, "/v1/tables") == .methodNotAllowed)
+    #expect(errorCode(.post, "/healthz") == .methodNotAllowed)
+    #expect(errorCode(.options, "/v1/cluster") == .methodNotAllowed)
   }
 
   @Test func bodiesMustBeJSONOrHaveNoContentType() {
-    #expect(refusal(.put, "/v1/tables/t/rows/a", [.contentType: "application/json; charset=utf-8"]) == nil)
-    #expect(refusal(.put, "/v1/tables/t/rows/a", [.contentType: "Application/JSON"]) == nil)
-    #expect(refusal(.put, "/v1/tables/t/rows/a", [.contentType: "application/x-www-form-urlencoded"]) == nil)
-    #expect(refusal(.put, "/v1/tables/t/rows/a", [.contentType: "text/plain"]) == .unsupportedType)
-    #expect(refusal(.put, "/v1/tables/t/rows/a", [.contentType: "application/json5"]) == .unsupportedType)
-    #expect(refusal(.post, "/v1/batch", [.contentType: "application/x-www-form-urlencode"]) == .unsupportedType)
-    #expect(refusal(.get, "/v1/tables/t/rows/a", [:]) == nil)
-    #expect(refusal(.get, "/v1/tables/t/rows/a") == nil)
-    #expect(refusal(.delete, "/v1/tables/t?confirm=t", body: "{}") == .invalidArgument)
+    #expect(errorCode(.put, "/v1/tables/t/rows/a", [.contentType: "application/json; charset=utf-8"]) == nil)
+    #expect(errorCode(.put, "/v1/tables/t/rows/a", [.contentType: "Application/JSON"]) == nil)
+    #expect(errorCode(.put, "/v1/tables/t/rows/a", [.contentType: "application/x-www-form-urlencoded"]) == nil)
+    #expect(errorCode(.put, "/v1/tables/t/rows/a", [.contentType: "text/plain"]) == .unsupportedType)
+    #expect(errorCode(.put, "/v1/tables/t/rows/a", [.contentType: "application/json5"]) == .unsupportedType)
+    #expect(errorCode(.post, "/v1/batch", [.contentType: "application/x-www-form-urlencode"]) == .unsupportedType)
+    #expect(errorCode(.get, "/v1/tables/t/rows/a", [:]) == nil)
+    #expect(errorCode(.get, "/v1/tables/t/rows/a") == nil)
+    #expect(errorCode(.delete, "/v1/tables/t?confirm=t", body: "{}") == .invalidArgument)
   }
 
   @Test func probesNeedNoVersionInTheirPath() {
@@ -251,41 +252,41 @@ import Testing
   @Test func administrationTakesSmallObjectsOfStrings() {
     let revoked = route(.post, "/v1/revocations", body: " {\"kind\":\"token\", \"serial\":\"ab\\\"1\"} ")
     #expect(revoked == .operation(.revoke(kind: .token, serial: "ab\"1")))
-    #expect(refusal(.post, "/v1/revocations", body: "{\"kind\":\"user\",\"serial\":\"1\"}") == .invalidArgument)
-    #expect(refusal(.post, "/v1/revocations", body: "{\"kind\":\"token\"}") == .invalidArgument)
-    #expect(refusal(.post, "/v1/revocations", body: "{\"kind\":\"token\",\"kind\":\"token\"}") == .invalidArgument)
+    #expect(errorCode(.post, "/v1/revocations", body: "{\"kind\":\"user\",\"serial\":\"1\"}") == .invalidArgument)
+    #expect(errorCode(.post, "/v1/revocations", body: "{\"kind\":\"token\"}") == .invalidArgument)
+    #expect(errorCode(.post, "/v1/revocations", body: "{\"kind\":\"token\",\"kind\":\"token\"}") == .invalidArgument)
     for wrong in [
       "", "{", "[]", "{\"kind\"}", "{\"kind\":1}", "{\"kind\":\"token\"} x", "{\"kind\":\"token",
       "{\"kind\":\"\u{1}\"}",
     ] {
-      #expect(refusal(.post, "/v1/revocations", body: wrong) == .invalidJSON, "\(wrong)")
+      #expect(errorCode(.post, "/v1/revocations", body: wrong) == .invalidJSON, "\(wrong)")
     }
     let led = route(.post, "/v1/shards/1/leader", body: "{\"to\":\"n2\"}")
     #expect(led == .operation(.transferLeadership(ShardID(1), to: NodeID(2))))
-    #expect(refusal(.post, "/v1/shards/0/leader", body: "{\"to\":\"n2\"}") == .notFound)
+    #expect(errorCode(.post, "/v1/shards/0/leader", body: "{\"to\":\"n2\"}") == .notFound)
     #expect(route(.get, "/v1/shards") == .operation(.listShards(table: nil)))
     #expect(route(.get, "/v1/shards?table=t") == .operation(.listShards(table: "t")))
-    #expect(refusal(.get, "/v1/shards?name=t") == .invalidArgument)
-    #expect(refusal(.post, "/v1/shards/1/leader", body: "{\"to\":\"two\"}") == .invalidArgument)
+    #expect(errorCode(.get, "/v1/shards?name=t") == .invalidArgument)
+    #expect(errorCode(.post, "/v1/shards/1/leader", body: "{\"to\":\"two\"}") == .invalidArgument)
   }
 
   @Test func membersAreChangedByName() {
     let put = route(.put, "/v1/nodes/n4", body: "{\"address\":\"h:1\",\"incarnation\":\"00000000000000ff\"}")
     #expect(put == .operation(.setNode(NodeRecord(node: NodeID(4), incarnation: Incarnation(255), address: "h:1"))))
     #expect(route(.delete, "/v1/nodes/n4") == .operation(.removeNode(NodeID(4))))
-    #expect(refusal(.delete, "/v1/nodes/four") == .invalidArgument)
-    #expect(refusal(.post, "/v1/nodes/n4") == .methodNotAllowed)
-    #expect(refusal(.put, "/v1/nodes/n4", body: "{\"address\":\"h:1\",\"incarnation\":\"ff\"}") == .invalidArgument)
-    #expect(refusal(.put, "/v1/nodes/n4", body: "{\"incarnation\":\"00000000000000ff\"}") == .invalidArgument)
+    #expect(errorCode(.delete, "/v1/nodes/four") == .invalidArgument)
+    #expect(errorCode(.post, "/v1/nodes/n4") == .methodNotAllowed)
+    #expect(errorCode(.put, "/v1/nodes/n4", body: "{\"address\":\"h:1\",\"incarnation\":\"ff\"}") == .invalidArgument)
+    #expect(errorCode(.put, "/v1/nodes/n4", body: "{\"incarnation\":\"00000000000000ff\"}") == .invalidArgument)
     let both = route(.post, "/v1/members", body: "{\"add\":\"n4,n5\",\"remove\":\"n3\"}")
     #expect(both == .operation(.changeMembers(.nodes(add: [NodeID(4), NodeID(5)], remove: [NodeID(3)]))))
     for wrong in ["{}", "{\"add\":\"\"}", "{\"add\":\"n4,n4\"}", "{\"remove\":\"n\"}", "{\"drop\":\"n1\"}"] {
-      #expect(refusal(.post, "/v1/members", body: wrong) == .invalidArgument, "\(wrong)")
+      #expect(errorCode(.post, "/v1/members", body: wrong) == .invalidArgument, "\(wrong)")
     }
-    #expect(refusal(.get, "/v1/members") == .methodNotAllowed)
+    #expect(errorCode(.get, "/v1/members") == .methodNotAllowed)
     #expect(route(.delete, "/v1/members/change") == .operation(.changeMembers(.cancel)))
-    #expect(refusal(.post, "/v1/members/change", body: "{}") == .methodNotAllowed)
-    #expect(refusal(.get, "/v1/members/other") == .notFound)
+    #expect(errorCode(.post, "/v1/members/change", body: "{}") == .methodNotAllowed)
+    #expect(errorCode(.get, "/v1/members/other") == .notFound)
   }
 
   @Test func anyBytesAreRoutedSomewhere() {

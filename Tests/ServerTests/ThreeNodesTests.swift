@@ -99,7 +99,7 @@ import Testing
     }
     let status = try client.send(.get, "/v1/cluster", node: other).text
     #expect(status.contains(#""health":"degraded""#) && status.contains(#""failures_tolerated":0"#))
-    #expect(status.contains("n\(first) at 127.0.0.1:\(cluster.ports[first - 1]) does not answer"))
+    #expect(status.contains("n\(first) at 127.0.0.1:\(cluster.ports[first - 1]) is not responding"))
     try cluster.restart(first)
     let again = try cluster.client()
     try #require(again.waitUntilReady(first))
@@ -193,7 +193,7 @@ import Testing
     // If n3 is the leader, another node takes over during these writes.
     for number in 0..<300 { _ = try client.send(.put, "/v1/tables/t/rows/\(number)", #"{"v":"x"}"#, node: 1) }
     #expect(waitUntil { cluster.node(3).lines.contains("replica repaired") })
-    #expect(cluster.node(3).lines.contains("are not those of the majority"))
+    #expect(cluster.node(3).lines.contains("differ from the majority's"))
     #expect(try waitUntil { try nodes(client, 1).areEqual })
     let own = try client.send(.get, "/v1/tables/t/rows/a", node: 3)
     #expect(own.status == 200 && own.text.contains("one"))

@@ -51,10 +51,10 @@ class Disk:
     def fill(self):
         """Allocates all free space, down to the last block."""
         with open(self.path + "/ballast", "wb", buffering=0) as file:
-            room = os.statvfs(self.path)
+            stats = os.statvfs(self.path)
             # Other writers may allocate concurrently, so take the remainder block by block.
             with contextlib.suppress(OSError):
-                os.posix_fallocate(file.fileno(), 0, room.f_bavail * room.f_frsize - (1 << 20))
+                os.posix_fallocate(file.fileno(), 0, stats.f_bavail * stats.f_frsize - (1 << 20))
             file.seek(0, os.SEEK_END)
             with contextlib.suppress(OSError):
                 while file.write(bytes(4096)):

@@ -216,30 +216,30 @@ class A1_Tables(Case):
     def test_snapshots(self):
         """A snapshot can be reread by its timestamp after later writes. One that is no longer retained is rejected."""
         columns = [{"name": "k", "type": "text"}, {"name": "v", "type": "text"}]
-        self.call("POST", "/v1/tables", {"name": "moments", "columns": columns, "primary_key": ["k"]})
+        self.call("POST", "/v1/tables", {"name": "versions", "columns": columns, "primary_key": ["k"]})
         for value in ("one", "two"):
-            self.call("PUT", f"/v1/tables/moments/rows/{value}", {"v": value})
-        page = self.call("GET", "/v1/tables/moments/rows")
-        moment = page.headers["fs-snapshot"]
-        self.call("PUT", "/v1/tables/moments/rows/one", {"v": "changed"})
-        self.call("DELETE", "/v1/tables/moments/rows/two")
-        self.call("PUT", "/v1/tables/moments/rows/three", {"v": "new"})
-        past = {"fs-read": f"snapshot={moment}"}
+            self.call("PUT", f"/v1/tables/versions/rows/{value}", {"v": value})
+        page = self.call("GET", "/v1/tables/versions/rows")
+        timestamp = page.headers["fs-snapshot"]
+        self.call("PUT", "/v1/tables/versions/rows/one", {"v": "changed"})
+        self.call("DELETE", "/v1/tables/versions/rows/two")
+        self.call("PUT", "/v1/tables/versions/rows/three", {"v": "new"})
+        past = {"fs-read": f"snapshot={timestamp}"}
         for node in range(3):
-            again = self.call("GET", "/v1/tables/moments/rows", node=node, headers=past)
-            self.assertEqual((again.json, again.headers["fs-snapshot"]), (page.json, moment))
-            self.assertEqual(self.call("GET", "/v1/tables/moments/rows/two", node=node, headers=past).json["v"], "two")
-            self.expect(404, "row-not-found", "GET", "/v1/tables/moments/rows/three", node=node, headers=past)
-            rows = self.call("POST", "/v1/lookup", {"table": "moments", "keys": ["one", "three"]}, node=node, headers=past).json
+            again = self.call("GET", "/v1/tables/versions/rows", node=node, headers=past)
+            self.assertEqual((again.json, again.headers["fs-snapshot"]), (page.json, timestamp))
+            self.assertEqual(self.call("GET", "/v1/tables/versions/rows/two", node=node, headers=past).json["v"], "two")
+            self.expect(404, "row-not-found", "GET", "/v1/tables/versions/rows/three", node=node, headers=past)
+            rows = self.call("POST", "/v1/lookup", {"table": "versions", "keys": ["one", "three"]}, node=node, headers=past).json
             self.assertEqual([row and row["v"] for row in rows["rows"]], ["one", None])
-        lines = self.call("GET", "/v1/tables/moments/rows", headers={**past, "accept": "application/x-ndjson"})
-        self.assertEqual(lines.headers["fs-snapshot"], moment)
+        lines = self.call("GET", "/v1/tables/versions/rows", headers={**past, "accept": "application/x-ndjson"})
+        self.assertEqual(lines.headers["fs-snapshot"], timestamp)
         self.assertEqual([json.loads(line)["v"] for line in lines.body.splitlines()], ["one", "two"])
-        self.assertEqual(len(self.call("GET", "/v1/tables/moments/rows").json["rows"]), 2)
-        self.expect(410, "snapshot-too-old", "GET", "/v1/tables/moments/rows/one", headers={"fs-read": "snapshot=1"})
+        self.assertEqual(len(self.call("GET", "/v1/tables/versions/rows").json["rows"]), 2)
+        self.expect(410, "snapshot-too-old", "GET", "/v1/tables/versions/rows/one", headers={"fs-read": "snapshot=1"})
         for value in ("snapshot=", "snapshot=now", "snapshot=0", "snapshot=1152921504606846976"):
-            self.expect(400, "invalid-argument", "GET", "/v1/tables/moments/rows/one", headers={"fs-read": value})
-        self.expect(400, "invalid-argument", "DELETE", "/v1/tables/moments/rows/one", headers=past)
+            self.expect(400, "invalid-argument", "GET", "/v1/tables/versions/rows/one", headers={"fs-read": value})
+        self.expect(400, "invalid-argument", "DELETE", "/v1/tables/versions/rows/one", headers=past)
         self.expect(400, "invalid-argument", "GET", "/v1/tables", headers=past)
 
     def test_system_tables_are_read_only(self):
@@ -845,7 +845,7 @@ class A7_Members(Case):
             cluster.wait(lambda: cluster.member(node, via=one) == "joining", "the node is joining")
         change = self.call("GET", "/v1/nodes", node=3).json["change"]
         self.assertEqual(change, {"state": "learning", "voters": ["n1", "n2", "n3", name]})
-        self.assertIn("under way", self.expect(409, "conflict", "POST", "/v1/members", {"remove": "n2"}, node=3).json["detail"])
+        self.assertIn("in progress", self.expect(409, "conflict", "POST", "/v1/members", {"remove": "n2"}, node=3).json["detail"])
         self.expect(409, "conflict", "DELETE", f"/v1/nodes/{name}", node=2)
         self.assertEqual(self.call("DELETE", "/v1/members/change", node=3).status, 202)
         cluster.wait_settled()
@@ -887,7 +887,7 @@ class A7_Members(Case):
             cluster.wait(lambda: self.call("GET", "/v1/cluster", node=viaed).json["failures_tolerated"] == 0, "one node is down")
             time.sleep(1)
             refused = self.expect(409, "conflict", "POST", "/v1/members", {"remove": f"n{other}"}, node=viaed)
-            self.assertIn("heard from", refused.json["detail"])
+            self.assertIn("are reachable", refused.json["detail"])
             self.change(node=viaed, add=f"n{node}", remove=f"n{gone}")
             cluster.wait(lambda: cluster.member(node, via=asked) == "voter" and cluster.member(gone, via=asked) is None,
                          "the node has replaced the other")
@@ -1072,7 +1072,7 @@ class B1_Failures(Case):
         leader = cluster.leader_of("t")
         node = cluster.follower("t")
         cluster.stop(leader)
-        log = cluster.log_end(leader, lines=1000).rpartition("drains")[2]
+        log = cluster.log_end(leader, lines=1000).rpartition("draining: transferring leadership")[2]
         self.assertIn("stopped", log)
         self.assertNotIn("drain timed out", log, "the node did not need its drain timeout")
         self.assertEqual(self.call("PUT", "/v1/tables/t/rows/after", {"r": 1}, node=node).status // 100, 2)

@@ -114,7 +114,7 @@ class B3_Disks(Full, unittest.TestCase):
         self.assertIn(reason, body.decode())
         self.assertEqual(cluster.http1(node, "/healthz")[0], 200)
         limits = " ".join(cluster.call("GET", "/v1/cluster", node=node).json["limits"])
-        self.assertIn(f"n{node} serves no more", limits)
+        self.assertIn(f"n{node} is out of service", limits)
         self.assertIn(reason, limits)
         refused = cluster.call("PUT", "/v1/tables/t/rows/refused", {"r": 1}, node=node)
         self.assertEqual((refused.status, refused.code), (503, "not-ready"))

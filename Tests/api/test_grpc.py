@@ -250,11 +250,11 @@ class G2_Services(Case):
 
     def test_a_recreated_table_has_its_new_types_on_every_node(self):
         for kind, content in (("text", "AAAA"), ("bytes", b"\0\0\0")):
-            self.tables.Create(described("anew", v=kind))
+            self.tables.Create(described("recreated", v=kind))
             for client in nodes.values():
-                client.rows.Put(fs.WriteRequest(table="anew", key=key("k"), row=fs.Row(columns={"v": value(kind, content)})))
-                self.assertEqual(client.rows.Get(get("k", "anew")).row.columns["v"], value(kind, content))
-            self.tables.Drop(fs.TableName(name="anew"))
+                client.rows.Put(fs.WriteRequest(table="recreated", key=key("k"), row=fs.Row(columns={"v": value(kind, content)})))
+                self.assertEqual(client.rows.Get(get("k", "recreated")).row.columns["v"], value(kind, content))
+            self.tables.Drop(fs.TableName(name="recreated"))
 
     def test_cluster(self):
         stub = nodes[3].cluster

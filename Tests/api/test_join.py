@@ -65,12 +65,12 @@ class Joining(unittest.TestCase):
         cluster.wait(lambda: len(cluster.replicas(4).get("n4", {})) == 2, "n4 has the table")
         self.assertEqual(cluster.call("GET", "/v1/tables/t/rows/before", node=4).status, 200)
 
-        self.assertIn("was used by n4", self.join(2, token, "second"))
+        self.assertIn("was already used by n4", self.join(2, token, "second"))
         self.assertEqual(cluster.call("POST", "/v1/join/certificate", proof, token=token).code, "forbidden")
         self.assertEqual(fscluster("restart", "--directory", far).returncode, 0)
         self.assertEqual(fscluster("remove", "n4", "--directory", cluster.path).returncode, 0)
         cluster.wait(lambda: cluster.call("POST", "/v1/join/member", proof, token=token).code == "node-not-found", "n4 is forgotten")
-        self.assertIn("names are never reused", self.join(2, self.token(), "second", "--name", "n4"))
+        self.assertIn("cannot be reused", self.join(2, self.token(), "second", "--name", "n4"))
 
     def test_an_invalid_join_is_rejected_and_leaves_no_files(self):
         cluster, token, before = self.cluster, self.token(), self.nodes()
@@ -83,7 +83,7 @@ class Joining(unittest.TestCase):
                              ("revoked", revoked), ("no secure connection", self.token(of=other))):
             self.assertIn(words, self.join(2, wrong, "refused"))
         self.assertIn("node-in-use", self.join(2, token, "refused", "--name", "n2"))
-        self.assertIn("`name` is", self.join(2, token, "refused", "--name", "two"))
+        self.assertIn("`name` must be", self.join(2, token, "refused", "--name", "two"))
         self.assertIn("for a node at 10.0.0.9", self.join(2, self.token("--host", "10.0.0.9"), "refused"))
         self.assertIn("is in use", self.join(2, token, "refused", port=cluster.ports[0]))
         self.assertIn("not an empty directory", self.join(2, token, "cluster/client"))
@@ -205,14 +205,14 @@ class Leaving(unittest.TestCase):
 
     def test_a_dead_node_is_announced_and_repaired(self):
         self.cluster.kill(3)
-        self.cluster.wait(lambda: "silent for 5 s (dead-after)" in self.command(3, "status"), "the repair is announced", 4)
+        self.cluster.wait(lambda: "down for 5 s (dead-after)" in self.command(3, "status"), "the repair is announced", 4)
         self.cluster.wait(lambda: self.holders() == ["n1", "n2", "n4"], "n4 has the table")
 
     def test_a_removal_without_a_target_node_reports_it_and_resumes_later(self):
         self.cluster.kill(4)
         self.assertIn("can take shards [100]", self.command(0, "remove", "n1", "--plan"))
         time.sleep(1)
-        self.assertIn("[100]: n4 is silent", self.cluster.call("POST", "/v1/members", {"remove": "n1"}).json["detail"])
+        self.assertIn("[100]: n4 is down", self.cluster.call("POST", "/v1/members", {"remove": "n1"}).json["detail"])
         # The node responds, but dies before its replica reaches its disk.
         self.cluster.start(4)
         self.cluster.wait_ready(4)
@@ -220,8 +220,8 @@ class Leaving(unittest.TestCase):
         self.cluster.wait(lambda: self.cluster.call("POST", "/v1/members", {"remove": "n1"}).status == 202, "the request is accepted")
         self.cluster.wait(lambda: self.cluster.member(1, via=2) is None, "it is decided")
         self.cluster.kill(4)
-        self.assertIn("[100]: n4 is silent", self.command(1, "remove", "n1", "--timeout", "2s"))
-        self.assertIn("[100]: n4 is silent", self.command(0, "members"))
+        self.assertIn("[100]: n4 is down", self.command(1, "remove", "n1", "--timeout", "2s"))
+        self.assertIn("[100]: n4 is down", self.command(0, "members"))
         waiting = subprocess.Popen([FSCLUSTER, "remove", "n1", "--directory", self.cluster.path], stdout=subprocess.DEVNULL,
                                    stderr=subprocess.DEVNULL)
         self.addCleanup(waiting.kill)

@@ -53,7 +53,7 @@ class Recovery(unittest.TestCase):
         uncertain entries.
         """
         shard = next(one for one in report["shards"] if one.get("table") == "t")
-        window = {key for key, etag in ledger.etags.items() if etag > int(shard["kept_through"])}
+        window = {key for key, etag in ledger.etags.items() if etag > int(shard["preserved_through"])}
         missing = set(ledger.missing(3))
         print(f"{len(ledger.etags)} acknowledged, {len(window)} in the window, {len(missing)} lost", end=" ", flush=True)
         self.assertTrue(missing)
@@ -68,7 +68,7 @@ class Recovery(unittest.TestCase):
         cluster.wait_ready(3)
         cluster.start(1, 2)
         for node in (1, 2):
-            cluster.wait(lambda: b"recovered without it" in cluster.call("GET", "/readyz", node=node).body, f"n{node} serves no more")
+            cluster.wait(lambda: b"recovered without this node" in cluster.call("GET", "/readyz", node=node).body, f"n{node} is out of service")
         cluster.kill(1, 2)
 
     def check_cluster_grows_again(self):

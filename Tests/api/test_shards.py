@@ -226,7 +226,7 @@ class S1_Shards(unittest.TestCase):
         self.split(50)
         self.expect(204, "DELETE", f"{PATH}/84")
         self.expect(201, "PUT", f"{PATH}/85", {"v": "new"})
-        self.assertIn("older versions", self.fscluster("merge", self.ids()[0], code=1))
+        self.assertIn("retained versions", self.fscluster("merge", self.ids()[0], code=1))
         for node in NODES:
             self.assertEqual(self.scan(headers=past, node=node), ROWS)
             found = self.expect(200, "POST", "/v1/lookup", {"table": "t", "keys": [80, 0, 85]}, past, node)

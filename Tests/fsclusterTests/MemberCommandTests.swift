@@ -200,7 +200,7 @@ import Testing
     try files.moveItem(atPath: data + ".backup", toPath: data)
     _ = try? NodeStarter(directory: directory).start(["n3"], until: .responding)
     let log = directory.inside("n3", "log")
-    #expect(try waitUntil { try String(contentsOfFile: log, encoding: .utf8).contains("knows a later state of it") })
+    #expect(try waitUntil { try String(contentsOfFile: log, encoding: .utf8).contains("has seen a later state of it") })
     #expect(try run(Stop.self, ["n3"] + here).error == nil)
     #expect(try run(Start.self, ["n3"] + here).error != nil, "the rejection is persisted")
     try files.removeItem(atPath: data)

@@ -4,45 +4,46 @@ import FSSchema
 import FSStore
 import FSTables
 
-/// A change of the nodes that have the shard, as it is asked for.
+/// A requested change of the cluster's membership.
 package enum NodesChange: Equatable, Sendable {
   case nodes(add: [NodeID], remove: [NodeID])
-  /// The change under way is given up.
+  /// Cancels the change in progress.
   case cancel
 }
 
-/// What the holder of a token for joining asks for.
+/// A step that the holder of a join token requests.
 package enum JoinStep: Equatable, Sendable {
-  /// Without a `name` it gets the next number that no node ever had.
+  /// Adds the node to the node directory. Without a `name`, the node gets the next number that was never used.
   case enrol(name: NodeID?, incarnation: Incarnation, address: String, publicKey: String)
-  /// The node that was enrolled is to become a member.
+  /// Makes the enrolled node a member.
   case enter
 }
 
-/// What the leader of the system's shard asks of another shard's. Each may be repeated.
-package enum ShardOrder: Equatable, Sendable {
-  /// To keep what is replaced for so long, as a moment is about to be pinned. Refused in another epoch: a shard would be left out.
+/// A command from the system shard's leader to the leader of another shard. Every command is safe to retry.
+package enum ShardAdminCommand: Equatable, Sendable {
+  /// Retains replaced versions for `milliseconds`, because a snapshot is about to be pinned. The shard rejects the
+  /// command if `epoch` is not its own, because the sender would then miss a shard.
   case hold(milliseconds: UInt32, epoch: UInt64)
-  /// To take no commands any more.
+  /// Stops accepting commands.
   case close
-  /// To work towards these voters for a while.
+  /// Moves the shard to these voters. The command expires unless it is sent again.
   case place([Member])
-  /// Answered with the shard's span.
+  /// Applies one step of a split or merge. The reply contains the shard's span.
   case splitOrMerge(SplitMergeCommand)
-  /// Answered with a `MergePiece` from this key on, and as cursor where the next one begins.
-  case piece(from: [UInt8])
+  /// Reads a chunk of rows for a merge, starting at this key. The reply's cursor is the start of the next chunk.
+  case readChunk(from: [UInt8])
 
-  /// Refused until checkpoints of a majority of its voters hold its rows.
+  /// Succeeds once a majority of the shard's voters have its rows in a checkpoint.
   case confirmSaved
 
-  var isWrite: Bool { if case .piece = self { false } else { self != .confirmSaved } }
+  var isWrite: Bool { if case .readChunk = self { false } else { self != .confirmSaved } }
 }
 
-/// A job as an operator asks for it.
-package enum JobOrder: Equatable, Sendable {
-  /// At the leading values of a key, as in a path.
+/// An operator's request to start or cancel a job.
+package enum JobRequest: Equatable, Sendable {
+  /// Splits the shard at a key prefix, which is written as in a URL path.
   case split(ShardID, at: String)
-  /// With the shard behind it.
+  /// Merges the shard with the next one.
   case merge(ShardID)
   case move(ShardID, from: NodeID, to: NodeID)
   case drain(NodeID)
@@ -77,7 +78,7 @@ extension JoinStep {
   }
 }
 
-extension ShardOrder {
+extension ShardAdminCommand {
   func encode(into writer: inout ByteWriter) {
     switch self {
     case .hold(let milliseconds, let epoch): writer.writeVarints(1, UInt64(milliseconds), epoch)
@@ -86,10 +87,10 @@ extension ShardOrder {
     case .place(let voters):
       writer.writeVarints(3)
       writer.writeSized(Configuration(voters: voters).encoded())
-    case .splitOrMerge(let order):
+    case .splitOrMerge(let command):
       writer.writeVarints(4)
-      order.encode(into: &writer)
-    case .piece(let start):
+      command.encode(into: &writer)
+    case .readChunk(let start):
       writer.writeVarints(5)
       writer.writeSized(start)
     }
@@ -99,19 +100,19 @@ extension ShardOrder {
     switch try reader.readVarint() {
     case 1:
       let milliseconds = try reader.readNumber()
-      guard milliseconds <= TableLimits.holdMillisecondsMax else { throw .invalid("a time over its limit") }
+      guard milliseconds <= TableLimits.holdMillisecondsMax else { throw .invalid("duration exceeds the limit") }
       self = .hold(milliseconds: milliseconds, epoch: try reader.readVarint())
     case 2: self = .close
     case 6: self = .confirmSaved
     case 3: self = .place(try Configuration(decoding: reader.readOwned(limit: Configuration.encodedBytesMax)).voters)
     case 4: self = .splitOrMerge(try SplitMergeCommand(from: &reader))
-    case 5: self = .piece(from: try reader.readOwned(limit: StoreLimits.keyCountMax))
-    default: throw .invalid("an unknown order to a shard")
+    case 5: self = .readChunk(from: try reader.readOwned(limit: StoreLimits.keyCountMax))
+    default: throw .invalid("unknown shard admin command")
     }
   }
 }
 
-extension JobOrder {
+extension JobRequest {
   func encode(into writer: inout ByteWriter) {
     switch self {
     case .split(let shard, let key):
@@ -132,7 +133,7 @@ extension JobOrder {
     case 3: self = .move(ShardID(try reader.readVarint()), from: try reader.readNode(), to: try reader.readNode())
     case 4: self = .drain(try reader.readNode())
     case 5: self = .cancel(job: try reader.readVarint())
-    default: throw .invalid("an unknown job")
+    default: throw .invalid("unknown job request")
     }
   }
 }
@@ -151,7 +152,7 @@ extension JobQuery {
     case 1: self = .running
     case 2: self = .ended
     case 3: self = .one(try reader.readVarint())
-    default: throw .invalid("an unknown question about jobs")
+    default: throw .invalid("unknown job query")
     }
   }
 }

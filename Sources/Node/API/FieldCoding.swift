@@ -6,9 +6,9 @@ enum PeerLimits {
   static let bodyBytesMax = 17 << 20
   static let entryBytesMax = 2 << 20
   static let entriesMax = 1 << 16
-  /// Versions hold 44 bits of an index; a million are left for what follows it in a message.
+  /// A version holds 44 bits of an index. The limit leaves a million indexes for the entries that follow in a message.
   static let indexMax: UInt64 = 1 << 44 - 1 << 20
-  /// Each election raises the term by one; a million are left for those that follow.
+  /// Each election raises the term by one. The limit leaves a million terms for later elections.
   static let termMax: UInt64 = 1 << 48 - 1 << 20
   static let operationsMax: UInt64 = 1 << 20
 }
@@ -41,12 +41,12 @@ extension ByteWriter {
 extension ByteReader {
   mutating func readMember() throws(DecodeError) -> Member {
     let node = try readVarint()
-    guard node <= UInt64(UInt32.max) else { throw .invalid("a node id over 32 bits") }
+    guard node <= UInt64(UInt32.max) else { throw .invalid("node ID exceeds 32 bits") }
     return Member(node: NodeID(UInt32(node)), incarnation: Incarnation(try read()))
   }
   mutating func readFlag() throws(DecodeError) -> Bool {
     let value: UInt8 = try read()
-    guard value <= 1 else { throw .invalid("a flag that is neither 0 nor 1") }
+    guard value <= 1 else { throw .invalid("flag is neither 0 nor 1") }
     return value == 1
   }
   mutating func readOwned(limit: Int) throws(DecodeError) -> [UInt8] { [UInt8](try readSized(limit: limit)) }
@@ -58,19 +58,19 @@ extension ByteReader {
   }
   mutating func readTexts() throws(DecodeError) -> [String] {
     let count = try readVarint()
-    guard count <= 1000 else { throw .invalid("more texts than a message holds") }
+    guard count <= 1000 else { throw .invalid("too many strings in message") }
     var texts: [String] = []
     for _ in 0..<count { texts.append(try readText(limit: PeerLimits.textBytesMax)) }
     return texts
   }
   mutating func readIndex() throws(DecodeError) -> LogIndex {
     let index = try readVarint()
-    guard index <= PeerLimits.indexMax else { throw .invalid("an index beyond every log") }
+    guard index <= PeerLimits.indexMax else { throw .invalid("log index out of range") }
     return LogIndex(index)
   }
   mutating func readTerm() throws(DecodeError) -> Term {
     let term = try readVarint()
-    guard term <= PeerLimits.termMax else { throw .invalid("a term beyond every election") }
+    guard term <= PeerLimits.termMax else { throw .invalid("term out of range") }
     return Term(term)
   }
 }

@@ -2,8 +2,8 @@ import FSSchema
 import FSTables
 
 extension Revocation {
-  /// Tools print serials in either case, and that of a certificate, which is a number, with zeros in front. It is kept, and
-  /// looked for, in one spelling.
+  /// Creates a revocation with a normalized serial, the form in which serials are stored and looked up. Tools print
+  /// serials in upper or lower case, and print a certificate's serial, which is a number, with leading zeros.
   init(_ kind: Kind, spelled serial: String) {
     let lower = serial.lowercased()
     let digits = lower.drop { $0 == "0" }
@@ -12,19 +12,19 @@ extension Revocation {
 }
 
 extension Operation {
-  /// The table that a row's path names.
+  /// The name of the table in the operation's path.
   var table: String? {
     switch self {
     case .get(let path, _), .put(let path, _, _), .patch(let path, _, _), .delete(let path, _): path.table
     case .scan(let query): query.table
     case .snapshot(_, let read), .follower(let read): read.table
-    case .once(_, let write): write.table
+    case .idempotent(_, let write): write.table
     case .describeTable(let name), .dropTable(let name): name
     default: nil
     }
   }
 
-  /// The name in the description of a table that is to be made.
+  /// The name of the table that a `createTable` operation describes.
   var createdTable: String? {
     guard case .createTable(let body) = self else { return nil }
     do throws(Rejection) {
@@ -32,7 +32,7 @@ extension Operation {
     } catch { return nil }
   }
 
-  /// What is done to the one row that a path names.
+  /// The kind of a single-row write; nil for other operations.
   var kind: OperationKind? {
     switch self {
     case .put: .put
@@ -42,7 +42,7 @@ extension Operation {
     }
   }
 
-  /// The key as the path gave it.
+  /// The row key as written in the path.
   var keyText: String? {
     switch self {
     case .get(let path, _), .put(let path, _, _), .patch(let path, _, _), .delete(let path, _):
@@ -53,7 +53,7 @@ extension Operation {
   }
 }
 
-/// Two byte strings as pointers, for the time of `body`.
+/// Calls `body` with pointers to two byte strings. The pointers are valid only during the call.
 func withBytes<T>(
   _ first: [UInt8], _ second: [UInt8],
   _ body: (UnsafeRawBufferPointer, UnsafeRawBufferPointer) throws(Rejection) -> T
@@ -64,7 +64,7 @@ func withBytes<T>(
 }
 
 extension Catalog {
-  /// By name as text; see `find` for bytes.
+  /// Returns the table with this name. Another overload takes the name as bytes.
   func find(_ name: String) throws(Rejection) -> Table {
     if let table = table(named: name) { return table }
     return try Array(name.utf8).withBytes { bytes throws(Rejection) in try find(bytes) }
@@ -72,14 +72,14 @@ extension Catalog {
 }
 
 extension Catalog {
-  /// The table whose rows an operation is about; of a batch that of its first one. Nil when there is no such table, or the operation is
-  /// about no rows.
+  /// Returns the table whose rows `operation` accesses; for a batch, the table of its first operation. Returns nil if
+  /// the table does not exist or the operation accesses no rows.
   func table(of operation: Operation) -> Table? {
     switch operation {
     case .get(let path, _), .put(let path, _, _), .patch(let path, _, _), .delete(let path, _): table(named: path.table)
     case .scan(let query): table(named: query.table)
     case .snapshot(_, let read), .follower(let read): table(of: read)
-    case .once(_, let write): table(of: write)
+    case .idempotent(_, let write): table(of: write)
     case .lookup(let body): body.withBytes { table(ofLookup: $0) }
     case .batch(let body): body.withBytes { table(ofBatch: $0) }
     default: nil
@@ -88,12 +88,12 @@ extension Catalog {
 }
 
 extension Table {
-  /// Where among its keys an operation on it begins; nil when that cannot be read.
+  /// Returns the position in the table's key space at which `operation` starts, or nil if it cannot be parsed.
   func place(of operation: Operation) -> KeyPlace? {
     switch operation {
     case .get(let path, _), .put(let path, _, _), .patch(let path, _, _), .delete(let path, _): place(path: path.key)
     case .scan(let query): query.withParameters { place(ofScan: $0) }
-    case .snapshot(_, let inner), .follower(let inner), .once(_, let inner): place(of: inner)
+    case .snapshot(_, let inner), .follower(let inner), .idempotent(_, let inner): place(of: inner)
     case .lookup(let body): body.withBytes { place(ofLookup: $0) }
     case .batch(let body): body.withBytes { place(ofBatch: $0) }
     default: nil

@@ -4,30 +4,31 @@ import FSTables
 
 extension Problem {
   static let overloaded = Problem(
-    .overloaded, "Wait as long as retry-after says, then repeat, with fewer requests in flight.")
+    .overloaded, "Wait for the time in retry-after, then retry with fewer requests in flight.")
   static let noQuorum = Problem(
     .noQuorum,
-    "No leader was found before the deadline. Check that a majority of the nodes runs and reaches each other.")
+    "No leader was found before the deadline. Check that a majority of the nodes are running and connected.")
   static func failed(_ text: String) -> Problem {
-    Problem(.notReady, "This node serves no more: \(text). Ask another node.")
+    Problem(.notReady, "This node is out of service: \(text). Try another node.")
   }
   static func draining(leader: String?) -> Problem {
-    var problem = Problem(.draining, "This node is stopping. Ask another node.")
+    var problem = Problem(.draining, "This node is shutting down. Try another node.")
     problem.leader = leader
     return problem
   }
   static func restoring(leader: String?) -> Problem {
     var problem = Problem(
-      .notReady, "This node's copy of the table was damaged and is being made anew. Ask another node.")
+      .notReady, "This node's replica of the table is corrupt and is being rebuilt. Try another node.")
     problem.leader = leader
     return problem
   }
   package static func deadlinePassed(executed: Bool) -> Problem {
     executed
       ? Problem(
-        .deadlineExceeded, "The deadline passed after the request was appended: read the row to find out.",
+        .deadlineExceeded,
+        "The deadline passed after the request was appended. Read the row to find out whether it was executed.",
         retry: .unknown)
-      : Problem(.deadlineExceeded, "Nothing was executed. Repeat with a longer fs-timeout-ms.")
+      : Problem(.deadlineExceeded, "Nothing was executed. Retry with a longer fs-timeout-ms.")
   }
   static func outcomeUnknown(_ why: String) -> Problem {
     Problem(.outcomeUnknown, "\(why) Read the row to find out whether it was executed.")
@@ -35,7 +36,7 @@ extension Problem {
 }
 
 extension Problem {
-  /// What Tables refused, as the API says it.
+  /// Converts a rejection from Tables to an API error.
   init(_ rejection: Rejection, of operation: Operation) {
     self.init(ErrorCode(rejection.code), rejection.detail)
     table = rejection.table ?? operation.table
@@ -71,20 +72,20 @@ extension ErrorCode {
 }
 
 extension Problem {
-  static let snapshotNotKept = Problem(
-    .notFound, "No such snapshot is kept: it was released, or its time has passed. GET /v1/snapshots lists them.")
+  static let snapshotNotPinned = Problem(
+    .notFound, "The snapshot was released or has expired. GET /v1/snapshots lists the pinned snapshots.")
 }
 
 extension Problem {
   package static let notEnrolled = Problem(
-    .nodeNotFound, "This node knows of none that joins with this token: POST /v1/join comes first, a moment before.")
+    .nodeNotFound, "No node is known to have enrolled with this token. Call POST /v1/join first, then retry.")
 }
 
 extension Problem {
-  static func forfeit(_ shard: ShardID) -> Problem {
+  static func unrecoverable(_ shard: ShardID) -> Problem {
     Problem(
       .notReady,
-      "Shard \(shard.rawValue) was lost with the nodes that `recover` gave up. Scan the table's other ranges, then drop it."
-    )
+      "Shard \(shard.rawValue) was lost with the nodes that `recover` removed. "
+        + "Scan the other ranges of the table, then drop it.")
   }
 }

@@ -1,7 +1,7 @@
 import FSPrimitives
 
-/// Every error code of the API, with its status and what a client may do about it. Codes are stable: they stand in
-/// `urn:filestore:<code>` and in clients.
+/// The error codes of the API, each with an HTTP status and retry advice. Codes are stable: they appear in
+/// `urn:filestore:<code>`, and clients depend on them.
 package enum ErrorCode: UInt8, CaseIterable, Sendable {
   case invalidJSON = 1
   case invalidKey, invalidRow, invalidArgument, unknownColumn, typeMismatch
@@ -91,37 +91,37 @@ package enum ErrorCode: UInt8, CaseIterable, Sendable {
     case .invalidArgument: "An argument is not valid"
     case .unknownColumn: "The table has no such column"
     case .typeMismatch: "A value has the wrong type"
-    case .unauthenticated: "No valid identity was presented"
-    case .forbidden: "This identity may not do that"
-    case .notFound: "There is nothing at this path"
-    case .tableNotFound: "There is no such table"
-    case .rowNotFound: "There is no such row"
-    case .nodeNotFound: "There is no such node"
-    case .jobNotFound: "There is no such job"
-    case .methodNotAllowed: "The method does not apply to this path"
+    case .unauthenticated: "Authentication is required"
+    case .forbidden: "Permission denied"
+    case .notFound: "Not found"
+    case .tableNotFound: "Table not found"
+    case .rowNotFound: "Row not found"
+    case .nodeNotFound: "Node not found"
+    case .jobNotFound: "Job not found"
+    case .methodNotAllowed: "The method is not allowed for this path"
     case .tooLarge: "A limit was exceeded"
     case .unsupportedType: "The content type is not supported"
-    case .tableExists: "A table of this name exists"
-    case .conflict: "The request could not be carried out now"
-    case .conditionFailed: "The condition did not hold"
+    case .tableExists: "The table already exists"
+    case .conflict: "The request conflicts with the current state"
+    case .conditionFailed: "The condition failed"
     case .wrongNode: "This node does not lead the shard"
-    case .overloaded: "The node has as much work as it takes"
-    case .internalError: "The server failed"
+    case .overloaded: "The node is overloaded"
+    case .internalError: "Internal server error"
     case .notSupported: "Not supported"
-    case .noQuorum: "No majority of the replicas can be reached"
-    case .notReady: "The node does not serve"
+    case .noQuorum: "A majority of the replicas is unreachable"
+    case .notReady: "The node is not ready"
     case .diskFull: "The log or the disk is full"
-    case .draining: "The node is stopping"
+    case .draining: "The node is shutting down"
     case .outcomeUnknown: "The request may or may not have been executed"
-    case .deadlineExceeded: "The deadline passed"
-    case .snapshotTooOld: "The snapshot is no longer kept"
-    case .crossShard: "The request is about several shards"
+    case .deadlineExceeded: "The deadline was exceeded"
+    case .snapshotTooOld: "The snapshot is too old"
+    case .crossShard: "The request spans several shards"
     case .idempotencyMismatch: "The idempotency key belongs to another request"
-    case .nodeInUse: "Another node has this name or address"
+    case .nodeInUse: "The node name or address is already in use"
     }
   }
 
-  /// What a client may do, where it does not depend on whether the command was appended.
+  /// The default retry advice. A problem overrides it if the advice depends on whether the command was appended.
   package var retry: Retry {
     switch self {
     case .overloaded, .noQuorum, .notReady, .diskFull, .conflict, .deadlineExceeded: .later
@@ -134,13 +134,13 @@ package enum ErrorCode: UInt8, CaseIterable, Sendable {
 
 /// What a client may do after an error (the field `retry` of every problem).
 package enum Retry: UInt8, Sendable {
-  /// The request is wrong.
+  /// The request is invalid; do not retry it.
   case never
-  /// Not executed; wait, then repeat.
+  /// The request was not executed; wait, then retry.
   case later
-  /// Not executed; ask the node named in `leader`.
+  /// The request was not executed; send it to the node named in `leader`.
   case elsewhere
-  /// May or may not have been executed.
+  /// The request may or may not have been executed.
   case unknown
 
   package var name: String {
@@ -153,22 +153,22 @@ package enum Retry: UInt8, Sendable {
   }
 }
 
-/// An error as the API shows it (RFC 9457). The edge adds the request id and writes the JSON.
+/// An API error (RFC 9457). The server adds the request ID and writes the JSON.
 package struct Problem: Error, Equatable, Sendable {
   package var code: ErrorCode
   package var retry: Retry
-  /// Says what to do next.
+  /// Explains the error and what to do next.
   package var detail: String
   package var leader: String?
   package var table: String?
-  /// The key as a path gives it, where the error is about one row.
+  /// The key as written in a path, if the error concerns a single row.
   package var key: String?
   /// The position in a batch of the operation that failed.
   package var operation: Int?
   package var currentETag: Timestamp?
-  /// Seconds, with `overloaded` and other `later` answers.
+  /// The suggested delay before a retry. Set when `retry` is `later`.
   package var retryAfterSeconds: UInt32?
-  /// With `wrongNode`: the epoch of this node's list of shards. Such a problem is never sent to another node.
+  /// For `wrongNode`: the epoch of this node's shard list. Such a problem is never sent to another node.
   package var epoch: UInt64?
 
   package init(_ code: ErrorCode, _ detail: String, retry: Retry? = nil) {

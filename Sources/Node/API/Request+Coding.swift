@@ -2,7 +2,7 @@ import FSPrimitives
 import FSRaft
 import FSTables
 
-// Forwarded requests and their answers on the wire (Docs/Formats.md, "Operation" and "Reply").
+// The wire format of forwarded requests and their replies (Docs/Formats.md, "Operation" and "Reply").
 
 extension Operation {
   func encode(into writer: inout ByteWriter) {
@@ -77,24 +77,24 @@ extension Operation {
       writer.write(snapshot.rawValue)
       writer.write(milliseconds)
     case .listSnapshots: writer.write(UInt8(20))
-    case .presentVersion: writer.write(UInt8(21))
+    case .latestVersion: writer.write(UInt8(21))
     case .takeTimestamps(let count):
       writer.write(UInt8(22))
       writer.writeVarint(UInt64(count))
-    case .steer(let shard, let order):
+    case .shardAdmin(let shard, let command):
       writer.write(UInt8(23))
       writer.writeVarint(shard.rawValue)
-      order.encode(into: &writer)
-    case .job(let order):
+      command.encode(into: &writer)
+    case .job(let request):
       writer.write(UInt8(24))
-      order.encode(into: &writer)
+      request.encode(into: &writer)
     case .listJobs(let query):
       writer.write(UInt8(27))
       query.encode(into: &writer)
     case .listShards(let table):
       writer.write(UInt8(25))
       writer.writeOptional(table)
-    case .once(let key, let write):
+    case .idempotent(let key, let write):
       writer.write(UInt8(26))
       writer.writeSized(key.user)
       writer.writeSized(key.key)
@@ -104,7 +104,7 @@ extension Operation {
       writer.write(UInt8(28))
       writer.writeSized(token)
       step.encode(into: &writer)
-    case .follower, .clusterStatus, .nodesStatus, .recover: preconditionFailure("every node answers these itself")
+    case .follower, .clusterStatus, .nodesStatus, .recover: preconditionFailure("local operations are never forwarded")
     }
   }
 
@@ -129,19 +129,19 @@ extension Operation {
     case 10: self = .describeTable(try reader.readText(limit: PeerLimits.textBytesMax))
     case 11: self = .dropTable(try reader.readText(limit: PeerLimits.textBytesMax))
     case 12:
-      guard let kind = Revocation.Kind(rawValue: try reader.read()) else { throw .invalid("an unknown kind of serial") }
+      guard let kind = Revocation.Kind(rawValue: try reader.read()) else { throw .invalid("unknown revocation kind") }
       self = .revoke(kind: kind, serial: try reader.readText(limit: PeerLimits.textBytesMax))
     case 13:
       let shard = ShardID(try reader.readVarint())
       let node = try reader.readVarint()
-      guard node <= UInt64(UInt32.max) else { throw .invalid("a node id over 32 bits") }
+      guard node <= UInt64(UInt32.max) else { throw .invalid("node ID exceeds 32 bits") }
       self = .transferLeadership(shard, to: NodeID(UInt32(node)))
     case 14:
-      // A snapshot of a snapshot would nest as deep as a message is long.
-      guard !isInner else { throw .invalid("a snapshot of a snapshot") }
+      // Without this check, the recursion depth would be limited only by the length of the message.
+      guard !isInner else { throw .invalid("nested snapshot read") }
       let version = Timestamp(try reader.read())
       let read = try Operation(from: &reader, isInner: true)
-      guard read.hasSnapshots else { throw .invalid("a snapshot of what has none") }
+      guard read.supportsSnapshots else { throw .invalid("operation does not support snapshot reads") }
       self = .snapshot(version, read)
     case 15: self = .setNode(try NodeRecord(from: &reader))
     case 16: self = .removeNode(try reader.readNode())
@@ -149,18 +149,18 @@ extension Operation {
     case 18:
       let owner = try reader.readText(limit: PeerLimits.textBytesMax)
       let milliseconds = try reader.readVarint()
-      guard let time = UInt32(exactly: milliseconds) else { throw .invalid("a time over its limit") }
+      guard let time = UInt32(exactly: milliseconds) else { throw .invalid("duration exceeds the limit") }
       self = .pinSnapshot(owner: owner, milliseconds: time)
     case 19: self = .releaseSnapshot(Timestamp(try reader.read()))
     case 29: self = .renewSnapshot(Timestamp(try reader.read()), milliseconds: try reader.read())
     case 20: self = .listSnapshots
-    case 21: self = .presentVersion
+    case 21: self = .latestVersion
     case 22:
       let count = try reader.readNumber()
-      guard count > 0, count <= UInt32(Operation.timestampsMax) else { throw .invalid("a count of timestamps") }
+      guard count > 0, count <= UInt32(Operation.timestampsMax) else { throw .invalid("timestamp count out of range") }
       self = .takeTimestamps(count)
-    case 23: self = .steer(ShardID(try reader.readVarint()), try ShardOrder(from: &reader))
-    case 24: self = .job(try JobOrder(from: &reader))
+    case 23: self = .shardAdmin(ShardID(try reader.readVarint()), try ShardAdminCommand(from: &reader))
+    case 24: self = .job(try JobRequest(from: &reader))
     case 27: self = .listJobs(try JobQuery(from: &reader))
     case 28: self = .join(token: try reader.readText(limit: PeerLimits.textBytesMax), try JoinStep(from: &reader))
     case 25: self = .listShards(table: try reader.readOptionalText())
@@ -170,9 +170,9 @@ extension Operation {
         key: try reader.readOwned(limit: IdempotencyKey.bytesMax),
         sequence: try reader.readVarint())
       let write = try Operation(from: &reader, isInner: true)
-      guard write.isWriteOfRows else { throw .invalid("an idempotency key of what takes none") }
-      self = .once(key, write)
-    default: throw .invalid("an unknown operation")
+      guard write.isRowWrite else { throw .invalid("operation does not support an idempotency key") }
+      self = .idempotent(key, write)
+    default: throw .invalid("unknown operation")
     }
   }
 }
@@ -196,13 +196,13 @@ extension NodesChange {
     case 2:
       let add = try NodesChange.readNodes(&reader)
       self = .nodes(add: add, remove: try NodesChange.readNodes(&reader))
-    default: throw .invalid("an unknown change of members")
+    default: throw .invalid("unknown membership change")
     }
   }
 
   private static func readNodes(_ reader: inout ByteReader) throws(DecodeError) -> [NodeID] {
     let count = try reader.readVarint()
-    guard count <= UInt64(Configuration.membersMax) else { throw .invalid("more nodes than a change may name") }
+    guard count <= UInt64(Configuration.membersMax) else { throw .invalid("too many nodes in membership change") }
     var nodes: [NodeID] = []
     for _ in 0..<count { nodes.append(try reader.readNode()) }
     return nodes
@@ -213,7 +213,7 @@ extension ByteReader {
   mutating func readNode() throws(DecodeError) -> NodeID { NodeID(try readNumber()) }
 
   mutating func readNumber() throws(DecodeError) -> UInt32 {
-    guard let number = UInt32(exactly: try readVarint()) else { throw .invalid("a number over 32 bits") }
+    guard let number = UInt32(exactly: try readVarint()) else { throw .invalid("number exceeds 32 bits") }
     return number
   }
 }
@@ -224,7 +224,7 @@ extension NodeRecord {
     writer.write(isRemoved)
     writer.writeSized(address)
   }
-  /// As it was asked for: what cannot be recorded is refused by who leads.
+  /// Decodes the record without validating it. The leader rejects a record that cannot be stored.
   init(from reader: inout ByteReader) throws(DecodeError) {
     let member = try reader.readMember()
     let isRemoved = try reader.readFlag()
@@ -261,7 +261,7 @@ extension Condition {
     case 0: self = .none
     case 1: self = .ifMatch(Timestamp(try reader.read()))
     case 2: self = .ifNoneMatch
-    default: throw .invalid("an unknown condition")
+    default: throw .invalid("unknown condition")
     }
   }
 }
@@ -293,7 +293,7 @@ extension Reply {
     writer.write(etag?.rawValue ?? 0)
     writer.writeOptional(location)
     writer.writeOptional(cursor)
-    // Zero is a moment: that of a table to which nothing was ever written.
+    // Zero cannot stand for nil: it is the timestamp of a table that was never written.
     writer.write(snapshot?.rawValue ?? .max)
     writer.writeSized(body)
     writer.write(UInt8((problem == nil ? 0 : 1) | (isReplayed ? 2 : 0) | (responseBytesNeeded == nil ? 0 : 4)))
@@ -306,11 +306,11 @@ extension Reply {
     self.init(status: status, etag: etag == 0 ? nil : Timestamp(etag))
     location = try reader.readOptionalBytes()
     cursor = try reader.readOptionalBytes()
-    let moment: UInt64 = try reader.read()
-    snapshot = moment == .max ? nil : Timestamp(moment)
+    let timestamp: UInt64 = try reader.read()
+    snapshot = timestamp == .max ? nil : Timestamp(timestamp)
     body = try reader.readOwned(limit: PeerLimits.bodyBytesMax)
     let flags: UInt8 = try reader.read()
-    guard flags <= 7 else { throw .invalid("a reply with unknown flags") }
+    guard flags <= 7 else { throw .invalid("unknown flags in reply") }
     isReplayed = flags & 2 != 0
     problem = flags & 1 != 0 ? try Problem(from: &reader) : nil
     responseBytesNeeded = flags & 4 != 0 ? Int(try reader.read(UInt32.self)) : nil
@@ -331,14 +331,14 @@ extension Problem {
   }
   init(from reader: inout ByteReader) throws(DecodeError) {
     guard let code = ErrorCode(rawValue: try reader.read()), let retry = Retry(rawValue: try reader.read()) else {
-      throw .invalid("an unknown error code")
+      throw .invalid("unknown error code")
     }
     self.init(code, try reader.readText(limit: PeerLimits.textBytesMax), retry: retry)
     leader = try reader.readOptionalText()
     table = try reader.readOptionalText()
     key = try reader.readOptionalText()
     let position = try reader.readVarint()
-    guard position <= PeerLimits.operationsMax else { throw .invalid("a position beyond every batch") }
+    guard position <= PeerLimits.operationsMax else { throw .invalid("batch position out of range") }
     operation = position == 0 ? nil : Int(position - 1)
     let version: UInt64 = try reader.read()
     currentETag = version == 0 ? nil : Timestamp(version)

@@ -1,9 +1,10 @@
 import FSPrimitives
 import FSTables
 
-// What a client asks and what it gets, free of HTTP: the edge translates both ways, the simulator speaks this directly.
+// Requests and replies, independent of HTTP. The server translates in both directions; the simulator uses these types
+// directly.
 
-/// The edge's name of a request that waits for its reply. Opaque to the node.
+/// The server's identifier for a pending request. It is opaque to the node.
 package struct RequestID: Hashable, Sendable {
   package var rawValue: UInt64
   package init(_ rawValue: UInt64) { self.rawValue = rawValue }
@@ -29,7 +30,7 @@ package struct ScanQuery: Equatable, Sendable {
   package var order: [UInt8]?
   package var columns: [UInt8]?
   package var cursor: [UInt8]?
-  /// One row a line instead of an object with an array: what a stream of pages is made of.
+  /// Whether to return one row per line instead of an object with an array. Streamed scans use this format.
   package var lines = false
   /// See `ScanParameters.hasTextBounds`.
   package var hasTextBounds = false
@@ -37,102 +38,104 @@ package struct ScanQuery: Equatable, Sendable {
 }
 
 package enum Operation: Equatable, Sendable {
-  /// `columns` as in the URL: names with commas between.
+  /// `columns` is a comma-separated list of names, as in the URL.
   case get(RowPath, columns: [UInt8]?)
   case put(RowPath, body: [UInt8], Condition)
   case patch(RowPath, body: [UInt8], Condition)
   case delete(RowPath, Condition)
   case scan(ScanQuery)
   case lookup(body: [UInt8])
-  /// A get, scan or lookup of the rows as the command with this version left them.
+  /// A get, scan or lookup that reads the rows as of this timestamp.
   indirect case snapshot(Timestamp, Operation)
-  /// A get, scan or lookup of the rows as the node that is asked has them, with how old they can be.
+  /// A get, scan or lookup served from the receiving node's own replica. The reply includes a bound on staleness.
   indirect case follower(Operation)
-  /// A put, patch, delete or batch that takes effect once, however often it is sent.
-  indirect case once(IdempotencyKey, Operation)
-  /// The version of the last command that the leader has applied.
-  case presentVersion
-  /// So many timestamps that follow each other. Of the system's shard.
+  /// A put, patch, delete or batch that takes effect once, no matter how often it is sent.
+  indirect case idempotent(IdempotencyKey, Operation)
+  /// Returns the version of the last command that the leader has applied.
+  case latestVersion
+  /// Allocates this many consecutive timestamps. Served by the system shard.
   case takeTimestamps(UInt32)
   case batch(body: [UInt8])
   case createTable(body: [UInt8])
   case listTables
   case describeTable(String)
-  /// Where the tables are led; or one of them.
+  /// Lists the shards of one table, or of all tables, with their leaders.
   case listShards(table: String?)
   case dropTable(String)
-  /// Tokens and client certificates are revoked by serial (in any spelling).
+  /// Revokes a token or client certificate by its serial, which need not be normalized.
   case revoke(kind: Revocation.Kind, serial: String)
-  /// A node joins, is reached elsewhere, or is removed: what the address book says of it from now on.
+  /// Sets a node's entry in the node directory, when the node joins, changes its address or is removed.
   case setNode(NodeRecord)
-  /// The node, which has no replica any more, does not belong to the cluster.
+  /// Removes a node that has no replicas left from the cluster.
   case removeNode(NodeID)
   case changeMembers(NodesChange)
-  /// By the holder of the token with this serial.
+  /// A join step by the holder of the token with this serial.
   indirect case join(token: String, JoinStep)
-  /// Keeps the present for reads of the past, for so many milliseconds.
+  /// Pins a snapshot of the latest version for `milliseconds`.
   case pinSnapshot(owner: String, milliseconds: UInt32)
   /// Makes a pinned snapshot expire `milliseconds` from now.
   case renewSnapshot(Timestamp, milliseconds: UInt32)
   case releaseSnapshot(Timestamp)
   case listSnapshots
-  /// What a table's shard is asked by the system's.
-  indirect case steer(ShardID, ShardOrder)
-  /// Begins or cancels a job.
-  case job(JobOrder)
+  /// A command from the system shard's leader to a user shard.
+  indirect case shardAdmin(ShardID, ShardAdminCommand)
+  /// Starts or cancels a job.
+  case job(JobRequest)
   case listJobs(JobQuery)
-  /// Hand the shard's leadership to a node.
+  /// Transfers the shard's leadership to a node.
   case transferLeadership(ShardID, to: NodeID)
-  /// `/v1/cluster` and `/v1/nodes`: answered by any node from what the nodes say of themselves.
+  /// `/v1/cluster` and `/v1/nodes`. Any node serves them by collecting the status of all nodes.
   case clusterStatus
   case nodesStatus
-  /// The cluster goes on without these nodes, though they were a majority. Nil: only what that would mean.
+  /// Recovers the cluster without the `lost` nodes, even though they were a majority. With nil, only returns the
+  /// recovery plan.
   case recover(lost: [NodeID]?)
 
   /// The largest count of `takeTimestamps`.
   static let timestampsMax = 1 << 18
 
-  /// Writes are not sent twice, but for `once`: after a lost connection their outcome is unknown.
+  /// Whether the operation changes state. Writes other than `idempotent` are never resent, so their outcome is unknown
+  /// after a lost connection.
   package var isWrite: Bool {
     switch self {
-    case .get, .scan, .lookup, .snapshot, .follower, .presentVersion, .takeTimestamps, .listTables, .describeTable,
+    case .get, .scan, .lookup, .snapshot, .follower, .latestVersion, .takeTimestamps, .listTables, .describeTable,
       .listShards, .listSnapshots, .listJobs, .clusterStatus, .nodesStatus, .recover:
       false
-    case .steer(_, let order): order.isWrite
+    case .shardAdmin(_, let command): command.isWrite
     default: true
     }
   }
 
-  /// Asked of the nodes, not of a shard: any node answers, also one that failed or drains.
-  package var isAboutNodes: Bool {
+  /// Whether the operation concerns nodes rather than a shard. Any node serves it, even a failed or draining one.
+  package var isNodeLevel: Bool {
     switch self {
     case .clusterStatus, .nodesStatus, .recover: true
     default: false
     }
   }
 
-  /// Never sent on to another node.
-  package var isAnsweredHere: Bool { if case .follower = self { true } else { isAboutNodes } }
+  /// Whether the operation is never forwarded to another node.
+  package var isServedLocally: Bool { if case .follower = self { true } else { isNodeLevel } }
 
-  var isReadOfRows: Bool { !isWrite && !isAboutNodes }
+  var isRowRead: Bool { !isWrite && !isNodeLevel }
 
-  /// Whether it can be asked of a snapshot.
-  package var hasSnapshots: Bool {
+  /// Whether the operation can read from a snapshot.
+  package var supportsSnapshots: Bool {
     switch self {
     case .get, .scan, .lookup: true
     default: false
     }
   }
 
-  /// Whether it can have an idempotency key.
-  package var isWriteOfRows: Bool {
+  /// Whether the operation writes rows, and so can have an idempotency key.
+  package var isRowWrite: Bool {
     switch self {
     case .put, .patch, .delete, .batch: true
     default: false
     }
   }
 
-  /// Bytes that the request holds while it waits, for the budget.
+  /// The approximate memory that the pending request holds, in bytes. It counts against the request budget.
   package var byteCount: Int {
     switch self {
     case .get(let path, _), .delete(let path, _): path.key.count + 64
@@ -140,7 +143,7 @@ package enum Operation: Equatable, Sendable {
     case .lookup(let body), .batch(let body), .createTable(let body): body.count + 64
     case .scan(let query): (query.start?.count ?? 0) + (query.end?.count ?? 0) + (query.cursor?.count ?? 0) + 128
     case .snapshot(_, let read), .follower(let read): read.byteCount
-    case .once(let key, let write): write.byteCount + key.key.count + 64
+    case .idempotent(let key, let write): write.byteCount + key.key.count + 64
     case .setNode(let record): record.address.utf8.count + 64
     case .pinSnapshot(let owner, _): owner.utf8.count + 64
     default: 64
@@ -152,7 +155,7 @@ package struct Request: Equatable, Sendable {
   package var id: RequestID
   package var deadline: Instant
   package var operation: Operation
-  /// Its client routes itself: where it would be forwarded, the answer says who leads.
+  /// Whether the client does its own routing. If so, the node replies with the leader's name instead of forwarding.
   package var isDirect: Bool
   /// The response limit of a get, scan or lookup, in bytes. A scan page ends at about this size. A read that cannot return
   /// anything within it gets a reply with `responseBytesNeeded`. Single rows are measured by their stored size.
@@ -165,18 +168,18 @@ package struct Request: Equatable, Sendable {
   }
 }
 
-/// A finished answer. `body` is JSON (or lines of it); headers stand in fields of their own.
+/// A complete reply. `body` is JSON or JSON lines; values for HTTP headers have their own fields.
 package struct Reply: Equatable, Sendable {
   package var status: UInt16
-  /// It is the answer to an earlier request with the same idempotency key.
+  /// Whether this is the stored reply to an earlier request with the same idempotency key.
   package var isReplayed = false
   package var etag: Timestamp?
   package var location: [UInt8]?
-  /// Where a scan goes on; only with `lines`, otherwise it stands in the body.
+  /// The cursor at which a scan continues. Set only with `lines`; otherwise the cursor is in the body.
   package var cursor: [UInt8]?
-  /// The moment that a scan or a lookup shows: the version of the last command that counted.
+  /// The read timestamp of a scan or lookup: the version of the last command that it reflects.
   package var snapshot: Timestamp?
-  /// How old what is shown can be; only of reads that a follower answers.
+  /// An upper bound on the age of the data. Set only for follower reads.
   package var staleness: Nanoseconds?
   package var body: [UInt8]
   package var problem: Problem?

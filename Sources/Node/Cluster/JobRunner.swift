@@ -4,46 +4,47 @@ import FSRaft
 import FSSchema
 import FSTables
 
-// Jobs, at the leader of the system's shard: it has the scheduler begin them, and brings each to its end by orders to the shards' leaders.
+// Jobs run on the system shard's leader. The scheduler starts them, and the job runner completes each one by sending
+// commands to shard leaders.
 //
-//     move    place, again and again ─► the shard reports those voters
-//     split   the new shard has a leader ─► split ─► the parent's span says whether it was done ─► checkpoints hold the new one
-//     merge   freeze the right one ─► piece, absorb, piece, absorb … ─► the left one's span has grown
+//     move    send `place` repeatedly ─► the shard reports the new voters
+//     split   the new shard has a leader ─► split ─► the parent's span shows the result ─► checkpoint the new shard
+//     merge   freeze the right shard ─► read chunk, absorb, read chunk, absorb … ─► the left shard's span has grown
 //
-// All that has to last stands in the catalog and in the shards. A new leader begins each job at its first step, and orders that were carried out
-// already do nothing.
+// All durable state is in the catalog and in the shards. A new leader restarts each job at its first step, and commands
+// that were already executed have no effect.
 
 struct JobWork {
-  /// Splits and merges that the scheduler has under way: each takes room that nobody has set aside.
-  static let reshapesMax = 4
+  /// The maximum number of concurrent splits and merges that the scheduler starts. Each needs unreserved disk space.
+  static let splitsAndMergesMax = 4
   static let retryInterval = Nanoseconds.milliseconds(200)
   static let scheduleInterval = Nanoseconds.milliseconds(500)
-  /// Without news: cool-downs end by themselves.
+  /// The scheduler's interval when there are no new reports. It still has to run, because cool-downs expire.
   static let idleInterval = Nanoseconds.seconds(5)
-  /// When that has brought nothing either, and there are many shards: a look at one takes some microseconds.
+  /// Lengthens the idle interval with the number of shards after an idle run, since each shard costs microseconds.
   static let idleIntervalPerShard = Nanoseconds.milliseconds(12)
-  /// How long an answer about balance is given again, so that asking often takes little of the leader's time.
-  static let verdictPerShard = Nanoseconds.milliseconds(1)
+  /// How long the result of a balance check is cached, per shard, so that frequent polling costs the leader little.
+  static let balanceCacheTimePerShard = Nanoseconds.milliseconds(1)
 
   var dueAt = Instant.zero
-  /// When nodes that have left are looked for again.
-  var leaversAt = Instant.zero
-  /// Of jobs under way. Only looked up.
+  /// The time of the next check for removed nodes that shards still need.
+  var removedNodesCheckAt = Instant.zero
+  /// The progress of running jobs, by job ID. Never iterated.
   var progress: [UInt64: JobProgress] = [:]
-  /// Something was reported since the scheduler last looked; when that was, and what it saw of the nodes.
-  var hasNews = true
+  /// Whether a report has arrived since the scheduler last ran. `scheduledAt` and `nodes` describe that run.
+  var hasNewReports = true
   var scheduledAt = Instant.zero
-  /// Until it looks again without news.
+  /// The delay until the scheduler's next run if no report arrives.
   var idlePause = idleInterval
   var nodes: [NodeView] = []
-  /// Its last decisions are in the catalog when this is applied.
+  /// Once this index is applied, the scheduler's last decisions are in the catalog.
   var decidedThrough = LogIndex.zero
 }
 
 struct JobProgress {
   enum Step: Equatable {
     case first
-    /// Of a merge whose right shard is frozen.
+    /// Reads the next chunk of a merge, after the right shard is frozen.
     case read(from: [UInt8])
     case absorb([UInt8], next: [UInt8]?)
     case end(Job.State, why: String?)
@@ -51,9 +52,9 @@ struct JobProgress {
 
   let begunAt: Instant
   var step = Step.first
-  /// `.never` while an order is under way.
+  /// The time of the next step; `.never` while a command is in flight.
   var dueAt = Instant.zero
-  /// What its last order was refused with.
+  /// The reason why the last command was rejected.
   var obstacle: String?
 }
 
@@ -93,14 +94,14 @@ final class JobRunner {
     self.placementAdvisor = placementAdvisor
   }
 
-  /// At the end of a turn.
+  /// Advances the running jobs and runs the scheduler if it is due. Called at the end of a turn.
   func runJobs() {
     jobs.dueAt = lane.now + JobWork.scheduleInterval
-    keepLeaversInformed()
+    keepRemovedNodesInformed()
     guard let committed = lane.system.raft.committedInTerm, lane.system.appliedIndex >= committed,
-      !lane.system.hasLostState,
+      !lane.system.lacksState,
       !lane.system.raft.isTransferring,
-      spaceBudget.hasRoomForOwnWork(of: lane.system)
+      spaceBudget.hasSpaceForInternalCommands(of: lane.system)
     else { return jobs.dueAt = lane.now + .milliseconds(20) }
     let (running, nodes) = (lane.catalog.jobs.filter { !$0.isOver }, placementAdvisor.nodeViews)
     placementAdvisor.observe(nodes)
@@ -109,7 +110,7 @@ final class JobRunner {
       advance(job, nodes)
       jobs.dueAt = min(jobs.dueAt, jobs.progress[job.id]?.dueAt ?? .never)
     }
-    let pause = nodes != jobs.nodes ? .zero : jobs.hasNews ? JobWork.scheduleInterval : jobs.idlePause
+    let pause = nodes != jobs.nodes ? .zero : jobs.hasNewReports ? JobWork.scheduleInterval : jobs.idlePause
     if lane.now >= jobs.scheduledAt + pause, lane.system.appliedIndex >= jobs.decidedThrough {
       schedule(nodes, beside: running)
     }
@@ -124,26 +125,26 @@ final class JobRunner {
     leadership.offerLeadership(lane.system, because: .mostWrites, among: [successor.member])
   }
 
-  /// Starts afresh, because this node has become the leader of the system shard.
+  /// Resets all state, because this node has become the leader of the system shard.
   func restart() { jobs = JobWork() }
 
   /// Makes the jobs run at the end of this turn.
   func runSoon() { jobs.dueAt = lane.now }
 
   /// Notes that a shard's leader has reported something that the scheduler has not seen.
-  func noteNews() { jobs.hasNews = true }
+  func noteNewReport() { jobs.hasNewReports = true }
 
-  /// A job has begun, or has another state.
+  /// Handles a job that has started or changed its state.
   func jobChanged(_ id: UInt64) {
     guard let job = lane.catalog.job(id) else { return }
     jobs.dueAt = lane.now
-    lane.effects.notices.append(.job(id, "\(job.kind) \(job.state): \(job.subject), as \(job.reason)"))
-    // Other nodes route by it, or have a replica to make.
+    lane.effects.notices.append(.job(id, "\(job.kind) \(job.state): \(job.subject), because \(job.reason)"))
+    // Other nodes need the change soon, to route requests or to create a replica.
     if job.changesSpans { raftDriver.stepRaft(lane.system, .commitUrgent) }
     if job.state == .saving { jobs.progress[id] = nil }
     guard job.isOver else { return }
-    (jobs.progress[id], jobs.hasNews) = (nil, true)
-    // What had to be given up is not tried again soon.
+    (jobs.progress[id], jobs.hasNewReports) = (nil, true)
+    // Back off, so that a cancelled job is not retried soon.
     let pause = job.state == .cancelled ? Nanoseconds(10 * lane.settings.placement.coolDown.rawValue) : .zero
     for shard in job.shards { replicaSet.replica(shard)?.place.jobAt = lane.now + pause }
   }
@@ -156,23 +157,23 @@ final class JobRunner {
       (progress.step, progress.dueAt) = (end, lane.now)
     }
     guard lane.now >= progress.dueAt else { return }
-    let order = order(for: job, progress.step, nodes)
+    let command = command(for: job, progress.step, nodes)
     progress.dueAt =
-      order != nil
+      command != nil
       ? .never
       : lane.now + (job.kind == .split && progress.step == .first ? .milliseconds(20) : JobWork.scheduleInterval)
     jobs.progress[job.id] = progress
-    if let order {
+    if let command {
       router.admit(
         PendingRequest(
           origin: .job(job.id, lane.system.raft.term), deadline: lane.now + .seconds(2),
-          shard: replicaSet.shard(of: order),
-          operation: order, stage: .waitingForLeader))
+          shard: replicaSet.shard(of: command),
+          operation: command, stage: .waitingForLeader))
     } else if case .end(let state, let why) = progress.step {
       var ended = job
-      (ended.state, ended.reason) = (state, job.reason + (why.map { "; given up: \($0)" } ?? ""))
+      (ended.state, ended.reason) = (state, job.reason + (why.map { "; cancelled: \($0)" } ?? ""))
       lane.commands.set(ended)
-      proposer.batchOwn(lane.system)
+      proposer.batchInternal(lane.system)
     }
   }
 
@@ -181,7 +182,8 @@ final class JobRunner {
     return job.kind != .drain && catalog.shard(job.shard).map { catalog.dropping.contains($0.table) } ?? true
   }
 
-  /// How it ends without another order. A split or merge ends only by what its shard says.
+  /// Returns the final step if the job ends without another command. Unless its table is dropped, a split or merge ends
+  /// only through its shard's reply.
   private func outcome(of job: Job, _ nodes: [NodeView]) -> JobProgress.Step? {
     if isDropped(job) { return .end(.cancelled, why: "its table was dropped") }
     guard !job.changesSpans else { return nil }
@@ -197,25 +199,25 @@ final class JobRunner {
       let isWaitedFor = job.kind == .move && report?.configuration.isVoter(member) == false
       let isLate = jobs.progress[job.id].map { lane.now - $0.begunAt >= lane.settings.placement.deadAfter } ?? false
       if isWaitedFor, isLate, node.state == .degraded {
-        return .end(.cancelled, why: "\(member) has no room, or is slow")
+        return .end(.cancelled, why: "\(member) is low on disk space or slow")
       }
-      if isWaitedFor, node.state == .dead { return .end(.cancelled, why: "\(member) does not answer") }
+      if isWaitedFor, node.state == .dead { return .end(.cancelled, why: "\(member) is not responding") }
     }
     return nil
   }
 
-  private func order(for job: Job, _ step: JobProgress.Step, _ nodes: [NodeView]) -> Operation? {
+  private func command(for job: Job, _ step: JobProgress.Step, _ nodes: [NodeView]) -> Operation? {
     func splitOrMerge(_ shard: ShardID, _ step: SplitMergeCommand.Step) -> Operation? {
-      lane.catalog.shard(shard).map { .steer(shard, .splitOrMerge(SplitMergeCommand(step, epoch: $0.span.epoch))) }
+      lane.catalog.shard(shard).map { .shardAdmin(shard, .splitOrMerge(SplitMergeCommand(step, epoch: $0.span.epoch))) }
     }
     let isCancelled = job.state == .cancelling
     switch (job.kind, step) {
     case (_, .end): return nil
-    case (_, .read(let start)): return .steer(job.other, .piece(from: start))
-    case (_, .absorb(let piece, _)): return splitOrMerge(job.shard, .absorb(piece))
-    case (.move, _): return .steer(job.shard, .place(job.members.map(Member.init)))
+    case (_, .read(let start)): return .shardAdmin(job.other, .readChunk(from: start))
+    case (_, .absorb(let chunk, _)): return splitOrMerge(job.shard, .absorb(chunk))
+    case (.move, _): return .shardAdmin(job.shard, .place(job.members.map(Member.init)))
     case (.leader, _): return .transferLeadership(job.shard, to: job.members[0].node)
-    case (.split, _) where job.state == .saving: return .steer(job.other, .confirmSaved)
+    case (.split, _) where job.state == .saving: return .shardAdmin(job.other, .confirmSaved)
     case (.split, _) where isCancelled: return splitOrMerge(job.shard, .fence)
     case (.split, _):
       return router.liveLeader(of: job.other) == nil
@@ -225,27 +227,27 @@ final class JobRunner {
       guard router.liveLeader(of: job.shard) != nil, let left = replicaSet.replica(job.shard)?.place.report else {
         return nil
       }
-      // What is frozen cannot go back.
+      // A freeze cannot be undone, so the left shard must be able to take the rows.
       let isReady =
         left.epoch == lane.catalog.shard(job.shard)?.span.epoch
         && !nodes.contains { $0.state == .degraded && left.configuration.contains($0.member) }
       return splitOrMerge(job.other, isReady ? .freeze : .fence)
     case (.drain, _):
-      guard job.members == [lane.settings.me.founder] else { return nil }
+      guard job.members == [lane.settings.me.initialVoter] else { return nil }
       return nodes.filter { $0.state <= .suspect }.min { $0.state < $1.state }.map {
         .transferLeadership(lane.system.shard, to: $0.member.node)
       }
     }
   }
 
-  /// The answer to an order that was given in this term.
-  func jobAnswered(_ id: UInt64, _ term: Term, _ reply: Reply) {
+  /// Handles the reply to a job's command. Replies from an earlier term are ignored.
+  func handleJobReply(_ id: UInt64, _ term: Term, _ reply: Reply) {
     guard lane.system.isLeader, lane.system.raft.term == term, var progress = jobs.progress[id],
       let job = lane.catalog.job(id)
     else { return }
     progress.obstacle = reply.problem?.detail
     let next =
-      if let problem = reply.problem { step(of: job, after: progress.step, refusedWith: problem) } else {
+      if let problem = reply.problem { step(of: job, after: progress.step, rejectedWith: problem) } else {
         step(of: job, after: progress.step, reply)
       }
     (progress.step, progress.dueAt) = (next ?? progress.step, next == nil ? lane.now + JobWork.retryInterval : lane.now)
@@ -253,21 +255,24 @@ final class JobRunner {
     jobs.dueAt = min(jobs.dueAt, progress.dueAt)
   }
 
-  /// Nil: the same again. A node that takes writes may yet have too little room to prepare a whole piece.
-  private func step(of job: Job, after step: JobProgress.Step, refusedWith problem: Problem) -> JobProgress.Step? {
+  /// Returns the step after a rejected command, or nil to retry it. A chunk is halved after `diskFull`, because a node
+  /// that accepts writes may still lack the space to prepare a whole chunk.
+  private func step(of job: Job, after step: JobProgress.Step, rejectedWith problem: Problem) -> JobProgress.Step? {
     if job.kind == .leader { return .end(.cancelled, why: problem.detail) }
-    guard case .absorb(let piece, _) = step, problem.code == .diskFull else { return nil }
-    return SplitMergeCommand.half(of: piece).map { .absorb($0.bytes, next: $0.next) }
+    guard case .absorb(let chunk, _) = step, problem.code == .diskFull else { return nil }
+    return SplitMergeCommand.half(of: chunk).map { .absorb($0.bytes, next: $0.next) }
   }
 
-  /// Nil: the same again.
+  /// Returns the step after a successful command, or nil to send the command again.
   private func step(of job: Job, after step: JobProgress.Step, _ reply: Reply) -> JobProgress.Step? {
     if job.kind == .leader || job.state == .saving && reply.status == 204 { return .end(.done, why: nil) }
     if case .read = step { return .absorb(reply.body, next: reply.cursor) }
     guard job.changesSpans, job.state != .saving,
       let span = try? decode(reply.body, { (reader) throws(DecodeError) in try ShardSpan(from: &reader) })
     else { return nil }
-    func refused(_ why: String) -> JobProgress.Step { .end(.cancelled, why: job.state == .cancelling ? nil : why) }
+    func cancelledStep(_ why: String) -> JobProgress.Step {
+      .end(.cancelled, why: job.state == .cancelling ? nil : why)
+    }
     if case .absorb(_, let next) = step {
       let catalog = lane.catalog
       let hasGrown =
@@ -277,64 +282,68 @@ final class JobRunner {
     if job.kind == .split {
       return span.end == job.key
         ? .end(.saving, why: nil)
-        : refused("its members changed, or it has too many older versions and idempotency keys to copy them")
+        : cancelledStep(
+          "the shard's members changed, or it has too many retained versions and idempotency keys to copy")
     }
     return span.isFrozen
       ? .read(from: [])
-      : refused(
-        "shard \(job.other.rawValue) keeps older versions of rows or has grown, or the other one cannot take them")
+      : cancelledStep(
+        "shard \(job.other.rawValue) has retained versions or is too large, or the other shard cannot take its rows")
   }
 
   private func schedule(_ nodes: [NodeView], beside running: [Job]) {
-    let isQuiet = !jobs.hasNews && nodes == jobs.nodes
-    (jobs.hasNews, jobs.scheduledAt, jobs.nodes) = (false, lane.now, nodes)
+    let isQuiet = !jobs.hasNewReports && nodes == jobs.nodes
+    (jobs.hasNewReports, jobs.scheduledAt, jobs.nodes) = (false, lane.now, nodes)
     let byShard = Dictionary(running.flatMap { job in job.shards.map { ($0, job) } }) { first, _ in first }
     let views = lane.catalog.servingShards.map { placementAdvisor.view(of: $0, byShard[$0.id]) }
     let quietPause = Nanoseconds(JobWork.idleIntervalPerShard.rawValue * UInt64(views.count))
     jobs.idlePause = max(JobWork.idleInterval, isQuiet ? quietPause : .zero)
     var rules = lane.settings.placement
-    // Nothing is evened out by half a picture, nor among nodes that are about to change.
+    // Do not rebalance on incomplete reports, or while the membership is changing.
     rules.balances =
       rules.balances && lane.system.raft.configuration.isSettled
       && lane.now - placementAdvisor.leadingSince >= rules.coolDown
-    // Some room is left for operators.
+    // Reserve some job slots for operators.
     let decisions = Scheduler(nodes: nodes, shards: views, settings: rules).decisions(
       countMax: TableLimits.runningJobsMax - 32 - running.count)
     guard !decisions.isEmpty else { return }
-    var reshapes = running.count(where: \.changesSpans)
+    var splitsAndMerges = running.count(where: \.changesSpans)
     for decision in decisions {
       let job = placementAdvisor.job(for: decision)
-      if job.changesSpans { reshapes += 1 }
-      guard !job.changesSpans || reshapes <= JobWork.reshapesMax else { continue }
+      if job.changesSpans { splitsAndMerges += 1 }
+      guard !job.changesSpans || splitsAndMerges <= JobWork.splitsAndMergesMax else { continue }
       lane.commands.set(job)
-      proposer.batchOwn(lane.system)
+      proposer.batchInternal(lane.system)
     }
     proposer.proposeBatch(lane.system)
     jobs.decidedThrough = lane.system.raft.lastIndex
   }
 
-  // MARK: - Nodes that have left
+  // MARK: - Removed nodes
 
-  /// A node that has left goes on getting the catalog while a shard counts on it: it has to know that shard, what is split from it, and the
-  /// nodes that take it over (Docs/Decisions/0035).
-  private func keepLeaversInformed() {
-    guard lane.now >= jobs.leaversAt else { return }
-    jobs.leaversAt = lane.now + .milliseconds(250)
+  /// Keeps replicating the catalog to a removed node while it is still a voter of some shard. The node has to know that
+  /// shard, the shards split from it, and the nodes that take it over (Docs/Decisions/0035).
+  private func keepRemovedNodesInformed() {
+    guard lane.now >= jobs.removedNodesCheckAt else { return }
+    jobs.removedNodesCheckAt = lane.now + .milliseconds(250)
     for node in peerSet.peers.map(\.node)
     where lane.system.raft.configuration.membership(of: node) == nil && peerSet.isHeard(node) {
       if let member = voter(on: node) { raftDriver.stepRaft(lane.system, .stillNeeded(member)) }
     }
   }
 
-  /// Of any table's shard. Not a data directory that the address book has another one for.
+  /// Returns the member on `node` that is a voter of some user shard. Ignores an incarnation that differs from the one
+  /// in the node directory.
   private func voter(on node: NodeID) -> Member? {
     let catalog = lane.catalog
     let recorded = catalog.node(node)?.incarnation
-    func isIt(_ member: Member) -> Bool { member.node == node && member.incarnation == recorded ?? member.incarnation }
+    func matches(_ member: Member) -> Bool {
+      member.node == node && member.incarnation == recorded ?? member.incarnation
+    }
     for replica in replicaSet.replicas where replica !== lane.system {
       let members = replica.members
       let voters = members.isKnown ? members.voters : catalog.shard(replica.shard)?.initialVoters.map(Member.init) ?? []
-      if let member = voters.first(where: isIt) ?? members.outgoing.first(where: isIt) { return member }
+      if let member = voters.first(where: matches) ?? members.outgoing.first(where: matches) { return member }
     }
     return nil
   }

@@ -5,15 +5,15 @@ import FSRaft
 import FSSchema
 import FSTables
 
-// Which nodes have replicas: what is asked for, and what is under way. The system's shard has all of them as voters; the scheduler
-// brings the tables' shards to those (JobRunner.swift).
+// Cluster membership. Every member is a voter of the system shard, and the scheduler moves the user shards onto the
+// members (JobRunner.swift).
 //
-// A request names nodes to add and to remove, and is answered when the first step is committed; the rest follows by itself
-// (Raft+Membership.swift). A node is added in the incarnation that the address book has of it, so one that lost its data can
-// come back under its name: it takes the place of what it was. Who is removed keeps a record: with the incarnation that it had,
-// so that it may be told.
+// A request names the nodes to add and to remove. It gets its reply when the first step is committed, and Raft
+// completes the remaining steps (Raft+Membership.swift). A node is added with the incarnation in the node directory, so
+// a node that lost its data can rejoin under the same name and replace its old incarnation. A removed node keeps its
+// record, with its last incarnation, so that it can be notified of the removal.
 
-/// The voters that a leader works towards, for as long as it is reminded of them.
+/// The target voters of a shard. The leader works towards them only while the command keeps being renewed.
 struct Move {
   let voters: [Member]
   var until = Instant.zero
@@ -56,8 +56,8 @@ final class Membership {
       let (before, wanted) = (replica.raft.configuration.voters, try memberChange(replica, change))
       if case .voters(let goal) = wanted {
         let leaving = before.filter { !goal.contains($0) }
-        try placementAdvisor.checkCanDoWithout(leaving)
-        try placementAdvisor.checkPlaces(for: leaving, among: goal)
+        try placementAdvisor.checkCanRemove(leaving)
+        try placementAdvisor.checkReplacements(for: leaving, among: goal)
       }
       try append(replica, wanted, for: handle)
       recordLeaving(replica, before, wanted)
@@ -71,21 +71,21 @@ final class Membership {
       router.setStage(.appended(proposal.index), of: handle)
       replica.proposals.appended.append(AppendedEntry(index: proposal.index, term: proposal.term, handles: [handle]))
     } catch {
-      raftDriver.carryOutRaft(replica)
+      raftDriver.performRaftEffects(replica)
       throw Problem(error)
     }
-    raftDriver.carryOutRaft(replica)
+    raftDriver.performRaftEffects(replica)
   }
 
-  // MARK: A table's shard
+  // MARK: User shards
 
-  /// This node leads it, and is told which voters it is to have.
+  /// Sets or renews the target voters of a shard that this node leads.
   func place(_ replica: Replica, on voters: [Member]) {
     if replica.membership.move?.voters != voters {
       (replica.membership.move, replica.membership.membersAt) = (Move(voters: voters), lane.now)
     }
     replica.membership.move?.until = lane.now + .seconds(1)
-    // Whoever asks may have missed that it is done.
+    // Report again, because the job runner may have missed that the move is complete.
     activity.noteChanged(replica)
     replicaSet.touch(replica)
   }
@@ -97,27 +97,31 @@ final class Membership {
     else {
       return (replica.membership.move, replica.membership.membersAt) = (nil, .never)
     }
-    // It does not become quiescent before.
+    // The shard must not become quiescent before the move is complete.
     replica.raft.isInUse = true
     guard lane.now >= replica.membership.membersAt else { return }
     replica.membership.membersAt = lane.now + Self.membersInterval
     if !move.voters.contains(lane.settings.me), !move.hasOffered {
-      // A node that leaves may be refused by clients, and far from the timestamps: somebody who stays is to see to it.
+      // Clients may reject a node that is leaving, and it may be far from the timestamp oracle. A voter that stays
+      // should lead the move.
       replica.membership.move?.hasOffered = true
       leadership.offerLeadership(replica, because: .leaving, among: move.voters)
     }
     let isOnTheWay = !own.isSettled && (own.outgoing.isEmpty ? own.goal : own.voters) == move.voters
     guard !isOnTheWay, !own.isSettled || keepsState(replica, on: move.voters) else { return }
-    // What is refused is tried again.
+    // A rejected change is retried at the next interval.
     _ = try? raftDriver.proposeMembers(own.isSettled ? .voters(move.voters) : .cancel, to: replica)
     activity.noteChanged(replica)
-    raftDriver.carryOutRaft(replica)
+    raftDriver.performRaftEffects(replica)
   }
 
-  /// Nobody goes unless a majority of those to be has said that it has the state, or has to get it first; nor while somebody who stays is
-  /// getting it. Who is silent may be vacant, and gets no snapshot from those who have left.
+  /// Returns whether the shard's state survives a move to `voters`.
+  ///
+  /// A majority of the new voters must have confirmed that they have the state, or be new members, which receive it
+  /// before they vote. No remaining voter may be receiving a snapshot. A silent voter may be a placeholder, and it
+  /// could not get a snapshot from nodes that have left.
   private func keepsState(_ replica: Replica, on voters: [Member]) -> Bool {
-    guard !replica.hasLostState, replica.checkpoints.checkpointsToKeep == 0 else { return false }
+    guard !replica.lacksState, replica.checkpoints.checkpointsToKeep == 0 else { return false }
     let staying = replica.raft.followers.filter {
       voters.contains($0.member) && replica.raft.configuration.isVoter($0.member)
     }
@@ -133,10 +137,10 @@ final class Membership {
 
   func removed(_ replica: Replica, at index: LogIndex) {
     lane.effects.notices.append(.removed(replica.shard, index))
-    if replica.isNobody { router.nobodyIsKnown(replica) }
+    if replica.isRemovedWithoutLeader { router.leaderUnknownAfterRemoval(replica) }
   }
 
-  /// The first step is committed.
+  /// Replies to a membership request once its first step is committed.
   func membersChanged(_ replica: Replica, _ entry: Entry) {
     guard let appended = replica.proposals.appended.first, appended.index == entry.index, appended.term == entry.term
     else {
@@ -158,23 +162,23 @@ final class Membership {
     var goal = replica.raft.configuration.voters
     for node in remove {
       guard goal.contains(where: { $0.node == node }) else {
-        throw Problem(.nodeNotFound, "\(node) has no voting replica: see GET /v1/nodes for who has.")
+        throw Problem(.nodeNotFound, "\(node) is not a voter. GET /v1/nodes lists the voters.")
       }
       goal.removeAll { $0.node == node }
     }
     for node in add {
       guard let record = lane.catalog.node(node), !record.isRemoved else {
-        throw Problem(.nodeNotFound, "The address book has no \(node): record it first with PUT /v1/nodes/\(node).")
+        throw Problem(.nodeNotFound, "\(node) is not in the node directory. Add it first with PUT /v1/nodes/\(node).")
       }
       let member = Member(node: node, incarnation: record.incarnation)
-      guard !goal.contains(member) else { throw Problem(.conflict, "\(node) has a voting replica already.") }
+      guard !goal.contains(member) else { throw Problem(.conflict, "\(node) is already a voter.") }
       goal.removeAll { $0.node == node }
       goal.append(member)
     }
     return goal
   }
 
-  /// Those who leave and stand in configuration files only get a record, with this turn's commands.
+  /// Adds leaving nodes that are known only from configuration files to the node directory, in this turn's batch.
   private func recordLeaving(_ replica: Replica, _ before: [Member], _ change: MemberChange) {
     guard case .voters(let goal) = change else { return }
     for member in before where !goal.contains(member) {
@@ -186,30 +190,31 @@ final class Membership {
   }
 
   private func record(_ replica: Replica, _ record: NodeRecord) {
-    do throws(Rejection) { try lane.commands.setNode(record) } catch { return }  // an address that no record may have
-    proposer.batchOwn(replica)
+    do throws(Rejection) { try lane.commands.setNode(record) } catch { return }  // the address is not valid in a record
+    proposer.batchInternal(replica)
   }
 
-  /// Of a founder that was lost with the majority nothing was recorded: only the configuration file names it.
+  /// Returns the node's record. An initial voter that was lost with the majority has none, so its record is built from
+  /// the configuration file.
   func knownRecord(of node: NodeID) -> NodeRecord? {
     if let record = lane.catalog.node(node) { return record }
     let address = peerSet.nodeDirectory.addresses.first { $0.node == node }?.address
     return address.map { NodeRecord(node: node, incarnation: Incarnation(0), address: $0) }
   }
 
-  /// Why a node cannot be taken from the address book; nil when it can.
-  func refusesRemoval(_ replica: Replica, of node: NodeID) -> Problem? {
+  /// Returns the reason why `node` cannot be removed from the node directory, or nil if it can.
+  func removalProblem(_ replica: Replica, of node: NodeID) -> Problem? {
     if replica.raft.configuration.members.contains(where: { $0.node == node }) {
-      return Problem(.conflict, "\(node) has a replica: remove it from the members first (POST /v1/members).")
+      return Problem(.conflict, "\(node) is still a member. Remove it first with POST /v1/members.")
     }
     let left = replicaSet.replicas.count {
       !$0.hasSettledMembers(in: lane.system.raft.configuration) && $0.mayHave(node)
     }
     if left > 0 {
       return Problem(
-        .conflict, "\(node) still has replicas of \(left) shards, which are leaving it: repeat this in a moment.")
+        .conflict, "\(node) still has replicas of \(left) shards, which are being moved. Retry shortly.")
     }
-    // A move goes on by itself, also where nobody hears of it.
+    // A move can complete without being reported, so a shard without a leader may already be on the node.
     let moves = lane.catalog.jobs.filter { $0.kind == .move && $0.state != .done }
     let unheard = moves.first { (job: Job) in
       guard job.members.map(\.node).contains(node), replicaSet.replica(job.shard) != nil else { return false }
@@ -218,30 +223,31 @@ final class Membership {
     if let unheard {
       return Problem(
         .conflict,
-        "Job \(unheard.id) may have moved shard \(unheard.shard.rawValue) to \(node): repeat this when that has a leader."
+        "Job \(unheard.id) may have moved shard \(unheard.shard.rawValue) to \(node). Retry when the shard has a leader."
       )
     }
     if knownRecord(of: node) != nil { return nil }
-    return Problem(.nodeNotFound, "The address book has no \(node).")
+    return Problem(.nodeNotFound, "\(node) is not in the node directory.")
   }
 
   // MARK: - Joining
 
-  /// This node leads the system's shard, and its catalog is current.
+  /// Performs a join step. This node must lead the system shard and have an up-to-date catalog.
   func planJoin(_ token: String, _ step: JoinStep, _ handle: RequestHandle) throws(Problem) {
     guard case .enrol(let name, let incarnation, let address, let publicKey) = step else {
-      guard let node = joinStanding(token)?.record.node else { throw .notEnrolled }
+      guard let node = joinStatus(token)?.record.node else { throw .notEnrolled }
       return changeMembers(lane.system, handle, .nodes(add: [node], remove: []))
     }
     if let used = lane.catalog.join(token) {
-      guard used.incarnation == incarnation, used.publicKey == publicKey, joinStanding(token) != nil else {
-        throw Problem(.forbidden, "The token was used by \(used.node). Get another one by `fscluster token --join`.")
+      guard used.incarnation == incarnation, used.publicKey == publicKey, joinStatus(token) != nil else {
+        throw Problem(
+          .forbidden, "The token was already used by \(used.node). Create one with `fscluster token --join`.")
       }
       return router.finish(handle, Reply(status: 204))
     }
     let node = try unusedNumber(name)
     if let holder = peerSet.nodeDirectory.addresses.first(where: { $0.address == address }) {
-      throw Problem(.nodeInUse, "\(address) is the address of \(holder.node): give another one.")
+      throw Problem(.nodeInUse, "\(address) is already used by \(holder.node). Choose another address.")
     }
     do throws(Rejection) {
       try lane.commands.join(
@@ -256,17 +262,18 @@ final class Membership {
       + lane.system.raft.configuration.members.map(\.node)
     let node = wanted ?? NodeID(UInt32(clamping: UInt64(used.max()?.rawValue ?? 0) + 1))
     guard !used.contains(node) else {
-      throw Problem(.nodeInUse, "There is or was a node \(node), and no name comes again: give another one, or none.")
+      throw Problem(.nodeInUse, "The name \(node) is or was in use and cannot be reused. Choose another or omit it.")
     }
     return node
   }
 
-  /// Nil when the token is not known to be used, or its node was removed or built anew since.
-  func joinStanding(_ token: String) -> JoinStanding? {
+  /// Returns the progress of the node that used `token`. Returns nil if the token is not known to be used, or if its
+  /// node has since been removed or rebuilt.
+  func joinStatus(_ token: String) -> JoinStatus? {
     guard let join = lane.catalog.join(token), let known = lane.catalog.node(join.node),
       !known.isRemoved, known.incarnation == join.incarnation
     else { return nil }
-    return JoinStanding(
+    return JoinStatus(
       record: join, address: known.address,
       member: lane.system.raft.appliedConfiguration.configuration.membership(of: join.node)?.rawValue,
       isHeard: join.node == lane.settings.me.node || peerSet.isHeard(join.node))
@@ -280,13 +287,13 @@ final class Membership {
 }
 
 extension Replica {
-  /// Its leader has said that it needs no other nodes than these.
+  /// Returns whether the shard's leader has reported a committed configuration with only members of `cluster`.
   func hasSettledMembers(in cluster: Configuration) -> Bool {
     shard == ShardID.system
       || place.report.map { $0.isCommitted && $0.configuration.members.allSatisfy(cluster.contains) } == true
   }
 
-  /// A configuration that is not committed may yet give way to the one before it.
+  /// Returns whether `node` may be a member. An uncommitted configuration can still revert to the previous one.
   fileprivate func mayHave(_ node: NodeID) -> Bool {
     place.report?.isCommitted != true || members.membership(of: node) != nil
   }
@@ -294,24 +301,24 @@ extension Replica {
 
 extension Problem {
   static let removed = Problem(
-    .notReady, "This node does not belong to the cluster any more: ask another one, and stop it.", retry: .elsewhere)
+    .notReady, "This node was removed from the cluster. Stop it, and try another node.", retry: .elsewhere)
 
   fileprivate init(_ rejection: MemberChangeError) {
     switch rejection {
     case .notLeader, .notReady:
-      self.init(.notReady, "The leader has just changed or is changing. Nothing was done: repeat it in a moment.")
+      self.init(.notReady, "The leader is changing. Nothing was executed. Retry shortly.")
     case .changing:
       self.init(
-        .conflict, "Another change of members is under way: wait, or give it up with DELETE /v1/members/change.")
+        .conflict, "Another membership change is in progress. Wait, or cancel it with DELETE /v1/members/change.")
     case .unchanged:
       self.init(
         .conflict,
-        "There is nothing to change or to give up. Tables follow a change that is decided: ask for the members that were before."
+        "There is nothing to change or cancel. To undo a committed change, request the previous members."
       )
-    case .outOfRange: self.init(.invalidArgument, "There are 1 to \(Configuration.membersMax) voting replicas.")
+    case .outOfRange: self.init(.invalidArgument, "A cluster must have 1 to \(Configuration.membersMax) voters.")
     case .quorumAtRisk(let heard, let count):
       self.init(
-        .conflict, "Of the \(count) voters that there would be only \(heard) are heard from, which is no majority.")
+        .conflict, "Only \(heard) of the \(count) resulting voters are reachable, which is not a majority.")
     }
   }
 }

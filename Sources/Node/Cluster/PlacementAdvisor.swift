@@ -20,10 +20,10 @@ final class PlacementAdvisor {
   private(set) var leadingSince = Instant.zero
   private var silences = FlapDetector()
   private var verdict: (isBalanced: Bool, nodes: [NodeView], until: Instant)?
-  /// Tables that this leader has given founders.
-  private var founded = 0
-  /// It has named founders of a shard that may not be in the catalog yet.
-  private var isFounding = false
+  /// The number of tables for which this leader has chosen initial voters.
+  private var tablesPlaced = 0
+  /// Whether this leader has chosen initial voters for a shard that may not be in the catalog yet.
+  private var hasPendingPlacement = false
 
   init(
     lane: Lane, replicaSet: ReplicaSet, spaceBudget: SpaceBudget, peerSet: PeerSet, router: RequestRouter,
@@ -37,74 +37,78 @@ final class PlacementAdvisor {
     self.leadership = leadership
   }
 
-  /// Starts afresh, because this node has become the leader of the system shard.
-  func restart() { (leadingSince, silences, verdict, founded, isFounding) = (lane.now, FlapDetector(), nil, 0, false) }
+  /// Resets all state, because this node has become the leader of the system shard.
+  func restart() {
+    (leadingSince, silences, verdict, tablesPlaced, hasPendingPlacement) = (lane.now, FlapDetector(), nil, 0, false)
+  }
 
   /// Records which nodes are silent, to recognize nodes that fail repeatedly.
   func observe(_ nodes: [NodeView]) {
     silences.observe(nodes, at: lane.now, period: lane.settings.placement.suspectFor)
   }
 
-  private static let byOperator = "an operator asked for it"
+  private static let byOperator = "an operator requested it"
 
-  /// The job as it is to stand in the catalog.
-  func job(for order: JobOrder) throws(Problem) -> Job {
+  /// Validates an operator's request and returns the job to store in the catalog.
+  func job(for request: JobRequest) throws(Problem) -> Job {
     let job: Job
-    switch order {
+    switch request {
     case .cancel(let id):
       var known = try knownJob(id)
       guard !known.isOver, known.state != .saving else {
-        throw Problem(.invalidArgument, "Job \(id) cannot be cancelled any more: it is \(known.state).")
+        throw Problem(.invalidArgument, "Job \(id) can no longer be cancelled: it is \(known.state).")
       }
       known.state = .cancelling
       return known
     case .drain(let node):
-      job = Job(.drain, ShardID(0), members: [try view(of: node).member.founder], reason: Self.byOperator)
+      job = Job(.drain, ShardID(0), members: [try view(of: node).member.initialVoter], reason: Self.byOperator)
     case .split(let shard, _), .merge(let shard), .move(let shard, _, _):
       guard let record = lane.catalog.shard(shard) else {
-        throw Problem(.notFound, "No table has a shard \(shard.rawValue): GET /v1/shards lists them.")
+        throw Problem(.notFound, "Shard \(shard.rawValue) does not exist. GET /v1/shards lists the shards.")
       }
       guard let members = replicaSet.replica(shard)?.members, members.isKnown, lane.system.raft.configuration.isSettled
       else {
         throw Problem(
-          .conflict, "The shard has no leader yet, or the cluster's members are changing: repeat it in a moment.")
+          .conflict, "The shard has no leader yet, or a membership change is in progress. Retry shortly.")
       }
       job = self.job(
-        for: Decision(shard: shard, action: try action(order, record, members.voters), reason: Self.byOperator))
+        for: Decision(shard: shard, action: try action(request, record, members.voters), reason: Self.byOperator))
     }
-    if let rejection = lane.catalog.rejection(of: job) { throw Problem(rejection, of: .job(order)) }
+    if let rejection = lane.catalog.rejection(of: job) { throw Problem(rejection, of: .job(request)) }
     return job
   }
 
-  private func action(_ order: JobOrder, _ record: ShardRecord, _ voters: [Member]) throws(Problem) -> Decision.Action {
-    if case .move(_, let from, let to) = order {
+  private func action(_ request: JobRequest, _ record: ShardRecord, _ voters: [Member]) throws(Problem)
+    -> Decision.Action
+  {
+    if case .move(_, let from, let to) = request {
       let target = try view(of: to)
       guard voters.contains(where: { $0.node == from }), !voters.contains(where: { $0.node == to }) else {
         throw Problem(
-          .invalidArgument, "The shard's replicas are on \(voters): it moves from one of those to another node.")
+          .invalidArgument, "The shard's replicas are on \(voters). Move from one of these to a node without one.")
       }
       guard target.state <= .suspect else {
-        throw Problem(.conflict, "\(to) takes no replica now: it is \(target.state.text).")
+        throw Problem(.conflict, "\(to) cannot take a replica now: it is \(target.state.text).")
       }
       return .move(voters: voters.map { $0.node == from ? target.member : $0 }.sorted())
     }
     guard areStaying(voters) else {
-      throw Problem(.conflict, "The shard still has a replica on a node that has left: repeat it when that has moved.")
+      throw Problem(.conflict, "The shard still has a replica on a removed node. Retry when it has moved.")
     }
-    if case .split(_, let text) = order {
+    if case .split(_, let text) = request {
       var key: [UInt8] = []
       do throws(Rejection) {
         try Array(text.utf8).withBytes { (path) throws(Rejection) in
           _ = try lane.catalog.table(record.table)?.appendComponents(path: path, openEnd: false, to: &key)
         }
-      } catch { throw Problem(error, of: .job(order)) }
+      } catch { throw Problem(error, of: .job(request)) }
       return .split(at: key)
     }
     let right = lane.catalog.neighbour(of: record) ?? ShardID(0)
     if let bytes = replicaSet.replica(right)?.place.report?.bytes, bytes > lane.settings.placement.mergeBytes {
       throw Problem(
         .tooLarge,
-        "Shard \(right.rawValue) has \(bytes) bytes; one that is merged has \(lane.settings.placement.mergeBytes) at most."
+        "Shard \(right.rawValue) has \(bytes) bytes; the limit for a merge is \(lane.settings.placement.mergeBytes)."
       )
     }
     return .merge(right: right)
@@ -112,43 +116,43 @@ final class PlacementAdvisor {
 
   func view(of node: NodeID) throws(Problem) -> NodeView {
     guard let view = nodeViews.first(where: { $0.member.node == node }) else {
-      throw Problem(.nodeNotFound, "\(node) is no member: GET /v1/nodes lists them.")
+      throw Problem(.nodeNotFound, "\(node) is not a member. GET /v1/nodes lists the members.")
     }
     return view
   }
 
   func knownJob(_ id: UInt64) throws(Problem) -> Job {
     guard let job = lane.catalog.job(id) else {
-      throw Problem(.jobNotFound, "There is no job \(id), or no more: GET /v1/jobs lists them.")
+      throw Problem(.jobNotFound, "Job \(id) does not exist or has expired. GET /v1/jobs lists the jobs.")
     }
     return job
   }
 
-  /// Of older versions and outcomes of writes, which a split copies while the shard waits.
+  /// The maximum size of the retained versions and idempotency records that a split copies while the shard is blocked.
   private static let copiedBytesMax: UInt64 = 128 << 20
 
-  /// What it proposes when it is asked for this: a fence where that would do harm.
-  func checked(_ order: SplitMergeCommand, _ replica: Replica) throws(Rejection) -> SplitMergeCommand {
-    guard order.epoch == replica.machine.span.epoch else { return order }
+  /// Returns the command to propose for `request`: the request itself, or a fence if it would be unsafe.
+  func checked(_ request: SplitMergeCommand, _ replica: Replica) throws(Rejection) -> SplitMergeCommand {
+    guard request.epoch == replica.machine.span.epoch else { return request }
     let (configuration, size) = (replica.raft.configuration, replicaSet.bytes(of: replica))
-    switch order.step {
+    switch request.step {
     case .split(_, let child):
       guard let initialVoters = lane.catalog.shard(child)?.initialVoters else {
-        throw Rejection(.conflict, "The leader has not heard of the new shard yet.")
+        throw Rejection(.conflict, "The new shard is not in the leader's catalog yet.")
       }
-      // The rows go to replicas on the same nodes, or nowhere.
+      // The rows can go only to replicas on the same nodes.
       if configuration == Configuration(voters: initialVoters.map(Member.init)), size.rest <= Self.copiedBytesMax,
-        !spaceBudget.lacksRoom(for: 4 * size.rest)
+        !spaceBudget.lacksSpace(for: 4 * size.rest)
       {
-        return order
+        return request
       }
-    case .freeze: if size.rows + size.rest <= 2 * lane.settings.placement.mergeBytes { return order }
-    case .fence, .absorb: return order
+    case .freeze: if size.rows + size.rest <= 2 * lane.settings.placement.mergeBytes { return request }
+    case .fence, .absorb: return request
     }
-    return SplitMergeCommand(.fence, epoch: order.epoch)
+    return SplitMergeCommand(.fence, epoch: request.epoch)
   }
 
-  /// The members of the system's shard; while those change, the ones before.
+  /// The voters of the system shard. During a membership change, these are the old voters.
   var nodeViews: [NodeView] {
     let drained = lane.catalog.jobs.filter { $0.kind == .drain && !$0.isOver }.flatMap(\.members)
     let configuration = lane.system.raft.appliedConfiguration.configuration
@@ -158,7 +162,7 @@ final class PlacementAdvisor {
       let state: NodeView.State =
         if !isMe, !peerSet.isHeard(member.node) {
           silence >= lane.settings.placement.deadAfter ? .dead : .down
-        } else if drained.contains(member.founder) { .drained } else {
+        } else if drained.contains(member.initialVoter) { .drained } else {
           peer?.isDegraded ?? leadership.isDegraded ? .degraded : silences.isSuspect(member) ? .suspect : .up
         }
       return NodeView(
@@ -166,7 +170,7 @@ final class PlacementAdvisor {
     }
   }
 
-  /// No replica and no leader is on its way, or is to be once it may.
+  /// Returns whether no replica move or leadership transfer is running or pending.
   func isBalanced(_ nodes: [NodeView]) -> Bool {
     let catalog = lane.catalog
     guard lane.system.raft.configuration.isSettled, lane.system.raft.appliedConfiguration.configuration.isSettled,
@@ -176,11 +180,13 @@ final class PlacementAdvisor {
     else { return false }
     if let last = verdict, lane.now < last.until, last.nodes == nodes { return last.isBalanced }
     let views = catalog.servingShards.map { view(of: $0, nil) }
-    // A new leader waits for reports. Later, a shard without a leader is one that cannot move.
+    // A new leader waits for reports. After the cool-down, a shard without a leader counts as one that cannot move.
     let isInformed =
       lane.now - leadingSince >= lane.settings.placement.coolDown || views.allSatisfy { $0.leader != nil }
     let isBalanced = isInformed && Scheduler.isBalanced(views, among: nodes, settings: lane.settings.placement)
-    verdict = (isBalanced, nodes, lane.now + Nanoseconds(JobWork.verdictPerShard.rawValue * UInt64(views.count)))
+    verdict = (
+      isBalanced, nodes, lane.now + Nanoseconds(JobWork.balanceCacheTimePerShard.rawValue * UInt64(views.count))
+    )
     return isBalanced
   }
 
@@ -215,24 +221,26 @@ final class PlacementAdvisor {
   func job(for decision: Decision) -> Job {
     var job = Job(.move, decision.shard, reason: decision.reason)
     switch decision.action {
-    case .move(let voters): job.members = voters.map(\.founder)
-    case .lead(let member): (job.kind, job.members) = (.leader, [member.founder])
+    case .move(let voters): job.members = voters.map(\.initialVoter)
+    case .lead(let member): (job.kind, job.members) = (.leader, [member.initialVoter])
     case .split(let key):
-      isFounding = true
+      hasPendingPlacement = true
       (job.kind, job.key, job.members) = (
-        .split, key, replicaSet.replica(decision.shard)?.members.voters.map(\.founder) ?? []
+        .split, key, replicaSet.replica(decision.shard)?.members.voters.map(\.initialVoter) ?? []
       )
     case .merge(let right): (job.kind, job.other) = (.merge, right)
     }
     return job
   }
 
-  /// Who is removed may be switched off soon: its shards have to be able to move at once.
-  func checkCanDoWithout(_ leaving: [Member]) throws(Problem) {
+  /// Throws unless the shards on `leaving` can move immediately, because a removed node may be switched off soon.
+  func checkCanRemove(_ leaving: [Member]) throws(Problem) {
     guard !leaving.isEmpty else { return }
-    if lane.system.batchedBytes == 0, lane.system.appliedIndex == lane.system.raft.lastIndex { isFounding = false }
-    guard !isFounding else {
-      throw Problem(.conflict, "A table or shard is being made, perhaps on \(leaving): repeat it in a moment.")
+    if lane.system.batchedBytes == 0, lane.system.appliedIndex == lane.system.raft.lastIndex {
+      hasPendingPlacement = false
+    }
+    guard !hasPendingPlacement else {
+      throw Problem(.conflict, "A table or shard is being created, possibly on \(leaving). Retry shortly.")
     }
     let stuck = lane.catalog.shards.filter { record in
       let report = replicaSet.replica(record.id)?.place.report
@@ -243,25 +251,29 @@ final class PlacementAdvisor {
     guard !stuck.isEmpty else { return }
     throw Problem(
       .conflict,
-      "\(stuck.count) shards cannot be moved off \(leaving) now, among them \(stuck.prefix(10).map(\.id.rawValue)): they have no leader, "
-        + "or are being split. Repeat it in a moment; `fscluster status` and `fscluster jobs` say more.")
+      "\(stuck.count) shards cannot be moved off \(leaving) now, including \(stuck.prefix(10).map(\.id.rawValue)): "
+        + "they have no leader or are being split. Retry shortly, or see `fscluster status` and `fscluster jobs`.")
   }
 
-  /// A silent node may go in any case: its replicas serve nobody, and of two such nodes neither could be the first.
-  func checkPlaces(for leaving: [Member], among goal: [Member]) throws(Problem) {
+  /// Throws if the replicas of a responsive node in `leaving` have nowhere to go.
+  ///
+  /// A node that is down can always be removed: its replicas are useless, and otherwise two such nodes would block each
+  /// other's removal.
+  func checkReplacements(for leaving: [Member], among goal: [Member]) throws(Problem) {
     let views = nodeViews
-    let answering = views.filter { leaving.contains($0.member) && $0.state < .down }.map(\.member)
-    // Who joins is a voter only when it answers.
+    let responsive = views.filter { leaving.contains($0.member) && $0.state < .down }.map(\.member)
+    // A joining node becomes a voter only once it responds, so it counts as up.
     let staying = goal.map { member in views.first { $0.member == member } ?? NodeView(member) }
-    // Without a majority it is refused for that.
+    // Without a majority, Raft rejects the change with a more specific error.
     guard staying.count(where: { $0.state < .down }) > goal.count / 2,
-      let lack = lackOfPlaces(among: staying, for: answering.contains)
+      let lack = placementProblem(among: staying, for: responsive.contains)
     else { return }
-    throw Problem(.conflict, "\(lack). Mend that, remove a silent node first, or add one. Nothing was changed.")
+    throw Problem(.conflict, "\(lack). Nothing was changed. Fix that, remove a down node first, or add a node.")
   }
 
-  /// In words, the shards with a replica that `isLeaving` and that none of `nodes` can take now; nil when there are none.
-  func lackOfPlaces(among nodes: [NodeView], for isLeaving: (Member) -> Bool) -> String? {
+  /// Describes the shards that have a leaving replica which none of `nodes` can take now. Returns nil if there are
+  /// none.
+  func placementProblem(among nodes: [NodeView], for isLeaving: (Member) -> Bool) -> String? {
     let catalog = lane.catalog
     let stuck = catalog.servingShards.filter { record in
       guard let voters = replicaSet.replica(record.id)?.members.voters, voters.contains(where: isLeaving),
@@ -273,29 +285,33 @@ final class PlacementAdvisor {
     let unfit = nodes.filter { $0.state > .suspect && $0.state != .drained }.map {
       "\($0.member.node) is \($0.state.text)"
     }
-    return "No node can take the replicas of \(stuck.count) shards, among them \(stuck.prefix(10).map(\.id.rawValue)): "
+    return "No node can take the replicas of \(stuck.count) shards, including \(stuck.prefix(10).map(\.id.rawValue)): "
       + unfit.joined(separator: "; ")
   }
 
-  /// By the newest configuration in the log, which `nodeViews` may lag behind. A shard moves off a node that leaves before it is split.
+  /// Returns whether all `members` stay in the cluster, according to the newest configuration in the log, which
+  /// `nodeViews` may lag behind. A shard must move off a leaving node before it is split.
   private func areStaying(_ members: [Member]) -> Bool {
     lane.system.raft.configuration.isSettled && members.allSatisfy(lane.system.raft.configuration.contains)
   }
 
-  /// The first replicas of a table: nodes that are members whether a change under way ends or is given up. One that leaves may be
-  /// switched off before it has heard of the table, and its vote would be waited for for ever.
+  /// Chooses the initial voters of a table among the nodes that stay members whether a running membership change
+  /// completes or is cancelled.
+  ///
+  /// A leaving node may be switched off before it learns of the table, and the shard would then wait for its vote
+  /// forever.
   func initialVoters(_ count: Int) throws(Rejection) -> [Member] {
     let (all, configuration) = (nodeViews, lane.system.raft.configuration)
     let goal = configuration.goal.isEmpty ? configuration.voters : configuration.goal
     let staying = all.filter { goal.contains($0.member) }
     guard staying.count > min(count, all.count) / 2 else {
       throw Rejection(
-        .conflict, "The cluster's members are changing, and too few of them stay for a new table: repeat it after that."
+        .conflict, "A membership change leaves too few nodes for a new table. Retry when it has finished."
       )
     }
-    founded += 1
-    isFounding = true
-    return Scheduler.initialVoters(count, among: staying, turn: founded)
+    tablesPlaced += 1
+    hasPendingPlacement = true
+    return Scheduler.initialVoters(count, among: staying, turn: tablesPlaced)
   }
 
   func checkInvariants() {

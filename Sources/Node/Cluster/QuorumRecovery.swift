@@ -2,18 +2,19 @@ import FSPrimitives
 import FSRaft
 import FSTables
 
-// Going on without a majority that is lost for good (Docs/Decisions/0027).
+// Recovery from the permanent loss of a quorum (Docs/Decisions/0027).
 //
-//     an operator names the lost ─► this node takes the next generation ─► the other survivors hear of it with their next message
-//     the system's shard recovers (Raft+Recovery.swift) ─► all tables that its log has made are here ─► their shards recover
+//     an operator names the lost nodes ─► this node enters the next generation
+//       ─► the other survivors learn of it with their next message ─► the system shard recovers (Raft+Recovery.swift)
+//       ─► all tables in its log exist locally ─► their shards recover
 //
-// Nodes of different generations tell each other how they are, and nothing else: their logs have other committed entries at the same
-// places, and their catalogs other tables under the same numbers.
+// Nodes of different generations exchange only their status. Their logs have different committed entries at the same
+// indexes, and their catalogs have different tables under the same IDs.
 
-/// What this process was told of the node's generation.
+/// What this process knows about the recovery that started the node's generation.
 struct Recovery {
   var survivors: [Member] = []
-  var areTablesUntold = false
+  var hasPendingShards = false
 }
 
 /// Restarts the cluster in a new generation after the permanent loss of a quorum.
@@ -36,7 +37,7 @@ final class QuorumRecovery {
     self.lifecycle = lifecycle
   }
 
-  /// The answer to `Operation.recover`, when the others have said how they are.
+  /// Returns the reply to `Operation.recover`, given the statuses collected from the nodes.
   func recover(without lost: [NodeID]?, heard: [NodeStatus]) -> Reply {
     if let fault = lane.fault { return Reply(.failed(fault.text)) }
     if lane.isDraining { return Reply(.draining(leader: nil)) }
@@ -51,19 +52,19 @@ final class QuorumRecovery {
 
   func beginRecovery(_ generation: Generation, _ survivors: [Member]) {
     lane.effects.notices.append(.recoveryBegan(generation, survivors: survivors.map(\.node)))
-    recovery = Recovery(survivors: survivors, areTablesUntold: true)
+    recovery = Recovery(survivors: survivors, hasPendingShards: true)
     enter(generation)
     raftDriver.stepRaft(lane.system, .majorityLost(generation, survivors: survivors))
   }
 
   private func enter(_ generation: Generation) {
-    // What was said before is of the generation before.
+    // Queued messages belong to the previous generation.
     peerSet.sendOutboxes()
-    // Their shards may never be made, and their numbers be given out again.
+    // The shards of these reports may never be created, and their IDs may be reused.
     lifecycle.forgetEarlyReports()
-    // A snapshot may end behind all logs that are left, where other entries will stand.
+    // A snapshot may extend past all surviving logs, to indexes that will hold different entries.
     for replica in replicaSet.replicas where replica.receiving.hasIncoming {
-      replica.receiving.giveUp()
+      replica.receiving.abort()
       replicaSet.touch(replica)
     }
     raftDriver.stepRaft(lane.system, .generationBegan(generation))
@@ -74,11 +75,11 @@ final class QuorumRecovery {
     else {
       return
     }
-    recovery.areTablesUntold = false
-    // This node was away meanwhile, and nodes have joined since: tables that have them have lost nobody.
+    recovery.hasPendingShards = false
+    // If nodes have joined while this node was away, the recovery is over: shards that include them have lost no voter.
     guard lane.system.raft.configuration.members.allSatisfy(recovery.survivors.contains) else { return }
     for replica in replicaSet.replicas {
-      // A group that has lost nobody goes on as it is, and those outside of it have no say.
+      // A group that has lost no member continues unchanged, and non-members must not interfere.
       if replica.place.isElsewhere,
         replica.place.report?.configuration.members.allSatisfy(recovery.survivors.contains) == true
       {
@@ -88,7 +89,8 @@ final class QuorumRecovery {
     }
   }
 
-  /// For the status: it is frozen, or has grown, for a merge whose job was lost. Asked for again, that goes on where it was.
+  /// Returns a status message if the shard is frozen or has grown for a merge whose job was lost. Requesting the merge
+  /// again resumes it.
   func lostMerge(of replica: Replica) -> String? {
     let (catalog, span) = (lane.catalog, replica.machine.span)
     guard lane.appliedGeneration > .zero, replica.isLeader, let record = catalog.shard(replica.shard),
@@ -97,38 +99,40 @@ final class QuorumRecovery {
     else { return nil }
     let left = span.isFrozen ? catalog.shard(of: record.table, .before(span.start)) : replica.shard
     return
-      "shard \(replica.shard.rawValue) was in a job that `recover` has not kept: `fscluster merge \(left.rawValue)` "
-      + "finishes it. If that does not end as done, export the table and make it anew"
+      "shard \(replica.shard.rawValue) was in a job that `recover` lost. Run `fscluster merge \(left.rawValue)` "
+      + "to finish it. If the merge fails, export the table and create it again"
   }
 
   /// Informs a peer of an earlier generation, or adopts a peer's later generation if this node is about to join.
   func reconcileGeneration(with envelope: PayloadEnvelope, from node: NodeID) {
     guard lane.fault == nil else { return }
     if envelope.generation < lane.generation {
-      tellGeneration(to: Member(node: node, incarnation: envelope.incarnation))
+      sendGeneration(to: Member(node: node, incarnation: envelope.incarnation))
     } else if !lane.system.raft.configuration.isKnown {
-      // It is about to join, and has nothing of any generation.
+      // This node is about to join and has no data from any generation.
       enter(envelope.generation)
     }
   }
 
-  /// After a restart nobody is told that it has survived: the list may be gone, and then the recovery is to be asked for again.
-  private func tellGeneration(to member: Member) {
+  /// Sends the list of survivors to a node of an earlier generation. The list does not survive a restart; survivors are
+  /// then not notified, and the operator has to request the recovery again.
+  private func sendGeneration(to member: Member) {
     let isMember = lane.system.raft.configuration.contains(member)
     if recovery.survivors.isEmpty, isMember || lane.system.raft.isRecovering { return }
     peerSet.send(.recovery(survivors: Configuration(voters: recovery.survivors)), to: member.node)
   }
 
-  /// Nothing is changed on its disk: it may have the only copy of what was lost.
+  /// Takes this node out of service because the cluster was recovered without it. Its disk is left unchanged, since it
+  /// may hold the only copy of lost data.
   func leftBehind(by node: NodeID, in later: Generation) {
     guard later > lane.generation, lane.system.raft.configuration.isKnown else { return }
     lane.fail(
-      "the cluster was recovered without it (\(node) is of generation \(later), this node of \(lane.generation)). Stop it; "
-        + "`fscluster join` makes a new node")
+      "the cluster was recovered without this node (\(node) is in generation \(later), "
+        + "this node in \(lane.generation)). Stop it and create a new node with `fscluster join`")
   }
 
   func checkInvariants() {
     precondition(
-      !recovery.areTablesUntold || recovery.survivors.contains(lane.settings.me), "only a survivor recovers shards")
+      !recovery.hasPendingShards || recovery.survivors.contains(lane.settings.me), "only a survivor recovers shards")
   }
 }

@@ -4,28 +4,28 @@ import FSRaft
 import FSSchema
 import FSTables
 
-/// What going on with the nodes that answer would mean, by what they have just said of themselves.
+/// The consequences of recovering with only the responding nodes, computed from their current status.
 struct RecoveryPlan {
-  /// A shard that no survivor leads, or of whose voters the survivors are no majority.
+  /// A shard that no survivor leads, or in which the survivors are not a majority of the voters.
   struct Shard {
     let id: ShardID
-    /// Nil for the catalog, and for a table of which only other survivors know.
+    /// Nil for the catalog, and for a table that only other survivors know.
     let table: String?
-    /// Every write with a version up to this one is kept. Later ones may have been acknowledged, and be lost.
-    let keptThrough: Timestamp
-    /// Entries behind that in the longest log of a survivor. Nobody knows whether they were committed.
+    /// Every write up to this version is preserved. Later writes may be lost even if they were acknowledged.
+    let preservedThrough: Timestamp
+    /// The number of later entries in the longest surviving log. It is unknown whether they were committed.
     let uncertainEntries: UInt64
   }
 
-  /// The one that it would begin.
+  /// The generation that the recovery would start.
   let generation: Generation
   let survivors: [Member]
-  /// Ascending.
+  /// The lost nodes, in ascending order.
   let lost: [NodeID]
   let shards: [Shard]
   private let statuses: [NodeStatus]
 
-  /// Throws where another node knows better who the members are.
+  /// Computes the plan. Throws if another node has more recent knowledge of the membership.
   init(lane: Lane, replicaSet: ReplicaSet, heard: [NodeStatus]) throws(Problem) {
     try Self.checkIsFurthest(lane, of: heard)
     let statuses = heard.filter { $0.survives(beside: lane.system.raft) }.sorted { $0.node < $1.node }
@@ -45,35 +45,35 @@ struct RecoveryPlan {
   }
 
   private static func checkIsFurthest(_ lane: Lane, of heard: [NodeStatus]) throws(Problem) {
-    // Under a leader the log goes on, and everybody hears of it in a moment.
+    // With a leader, the log is still advancing and this node will catch up shortly.
     let own = (lane.generation, lane.system.leader == nil ? lane.system.raft.commitIndex : LogIndex(.max))
     for status in heard where status.state == "up" {
       guard let system = status.replicas.first, (Generation(of: system.term), system.commitIndex) > own else {
         continue
       }
       var problem = Problem(
-        .notReady, "\(status.node) knows more of the cluster than this node: ask it.", retry: .elsewhere)
+        .notReady, "\(status.node) has a newer catalog. Send the request to that node.", retry: .elsewhere)
       problem.leader = status.node.description
       throw problem
     }
   }
 
-  /// Throws unless it is needed, and the operator has confirmed just this.
+  /// Throws unless recovery is necessary and the operator has confirmed exactly the lost nodes of this plan.
   func check(lost confirmed: [NodeID]) throws(Problem) {
     guard !shards.isEmpty else {
-      throw Problem(.conflict, "Every shard has its majority: `fscluster remove` takes a node out, and loses nothing.")
+      throw Problem(.conflict, "Every shard has a quorum. Use `fscluster remove` to remove a node without data loss.")
     }
     guard confirmed.sorted() == lost else {
       throw Problem(
-        .conflict, "The members that do not serve now are \(lost), not \(confirmed): look at the plan again.")
+        .conflict, "The unavailable members are now \(lost), not \(confirmed). Review the plan again.")
     }
     for status in statuses {
       guard let leader = status.replicas.compactMap(\.leader).first(where: lost.contains) else { continue }
-      throw Problem(.conflict, "\(status.node) has heard from \(leader) a moment ago: stop that node for good first.")
+      throw Problem(.conflict, "\(status.node) was just in contact with \(leader). Stop \(leader) permanently first.")
     }
     guard generation <= .last else {
       throw Problem(
-        .tooLarge, "A cluster is recovered \(Generation.last) times at most: `fscluster dump` takes its rows out.")
+        .tooLarge, "A cluster can be recovered at most \(Generation.last) times. Export it with `fscluster dump`.")
     }
   }
 
@@ -91,7 +91,7 @@ extension RecoveryPlan.Shard {
   fileprivate init(_ id: ShardID, _ copies: [ReplicaStatus], table: Table?) {
     let (applied, last) = (copies.map(\.appliedIndex).max() ?? .zero, copies.map(\.lastIndex).max() ?? .zero)
     self.init(
-      id: id, table: table?.name, keptThrough: copies.map(\.presentVersion).max() ?? .zero,
+      id: id, table: table?.name, preservedThrough: copies.map(\.latestVersion).max() ?? .zero,
       uncertainEntries: max(last, applied).rawValue - applied.rawValue)
   }
 
@@ -99,7 +99,7 @@ extension RecoveryPlan.Shard {
     var json = JSONObjectWriter()
     json.add("id", id.rawValue)
     json.add("table", table)
-    json.add("kept_through", keptThrough.description)
+    json.add("preserved_through", preservedThrough.description)
     json.add("uncertain_entries", uncertainEntries)
     return json.finish()
   }
@@ -108,7 +108,8 @@ extension RecoveryPlan.Shard {
 extension NodeStatus {
   fileprivate var member: Member { Member(node: node, incarnation: incarnation) }
 
-  /// Also one that has left the system's shard, unless a recovery has left it behind: it may have the only copy of a table.
+  /// Returns whether the node counts as a survivor. A node that has left the system shard counts too, because it may
+  /// have the only copy of a table, unless an earlier recovery excluded it.
   fileprivate func survives(beside system: RaftGroup) -> Bool {
     guard state == "up", let own = replicas.first else { return false }
     return system.configuration.contains(member)
@@ -117,7 +118,7 @@ extension NodeStatus {
 }
 
 extension Replica {
-  /// As far as it knows its voters.
+  /// Returns whether `survivors` are a majority of the voters, as far as the voters are known.
   fileprivate func hasMajority(in survivors: [Member]) -> Bool {
     !members.isKnown || raft.isRecovering || members.outcome(granted: survivors, rejected: []) == .won
   }

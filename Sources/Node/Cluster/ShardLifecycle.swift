@@ -6,18 +6,18 @@ import FSSchema
 import FSStore
 import FSTables
 
-// Tables and their shards.
+// The life cycle of tables and their shards.
 //
-//     created   in the catalog ─► each node that applies it makes a replica ─► the node that leads the system campaigns there
-//     dropped   nobody finds it ─► its shard is closed: it takes no command any more ─► out of the catalog ─► replicas go
+//     create   add to the catalog ─► each node creates a replica ─► the system shard's leader campaigns there
+//     drop     hide the table ─► close its shards to commands ─► remove from the catalog ─► remove the replicas
 //
-// The first replicas are named with the table, by data directory. Whoever else applies it makes one that knows of no members: it
-// hears of them from the table's leader when it is to join. A table's first shard has its number; no number ever comes
-// again, so what
-// is said to or of one that is gone reaches nobody.
+// The catalog entry names the initial voters by incarnation. Every other node creates a replica with an unknown
+// configuration, and learns the members from the shard's leader if it is added later. A table's first shard has the
+// table's ID. IDs are never reused, so messages about a removed shard are ignored.
 //
-// A table is closed in its own shard's log before it is gone, since some node may still lead that shard and not know of the drop:
-// what it acknowledges would be lost. Whoever leads the system's shard sees to all of it, also to what its predecessor began.
+// A shard is closed through its own log before it is removed. Otherwise a leader that does not know of the drop could
+// acknowledge writes that are then lost. The system shard's leader drives these steps, including those that its
+// predecessor started.
 
 /// Creates and removes replicas as the catalog changes, records where shards are, and fills or empties placeholder
 /// replicas after splits and moves.
@@ -40,9 +40,9 @@ final class ShardLifecycle {
 
   private static let earlyMax = 32_768
 
-  /// Of shards that the start found in the log, and whose tables it has not met yet.
+  /// Logs recovered at startup for shards that are not in the catalog yet.
   private var logs: [ShardID: RecoveredShard]
-  /// Of shards that the catalog here does not have yet. Only looked up.
+  /// Reports for shards that are not in this node's catalog yet. Never iterated.
   private var early: [ShardID: (report: ShardReport, leader: NodeID)] = [:]
 
   init(
@@ -64,7 +64,7 @@ final class ShardLifecycle {
     self.logs = logs
   }
 
-  /// At the end of each turn, with nearly always nothing to do.
+  /// Creates and removes replicas to match the catalog. Called at the end of each turn; usually there is nothing to do.
   func followTables() {
     spaceManager.discardTrees()
 
@@ -74,8 +74,10 @@ final class ShardLifecycle {
       forget(replica)
     }
     var made: [Replica] = []
-    for home in catalog.shards(where: { replicaSet.replica($0) == nil }) {
-      guard let table = catalog.table(home.table), let replica = make(home, table) else { return begin(made) }
+    for shardRecord in catalog.shards(where: { replicaSet.replica($0) == nil }) {
+      guard let table = catalog.table(shardRecord.table), let replica = make(shardRecord, table) else {
+        return begin(made)
+      }
       made.append(replica)
     }
     for shard in logs.keys.sorted() where shard.rawValue < UInt64(catalog.nextTable.rawValue) {
@@ -84,11 +86,11 @@ final class ShardLifecycle {
     }
     replicaSet.noteCatalogFollowed(catalog.generation)
     begin(made)
-    applier.applyAgain { $0 == .catalog }
+    applier.retryStalled { $0 == .catalog }
     router.awaitRoutes()
   }
 
-  /// Others make theirs as soon as they know of the table, and a group begins with a majority.
+  /// Starts new replicas. A group needs a majority to start, so the other nodes must learn of the table promptly.
   private func begin(_ made: [Replica]) {
     guard !made.isEmpty else { return }
     replicaSet.noteReplicasAdded()
@@ -101,7 +103,8 @@ final class ShardLifecycle {
     }
   }
 
-  /// Who leads the shard that it is split from, which has its rows first; or is next to the timestamps.
+  /// Returns the node that should campaign first: the leader of the parent shard, which gets the rows first, or else
+  /// the system shard's leader, which hosts the timestamp oracle.
   private func firstLeader(of new: Replica) -> NodeID? {
     let catalog = lane.catalog
     let parent = catalog.shard(new.shard).flatMap {
@@ -111,9 +114,9 @@ final class ShardLifecycle {
     return voters.first { $0 == (parent ?? lane.system).leader } ?? voters.first
   }
 
-  /// Nil when it is to be tried again.
-  private func make(_ home: ShardRecord, _ table: Table) -> Replica? {
-    let shard = home.id
+  /// Creates the replica of a shard. Returns nil if the attempt has to be retried.
+  private func make(_ shardRecord: ShardRecord, _ table: Table) -> Replica? {
+    let shard = shardRecord.id
     do throws(PrepareFailure) { try lane.store.prepareShard(shard) } catch {
       lane.store.endWrite()
       if case .missing(let missing) = error { pageLoader.load(missing, for: .store) }
@@ -122,8 +125,8 @@ final class ShardLifecycle {
     lane.store.createShard(shard)
     lane.store.endWrite()
     let log = logs.removeValue(forKey: shard)
-    var record = ReplicaRecord.bootstrap(home, on: lane.settings.me)
-    // Mostly the members of the one before: one list for all.
+    var record = ReplicaRecord.bootstrap(shardRecord, on: lane.settings.me)
+    // The members are usually those of the previous replica, so share the array.
     if let last = replicaSet.replicas.last?.raft.configuration, last == record.configuration {
       record.configuration = last
     }
@@ -131,11 +134,11 @@ final class ShardLifecycle {
     let replica = Startup.makeReplica(lane.settings, shard, state, log, checkpointed: nil, lane.now)
     replicaSet.add(replica)
     if let early = early.removeValue(forKey: shard) { take(early.report, of: replica, by: early.leader) }
-    raftDriver.tellRoom(to: replica)
+    raftDriver.reportCapacity(to: replica)
     return replica
   }
 
-  /// Its table is gone.
+  /// Removes a replica whose shard is no longer in the catalog.
   private func forget(_ replica: Replica) {
     snapshotSender.endSending(replica)
     replicaSet.remove(replica)
@@ -152,51 +155,56 @@ final class ShardLifecycle {
         router.route(handle)
       }
     }
-    // Those wait there that came when its name was nobody's already.
+    // Requests that arrived after the table's name was removed are waiting on the system shard.
     router.routeWaiting(lane.system)
   }
 
   // MARK: - Placeholder replicas
 
-  /// So long a new shard waits for its parent to get to the split.
-  private static let birthPatience = Nanoseconds.seconds(1)
-  private static let vacancyInterval = Nanoseconds.milliseconds(250)
+  /// How long a new shard waits for its parent to apply the split before it requests a snapshot.
+  private static let parentSplitTimeout = Nanoseconds.seconds(1)
+  private static let placeholderInterval = Nanoseconds.milliseconds(250)
 
-  /// At the end of a turn, of a replica that is vacant or no member.
-  func tendVacancy(_ replica: Replica) {
-    if replica.isDismissed { return vacate(replica) }
-    guard replica.isVacant, replica.raft.leader != nil else { return replica.membership.vacancyAt = .never }
-    guard replica.membership.vacancyAt == .never || lane.now >= replica.membership.vacancyAt else { return }
-    let isUnborn =
+  /// Empties a removed replica, or requests a snapshot for a placeholder that is a member. Called at the end of a turn.
+  func maintainPlaceholder(_ replica: Replica) {
+    if replica.isRemovedFromShard { return convertToPlaceholder(replica) }
+    guard replica.isPlaceholder, replica.raft.leader != nil else {
+      return replica.membership.placeholderCheckAt = .never
+    }
+    guard replica.membership.placeholderCheckAt == .never || lane.now >= replica.membership.placeholderCheckAt else {
+      return
+    }
+    let awaitsSplit =
       lane.catalog.shard(replica.shard)?.isPending == true
-      || replica.membership.vacancyAt == .never && isAwaitingBirth(replica)
+      || replica.membership.placeholderCheckAt == .never && isAwaitingSplit(replica)
       || applier.unapplied.contains { $0.apply.cut?.child == replica.shard && $0.apply.cut?.fillsChild == true }
-    replica.membership.vacancyAt = lane.now + (isUnborn ? Self.birthPatience : Self.vacancyInterval)
-    if !isUnborn { repair.askLeaderForState(replica) }
+    replica.membership.placeholderCheckAt =
+      lane.now + (awaitsSplit ? Self.parentSplitTimeout : Self.placeholderInterval)
+    if !awaitsSplit { repair.requestSnapshotFromLeader(replica) }
   }
 
-  private func vacate(_ replica: Replica) {
-    replica.membership.vacancyAt = .never
-    if replica.receiving.hasIncoming { replica.receiving.giveUp() }
-    // It passes over what it will never apply: otherwise that would stay in memory, and keep the journal's segments.
+  private func convertToPlaceholder(_ replica: Replica) {
+    replica.membership.placeholderCheckAt = .never
+    if replica.receiving.hasIncoming { replica.receiving.abort() }
+    // Skip the entries that will never be applied. Otherwise they would stay in memory and pin journal segments.
     let through = max(replica.appliedIndex, min(replica.raft.commitIndex, replica.raft.durableIndex))
     let (hasRows, hasEntries) = (replicaSet.bytes(of: replica) != (0, 0), through > replica.appliedIndex)
-    guard hasRows || hasEntries || !replica.isVacant && replica.raft.lastIndex > .zero else { return }
+    guard hasRows || hasEntries || !replica.isPlaceholder && replica.raft.lastIndex > .zero else { return }
     do throws(PrepareFailure) { try emptyTree(of: replica) } catch {
       if case .missing(let missing) = error { pageLoader.load(missing, for: .store) }
-      return replica.membership.vacancyAt = lane.now + Self.vacancyInterval
+      return replica.membership.placeholderCheckAt = lane.now + Self.placeholderInterval
     }
-    replicaSet.clearLostState(of: replica)
+    replicaSet.clearCorruption(of: replica)
     var record = replica.record
-    (record.totals, record.isVacant) = (ShardTotals(), true)
+    (record.totals, record.isPlaceholder) = (ShardTotals(), true)
     if hasEntries, let term = replica.raft.term(at: through) {
       (record.appliedIndex, record.appliedTerm) = (through, term)
     }
-    replica.replaceState(record, replicaSet.machine(of: replica.shard, record), logGoesOn: true)
+    replica.replaceState(record, replicaSet.machine(of: replica.shard, record), keepsLog: true)
     (replica.apply.awaitedPage, replica.apply.applyStall) = (nil, nil)
     if hasEntries { raftDriver.stepRaft(replica, .applied(replica.appliedIndex)) }
-    raftDriver.tellRoom(to: replica)
-    if hasRows { lane.effects.notices.append(.vacated(replica.shard)) }
+    raftDriver.reportCapacity(to: replica)
+    if hasRows { lane.effects.notices.append(.becamePlaceholder(replica.shard)) }
   }
 
   private func emptyTree(of replica: Replica) throws(PrepareFailure) {
@@ -208,26 +216,26 @@ final class ShardLifecycle {
 
   // MARK: Splits
 
-  private func isAwaitingBirth(_ child: Replica) -> Bool {
-    child.isVacant && child.appliedIndex == .zero && !child.isDismissed
-      && lane.catalog.shard(child.shard).map { !$0.isFirst && $0.initialVoters.contains(lane.settings.me.founder) }
+  private func isAwaitingSplit(_ child: Replica) -> Bool {
+    child.isPlaceholder && child.appliedIndex == .zero && !child.isRemovedFromShard
+      && lane.catalog.shard(child.shard).map { !$0.isFirst && $0.initialVoters.contains(lane.settings.me.initialVoter) }
         == true
   }
 
-  /// Goes on with the split that is the parent's next command. False: it is not applied yet.
+  /// Continues the split that is the parent's next command. Returns false if the split is not fully applied yet.
   func applySplit(_ parent: Replica, _ command: UnsafeRawBufferPointer, _ version: Timestamp) throws(PrepareFailure)
     -> Bool
   {
     let cut = parent.apply.cut ?? ShardSplitter(command, of: parent.machine)
-    if replicaSet.wasNeverMade(cut.child, namedIn: Generation(of: version)) { return true }
+    if replicaSet.wasNeverCreated(cut.child, namedIn: Generation(of: version)) { return true }
     let child = replicaSet.replica(cut.child)
     let catalog = lane.catalog
-    // The catalog has had it before the parent's log, though perhaps not here.
+    // The child entered the catalog before the split entered the parent's log, but this node's catalog may lag.
     if child == nil, catalog.shard(cut.child) != nil || cut.child >= catalog.nextTable.shard {
       parent.apply.applyStall = .catalog
       return false
     }
-    if let child, isAwaitingBirth(child) {
+    if let child, isAwaitingSplit(child) {
       if parent.apply.cut == nil {
         try emptyTree(of: child)
         cut.fillsChild = true
@@ -245,24 +253,24 @@ final class ShardLifecycle {
     parent.place.load /= 2
     guard let child, let machine = cut.childMachine else { return true }
     var record = child.record
-    (record.totals, record.presentVersion, record.isVacant) = (machine.totals, version, false)
-    if child.receiving.hasIncoming { child.receiving.giveUp() }
-    child.replaceState(record, machine, logGoesOn: true)
+    (record.totals, record.latestVersion, record.isPlaceholder) = (machine.totals, version, false)
+    if child.receiving.hasIncoming { child.receiving.abort() }
+    child.replaceState(record, machine, keepsLog: true)
     child.checkpoints.checkpointsToKeep = lane.store.isCheckpointing ? 2 : 1
-    replicaSet.noteMoving(child)
+    replicaSet.noteSnapshotWork(child)
     checkpointer.requestCheckpoints(1)
     lane.effects.notices.append(.split(parent.shard, into: child.shard))
     replicaSet.touch(child)
-    raftDriver.tellRoom(to: child)
+    raftDriver.reportCapacity(to: child)
     raftDriver.readBacklog(child)
     applier.applyCommitted(child)
     router.awaitRoutes()
     return true
   }
 
-  // MARK: - Reports of shards
+  // MARK: - Shard reports
 
-  /// Its table may have been created with the message before this one.
+  /// Returns the replica of `shard`, creating it if the preceding message added the shard to the catalog.
   func knownReplica(_ shard: ShardID) -> Replica? {
     if let replica = replicaSet.replica(shard) { return replica }
     if !lane.isClosing { followTables() }
@@ -270,14 +278,14 @@ final class ShardLifecycle {
   }
 
   /// Keeps the report of a shard that is not in this node's catalog yet, until its replica is created.
-  func keepEarlyReport(_ report: ShardReport, by node: NodeID) {
+  func bufferEarlyReport(_ report: ShardReport, by node: NodeID) {
     if early.count == Self.earlyMax { early = [:] }
     early[report.shard] = (report, node)
   }
 
   func forgetEarlyReports() { early = [:] }
 
-  /// True when it names a new leader of which Raft does not tell here.
+  /// Records a leader's report. Returns true if it names a new leader that the local Raft group does not announce.
   @discardableResult
   func take(_ report: ShardReport, of replica: Replica, by node: NodeID) -> Bool {
     let (old, leader) = (replica.place.report, replica.leader)
@@ -285,22 +293,22 @@ final class ShardLifecycle {
       return false
     }
     (replica.place.report, replica.place.leader) = (report, node)
-    // One list in memory for both.
+    // Share one array between the two configurations.
     if report.configuration == replica.raft.configuration {
       replica.place.report?.configuration = replica.raft.configuration
     }
     replica.place.isElsewhere = !report.configuration.contains(lane.settings.me)
     if report.load >= lane.settings.placement.busyLoad { replica.place.busyAt = lane.now }
-    // A new leader goes on from what the one before has measured.
+    // If this node becomes the leader, it continues from its predecessor's measurement.
     if node != lane.settings.me.node { replica.place.load = UInt32(clamping: report.load) }
-    jobRunner.noteNews()
+    jobRunner.noteNewReport()
     guard
       old?.term != report.term || old?.configurationIndex != report.configurationIndex
         || old?.isCommitted != report.isCommitted
     else { return false }
     lane.routesGeneration += 1
     if !jobRunner.jobs.progress.isEmpty { jobRunner.runSoon() }
-    guard replica.place.isElsewhere || replica.isVacant else { return false }
+    guard replica.place.isElsewhere || replica.isPlaceholder else { return false }
     replicaSet.touch(replica)
     return replica.leader == node && (leader != node || old?.term != report.term)
   }
@@ -315,19 +323,19 @@ final class ShardLifecycle {
 }
 
 extension TableID {
-  /// The shard's number: that of its table, if it is the first one.
+  /// Creates the table ID with the same number as `shard`. A table's first shard has the table's number.
   init(of shard: ShardID) { self.init(UInt32(truncatingIfNeeded: shard.rawValue)) }
 }
 
 extension ReplicaRecord {
-  /// Of a shard that is only now made, on a node that has applied its table's creation.
-  static func bootstrap(_ home: ShardRecord, on me: Member) -> ReplicaRecord {
-    let initialVoters = home.initialVoters.map(Member.init)
+  /// Returns the initial record of a new shard on a node that has applied the shard's creation.
+  static func bootstrap(_ shardRecord: ShardRecord, on me: Member) -> ReplicaRecord {
+    let initialVoters = shardRecord.initialVoters.map(Member.init)
     var record = ReplicaRecord(
       appliedIndex: .zero, appliedTerm: .zero, totals: ShardTotals(), configurationIndex: .zero,
       configuration: initialVoters.contains(me) ? Configuration(voters: initialVoters) : .unknown,
       hardState: HardState())
-    record.isVacant = !home.isFirst
+    record.isPlaceholder = !shardRecord.isFirst
     return record
   }
 }

@@ -4,15 +4,16 @@ import FSRaft
 import FSStore
 import FSTables
 
-// Leaders tell all nodes of their shards: at once when leader or members change, once a second while there are requests, and all of them in
-// turn, a few at a time, since a message may be lost. By that a node routes to shards of which it has no replica, and the scheduler decides.
+// Leaders report their shards to all nodes: immediately when the leader or the members change, and once a second while
+// there are requests. Because messages can be lost, all shards are also reported in rotation, a few at a time. Nodes
+// use the reports to route to shards of which they have no replica, and the scheduler uses them for its decisions.
 
-struct Reporting {
+struct ReportSchedule {
   static let interval = Nanoseconds.milliseconds(500)
   static let refreshedMax = 64
 
   var dueAt = Instant.zero
-  /// Where among the replicas the next ones are refreshed.
+  /// The position of the rotation in the list of replicas.
   var position = 0
 }
 
@@ -30,7 +31,7 @@ final class ShardReporter {
   private let leadership: LeadershipTransfer
   private let lifecycle: ShardLifecycle
 
-  private(set) var reporting = Reporting()
+  private(set) var reporting = ReportSchedule()
 
   init(
     lane: Lane, replicaSet: ReplicaSet, pageLoader: PageLoader, spaceBudget: SpaceBudget, activity: ShardActivity,
@@ -47,7 +48,7 @@ final class ShardReporter {
     self.lifecycle = lifecycle
   }
 
-  /// At the end of a turn.
+  /// Sends the reports that are due. Called at the end of a turn.
   @inline(__always) func sendReportsWhenDue() {
     if lane.now >= reporting.dueAt || activity.hasChanged { sendReports() }
   }
@@ -57,9 +58,9 @@ final class ShardReporter {
 
   private func sendReports() {
     if lane.now >= reporting.dueAt {
-      reporting.dueAt = lane.now + Reporting.interval
+      reporting.dueAt = lane.now + ReportSchedule.interval
       activity.measureLoadWhenDue()
-      for _ in 0..<min(replicaSet.replicas.count, Reporting.refreshedMax) {
+      for _ in 0..<min(replicaSet.replicas.count, ReportSchedule.refreshedMax) {
         reporting.position = (reporting.position + 1) % replicaSet.replicas.count
         activity.noteChanged(replicaSet.replicas[reporting.position])
       }
@@ -80,7 +81,7 @@ final class ShardReporter {
       isCommitted: raft.configurationIndex <= raft.commitIndex, bytes: size.rows,
       load: UInt64(replica.place.load), retainedBytes: size.rest,
       epoch: replica.machine.span.epoch, hasHistory: replica.machine.totals.history.records > 0)
-    guard !replica.hasLostState, let table = replica.machine.catalog.allTables.first, table.description.autoSplits
+    guard !replica.lacksState, let table = replica.machine.catalog.allTables.first, table.description.autoSplits
     else { return report }
     var key = report.bytes >= lane.settings.placement.splitBytes ? middleKey(of: replica).map(table.splitKey) : nil
     if key == nil, report.load >= lane.settings.placement.splitLoad, let sample = replica.place.sample, sample.isFull {
@@ -103,7 +104,7 @@ final class ShardReporter {
     }
   }
 
-  // MARK: What is heard
+  // MARK: Receiving
 
   func reported(_ report: NodeReport, by node: NodeID) {
     peerSet.noteReport(report, of: node)
@@ -112,22 +113,22 @@ final class ShardReporter {
       if let replica = lifecycle.knownReplica(shard.shard) {
         if lifecycle.take(shard, of: replica, by: node) { led.append(replica) }
       } else if shard.shard >= lane.catalog.nextTable.shard {
-        lifecycle.keepEarlyReport(shard, by: node)
+        lifecycle.bufferEarlyReport(shard, by: node)
       }
     }
     guard !led.isEmpty, router.requests.count > 0 else { return }
-    // After a failover there are thousands of them, and few are waited for.
+    // After a failover thousands of shards have new leaders, but few of them have waiting requests.
     let wanted = Set(
       router.requests.handles { _ in true }.compactMap { router.requests[$0] }.map {
         if case .waitingForTable(let table) = $0.stage { table.shard } else { $0.shard }
       })
     for replica in led where wanted.contains(replica.shard) {
-      router.tableLed(replica)
+      router.tableGotLeader(replica)
       router.leaderChanged(replica, to: node)
     }
   }
 
   func checkInvariants() {
-    precondition(reporting.dueAt <= lane.now + Reporting.interval, "the next report is at most one interval away")
+    precondition(reporting.dueAt <= lane.now + ReportSchedule.interval, "the next report is at most one interval away")
   }
 }

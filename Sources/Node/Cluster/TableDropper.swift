@@ -11,9 +11,9 @@ final class TableDropper {
   private let router: RequestRouter
   private let proposer: Proposer
 
-  /// Those whose closing is asked for, by this leader of the system's shard.
+  /// The shards that this node, as the system shard's leader, has requested to close.
   private var closing: Set<ShardID> = []
-  /// When one that could not be closed is tried again.
+  /// The time at which a failed close is retried.
   private var closeAgainAt = Instant.zero
 
   init(lane: Lane, renderer: ReplyRenderer, router: RequestRouter, proposer: Proposer) {
@@ -23,16 +23,18 @@ final class TableDropper {
     self.proposer = proposer
   }
 
-  /// Closes the shards of the tables that are being dropped. Called at the end of each turn on the system shard's leader.
+  /// Closes the shards of the tables that are being dropped. Called at the end of each turn on the system shard's
+  /// leader.
   func closeDroppedShards() {
     let leaving = lane.catalog.dropping
     guard !leaving.isEmpty, lane.now >= closeAgainAt else { return }
-    // A shard that no checkpoint holds yet is made anew from its parent's log after a crash: it goes first.
+    // After a crash, a shard that is not in a checkpoint yet is rebuilt from its parent's log, so it must be removed
+    // before its parent.
     let parents = lane.catalog.jobs.filter {
       $0.kind == .split && $0.state != .done && lane.catalog.shard($0.other) != nil
     }.map(\.shard)
     for table in leaving {
-      // Its first shard goes last.
+      // The table's first shard is removed last.
       let shards = lane.catalog.shards(of: table)
       let due = shards.dropFirst(shards.count > 1 ? 1 : 0).lazy.filter { !parents.contains($0.id) }
       for shard in due.prefix(64) where closing.insert(shard.id).inserted {
@@ -43,12 +45,12 @@ final class TableDropper {
         router.admit(
           PendingRequest(
             origin: .closing(shard.id), deadline: lane.now + .seconds(10), shard: shard.id,
-            operation: .steer(shard.id, .close), stage: .waitingForLeader))
+            operation: .shardAdmin(shard.id, .close), stage: .waitingForLeader))
       }
     }
   }
 
-  /// A shard of a table that is being dropped has answered.
+  /// Handles a shard's reply to a close command.
   func shardClosed(_ shard: ShardID, _ reply: Reply) {
     guard lane.system.isLeader, closing.contains(shard) else { return }
     guard reply.problem == nil || reply.problem?.code == .tableNotFound else {
@@ -57,16 +59,17 @@ final class TableDropper {
       return
     }
     lane.commands.removeTable(TableID(of: shard))
-    proposer.proposeOwn(lane.system)
+    proposer.proposeInternal(lane.system)
   }
 
-  /// Forgets which shards were asked to close, so that they are asked again.
+  /// Forgets the close requests in flight, so that they are sent again.
   func forgetClosing() { if !closing.isEmpty { closing.removeAll() } }
 
-  /// Another one goes on with what is being dropped.
+  /// Ends the waiting requests after this node has lost the system shard's leadership. The next leader continues the
+  /// drops.
   func lostSystem() {
     forgetClosing()
-    let why = "The table is being dropped, and the leader that saw to it changed. It goes on by itself."
+    let why = "The leader changed while the table was being dropped. The new leader continues the drop."
     for handle in router.requests.handles(where: { $0.stage.mayHaveExecuted(write: true) }) {
       switch router.requests[handle]?.stage {
       case .waitingForRemoval: router.finish(handle, Reply(.outcomeUnknown(why)))
@@ -76,7 +79,7 @@ final class TableDropper {
     }
   }
 
-  /// Who asked for it waits until it is gone.
+  /// Replies to the drop requests that were waiting for the table's removal.
   func tableRemoved(_ table: TableID) {
     closing.remove(table.shard)
     for handle in router.requests.handles(where: { $0.stage == .waitingForRemoval(table) }) {

@@ -1,16 +1,17 @@
-/// An optional that takes eight bytes while it is nil, however large its value: most of thousands of replicas never have one.
+/// An optional that takes eight bytes while nil, regardless of the value's size. For state that few of thousands of
+/// replicas ever have.
 @propertyWrapper
 struct Boxed<Value> {
   private var box: [Value] = []
 
   init(wrappedValue: Value?) { wrappedValue.map { box = [$0] } }
 
-  /// Costs nothing, while a nil of a large type takes its time.
+  /// Tests for nil without constructing an optional of a large type, which is slow.
   var isNil: Bool { box.isEmpty }
 
   var wrappedValue: Value? {
     get { box.first }
-    // The value is changed in place: it is nobody else's meanwhile.
+    // Move the value out so that it is uniquely referenced and can be modified without a copy.
     _modify {
       var value = box.popLast()
       defer { if let value { box.append(value) } else { box = [] } }

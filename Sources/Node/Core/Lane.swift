@@ -11,27 +11,27 @@ import FSTables
 /// - A closing node is also draining, and only a closing node becomes closed.
 final class Lane {
   let settings: NodeSettings
-  /// The number of this start.
+  /// The boot number of this start.
   let boot: UInt64
   let store: Store
   let journal: Journal
   /// The replica of the system shard, which has the catalog.
   let system: Replica
-  /// Time never goes back inside the node, whatever the driver says.
+  /// The current time. It never decreases, even if the driver's clock does.
   private(set) var now: Instant
   private(set) var fault: NodeFault?
-  /// The log's start block is durable: this start of the node is on record.
+  /// Whether the log's start block is durable, which records this start of the node.
   private(set) var isOpen = false
-  /// After `.closeRequested`: everything is durable and sealed, but for what found no room in a full log.
+  /// Whether `.closeRequested` has finished: the log is sealed, and everything that fit into it is durable.
   private(set) var isClosed = false
-  /// Asked to close: nothing new goes into the log, so Raft hears nothing more.
+  /// Whether closing has begun. Nothing more may enter the log, so Raft receives no more events.
   private(set) var isClosing = false
   private(set) var isDraining = false
 
   // Every component may add to these outputs.
   var effects = NodeEffects()
   var statistics = NodeStatistics()
-  /// Rises whenever `knownShardsJSON` may have other tables, leaders, replicas or nodes.
+  /// Increases whenever the tables, leaders, replicas or nodes in `knownShardsJSON` may have changed.
   var routesGeneration: UInt64 = 1
   /// The command that is being built. A component writes it and then calls `Proposer` in the same step.
   var commands = CommandWriter()
@@ -54,7 +54,7 @@ final class Lane {
     return owner
   }
 
-  /// The system catalog, as far as this node has applied the log.
+  /// The system catalog, as of this node's applied state.
   var catalog: Catalog { @inline(__always) _read { yield system.machine.catalog } }
 
   func advance(to time: Instant) { now = max(now, time) }
@@ -63,8 +63,7 @@ final class Lane {
   func beginClosing() { (isClosing, isDraining) = (true, true) }
   func markClosed() { isClosed = true }
 
-  /// The node can no longer know what its disk holds: it stops speaking, and every request learns what may have
-  /// happened to it.
+  /// Fails the node because the state of its disk is no longer known. It stops sending, and all pending requests fail.
   func fail(_ text: String) {
     guard fault == nil else { return }
     fault = NodeFault(text)
@@ -74,7 +73,8 @@ final class Lane {
 
   var generation: Generation { Generation(of: system.raft.term) }
 
-  /// That of the catalog here: whom its address book lacks has not survived into it.
+  /// The generation of the local catalog. A node that is missing from its node directory did not survive into this
+  /// generation.
   var appliedGeneration: Generation { Generation(of: system.appliedTerm) }
 
   func checkInvariants() {
@@ -84,6 +84,6 @@ final class Lane {
 }
 
 extension ShardID {
-  /// The shard with the catalog.
+  /// The shard that stores the catalog.
   static var system: ShardID { ShardID(1) }
 }

@@ -34,9 +34,9 @@ protocol NodeHooks: AnyObject {
   /// Committed entries are in memory and can be applied.
   func entriesCommitted(_ replica: Replica)
   /// Offers entries that were read from the log to a salvage attempt. Returns true if it had requested them.
-  func takeToReplay(_ entries: [Entry], _ order: LoadRequest, _ replica: Replica) -> Bool
+  func takeToReplay(_ entries: [Entry], _ request: LoadRequest, _ replica: Replica) -> Bool
   /// A log write of a removed shard is durable.
-  func persistedOfGone(_ shard: ShardID, _ id: PersistID)
+  func removedShardPersisted(_ shard: ShardID, _ id: PersistID)
   /// All effects of the journal have been handled, so more of the log may be durable.
   func journalDrained()
 
@@ -48,12 +48,12 @@ protocol NodeHooks: AnyObject {
   func listJobs(_ query: JobQuery) -> Reply
   /// Encodes a write that is not about rows into `Lane.commands`.
   func encodeCatalogChange(_ replica: Replica, _ operation: Operation, _ catalog: Catalog) throws(Rejection)
-  /// Raft has rejected an entry that held commands of the node itself.
-  func ownCommandsRejected()
+  /// Raft has rejected an entry that contained internal commands.
+  func internalCommandsRejected()
 
   // MARK: From Applier
 
-  /// A command that this leader proposed has been applied. `handle` is nil for a command of the node itself.
+  /// A command that this leader proposed has been applied. `handle` is nil for an internal command.
   func commandApplied(_ replica: Replica, _ handle: RequestHandle?, _ outcome: FSTables.Reply)
   /// An entry without commands has been applied: a configuration, or the first entry of a term.
   func configurationApplied(_ replica: Replica, _ entry: Entry)

@@ -1,7 +1,7 @@
 import FSPrimitives
 import FSStore
 
-/// What a page is wanted for: so much is lost if it cannot be had.
+/// The purpose of a page read, which determines what is lost if the page is unreadable.
 enum PageUser: Equatable {
   /// The state of a shard, or a snapshot for it.
   case shard(ShardID)
@@ -11,14 +11,12 @@ enum PageUser: Equatable {
   case store
 }
 
-/// Starts page reads and remembers who waits for each page.
-///
-/// Invariant: a page has at most one read in flight, and stays listed until that read ends.
+/// Starts page reads and tracks the requests that wait for each page.
 final class PageLoader {
   private let lane: Lane
 
   private var waiting: [PageID: (user: PageUser, handles: [RequestHandle])] = [:]
-  /// How many have come, or failed.
+  /// The number of reads that have completed or failed.
   private(set) var ended: UInt64 = 0
 
   init(lane: Lane) {
@@ -26,12 +24,12 @@ final class PageLoader {
   }
 
   var count: Int { waiting.count }
-  /// Whose they are, in any order.
+  /// The shards with reads in flight, in no particular order.
   var shards: [ShardID] { waiting.values.compactMap { if case .shard(let shard) = $0.user { shard } else { nil } } }
   func isLoading(_ page: PageID) -> Bool { waiting[page] != nil }
   private func start(_ page: PageID, for user: PageUser) { waiting[page] = (user, []) }
   func add(_ handle: RequestHandle, to page: PageID) { waiting[page]?.handles.append(handle) }
-  /// The shard has another tree: what the old one wants is wanted only to free it.
+  /// Reassigns a shard's reads after its tree was replaced. The old tree's pages are now needed only to free it.
   func discard(_ shard: ShardID) {
     for (page, wait) in waiting where wait.user == .shard(shard) { waiting[page]?.user = .discarded }
   }
@@ -40,7 +38,7 @@ final class PageLoader {
     return waiting.removeValue(forKey: page) ?? (.store, [])
   }
 
-  /// Orders the page once, however many wait for it.
+  /// Starts reading a page, unless a read of it is already in flight.
   func load(_ missing: PageMissing, for user: PageUser) {
     guard !isLoading(missing.page) else { return }
     lane.statistics.pageMisses += 1

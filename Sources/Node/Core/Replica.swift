@@ -5,27 +5,27 @@ import FSSchema
 import FSStore
 import FSTables
 
-/// One shard's copy on this lane: its Raft group, and the state that its log made.
+/// One shard's replica on this lane: its Raft group and the state that results from applying its log.
 final class Replica {
   let shard: ShardID
   let raft: RaftGroup
-  /// What the tree holds at `appliedIndex`, ready for use.
+  /// The state machine at `appliedIndex`.
   private(set) var machine: ShardMachine
 
-  /// Its table is gone: nothing is done for it any more.
+  /// Whether the replica has been removed. No more work is done for it.
   var isGone = false
-  /// It has no rows.
-  private(set) var isVacant: Bool
+  /// Whether the replica is a placeholder, which stores no rows.
+  private(set) var isPlaceholder: Bool
 
-  /// Everything up to here is in the tree.
+  /// The last entry that is fully applied to the tree.
   var appliedIndex: LogIndex
   var appliedTerm: Term
-  /// The hash of the state at exactly `appliedIndex`, whatever of the next entry is applied already. Nil after a start from a
-  /// checkpoint inside an entry, until that entry is applied.
+  /// The state hash at exactly `appliedIndex`, even if the next entry is partly applied. After a restart from a
+  /// checkpoint taken in the middle of an entry, it is nil until that entry is applied.
   var stateHash: UInt64?
-  /// The timestamp of the last command applied: what a read of the present shows.
-  var presentVersion: Timestamp
-  /// Snapshots that took the place of state and log since the start.
+  /// The timestamp of the last applied command.
+  var latestVersion: Timestamp
+  /// The number of snapshots that have replaced the state and the log since startup.
   private(set) var installed: UInt64 = 0
 
   // The state that components keep for each replica. The structs are inline, so an idle replica is one allocation.
@@ -38,18 +38,18 @@ final class Replica {
   var membership = ReplicaMembership()
   var place = ShardPlace()
   var diskLag = DiskLag()
-  var votersRoom = VotersRoom()
+  var voterSpace = VoterSpace()
   var comparison = StateComparison()
   var checkpoints = ReplicaCheckpoints()
   var sending = SnapshotSending()
   var receiving = SnapshotReceiving()
-  /// Set while a page of the tree cannot be had: it is neither read nor changed.
-  @Boxed var lost: LostState?
+  /// Set while the replica is corrupt. Its tree is then neither read nor modified.
+  @Boxed var corruption: ReplicaCorruption?
 
-  var isDamaged: Bool { !_lost.isNil }
-  var hasLostState: Bool { isVacant || isDamaged }
+  var isDamaged: Bool { !_corruption.isNil }
+  var lacksState: Bool { isPlaceholder || isDamaged }
 
-  /// `record` says what is applied, `checkpointed` what the newest superblock holds.
+  /// Creates a replica at the applied state `record`. `checkpointed` is its record in the newest superblock.
   init(shard: ShardID, raft: RaftGroup, machine: ShardMachine, record: ReplicaRecord, checkpointed: ReplicaRecord?) {
     self.shard = shard
     self.raft = raft
@@ -58,32 +58,36 @@ final class Replica {
     apply = ReplicaApply(recoveredIndex: raft.lastIndex, resumeOrdinal: record.appliedOrdinal)
     appliedIndex = record.appliedIndex
     appliedTerm = record.appliedTerm
-    presentVersion = record.presentVersion
-    isVacant = record.isVacant
-    stateHash = record.appliedOrdinal == 0 && !isVacant ? record.totals.stateHash : nil
-    if record.isWrong { lost = LostState(text: "its rows were not those of the majority", isWrong: true, askAt: .zero) }
+    latestVersion = record.latestVersion
+    isPlaceholder = record.isPlaceholder
+    stateHash = record.appliedOrdinal == 0 && !isPlaceholder ? record.totals.stateHash : nil
+    if record.isDivergent {
+      corruption = ReplicaCorruption(
+        text: "its rows differed from the majority's", isDivergent: true, nextRequestAt: .zero)
+    }
   }
 
-  /// What a checkpoint that begins now says of it: it may be in the middle of an entry.
+  /// The record for a checkpoint that starts now, possibly in the middle of an entry.
   var record: ReplicaRecord {
-    precondition(raft.appliedIndex == appliedIndex, "Raft knows what is applied")
+    precondition(raft.appliedIndex == appliedIndex, "Raft and the replica agree on the applied index")
     let configuration = raft.appliedConfiguration
     var record = ReplicaRecord(
       appliedIndex: appliedIndex, appliedOrdinal: appliedOrdinal, appliedTerm: appliedTerm,
-      presentVersion: presentVersion, totals: machine.totals, configurationIndex: configuration.index,
+      latestVersion: latestVersion, totals: machine.totals, configurationIndex: configuration.index,
       configuration: configuration.configuration, hardState: raft.hardState)
-    (record.isClosed, record.isVacant, record.span) = (machine.isClosed, isVacant, machine.span)
-    record.isWrong = hasLostState && lost?.isWrong == true
+    (record.isClosed, record.isPlaceholder, record.span) = (machine.isClosed, isPlaceholder, machine.span)
+    record.isDivergent = lacksState && corruption?.isDivergent == true
     return record
   }
 
-  /// Everything up to this entry is applied.
+  /// The position of the last fully applied entry.
   var position: LogPosition { LogPosition(index: appliedIndex, term: appliedTerm) }
 
-  /// The log is durable here as far as the checkpoint under way speaks of it.
+  /// Whether the local log is durable up to the last entry that the running checkpoint refers to.
   var hasLogOfCheckpoint: Bool {
     guard checkpoints.isCheckpointing, let record = checkpoints.checkpointing else { return true }
-    // Damage took the entry that the start found begun. A snapshot may have to bring it back, and waits for the checkpoint.
+    // The entry that was partly applied at startup has been lost to damage. Restoring it may take a snapshot, which
+    // waits for this checkpoint.
     if raft.hardState.promised != nil, apply.resumeOrdinal > 0,
       (record.appliedIndex, record.appliedOrdinal) == (appliedIndex, apply.resumeOrdinal)
     {
@@ -92,7 +96,8 @@ final class Replica {
     return raft.durableIndex >= (record.appliedOrdinal > 0 ? record.appliedIndex.next : record.appliedIndex)
   }
 
-  /// A checkpoint has ended, in which it stands anew or as before. Returns what both superblocks hold now, at least.
+  /// Notes a finished checkpoint, whether or not it rewrote this replica. Returns the state that both superblocks have
+  /// now reached.
   func checkpointFinished() -> CheckpointedReplica? {
     let older = checkpoints.checkpointed
     if let newest = checkpoints.checkpointing.take() { checkpoints.checkpointed = CheckpointedReplica(newest) }
@@ -100,54 +105,56 @@ final class Replica {
     return older
   }
 
-  var isMoving: Bool {
+  var hasSnapshotWork: Bool {
     receiving.hasIncoming || sending.hasOutgoing || sending.wantsCheckpoint || isDamaged
       || checkpoints.checkpointsToKeep > 0
   }
 
-  /// A snapshot that it gets or sends goes on with this page.
-  func awaitsPageToMove(_ page: PageID) -> Bool {
+  /// Returns whether an incoming or outgoing snapshot is waiting for this page.
+  func snapshotAwaitsPage(_ page: PageID) -> Bool {
     if receiving.stall == .page(page) { return true }
     return sending.hasOutgoing && sending.outgoing?.receivers.contains { $0.page == page } == true
   }
 
-  /// Something waits for the end of the checkpoint under way.
+  /// Whether progress depends on the running checkpoint finishing.
   var awaitsCheckpoint: Bool {
     apply.applyStall != nil || isDamaged || checkpoints.checkpointsToKeep > 0
       || sending.wantsCheckpoint && raft.needsSnapshotToCommit
   }
-  /// A snapshot does.
+  /// Whether a snapshot is waiting for a checkpoint.
   var snapshotAwaitsCheckpoint: Bool { receiving.isSettling || sending.wantsCheckpoint }
 
-  /// No checkpoint says yet that the state is wrong: a start would go by it.
-  var isWrongUntold: Bool { hasLostState && lost?.isWrong == true && checkpoints.checkpointed?.isWrong != true }
+  /// Whether the state has diverged but no checkpoint records that yet, so a restart would trust the state.
+  var isDivergenceUnsaved: Bool {
+    lacksState && corruption?.isDivergent == true && checkpoints.checkpointed?.isDivergent != true
+  }
 
   var hasCommitted: Bool { !apply.committed.isEmpty || !apply.backlog.isEmpty }
 
-  /// The next entry to apply; nil when there is none, or while it is being read.
+  /// The next entry to apply, or nil if there is none or it is still being read.
   var nextCommitted: Entry? {
     if !apply.backlog.isEmpty { return apply.backlog.first }
     return apply.committed.first.flatMap { $0.index == appliedIndex.next ? $0 : nil }
   }
 
-  /// A committed entry that is not applied yet, if it is in memory.
+  /// Returns a committed, unapplied entry if it is in memory.
   func committedEntry(_ index: LogIndex) -> Entry? {
     guard let first = apply.committed.first?.index, index >= first else { return apply.backlog[index] }
     let offset = Int(index.rawValue - first.rawValue)
     return offset < apply.committed.count ? apply.committed[offset] : nil
   }
 
-  /// What a snapshot holds takes the place of all that was applied, and of what was to be: but for what the log has behind it, if it
-  /// goes on there.
-  func replaceState(_ record: ReplicaRecord, _ machine: ShardMachine, logGoesOn: Bool) {
-    precondition(proposals.appended.isEmpty, "a leader takes no snapshot")
-    if !logGoesOn { installed += 1 }
+  /// Replaces the applied state with a snapshot and drops the unapplied entries. With `keepsLog`, entries after the
+  /// snapshot are retained.
+  func replaceState(_ record: ReplicaRecord, _ machine: ShardMachine, keepsLog: Bool) {
+    precondition(proposals.appended.isEmpty, "a leader never installs a snapshot")
+    if !keepsLog { installed += 1 }
     self.machine = machine
     (appliedIndex, appliedTerm) = (record.appliedIndex, record.appliedTerm)
-    (isVacant, membership.vacancyAt, apply.cut) = (record.isVacant, .never, nil)
-    (stateHash, presentVersion) = (isVacant ? nil : record.totals.stateHash, record.presentVersion)
+    (isPlaceholder, membership.placeholderCheckAt, apply.cut) = (record.isPlaceholder, .never, nil)
+    (stateHash, latestVersion) = (isPlaceholder ? nil : record.totals.stateHash, record.latestVersion)
     comparison = StateComparison()
-    if logGoesOn {
+    if keepsLog {
       while let first = apply.committed.first, first.index <= appliedIndex { apply.committed.removeFirst() }
     } else {
       apply.committed.removeAll()
@@ -156,8 +163,8 @@ final class Replica {
     (apply.cursor, apply.ahead, apply.resumeOrdinal, apply.isInBatch) = (nil, nil, 0, false)
   }
 
-  /// Gives back memory that the next request would use again.
-  func rest() {
+  /// Frees the buffers that an active replica retains for reuse.
+  func releaseBuffers() {
     if apply.committed.isEmpty { apply.committed = [] }
     if proposals.appended.isEmpty { proposals.appended = [] }
     if proposals.unstamped.isEmpty { proposals.unstamped = [] }
@@ -172,7 +179,7 @@ final class Replica {
   }
 
   var isLeader: Bool { raft.isLeader }
-  /// Who leads, as far as this node knows.
+  /// The shard's leader, as far as this node knows.
   var leader: NodeID? {
     guard place.isElsewhere, let term = place.report?.term, raft.leader == nil || raft.term < term else {
       return raft.leader?.node
@@ -180,42 +187,44 @@ final class Replica {
     return place.leader
   }
   var leaderName: String? { leader?.description }
-  /// It was removed, and nobody whom it could ask is known.
-  var isNobody: Bool { raft.removedAt != nil && raft.leader == nil }
+  /// Whether this replica was removed from the shard and knows no leader.
+  var isRemovedWithoutLeader: Bool { raft.removedAt != nil && raft.leader == nil }
 
-  /// The state is exactly that of `appliedIndex`.
+  /// Whether the state is exactly that at `appliedIndex`, with no entry partly applied.
   var isBetweenEntries: Bool { !apply.hasCursor && apply.resumeOrdinal == 0 }
 
   func forgetCursor() { if apply.hasCursor { apply.cursor = nil } }
 
-  /// How many commands of the next entry are applied.
+  /// The number of applied commands of the next entry.
   var appliedOrdinal: UInt32 { apply.cursor?.ordinal ?? apply.resumeOrdinal }
 
   /// Bytes of commands that are not in the log yet.
   var batchedBytes: Int { proposals.batch.byteCount + proposals.unstampedBytes }
 
-  /// None of its batches gets a timestamp from the question that is under way, or was.
-  func forgetAsked() { for position in proposals.unstamped.indices { proposals.unstamped[position].isAsked = false } }
+  /// Excludes all of the replica's batches from the current or last timestamp request.
+  func clearTimestampRequests() {
+    for position in proposals.unstamped.indices { proposals.unstamped[position].isRequested = false }
+  }
 
-  /// Who waits for commands that are not in the log yet; those are given up.
+  /// Discards the commands that are not in the log yet, and returns their requests.
   func takeBatched() -> [RequestHandle?] {
     let handles = proposals.unstamped.flatMap(\.handles) + proposals.batchHandles
     proposals.batch = EntryBuilder()
     proposals.batchHandles.removeAll()
     proposals.unstamped.removeAll()
-    (proposals.unstampedBytes, proposals.isHeldBack) = (0, false)
+    (proposals.unstampedBytes, proposals.isThrottled) = (0, false)
     return handles
   }
 
-  /// How many milliseconds have passed since this was last asked. A leader asks all the time, so what is kept is never
-  /// thought older than it is.
+  /// Returns the milliseconds since the previous call. A leader calls this regularly, so the age of retained versions
+  /// is never overestimated.
   func takeElapsed(_ now: Instant) -> UInt32 {
     defer { history.clockAt = now }
     guard let last = history.clockAt else { return 0 }
     return min((now - last).wholeMilliseconds, TableLimits.advanceMax)
   }
 
-  /// Others led meanwhile, or nobody.
+  /// Resets the leader's timers after a loss of leadership.
   func forgetClock() {
     history.clockAt = nil
     history.advanceInFlight = false
@@ -223,60 +232,62 @@ final class Replica {
     proposals.expiry = KeyExpiry()
   }
 
-  /// Nothing new gets a timestamp up to `moment` any more, and what has one stands in the log through `index`.
-  func close(through moment: Timestamp, at index: LogIndex) {
+  /// Closes `timestamp` once `index` is applied. No new command gets a timestamp up to it, and all that have one are in
+  /// the log up to `index`.
+  func close(through timestamp: Timestamp, at index: LogIndex) {
     if reads.closing.last?.through == index { reads.closing.removeLast() }
-    reads.closing.append((index, moment))
+    reads.closing.append((index, timestamp))
   }
 
-  /// Whoever leads now may have given its timestamps to others.
+  /// Forgets the closed timestamps after a loss of leadership, because the next leader may have assigned them to
+  /// commands.
   func forgetClosing() { (reads.closing, reads.closedThrough) = ([], .zero) }
 
-  /// What a read of the present shows, as far as that is known.
-  func newestMoment() -> Timestamp {
+  /// Returns the newest timestamp at which the applied state is known to be complete.
+  func latestTimestamp() -> Timestamp {
     while let first = reads.closing.first, appliedIndex >= first.through {
-      reads.closedThrough = max(reads.closedThrough, first.moment)
+      reads.closedThrough = max(reads.closedThrough, first.timestamp)
       reads.closing.removeFirst()
     }
-    return max(presentVersion, reads.closedThrough)
+    return max(latestVersion, reads.closedThrough)
   }
 
-  /// A read of the present may run now.
+  /// Returns whether a linearizable read can run immediately.
   func canRead(at now: Instant) -> Bool {
-    guard appliedIndex == raft.commitIndex, !hasLostState, raft.canServeRead(at: now) else { return false }
+    guard appliedIndex == raft.commitIndex, !lacksState, raft.canServeRead(at: now) else { return false }
     raft.isInUse = true
     return true
   }
 }
 
-/// What is kept of a record that a checkpoint holds.
+/// A compact summary of a checkpointed `ReplicaRecord`.
 struct CheckpointedReplica: Equatable {
   let appliedIndex: LogIndex
   let hardState: HardState
-  let isWrong: Bool
-  /// Of all of it.
+  let isDivergent: Bool
+  /// The hash of the whole record.
   private let hash: UInt64
 
   init(_ record: ReplicaRecord) {
-    (appliedIndex, hardState, isWrong) = (record.appliedIndex, record.hardState, record.isWrong)
+    (appliedIndex, hardState, isDivergent) = (record.appliedIndex, record.hardState, record.isDivergent)
     hash = record.encoded().withUnsafeBytes { stableHash($0, seed: 0) }
   }
 }
 
-/// The commands of an entry that is to be proposed.
+/// The commands of an entry that is waiting to be proposed.
 struct UnstampedBatch {
   var payload: [UInt8]
   let handles: [RequestHandle?]
-  /// Its share of `Replica.patchedPages`.
+  /// The batch's share of `ReplicaProposals.patchedPages`.
   let patchedPages: Int
-  /// The request for timestamps that is under way counts its commands.
-  var isAsked = false
+  /// Whether the timestamp request in flight covers this batch.
+  var isRequested = false
 }
 
 struct AppendedEntry {
   var index: LogIndex
   var term: Term
   var handles: [RequestHandle?]
-  /// Its share of `Replica.patchedPages`.
+  /// The entry's share of `ReplicaProposals.patchedPages`.
   var patchedPages = 0
 }

@@ -9,35 +9,36 @@ import FSTables
 /// The replica's place in the lists and timers of `ReplicaSet` and `CatchUpPacer`.
 struct ReplicaScheduling {
   var scheduledAt = Instant.never
-  var claim = RoomClaim()
-  // What the lists of `Attention` have of it.
+  var claim = SpaceClaim()
+  // Flags for the lists that contain the replica.
   var isTouched = false
   var isChanged = false
-  var isNotedAsMoving = false
+  var isListedForSnapshotWork = false
   var awaitsCatchUpTurn = false
 }
 
 /// The state of `Applier` for one replica.
 struct ReplicaApply {
-  /// Its log ended here when the node started.
+  /// The last log index when the node started.
   let recoveredIndex: LogIndex
-  /// Committed, not yet (wholly) applied. What the start left on disk comes before: it is read back in parts.
+  /// Committed entries that are not fully applied. They follow the entries in `backlog`, which are read back from disk.
   var committed: Deque<Entry> = []
   var backlog = Backlog()
-  /// The place inside the next entry.
+  /// The position within the next entry.
   @Boxed var cursor: EntryCursor?
-  /// How far pages were looked for ahead of applying: the place inside an entry.
+  /// The position up to which pages have been read ahead.
   @Boxed var ahead: (index: LogIndex, cursor: EntryCursor)?
   /// The split that is being applied.
   var cut: ShardSplitter?
-  /// Checkpoints that ended since the next command found no room for its pages.
-  var checkpointsForRoom = 0
-  /// After a restart: how many commands of the next entry the checkpoint holds already.
+  /// The number of checkpoints that have finished since the next command ran out of free pages.
+  var checkpointsAwaitingSpace = 0
+  /// After a restart, the number of commands of the next entry that the checkpoint already contains.
   var resumeOrdinal: UInt32
-  /// The page that the next command waits for, or what the store has too little of for it.
+  /// The page, or the resource, that the next command is waiting for.
   var awaitedPage: PageID?
   var applyStall: ApplyStall?
-  /// The next entry is applied in part, and is that of a staged batch, or may be, after a start: nothing is read until its end.
+  /// Whether the next entry is partly applied and writes a staged batch (or might, after a restart). Reads wait until
+  /// the entry is fully applied.
   var isInBatch: Bool
   var isUnapplied = false
 
@@ -53,28 +54,29 @@ struct ReplicaApply {
 
 /// The state of `Proposer` for one replica.
 struct ReplicaProposals {
-  /// Commands of this turn, and who waits for each (nil: the node itself).
+  /// The commands of this turn and their requests (nil for internal commands).
   var batch = EntryBuilder()
   var batchHandles: [RequestHandle?] = []
   /// Finished batches that wait for timestamps, in order.
   var unstamped: Deque<UnstampedBatch> = []
   var unstampedBytes = 0
-  /// Pages that patches will take beside what their bytes say: those of the batch, and those that are finished and not applied.
+  /// Extra pages reserved for patches: for the open batch, and for finished batches that are not applied yet.
   var batchPatchedPages = 0
   var patchedPages = 0
   /// Entries that this leader appended, in order.
   var appended: Deque<AppendedEntry> = []
   var expiry = KeyExpiry()
   var awaitsTimestamps = false
-  /// Commands wait for room in its window.
-  var isHeldBack = false
+  /// Whether commands are waiting for credit in the proposal window.
+  var isThrottled = false
 }
 
 /// The state of `ReadPath` for one replica.
 struct ReplicaReads {
-  /// All commands with timestamps up to this one are applied, or will never be; and what has to be applied for a later one.
+  /// The closed timestamp: every command up to it is applied or never will be. `closing` lists later timestamps, each
+  /// with the index that must be applied to close it.
   var closedThrough = Timestamp.zero
-  var closing: [(through: LogIndex, moment: Timestamp)] = []
+  var closing: [(through: LogIndex, timestamp: Timestamp)] = []
   /// Requests that wait until an index is applied.
   var waitingForApply: [(index: LogIndex, handle: RequestHandle)] = []
   var freshness = Freshness()
@@ -82,9 +84,10 @@ struct ReplicaReads {
 
 /// The state of `HistoryGC` for one replica.
 struct ReplicaHistory {
-  /// When another kept snapshot may be given up for want of room.
-  var giveUpKeptAt = Instant.zero
-  /// An advance command of ours is in the log; when the next one is due; up to when the log knows that time has passed.
+  /// The earliest time at which another pinned snapshot may be released to free space.
+  var nextPinReleaseAt = Instant.zero
+  /// Whether this leader has an unapplied advance command, when the next one is due, and up to when elapsed time has
+  /// been accounted for.
   var advanceInFlight = false
   var advanceAt = Instant.zero
   var clockAt: Instant?
@@ -92,20 +95,22 @@ struct ReplicaHistory {
 
 /// What `SpaceManager` and `RaftDriver` have passed to the journal for one replica.
 struct ReplicaLog {
-  /// What the journal was last told to be held by every voter, and to be committed.
-  var heldTold = LogIndex.zero
-  var committedTold = LogIndex.zero
+  /// The indexes last reported to the journal as held by every voter, and as committed.
+  var reportedHeld = LogIndex.zero
+  var reportedCommitted = LogIndex.zero
 }
 
 /// The state of `Checkpointer` for one replica.
 struct ReplicaCheckpoints {
-  /// What the newest superblock holds; nil: no checkpoint has it yet.
+  /// The replica's record in the newest superblock, or nil if no checkpoint contains it yet.
   var checkpointed: CheckpointedReplica?
-  /// What the older one holds, as far as is known: it alone is to recover too, so the log before this is not needed any more.
+  /// The applied index in the older superblock, if known. Either superblock must suffice for recovery, so only the log
+  /// before this index can be dropped.
   var released: LogIndex?
-  /// What the checkpoint under way holds.
+  /// The replica's record in the running checkpoint.
   @Boxed var checkpointing: ReplicaRecord?
-  /// It was vacant, and is again after a crash until so many checkpoints have ended.
+  /// For a former placeholder: the number of checkpoints that must finish before a crash can no longer turn it back
+  /// into one.
   var checkpointsToKeep: UInt8 = 0
 
   var isCheckpointing: Bool { !_checkpointing.isNil }
@@ -113,9 +118,9 @@ struct ReplicaCheckpoints {
 
 /// The state of `Membership` and `ShardLifecycle` for one replica.
 struct ReplicaMembership {
-  /// The voters that this leader was told to work towards; and when it looks at that again.
+  /// The voters that this leader is moving the shard to, and when it next checks the progress.
   @Boxed var move: Move?
   var membersAt = Instant.never
   /// When a placeholder replica is checked again.
-  var vacancyAt = Instant.never
+  var placeholderCheckAt = Instant.never
 }

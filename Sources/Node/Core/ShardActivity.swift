@@ -2,26 +2,26 @@ import FSPlacement
 import FSPrimitives
 import FSTables
 
-/// What is known here of where a shard is and how it does.
+/// This node's knowledge of a shard's placement and load.
 struct ShardPlace {
-  /// The latest one, and whose it is.
+  /// The latest report, and the leader that sent it.
   var report: ShardReport?
   var leader: NodeID?
-  /// By that, or by its founders, this node is no member.
+  /// Whether this node is not a member, according to that report or to the shard's initial voters.
   var isElsewhere = false
 
-  // At its leader.
+  // Used on the shard's leader.
   var isChanged = false
   var isBusy = false
-  /// Since the last measurement.
+  /// Requests since the last measurement.
   var requests: UInt32 = 0
-  /// Of large requests and answers: each takes about the processor time of a small request.
+  /// The size of large requests and replies. One KiB costs about as much CPU time as a small request.
   var kibibytes: UInt32 = 0
-  /// Both together, a second.
+  /// Requests plus KiB, per second.
   var load: UInt32 = 0
   @Boxed var sample: LoadSample?
 
-  // At the scheduler: when its last job ended, and when it was last busy.
+  // Used by the scheduler: when the shard's last job ended, and when the shard was last busy.
   var jobAt = Instant.zero
   var busyAt = Instant.zero
 }
@@ -34,9 +34,9 @@ struct ShardPlace {
 final class ShardActivity {
   private let lane: Lane
 
-  /// To be told of at the end of this turn.
+  /// The replicas to report at the end of this turn.
   private var changed: [Replica] = []
-  /// They have had requests lately.
+  /// The replicas with recent requests.
   private var busy: [Replica] = []
   private var measuredAt = Instant.zero
 
@@ -50,20 +50,20 @@ final class ShardActivity {
     changed.append(replica)
   }
 
-  /// A request has come to its leader.
+  /// Counts a request on the shard's leader.
   @inline(__always) func countLoad(_ replica: Replica, _ operation: Operation) {
     replica.place.requests &+= 1
     if replica.place.requests % 16 == 1 { sampleLoad(replica, operation) }
   }
 
-  /// A command or an answer of so many bytes was made.
+  /// Counts the size of a command or reply.
   @inline(__always) func countLoad(_ replica: Replica, bytes: Int) {
     guard bytes >= 1024, replica.isLeader else { return }
     replica.place.kibibytes &+= UInt32(truncatingIfNeeded: bytes >> 10)
     noteBusy(replica)
   }
 
-  /// Its load is measured until there is none.
+  /// Starts measuring the replica's load, until it drops to zero.
   func noteBusy(_ replica: Replica) {
     guard !replica.place.isBusy else { return }
     replica.place.isBusy = true
@@ -92,7 +92,7 @@ final class ShardActivity {
 
   func measureLoadWhenDue() { if lane.now - measuredAt >= .seconds(1) { measureLoad() } }
 
-  /// The last second counts half.
+  /// Updates each load as a moving average in which the last interval has half the weight.
   private func measureLoad() {
     let milliseconds = UInt64((lane.now - measuredAt).wholeMilliseconds)
     measuredAt = lane.now

@@ -5,33 +5,34 @@ import FSRaft
 import FSStore
 import FSTables
 
-// Full is a state: how much room there is, what is taken while there is little, and how the node leaves that by itself.
+// Running out of space is a normal state, from which a node recovers automatically. The capacity level decides what a
+// node accepts:
 //
-//     room of a node    what it takes
-//     ample             everything
-//     scarce            what is in the log already, deletes, and the cluster's own work; reads in any case
-//     exhausted         heartbeats and votes: no entries, and the leader sends none until it hears otherwise
-//     busy              the same, but for a moment: it has room, and more to write or to apply than it may keep in memory
+//     level        what the node accepts
+//     ample        everything
+//     scarce       entries that are already in the log, deletes, internal commands and reads
+//     exhausted    heartbeats and votes; the leader sends no entries until the level changes
+//     busy         as exhausted, but briefly: there is disk space, but too much in memory to write or apply
 //
-// A leader takes writes of clients while a majority, itself included, has ample room: so what it appends can be committed
-// and applied. Is it alone that has none, it hands over. A node returns to ample when a reserve more is free than where it
-// began to be scarce.
+// A leader accepts client writes while a majority, including itself, is at `ample`, so that its entries can be
+// committed and applied. If only the leader is short of space, it transfers leadership. A node returns to `ample` once
+// its free space exceeds the threshold for `scarce` by a reserve.
 
-/// What the node remembers of it from turn to turn.
-struct RoomState {
-  /// Raft, the log or a checkpoint has taken a step since the last look. Turns that only read look at nothing.
+/// The space accounting that persists between turns.
+struct SpaceState {
+  /// Whether Raft, the log or a checkpoint has stepped since the last check. Read-only turns skip the check.
   var mayHaveChanged = true
-  /// The pages are short; kept until there is some more room than where that began.
+  /// The cause of a page shortage. It is cleared only when free space exceeds a higher threshold (hysteresis).
   var pages: Shortage?
   var fullDisk: FullDisk?
-  /// The log is kept for nobody who is away.
+  /// Whether the disk counts as full, in which case no log is retained for unreachable followers.
   var isDiskFull = false
-  /// What all replicas know of it.
-  var told = CapacityLevel.ample
+  /// The level that was last reported to the replicas.
+  var reportedLevel = CapacityLevel.ample
 }
 
-/// A disk without room for more log. Segments that are used again end the want of room for a while, the disk is as full as before: so
-/// it counts as full until there has been room for a minute.
+/// A period in which the disk had no space for more log. Reusing a segment relieves the shortage only briefly, so the
+/// period ends only after a minute without failures.
 struct FullDisk {
   static let endsAfter = Nanoseconds.seconds(60)
   let since: Instant
@@ -49,8 +50,8 @@ final class SpaceBudget {
   private let lane: Lane
   private let replicaSet: ReplicaSet
 
-  private(set) var room = RoomState()
-  /// As the driver said last.
+  private(set) var state = SpaceState()
+  /// The driver's latest measurement.
   private var fileSystemFreeBytes = UInt64.max
 
   init(lane: Lane, replicaSet: ReplicaSet) {
@@ -59,95 +60,103 @@ final class SpaceBudget {
   }
 
   /// Makes the end of the turn check free space and the need for a checkpoint.
-  func noteChange() { room.mayHaveChanged = true }
-  func clearChange() { room.mayHaveChanged = false }
+  func noteChange() { state.mayHaveChanged = true }
+  func clearChange() { state.mayHaveChanged = false }
   func noteFileSystem(freeBytes: UInt64) { fileSystemFreeBytes = freeBytes }
 
-  /// Why this node wants no more writes of clients.
-  var shortage: Shortage? { lane.journal.shortage ?? room.pages }
+  /// The reason why this node rejects client writes, if it does.
+  var shortage: Shortage? { lane.journal.shortage ?? state.pages }
 
-  /// A disk that is full for a moment only changes nothing: whoever is away just then would have to pay for it with a snapshot.
+  /// Tracks how long the disk has been full. A brief shortage is ignored, because it would force a snapshot on any
+  /// follower that happens to be unreachable.
   func noteFullDisk() {
     if lane.journal.isDiskFull {
-      room.fullDisk = FullDisk(since: room.fullDisk?.since ?? lane.now, seenAt: lane.now)
-    } else if let disk = room.fullDisk, lane.now - disk.seenAt > FullDisk.endsAfter {
-      room.fullDisk = nil
+      state.fullDisk = FullDisk(since: state.fullDisk?.since ?? lane.now, seenAt: lane.now)
+    } else if let disk = state.fullDisk, lane.now - disk.seenAt > FullDisk.endsAfter {
+      state.fullDisk = nil
     }
-    let hasLasted = room.fullDisk.map { $0.seenAt - $0.since >= lane.settings.limits.logKeptOnFullDisk } ?? false
-    room.isDiskFull = hasLasted || lane.journal.isDiskFull && !lane.journal.hasSpaceForDeletes
+    let hasLasted = state.fullDisk.map { $0.seenAt - $0.since >= lane.settings.limits.logRetentionOnFullDisk } ?? false
+    state.isDiskFull = hasLasted || lane.journal.isDiskFull && !lane.journal.hasSpaceForDeletes
   }
 
   /// Recomputes the level that Raft reports to leaders. Returns true if it changed.
   func updateLevel() -> Bool {
     notePages()
-    let level = roomLevel
-    guard level != room.told else { return false }
-    room.told = level
+    let level = capacityLevel
+    guard level != state.reportedLevel else { return false }
+    state.reportedLevel = level
     return true
   }
 
-  /// One without a state has room, and should not be asked to lead.
-  func roomLevel(of replica: Replica) -> CapacityLevel {
-    // Little room must not hide that it has no rows: the others would give theirs up.
-    if replica.isVacant || replica.checkpoints.checkpointsToKeep > 0, room.told.takesEntries { return .restoring }
-    return replica.hasLostState && room.told == .ample ? .restoring : room.told
+  /// Returns the level that a replica reports. A replica without state reports `.restoring`, so that it is not asked to
+  /// lead.
+  func capacityLevel(of replica: Replica) -> CapacityLevel {
+    // Low space must not hide that this replica has no rows, or the other replicas would drop theirs.
+    if replica.isPlaceholder || replica.checkpoints.checkpointsToKeep > 0, state.reportedLevel.takesEntries {
+      return .restoring
+    }
+    return replica.lacksState && state.reportedLevel == .ample ? .restoring : state.reportedLevel
   }
 
-  var roomLevel: CapacityLevel {
+  var capacityLevel: CapacityLevel {
     !lane.journal.hasSpaceForEntries ? .exhausted : !lane.journal.canAppend ? .busy : shortage == nil ? .ample : .scarce
   }
 
   private func notePages() {
     let pages = lane.store.freeSpace
     let left = pages.total - pagesUnapplied
-    if left < pages.low { room.pages = pages.isLimitedByDisk ? .disk : .pages }
-    if left >= pages.high { room.pages = nil }
+    if left < pages.low { state.pages = pages.isLimitedByDisk ? .disk : .pages }
+    if left >= pages.high { state.pages = nil }
   }
 
-  /// What the log holds already, and what is on its way there, will take about twice its bytes: pages are three quarters full, and rows have their overhead.
+  /// The pages that unapplied commands will need, estimated as twice their size: pages are three quarters full, and
+  /// rows have overhead.
   private var pagesUnapplied: Int {
-    2 * replicaSet.attention.claims.bytes / Store.pageBytes + replicaSet.attention.claims.patchedPages
+    2 * replicaSet.readySet.claims.bytes / Store.pageBytes + replicaSet.readySet.claims.patchedPages
   }
 
-  // MARK: What is taken
+  // MARK: Admitting commands
 
-  /// Why the command in `commands` is not proposed; nil when it is.
-  func wantOfRoom(_ replica: Replica, _ patchedPages: Int) -> Problem? {
+  /// Returns the error for the command in `Lane.commands` if there is no space for it, or nil if it can be proposed.
+  func spaceProblem(_ replica: Replica, _ patchedPages: Int) -> Problem? {
     let pages = lane.store.freeSpace
-    let spoken = pagesUnapplied
+    let claimed = pagesUnapplied
     let wanted = lane.commands.pagesMax(retainingHistory: replica.machine.totals.history.isRetained) + patchedPages
     if lane.commands.addsData {
-      let left = pages.total - spoken
-      if left < pages.low { room.pages = pages.isLimitedByDisk ? .disk : .pages }
+      let left = pages.total - claimed
+      if left < pages.low { state.pages = pages.isLimitedByDisk ? .disk : .pages }
       if let shortage { return .diskFull(shortage, on: [lane.settings.me.node]) }
-      if replica.votersRoom.isMajorityShort { return .diskFull(nil, on: replica.votersRoom.short) }
+      if replica.voterSpace.isMajorityShort { return .diskFull(nil, on: replica.voterSpace.short) }
       return left - wanted < pages.lowest ? .batchTooLarge(on: lane.settings.me.node) : nil
     }
     guard lane.journal.acceptsDeletes else {
       return .diskFull(lane.journal.shortage ?? .disk, on: [lane.settings.me.node])
     }
-    return pages.totalForDeletes - spoken - wanted < pages.lowest ? .batchTooLarge(on: lane.settings.me.node) : nil
+    return pages.totalForDeletes - claimed - wanted < pages.lowest ? .batchTooLarge(on: lane.settings.me.node) : nil
   }
 
-  /// What the patches of the command in `commands` will take: each makes a row as long as the one that it finds.
+  /// Returns the pages that the patches in `Lane.commands` will need. Each patch writes a row as large as the existing
+  /// one.
   func patchedPages(_ replica: Replica) -> Int {
     lane.commands.bytes.withBytes { replica.machine.patchedBytes(of: $0, store: lane.store) } / Store.pageBytes
   }
 
-  /// Commands of the cluster's own that make room go on as deletes do, in smaller steps.
-  func hasRoomForOwnWork(of replica: Replica) -> Bool {
+  /// Returns whether an internal command fits. Such commands free space in small steps, so they are admitted like
+  /// deletes.
+  func hasSpaceForInternalCommands(of replica: Replica) -> Bool {
     let pages = lane.store.freeSpace
     return lane.journal.acceptsDeletes && replica.apply.applyStall == nil
       && pages.totalForDeletes >= pages.lowest + CommandWriter.internalCommandPagesMax
   }
 
-  /// It would fill the page file and never end, and no table could be written to meanwhile. For a small one room may come.
-  func lacksRoom(for bytes: UInt64) -> Bool {
-    let room = lane.store.freeSpace
-    return bytes / UInt64(Store.pageBytes) > UInt64(max(room.high, room.total - room.high))
+  /// Returns whether a snapshot of this size would fill the page file without finishing, blocking writes to all tables.
+  /// A small snapshot passes, because space may become free.
+  func lacksSpace(for bytes: UInt64) -> Bool {
+    let pages = lane.store.freeSpace
+    return bytes / UInt64(Store.pageBytes) > UInt64(max(pages.high, pages.total - pages.high))
   }
 
-  /// Of the pages that writes may take, by `disk-limit` and by the file system.
+  /// The used and free space for pages, as limited by `disk-limit` and by the file system.
   var diskUse: DiskUse {
     let (pages, size) = (lane.store.statistics, UInt64(Store.pageBytes))
     let allowed = UInt64(max(0, Int(lane.store.limits.pagesMax) - pages.livePages))
@@ -157,38 +166,40 @@ final class SpaceBudget {
   }
 
   func checkInvariants() {
-    precondition(room.pages != .cap, "the log's cap causes no shortage of pages")
-    precondition(!room.isDiskFull || room.fullDisk != nil, "a full disk has a recorded period")
+    precondition(state.pages != .cap, "the log's cap causes no shortage of pages")
+    precondition(!state.isDiskFull || state.fullDisk != nil, "a full disk has a recorded period")
   }
 }
 
 extension Problem {
-  /// There is room, but not for what the store may need to prepare so many operations at once.
+  /// The error for a batch whose worst-case page demand exceeds the free space.
   static func batchTooLarge(on node: NodeID) -> Problem {
     Problem(
-      .diskFull, "There is too little room on \(node) to prepare so many operations at once. Send smaller batches.")
+      .diskFull, "Not enough free space on \(node) to prepare this many operations at once. Send smaller batches.")
   }
 
-  /// `shortage` is known of this node; of others the cluster's status says more.
+  /// The error for a write that is rejected for lack of space. `shortage` is nil if the shortage is on other nodes.
   static func diskFull(_ shortage: Shortage?, on nodes: [NodeID]) -> Problem {
     let names = nodes.map { "\($0)" }.joined(separator: " and ")
     return switch shortage {
     case .cap:
       Problem(
         .diskFull,
-        "The log is full and is kept until every node has it: `fscluster status` shows which node lags. Bring it back.")
+        "The log is full because a node is lagging. Run `fscluster status` to find that node, and bring it back.")
     case .disk:
       Problem(
-        .diskFull, "The disk of \(names) has no room. Make room there, or delete rows: writes go on by themselves.")
+        .diskFull, "The disk of \(names) is full. Free disk space or delete rows; writes resume automatically.")
     case .pages:
       Problem(
         .diskFull,
-        "The data of \(names) fill what `disk-limit` leaves for them. Delete rows or drop tables, or raise the limit: writes go on by themselves."
+        "The data on \(names) has reached `disk-limit`. Delete rows, drop tables or raise the limit; "
+          + "writes resume automatically."
       )
     case nil:
       Problem(
         .diskFull,
-        "\(names) have no room, and the others are no majority: `fscluster status` says why. Delete rows, or make room there: writes go on by themselves."
+        "No free space on \(names), and the other replicas are not a majority. Run `fscluster status` for details. "
+          + "Free disk space or delete rows; writes resume automatically."
       )
     }
   }

@@ -52,10 +52,10 @@ final class PeerDispatcher {
 
   func linkOpened(_ node: NodeID) {
     guard peerSet.markOpen(node) else { return }
-    fencing.tellStarts(to: node)
+    fencing.sendStarts(to: node)
     for replica in replicaSet.replicas { activity.noteChanged(replica) }
     reporter.reportSoon()
-    raftDriver.tellGroups(of: node) { .reachable($0) }
+    raftDriver.notifyGroups(of: node) { .reachable($0) }
     router.routeWaiting()
   }
 
@@ -64,7 +64,7 @@ final class PeerDispatcher {
     checkpointer.peerLost(node)
     router.abandonForwards(to: node)
     statusCollector.statusPeerLost(node)
-    raftDriver.tellGroups(of: node) { .unreachable($0) }
+    raftDriver.notifyGroups(of: node) { .unreachable($0) }
   }
 
   func received(_ payload: [UInt8], from node: NodeID) {
@@ -74,16 +74,16 @@ final class PeerDispatcher {
       var messages = try PeerMessage.decodeAll(payload, from: PayloadEnvelope.byteCount)
       guard fencing.admits(envelope, messages, from: node) else { return }
       guard envelope.generation == lane.generation else {
-        return heardAcrossGenerations(envelope, messages, from: node)
+        return receivedFromOtherGeneration(envelope, messages, from: node)
       }
       let isNew = peerSet.acceptPayload(envelope, from: node)
-      if messages.contains(where: \.isSignOfLife) { heard(node) }
+      if messages.contains(where: \.countsAsHeartbeat) { noteHeard(node) }
       replicaSet.prefetchReplicas(of: messages)
       messages.drain { message in
-        // Raft's messages may come twice; a client's request must not.
-        if isNew || message.mayRepeat { handle(message, from: node) }
+        // Raft tolerates duplicate messages, but a client request must not run twice.
+        if isNew || message.isIdempotent { handle(message, from: node) }
         #if PLANTED_BUGS
-          if PlantedBug.forwardTwice.isPlanted, !isNew, !message.mayRepeat { handle(message, from: node) }
+          if PlantedBug.forwardTwice.isPlanted, !isNew, !message.isIdempotent { handle(message, from: node) }
         #endif
       }
     } catch {
@@ -94,7 +94,7 @@ final class PeerDispatcher {
 
   private func handle(_ message: PeerMessage, from node: NodeID) {
     if lane.fault != nil {
-      // A node that failed still says so to whoever asks; it does nothing else.
+      // A failed node replies only to status requests.
       if case .statusRequest(let id) = message {
         peerSet.send(.statusReply(id: id, statusCollector.ownStatus()), to: node)
       }
@@ -102,13 +102,13 @@ final class PeerDispatcher {
     }
     switch message {
     case .raft(let raft):
-      // The link says who speaks; a message in another's name is not that node's.
+      // The link authenticates the sender, so drop messages that claim to come from another node.
       guard raft.from.node == node, raft.to == lane.settings.me, let replica = lifecycle.knownReplica(raft.shard) else {
         return
       }
       guard Generation(of: raft.term) <= lane.generation else { return }
-      if raft.carriesEntries { raftDriver.noteRoom() }
-      if raft.reportsLowCapacity { replica.votersRoom.lookAt = .zero }
+      if raft.carriesEntries { raftDriver.refreshCapacity() }
+      if raft.reportsLowCapacity { replica.voterSpace.nextCheckAt = .zero }
       raftDriver.stepRaft(replica, .received(raft))
     case .forward(let shard, let id, let remaining, let responseBytesMax, let operation):
       receivedForward(
@@ -116,37 +116,38 @@ final class PeerDispatcher {
     case .forwardReply(let id, let outcome): router.receivedForwardReply(id: id, outcome, from: node)
     case .statusRequest(let id): peerSet.send(.statusReply(id: id, statusCollector.ownStatus()), to: node)
     case .statusReply(let id, let status): statusCollector.receivedStatus(id: id, status, from: node)
-    case .snapshot(let shard, let message): replicaSet.replica(shard).map { snapshotSaid($0, message, from: node) }
+    case .snapshot(let shard, let message):
+      replicaSet.replica(shard).map { handleSnapshotMessage($0, message, from: node) }
     case .stateHash(let shard, let state):
-      replicaSet.replica(shard).map { consistencyChecker.stateHashSaid($0, state, by: node) }
+      replicaSet.replica(shard).map { consistencyChecker.stateHashReceived($0, state, by: node) }
     case .alive, .recovery: break
     case .report(let report): reporter.reported(report, by: node)
-    case .admission(let message): fencing.admissionSaid(message, by: node)
+    case .fencing(let message): fencing.handleMessage(message, by: node)
     case .checkpointing(let time): checkpointer.peerIsCheckpointing(node, for: time)
     }
   }
 
-  /// Asked at the end of each turn, with nearly always nothing to do.
+  /// Updates the peers if the node directory has changed. Called at the end of each turn.
   func followCatalog() {
     guard lane.catalog.generation != peerSet.nodeDirectory.catalogSeen else { return }
     lane.routesGeneration += 1
     guard peerSet.updateDirectory() else { return }
     let known = peerSet.nodeDirectory.addresses.map(\.node).filter { $0 != lane.settings.me.node }
-    for peer in peerSet.peers where !known.contains(peer.node) { leave(peer.node) }
-    for node in known where !peerSet.peers.contains(where: { $0.node == node }) { peerSet.meet(node) }
+    for peer in peerSet.peers where !known.contains(peer.node) { removePeer(peer.node) }
+    for node in known where !peerSet.peers.contains(where: { $0.node == node }) { peerSet.addPeer(node) }
   }
 
-  /// What waits for it still leaves: it may be the answer to whoever had it removed by way of itself. Its links go on to be
-  /// numbered where they were: the other side may still know what came on them.
-  private func leave(_ node: NodeID) {
+  /// Removes a peer. Its outbox is flushed first, because it may contain the reply to a removal request that this peer
+  /// forwarded. The peer's session counter is retained, because the other side may still remember earlier sessions.
+  private func removePeer(_ node: NodeID) {
     peerSet.sendOutbox(to: node)
     linkClosed(node)
     peerSet.retire(node)
   }
 
-  /// It said something.
-  private func heard(_ node: NodeID) {
-    if peerSet.setHeard(node) { raftDriver.tellGroups(of: node) { .reachable($0) } }
+  /// Records a message from a peer, and notifies the Raft groups if the peer was silent.
+  private func noteHeard(_ node: NodeID) {
+    if peerSet.setHeard(node) { raftDriver.notifyGroups(of: node) { .reachable($0) } }
   }
 
   private func receivedForward(
@@ -160,17 +161,17 @@ final class PeerDispatcher {
       return peerSet.send(.forwardReply(id: id, .notLeader(replicaSet.replica(shard)?.leader)), to: node)
     }
     if case .takeTimestamps(let count) = operation { timestamps.countDemand(UInt64(count) - 1, at: node) }
-    // A read there waits to hear what is committed.
-    if case .presentVersion = operation, replica !== lane.system { raftDriver.stepRaft(replica, .commitUrgent) }
+    // A follower read on the sender is waiting for the commit index.
+    if case .latestVersion = operation, replica !== lane.system { raftDriver.stepRaft(replica, .commitUrgent) }
     let remaining = min(remaining, lane.settings.limits.deadlineMax)
     var request = PendingRequest(
       origin: origin, deadline: lane.now + remaining, shard: shard, operation: operation, stage: .waitingForLeader)
-    (request.isPassedOn, request.responseBytesMax) = (!replica.isLeader, responseBytesMax)
+    (request.mayForward, request.responseBytesMax) = (!replica.isLeader, responseBytesMax)
     router.admit(request)
   }
 
-  private func snapshotSaid(_ replica: Replica, _ message: SnapshotMessage, from node: NodeID) {
-    // Nothing else may happen to an idle group.
+  private func handleSnapshotMessage(_ replica: Replica, _ message: SnapshotMessage, from node: NodeID) {
+    // The group may otherwise be idle.
     replicaSet.touch(replica)
     switch message {
     case .offer(let offer): snapshotReceiver.snapshotOffered(replica, offer, by: node)
@@ -178,19 +179,20 @@ final class PeerDispatcher {
       snapshotSender.snapshotRequested(replica, id, after: after, bytesMax: Int(bytesMax), by: node)
     case .needed(let position): snapshotSender.snapshotNeeded(replica, position, by: node)
     case .rows(let id, let rows):
-      if replica.receiving.isGetting(id, from: node) { snapshotReceiver.take(replica, rows) }
+      if replica.receiving.isReceiving(id, from: node) { snapshotReceiver.take(replica, rows) }
     case .rangeWanted(let id, let start, let end): salvager.rangeWanted(replica, id, from: start, before: end, by: node)
-    case .range(let id, let start, let range, let point): salvager.rangeCame(replica, id, from: start, range, of: point)
+    case .range(let id, let start, let range, let point):
+      salvager.rangeReceived(replica, id, from: start, range, of: point)
     case .gone(let id):
-      snapshotSender.snapshotRefused(replica, id)
-      if replica.receiving.isGetting(id, from: node), !replica.receiving.isSettling { replica.receiving.giveUp() }
+      snapshotSender.snapshotRejected(replica, id)
+      if replica.receiving.isReceiving(id, from: node), !replica.receiving.isSettling { replica.receiving.abort() }
     }
   }
 
-  private func heardAcrossGenerations(_ envelope: PayloadEnvelope, _ messages: [PeerMessage], from node: NodeID) {
+  private func receivedFromOtherGeneration(_ envelope: PayloadEnvelope, _ messages: [PeerMessage], from node: NodeID) {
     for message in messages {
       switch message {
-      case .statusRequest, .statusReply, .admission: handle(message, from: node)
+      case .statusRequest, .statusReply, .fencing: handle(message, from: node)
       case .recovery(let survivors) where envelope.generation > lane.generation && lane.fault == nil:
         if survivors.contains(lane.settings.me) {
           quorumRecovery.beginRecovery(envelope.generation, survivors.voters)

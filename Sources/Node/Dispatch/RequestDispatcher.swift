@@ -36,22 +36,22 @@ final class RequestDispatcher {
     self.statusCollector = statusCollector
   }
 
-  /// Executes a request on this node: at the shard's leader, unless any node can answer the operation.
+  /// Executes a request on this node, which leads the shard unless any node can serve the operation.
   func runHere(_ replica: Replica, _ handle: RequestHandle, _ request: PendingRequest) {
     switch request.operation {
     case .clusterStatus, .nodesStatus, .recover: return statusCollector.startStatusRound(handle)
     case .follower: return readPath.readHere(replica, handle)
     case .transferLeadership(let shard, let target):
       guard shard == replica.shard else {
-        let text = "There is no shard \(shard.rawValue): GET /v1/shards lists them."
+        let text = "There is no shard \(shard.rawValue). GET /v1/shards lists all shards."
         return router.finish(handle, Reply(Problem(.notFound, text)))
       }
       return leadership.transfer(replica, handle, to: target)
-    case .steer(replica.shard, .place(let voters)) where replica !== lane.system:
+    case .shardAdmin(replica.shard, .place(let voters)) where replica !== lane.system:
       membership.place(replica, on: voters)
       return router.finish(handle, Reply(status: 202))
     case .changeMembers, .setNode, .removeNode, .job, .join: return planMembers(replica, handle, request)
-    // What this leader does not know yet is not held.
+    // Confirm the catalog first, because a table that this leader does not know yet would not be held.
     case .pinSnapshot where !request.isPrepared: return readPath.read(replica, handle)
     default: break
     }
@@ -66,11 +66,11 @@ final class RequestDispatcher {
     case .createTable(let body):
       let description = try TableDescription.parse(body)
       lane.commands.createTable(
-        description, initialVoters: try placementAdvisor.initialVoters(Int(description.replicas)).map(\.founder))
+        description, initialVoters: try placementAdvisor.initialVoters(Int(description.replicas)).map(\.initialVoter))
     case .dropTable(let name):
       let table = try catalog.find(name)
       guard !table.id.isSystem else {
-        throw Rejection(.forbidden, "Table \(name) belongs to the system and cannot be dropped.", table: name)
+        throw Rejection(.forbidden, "Table \(name) is a system table and cannot be dropped.", table: name)
       }
       lane.commands.dropTable(table.id)
     case .revoke(let kind, let serial):
@@ -81,22 +81,24 @@ final class RequestDispatcher {
     case .releaseSnapshot(let snapshot): lane.commands.release(snapshot)
     case .removeNode(let node):
       guard var record = membership.knownRecord(of: node) else {
-        throw Rejection(.conflict, "The address book has no \(node).")
+        throw Rejection(.conflict, "\(node) is not in the node directory.")
       }
       record.isRemoved = true
       try lane.commands.setNode(record)
-    case .steer(let shard, _) where replica === lane.system || shard != replica.shard: throw noShard(shard)
-    case .steer(_, .hold(let milliseconds, _)): lane.commands.hold(milliseconds: milliseconds)
-    case .steer(_, .close): lane.commands.close()
-    case .steer(_, .splitOrMerge(let order)): lane.commands.splitOrMerge(try placementAdvisor.checked(order, replica))
+    case .shardAdmin(let shard, _) where replica === lane.system || shard != replica.shard: throw noShard(shard)
+    case .shardAdmin(_, .hold(let milliseconds, _)): lane.commands.hold(milliseconds: milliseconds)
+    case .shardAdmin(_, .close): lane.commands.close()
+    case .shardAdmin(_, .splitOrMerge(let command)):
+      lane.commands.splitOrMerge(try placementAdvisor.checked(command, replica))
     default: preconditionFailure("only writes are planned")
     }
   }
 
-  /// This node may have had no room for its replica yet.
+  /// Returns the error for a shard without a local replica. The node may not have had space to create it yet.
   private func noShard(_ shard: ShardID) -> Rejection {
     lane.catalog.shard(shard) == nil
-      ? Rejection(.tableNotFound, "The table is gone.") : Rejection(.conflict, "The table's shard is not here yet.")
+      ? Rejection(.tableNotFound, "The table no longer exists.")
+      : Rejection(.conflict, "This node has no replica of the shard yet.")
   }
 
   /// Replies to the request that started or cancelled a job.
@@ -106,35 +108,35 @@ final class RequestDispatcher {
     router.finish(handle, statusCollector.jobs(.one(id), status: 202))
   }
 
-  /// This node leads. What it knows of the address book has to be current.
+  /// Plans a membership request on the leader, once the node directory is known to be current.
   private func planMembers(_ replica: Replica, _ handle: RequestHandle, _ request: PendingRequest) {
     guard replica.canRead(at: lane.now) else { return readPath.read(replica, handle) }
-    if !membersPlanned(replica, handle, request) { writePath.plan(replica, handle, request) }
+    if !handleMembershipRequest(replica, handle, request) { writePath.plan(replica, handle, request) }
   }
 
   /// Continues a write for which a read barrier has confirmed that the catalog is current.
   func writeConfirmed(_ replica: Replica, _ handle: RequestHandle, _ request: PendingRequest) {
-    if membersPlanned(replica, handle, request) { return }
+    if handleMembershipRequest(replica, handle, request) { return }
     if case .pinSnapshot = request.operation, !request.isPrepared { return historyGC.holdTables(handle, request) }
     writePath.planConfirmed(replica, handle, request)
   }
 
-  /// True: nothing more is to be done about the request here.
-  private func membersPlanned(_ replica: Replica, _ handle: RequestHandle, _ request: PendingRequest) -> Bool {
+  /// Handles the membership and job parts of a request. Returns true if no further planning is needed.
+  private func handleMembershipRequest(_ replica: Replica, _ handle: RequestHandle, _ request: PendingRequest) -> Bool {
     switch request.operation {
     case .changeMembers(let change): membership.changeMembers(replica, handle, change)
-    case .job(let order):
+    case .job(let command):
       do throws(Problem) {
-        lane.commands.set(try placementAdvisor.job(for: order))
+        lane.commands.set(try placementAdvisor.job(for: command))
         proposer.append(replica, handle)
       } catch { router.finish(handle, Reply(error)) }
     case .join(let token, let step):
       do throws(Problem) { try membership.planJoin(token, step, handle) } catch { router.finish(handle, Reply(error)) }
     case .setNode(let record) where !record.isRemoved && lane.catalog.node(record.node)?.isRemoved == true:
       router.finish(
-        handle, Reply(Problem(.nodeInUse, "\(record.node) was removed, and no name comes again: take another.")))
+        handle, Reply(Problem(.nodeInUse, "\(record.node) was removed, and names cannot be reused. Choose another.")))
     case .removeNode(let node):
-      guard let problem = membership.refusesRemoval(replica, of: node) else { return false }
+      guard let problem = membership.removalProblem(replica, of: node) else { return false }
       router.finish(handle, Reply(problem))
     default: return false
     }

@@ -2,12 +2,12 @@ import FSPrimitives
 import FSRaft
 import FSTables
 
-// `/v1/snapshots`: moments that are kept on request, with who asked for them and how old they are. The system's shard has the list
-// (`Tables/MVCC/ShardMachine+Pins.swift`), and they are of all tables:
+// Pinned snapshots (`/v1/snapshots`) are timestamps whose versions are retained on request, each with an owner and an
+// age. They cover all tables, and the system shard stores the list (`Tables/MVCC/ShardMachine+Pins.swift`):
 //
-//     asked for ─► every table's shard holds: it keeps what is replaced from here on ─► pinned, later than all of that
+//     request ─► every user shard holds, retaining replaced versions from now on ─► pin at a later timestamp
 //
-// From then on the leader of each shard tells it of the oldest moment that is pinned, as it says that time has passed.
+// From then on, each shard's leader includes the oldest pinned timestamp in its advance commands.
 
 /// Garbage-collects old MVCC versions through the log, and protects the versions that pinned snapshots need.
 ///
@@ -34,78 +34,79 @@ final class HistoryGC {
     self.proposer = proposer
   }
 
-  /// As long as the request may take, and a minute for every leader to hear of the pin.
+  /// The duration of a hold: the longest request deadline, plus a minute for every leader to learn of the pin.
   private var holdMilliseconds: UInt32 {
     min(lane.settings.limits.deadlineMax + .seconds(60), .seconds(600)).wholeMilliseconds
   }
 
-  /// What comes before a moment is pinned.
+  /// Makes every user shard retain versions, which is the first step of pinning a snapshot.
   func holdTables(_ handle: RequestHandle, _ request: PendingRequest) {
     let shards = lane.catalog.servingShards
     router.setStage(.waitingForParts(shards.count), of: handle)
-    guard !shards.isEmpty else { return goOn(handle) }
+    guard !shards.isEmpty else { return resume(handle) }
     for shard in shards {
       router.admit(
         PendingRequest(
           origin: .whole(handle), deadline: request.deadline, shard: shard.id,
-          operation: .steer(shard.id, .hold(milliseconds: holdMilliseconds, epoch: shard.span.epoch)),
+          operation: .shardAdmin(shard.id, .hold(milliseconds: holdMilliseconds, epoch: shard.span.epoch)),
           stage: .waitingForLeader))
     }
   }
 
-  func partAnswered(_ handle: RequestHandle, _ reply: Reply) {
+  func handleHoldReply(_ handle: RequestHandle, _ reply: Reply) {
     guard case .waitingForParts(let count) = router.requests[handle]?.stage else { return }
-    // A shard that is gone meanwhile has nothing to keep.
+    // A shard that has since been dropped has nothing to retain.
     if let problem = reply.problem, problem.code != .tableNotFound {
       let why =
-        "A table did not say in time that it keeps what it replaces. Nothing was done: repeat it. (\(problem.detail))"
+        "No snapshot was pinned: a shard did not confirm in time that it retains versions. Retry. (\(problem.detail))"
       return router.finish(handle, Reply(Problem(.notReady, why)))
     }
     router.setStage(.waitingForParts(count - 1), of: handle)
-    if count == 1 { goOn(handle) }
+    if count == 1 { resume(handle) }
   }
 
-  private func goOn(_ handle: RequestHandle) {
+  private func resume(_ handle: RequestHandle) {
     router.setPrepared(handle)
     router.route(handle)
   }
 
   private func isShortOfPages(_ replica: Replica) -> Bool {
-    spaceBudget.room.pages != nil || replica.votersRoom.isMajorityShort
+    spaceBudget.state.pages != nil || replica.voterSpace.isMajorityShort
   }
 
-  /// What is kept for somebody is not worth that everybody's writes are refused: while room is short the oldest goes, then the next.
-  func giveUpKeptWhenShort(_ replica: Replica) {
+  /// Releases pinned snapshots, oldest first, while space is short. Accepting writes takes priority over a pin.
+  func releaseOldestPinIfShortOfSpace(_ replica: Replica) {
     guard isShortOfPages(replica), let oldest = replica.machine.catalog.pins.first, replica.isLeader,
-      lane.now >= replica.history.giveUpKeptAt, !replica.raft.isTransferring,
-      spaceBudget.hasRoomForOwnWork(of: replica)
+      lane.now >= replica.history.nextPinReleaseAt, !replica.raft.isTransferring,
+      spaceBudget.hasSpaceForInternalCommands(of: replica)
     else { return }
-    replica.history.giveUpKeptAt = lane.now + Self.giveUpInterval
-    lane.effects.notices.append(.keptSnapshotGivenUp(oldest.version, owner: oldest.owner))
+    replica.history.nextPinReleaseAt = lane.now + Self.pinReleaseInterval
+    lane.effects.notices.append(.pinnedSnapshotReleased(oldest.version, owner: oldest.owner))
     lane.commands.release(oldest.version)
-    proposer.proposeOwn(replica)
+    proposer.proposeInternal(replica)
   }
 
-  /// In which the room of what only one snapshot needed comes back.
-  private static let giveUpInterval = Nanoseconds.seconds(5)
+  /// The time allowed for reclaiming a released snapshot's space before the next one is released.
+  private static let pinReleaseInterval = Nanoseconds.seconds(5)
 
   // MARK: - Garbage collection
 
-  /// Older versions age by the log: the leader says how much time has passed, and drops what is old a bounded step at a
-  /// time. While there is nothing old, nothing is said.
+  /// Proposes an advance command when one is due. Versions age through the log: each command carries the elapsed time
+  /// and collects a bounded number of old versions. Nothing is proposed while there are no old versions.
   func proposeAdvance(_ replica: Replica) {
     guard lane.now >= replica.history.advanceAt, replica.isLeader else { return }
     replica.history.advanceAt = lane.now + lane.settings.advanceInterval
-    guard !replica.raft.isTransferring, !replica.history.advanceInFlight, spaceBudget.hasRoomForOwnWork(of: replica)
+    guard !replica.raft.isTransferring, !replica.history.advanceInFlight,
+      spaceBudget.hasSpaceForInternalCommands(of: replica)
     else { return }
     guard isHistoryAging(replica) else {
       _ = replica.takeElapsed(lane.now)
       return
     }
-    // What goes is no kept snapshot's by the list that this node has: after a start, or away from the others, that may be an old one.
+    // Garbage collection relies on the local list of pins, which may be stale after a restart or during a partition.
     guard replica === lane.system || readPath.staleness(of: lane.system) != nil else {
       replica.history.advanceAt = lane.now + .seconds(1)
-      return readPath.askHowFresh(lane.system)
+      return readPath.requestFreshness(lane.system)
     }
     proposeAdvanceNow(replica)
   }
@@ -114,18 +115,18 @@ final class HistoryGC {
     replica.history.advanceInFlight = true
     if replica.machine.totals.history.isHeld, isShortOfPages(replica), lane.catalog.pins.isEmpty {
       lane.commands.hold(milliseconds: 0)
-      proposer.proposeOwn(replica)
+      proposer.proposeInternal(replica)
     }
     lane.commands.advance(
       elapsed: replica.takeElapsed(lane.now), retention: lane.settings.historyRetention.wholeMilliseconds,
       pinned: replica === lane.system ? nil : lane.catalog.pins.first?.version)
-    proposer.proposeOwn(replica)
+    proposer.proposeInternal(replica)
   }
 
-  /// There is something old, or what is kept is not what shall be.
+  /// Returns whether the shard has old versions, or its retention state needs to change.
   func isHistoryAging(_ replica: Replica) -> Bool {
-    // The log of a new shard has no command that is older than its rows.
-    guard !replica.isVacant else { return false }
+    // The log of a new shard must have no command that is older than its rows.
+    guard !replica.isPlaceholder else { return false }
     let history = replica.machine.totals.history
     let pins = lane.catalog.pins
     return history.records > 0 || history.isRetained != (lane.settings.historyRetention > .zero || !pins.isEmpty)
@@ -138,11 +139,12 @@ final class HistoryGC {
     if !isFinished { replica.history.advanceAt = lane.now }
   }
 
-  /// While tables are written and the system's shard is not, nothing is committed there: then a small command is.
+  /// Proposes a small command on the system shard when the oracle is low on timestamps. Writes to user tables alone
+  /// commit nothing there, so they open no new window.
   func renewTimestamps() {
     guard let committed = lane.system.raft.committedInTerm, timestamps.isLow(at: committed),
       !lane.system.history.advanceInFlight,
-      !lane.system.raft.isTransferring, spaceBudget.hasRoomForOwnWork(of: lane.system)
+      !lane.system.raft.isTransferring, spaceBudget.hasSpaceForInternalCommands(of: lane.system)
     else { return }
     proposeAdvanceNow(lane.system)
   }

@@ -3,29 +3,31 @@ import FSPlacement
 import FSPrimitives
 import FSRaft
 
-// How commands get their timestamps: from this node's own oracle while it leads the system's shard, under its lease; otherwise the
-// whole node asks for those of all batches together.
+// While this node leads the system shard and holds its lease, commands get their timestamps from the local oracle.
+// Otherwise the node sends one request for the batches of all its shards.
 //
-//     turn 1: batches a, b ──► asks for |a| + |b| + 1 ──────────► first
+//     turn 1: batches a, b ──► request |a| + |b| + 1 ───────────► first
 //     turn 2: batch c waits                                        a, b are proposed, with first, first + |a|
-//     turn 3: asks for |c| + 1 …
+//     turn 3: request |c| + 1 …
 //
-// One question is under way at a time, and only commands that were there when it was sent get what it brings. So a write that began
-// after another one was acknowledged, anywhere, has the greater timestamp; and what is asked for later is greater than all that
-// this node has heard of. The last one of each answer is for reads of a moment: all that is older stands in the log by then.
+// One request is in flight at a time, and it covers only the commands that existed when it was sent. A write that
+// starts after another one was acknowledged on any node therefore has the greater timestamp, and every later request
+// returns timestamps greater than all that this node has seen. The last timestamp of each reply is for snapshot reads:
+// by then, every older command is in the log.
 //
-// This node and the oracle's may be cut from each other while both reach a third one, and both go on to lead. So a question that stays
-// without an answer is asked again by way of another node.
+// A partial partition can separate this node from the oracle while both reach a third node and remain leaders. A
+// request that gets no reply is therefore retried through another node.
 
-struct Stamping {
-  /// They have finished batches.
+struct TimestampRequests {
+  /// The replicas with finished batches.
   var replicas: [Replica] = []
-  /// Reads that want to know whether their moment has passed: those that the question under way is for, and the others.
-  var askedReads: [RequestHandle] = []
+  /// Reads that wait for their timestamp to be closed: those covered by the request in flight, and those for the next
+  /// request.
+  var inFlightReads: [RequestHandle] = []
   var reads: [RequestHandle] = []
-  var isAsking = false
-  /// When the question under way was last sent.
-  var askedAt = Instant.zero
+  var isInFlight = false
+  /// When the request in flight was last sent.
+  var sentAt = Instant.zero
 }
 
 /// The oracle's reply to a timestamp request, with the batches and reads that waited for it.
@@ -38,7 +40,7 @@ struct TimestampGrant {
 /// Gets timestamps for batches and reads: from the local oracle on the system shard's leader, otherwise by request.
 ///
 /// Invariants:
-/// - At most one timestamp request is in flight, and only reads of that request are listed as asked.
+/// - At most one timestamp request is in flight, and `inFlightReads` lists only its reads.
 /// - Only flagged user shards wait for timestamps.
 final class TimestampClient {
   private let lane: Lane
@@ -46,7 +48,7 @@ final class TimestampClient {
   private let router: RequestRouter
 
   private var oracle = TimestampOracle()
-  private var stamping = Stamping()
+  private var pending = TimestampRequests()
   /// Counts the timestamps that each node uses, so that the oracle can move to the node with the most writes.
   private var census = WriteCensus(at: .zero)
 
@@ -68,9 +70,9 @@ final class TimestampClient {
     census.successor(of: lane.settings.labels, among: nodes, busyLoad: lane.settings.placement.busyLoad, at: lane.now)
   }
 
-  /// Timestamps for so many commands of the replica, which leads. Nil while there are none.
+  /// Returns the first of `count` timestamps from the local oracle for a leading replica, or nil if none are available.
   func takeTimestamps(_ count: Int, for replica: Replica) -> Timestamp? {
-    // What the system's own shard commits needs no lease: nobody else can have led it meanwhile.
+    // The system shard needs no lease: if its entry commits, no other node can have led it in the meantime.
     guard replica === lane.system || lane.system.raft.canServeRead(at: lane.now) else { return nil }
     return takeTimestamps(count)
   }
@@ -80,7 +82,7 @@ final class TimestampClient {
     return oracle.take(count, at: committed, in: lane.system.raft.term)
   }
 
-  /// The answer to another node, or to this one's own question.
+  /// Serves a timestamp request from another node or from this one.
   func performTakeTimestamps(_ count: UInt32) -> Reply {
     guard let first = takeTimestamps(Int(count)) else { return Reply(.overloaded) }
     var reply = Reply(status: 200)
@@ -88,39 +90,40 @@ final class TimestampClient {
     return reply
   }
 
-  // MARK: Asking
+  // MARK: Requesting timestamps
 
-  /// Its batches wait until the next question is answered. The system's own get theirs as soon as it has committed something.
+  /// Queues the replica's batches for the next timestamp request. The system shard instead gets its timestamps once it
+  /// has committed an entry.
   func awaitTimestamps(_ replica: Replica) {
     guard replica !== lane.system, !replica.proposals.awaitsTimestamps else { return }
     replica.proposals.awaitsTimestamps = true
-    stamping.replicas.append(replica)
+    pending.replicas.append(replica)
   }
 
-  /// The read is of a moment of which this leader cannot tell yet whether all that belongs to it is applied.
-  func awaitMoment(_ handle: RequestHandle) {
+  /// Queues a read whose timestamp is not yet known to be closed.
+  func awaitReadTimestamp(_ handle: RequestHandle) {
     router.setStage(.waitingForTimestamp, of: handle)
-    stamping.reads.append(handle)
+    pending.reads.append(handle)
   }
 
-  /// At the end of a turn.
-  func askForTimestamps() {
-    guard !stamping.isAsking, !stamping.replicas.isEmpty || !stamping.reads.isEmpty else { return }
-    forgetWhoNeedsNone()
-    guard !stamping.replicas.isEmpty || !stamping.reads.isEmpty else { return }
+  /// Sends a timestamp request if one is needed and none is in flight. Called at the end of a turn.
+  func requestTimestamps() {
+    guard !pending.isInFlight, !pending.replicas.isEmpty || !pending.reads.isEmpty else { return }
+    pruneWaiters()
+    guard !pending.replicas.isEmpty || !pending.reads.isEmpty else { return }
     var count = 1
-    for replica in stamping.replicas {
-      var room = replicaSet.windowRoom(of: replica)
+    for replica in pending.replicas {
+      var credit = replicaSet.windowCredit(of: replica)
       for position in replica.proposals.unstamped.indices {
         let more = replica.proposals.unstamped[position].handles.count
-        guard room > 0, count + more <= TimestampOracle.countMax else { break }
-        replica.proposals.unstamped[position].isAsked = true
-        room -= replica.proposals.unstamped[position].payload.count
+        guard credit > 0, count + more <= TimestampOracle.countMax else { break }
+        replica.proposals.unstamped[position].isRequested = true
+        credit -= replica.proposals.unstamped[position].payload.count
         count += more
       }
     }
-    (stamping.askedReads, stamping.reads) = (stamping.reads, [])
-    (stamping.isAsking, stamping.askedAt) = (true, lane.now)
+    (pending.inFlightReads, pending.reads) = (pending.reads, [])
+    (pending.isInFlight, pending.sentAt) = (true, lane.now)
     router.admit(
       PendingRequest(
         origin: .timestamps, deadline: lane.now + .seconds(2), shard: lane.system.shard,
@@ -128,46 +131,47 @@ final class TimestampClient {
         stage: .waitingForLeader))
   }
 
-  /// Once in a heartbeat's time. Whichever answer comes first was given after the question was first sent.
-  func findWayToOracle() {
+  /// Resends an overdue request through another peer. Called once per heartbeat interval. Any of the replies is valid,
+  /// because all were produced after the request was first sent.
+  func retryThroughPeer() {
     router.expireDetour()
-    guard stamping.isAsking, !lane.system.isLeader, lane.now - stamping.askedAt >= lane.settings.raft.electionTimeoutMin
+    guard pending.isInFlight, !lane.system.isLeader, lane.now - pending.sentAt >= lane.settings.raft.electionTimeoutMin
     else {
       return
     }
-    stamping.askedAt = lane.now
+    pending.sentAt = lane.now
     router.tryNextDetour()
   }
 
-  /// Leaders that are none any more have given up their batches, others have no room for them, and reads that waited too long are answered.
-  private func forgetWhoNeedsNone() {
-    for replica in stamping.replicas
-    where replica.proposals.unstamped.isEmpty || replicaSet.windowRoom(of: replica) <= 0 {
+  /// Removes the waiters that need no timestamps: former leaders, replicas without window credit, and expired reads.
+  private func pruneWaiters() {
+    for replica in pending.replicas
+    where replica.proposals.unstamped.isEmpty || replicaSet.windowCredit(of: replica) <= 0 {
       replica.proposals.awaitsTimestamps = false
     }
-    stamping.replicas.removeAll { !$0.proposals.awaitsTimestamps }
-    stamping.reads.removeAll { router.requests[$0]?.stage != .waitingForTimestamp }
+    pending.replicas.removeAll { !$0.proposals.awaitsTimestamps }
+    pending.reads.removeAll { router.requests[$0]?.stage != .waitingForTimestamp }
   }
 
-  /// The answer. Without timestamps the next turn asks again.
-  func toldTimestamps(_ reply: Reply) -> TimestampGrant? {
-    stamping.isAsking = false
-    let (replicas, reads) = (stamping.replicas, stamping.askedReads)
-    stamping.askedReads = []
+  /// Handles the oracle's reply. Returns nil if it has no timestamps, in which case the next turn retries.
+  func handleTimestampReply(_ reply: Reply) -> TimestampGrant? {
+    pending.isInFlight = false
+    let (replicas, reads) = (pending.replicas, pending.inFlightReads)
+    pending.inFlightReads = []
     guard let first = reply.snapshot else {
-      stamping.reads = reads + stamping.reads
-      // The next question may be for fewer.
-      for replica in replicas { replica.forgetAsked() }
+      pending.reads = reads + pending.reads
+      // The next request may cover fewer batches.
+      for replica in replicas { replica.clearTimestampRequests() }
       return nil
     }
-    stamping.replicas = []
+    pending.replicas = []
     return TimestampGrant(first: first, replicas: replicas, reads: reads)
   }
 
   func checkInvariants() {
-    precondition(stamping.isAsking || stamping.askedReads.isEmpty, "asked reads belong to the request in flight")
+    precondition(pending.isInFlight || pending.inFlightReads.isEmpty, "in-flight reads belong to a request in flight")
     precondition(
-      stamping.replicas.allSatisfy { $0.proposals.awaitsTimestamps && $0 !== lane.system },
+      pending.replicas.allSatisfy { $0.proposals.awaitsTimestamps && $0 !== lane.system },
       "only flagged user shards wait for timestamps")
   }
 }

@@ -1,26 +1,26 @@
 import FSPrimitives
 import FSRaft
 
-/// Gives out timestamps, each greater than all before: those of commands, which become the versions of rows.
+/// Allocates strictly increasing timestamps for commands. They become the versions of rows.
 ///
-///     window   an entry that this leader has committed in its term      index << 20
-///     in it    counted from there                                       … + 0 … 2^20 - 1
+///     window    an entry that this leader has committed in its term    index << 20
+///     offset    a counter within the window                            0 … 2^20 - 1
 ///
-/// So nothing has to be written for it: a later leader's entries stand behind all that were committed before, and so do its
-/// windows. What a window has left when the next one begins is never given out. A cluster that goes on without its majority does
-/// not know what that had committed: each generation's windows begin 2^32 entries further on.
+/// Allocation needs no writes: a later leader's entries follow all previously committed ones, and so do its windows.
+/// The unused rest of a window is discarded when the next one begins. A cluster that recovers from losing its majority
+/// cannot know what the majority had committed, so each generation's windows start 2^32 entries later.
 struct TimestampOracle {
   private static let windowBits: UInt64 = 20
-  /// So many can be asked for at once.
+  /// The most timestamps that one request can take.
   static let countMax = Operation.timestampsMax
 
   private var term = Term.zero
   private var next: UInt64 = 0
   private var end: UInt64 = 0
 
-  /// The first of `count` timestamps that follow each other. Nil when that needs an entry that is not committed yet.
+  /// Returns the first of `count` consecutive timestamps, or nil if another entry must be committed first.
   mutating func take(_ count: Int, at committed: LogIndex, in term: Term) -> Timestamp? {
-    precondition(count <= Self.countMax, "timestamps for the commands of one turn")
+    precondition(count <= Self.countMax, "a timestamp request is within its limit")
     if term != self.term || end - next < UInt64(count) {
       let start = Self.window(committed, term)
       precondition(committed.rawValue < 1 << (63 - Self.windowBits), "a log has fewer than 2^43 entries")
@@ -31,7 +31,7 @@ struct TimestampOracle {
     return Timestamp(next)
   }
 
-  /// Another entry should be committed soon.
+  /// Returns whether another entry should be committed soon, to open a new window.
   func isLow(at committed: LogIndex) -> Bool {
     end - next < 1 << (Self.windowBits - 1) && Self.window(committed, term) < end
   }

@@ -2,22 +2,22 @@ import FSJournal
 import FSPrimitives
 import FSRaft
 
-// A data directory that was restored from a backup, or cloned, has the incarnation of the original and not all of its promises: it
-// would vote twice in a term, and help to elect a leader that lacks what it had acknowledged. It cannot know that; its peers can
-// (Docs/Decisions/0023).
+// A data directory that was restored from a backup or cloned has the original's incarnation but not all of its
+// promises. It could vote twice in a term, or help elect a leader that lacks entries it had acknowledged. The node
+// cannot detect this, but its peers can (Docs/Decisions/0023).
 //
-//     each payload     this start, and the block of the log that it relies on ──► the peer remembers the newest of them
-//     a link opens     all starts, and the block that each has found ───────────► does that continue what is remembered?
-//                      serves no more, and never starts again ◄── outdated ────── no: nothing that it says is heard
+//     each payload    this start and the log block it relies on ──► the peer remembers the newest
+//     link opens      all starts and the block each one found ────► do they continue the remembered mark?
+//                     fails and never starts again ◄── outdated ─── no: all its messages are ignored
 //
-// What it does not do: tell a copy that reaches only nodes which never heard more of the original than the copy holds. A node that
-// crashes forgets what it heard in its last second.
+// A copy goes undetected if it only reaches nodes that never saw a later state of the original. A node that crashes
+// forgets the marks that it received in its last second.
 
-struct Admission {
-  /// Of this directory.
+struct FencingState {
+  /// The recorded starts of this data directory.
   let starts: [Boots.Boot]
   var memory: PeerMemory
-  /// When what has changed in `memory` is to be written.
+  /// When the changes to `memory` are due to be written.
   var writeAt = Instant.never
   var isWriting = false
 
@@ -40,31 +40,31 @@ final class DiskFencing {
   private let lane: Lane
   private let peerSet: PeerSet
 
-  private(set) var admission: Admission
+  private(set) var state: FencingState
 
   init(lane: Lane, peerSet: PeerSet, start: NumberedStart) {
     self.lane = lane
     self.peerSet = peerSet
-    admission = Admission(start, foundSequence: lane.journal.watermark)
+    state = FencingState(start, foundSequence: lane.journal.watermark)
   }
 
-  /// Marks rise with every write of a peer's log; the file follows so much later.
-  private static let rememberWithin = Nanoseconds.seconds(1)
+  /// Marks advance with every log write of a peer, so the file is updated with this delay.
+  private static let writeDelay = Nanoseconds.seconds(1)
 
-  /// Whether the sender of a payload is heard.
+  /// Returns whether to accept a payload, based on its sender's directory mark.
   func admits(_ envelope: PayloadEnvelope, _ messages: [PeerMessage], from node: NodeID) -> Bool {
     let (member, mark) = (Member(node: node, incarnation: envelope.incarnation), envelope.mark)
-    guard let place = admission.memory.records.lastIndex(where: { $0.member == member }) else {
+    guard let place = state.memory.records.lastIndex(where: { $0.member == member }) else {
       admitStart(mark, of: member)
       return true
     }
-    let known = admission.memory.records[place].mark
+    let known = state.memory.records[place].mark
     guard known.boot == mark.boot, known.nonce == mark.nonce else {
       return admitsStart(mark, of: member, after: known, messages)
     }
     if mark.sequence > known.sequence {
-      admission.memory.records[place].mark = mark
-      if admission.writeAt == .never { admission.writeAt = lane.now + Self.rememberWithin }
+      state.memory.records[place].mark = mark
+      if state.writeAt == .never { state.writeAt = lane.now + Self.writeDelay }
     }
     return true
   }
@@ -76,60 +76,62 @@ final class DiskFencing {
       if PlantedBug.oldCopyAdmitted.isPlanted { return true }
     #endif
     var starts: [Boots.Boot]?
-    for case .admission(.starts(let told)) in messages { starts = told }
+    for case .fencing(.starts(let reported)) in messages { starts = reported }
     if let starts, mark.boot > known.boot, known.isContinued(by: starts) {
       admitStart(mark, of: member)
       return true
     }
-    // Two nodes may doubt each other. But what a copy thinks of others counts as little as anything else that it says.
-    if messages.contains(.admission(.startsWanted)) { tellStarts(to: member.node) }
+    // Two nodes may doubt each other, so reply to this request. A stale copy's verdicts on other nodes are ignored like
+    // its other messages.
+    if messages.contains(.fencing(.startsWanted)) { sendStarts(to: member.node) }
     guard lane.fault == nil else { return false }
     if starts != nil { lane.effects.notices.append(.peerOutdated(member.node)) }
     if starts == nil, mark.boot > known.boot {
-      peerSet.send(.admission(.startsWanted), to: member.node)
-    } else if !messages.contains(.admission(.outdated(nonce: peerSet.ownMark.nonce))) {
-      // What a process said that has ended since is refused as well: its successor has another nonce, and does not mind.
-      peerSet.send(.admission(.outdated(nonce: mark.nonce)), to: member.node)
+      peerSet.send(.fencing(.startsWanted), to: member.node)
+    } else if !messages.contains(.fencing(.outdated(nonce: peerSet.ownMark.nonce))) {
+      // Late payloads of an exited process are also rejected. Its successor has another nonce and ignores the
+      // rejection.
+      peerSet.send(.fencing(.outdated(nonce: mark.nonce)), to: member.node)
     }
     return false
   }
 
   private func admitStart(_ mark: DirectoryMark, of member: Member) {
-    admission.memory.noteStart(mark, of: member)
-    admission.writeAt = lane.now
+    state.memory.noteStart(mark, of: member)
+    state.writeAt = lane.now
   }
 
-  func tellStarts(to node: NodeID) { peerSet.send(.admission(.starts(admission.starts)), to: node) }
+  func sendStarts(to node: NodeID) { peerSet.send(.fencing(.starts(state.starts)), to: node) }
 
-  func admissionSaid(_ message: AdmissionMessage, by node: NodeID) {
+  func handleMessage(_ message: FencingMessage, by node: NodeID) {
     switch message {
     case .starts: break
-    case .startsWanted: tellStarts(to: node)
+    case .startsWanted: sendStarts(to: node)
     case .outdated(let nonce):
-      guard nonce == peerSet.ownMark.nonce, admission.memory.refusedBy == nil else { return }
-      (admission.memory.refusedBy, admission.writeAt) = (node, lane.now)
-      lane.fail("its data directory is refused: \(OpenError.outdated(by: node, me: lane.settings.me.node))")
+      guard nonce == peerSet.ownMark.nonce, state.memory.rejectedBy == nil else { return }
+      (state.memory.rejectedBy, state.writeAt) = (node, lane.now)
+      lane.fail("its data directory was rejected: \(OpenError.outdated(by: node, me: lane.settings.me.node))")
     }
   }
 
-  /// At the end of a turn.
-  func rememberPeers() {
-    guard admission.nextDeadline != .never, lane.now >= admission.writeAt else { return }
-    (admission.writeAt, admission.isWriting) = (.never, true)
-    lane.effects.peerMemory = admission.memory.nextWrite
+  /// Writes the peer memory if a write is due. Called at the end of a turn.
+  func writePeerMemoryWhenDue() {
+    guard state.nextDeadline != .never, lane.now >= state.writeAt else { return }
+    (state.writeAt, state.isWriting) = (.never, true)
+    lane.effects.peerMemory = state.memory.nextWrite
   }
 
   /// Brings a pending write of the peer memory forward to the end of this turn.
-  func writeSoon() { if admission.writeAt != .never { admission.writeAt = lane.now } }
+  func writeSoon() { if state.writeAt != .never { state.writeAt = lane.now } }
 
-  /// After a failure the same slot is written again: the other one is sound.
-  func peersRemembered(isDurable: Bool) {
-    admission.isWriting = false
-    if isDurable { admission.memory.generation += 1 } else { admission.writeAt = lane.now + Self.rememberWithin }
+  /// Handles a finished write. After a failure the same slot is rewritten, so that the other slot stays intact.
+  func peerMemoryWriteFinished(isDurable: Bool) {
+    state.isWriting = false
+    if isDurable { state.memory.generation += 1 } else { state.writeAt = lane.now + Self.writeDelay }
   }
 
   func checkInvariants() {
-    precondition(admission.starts.last?.number == lane.boot, "the last recorded start is the running one")
-    precondition(admission.memory.refusedBy == nil || lane.fault != nil, "a fenced node has failed")
+    precondition(state.starts.last?.number == lane.boot, "the last recorded start is the running one")
+    precondition(state.memory.rejectedBy == nil || lane.fault != nil, "a fenced node has failed")
   }
 }

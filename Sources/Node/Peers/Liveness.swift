@@ -1,20 +1,22 @@
 import FSPrimitives
 import FSRaft
 
-// Quiescent groups send no heartbeats (Raft+Quiescence.swift): one message between two nodes stands in for those of all their groups.
+// Quiescent groups send no heartbeats (Raft+Quiescence.swift). One node heartbeat replaces those of all groups that two
+// nodes share.
 //
-// Whoever has sent a peer nothing for a heartbeat's time sends it a sign of life. A peer that was silent for an election timeout is
-// gone, as far as the groups are concerned; so is one whose link broke. A node that failed, or closes, gives no sign.
+// A node sends a heartbeat to each peer to which it has sent nothing for a heartbeat interval. The groups treat a peer
+// as down if it has been silent for an election timeout or its link has closed. A failed or closing node sends no
+// heartbeats.
 //
-// A node that has answered and applied nothing for a second is *at rest*: signs, and heartbeats of the system's shard, come less often and
-// in one turn. They are most of what it costs then.
+// A node is *idle* when it has replied to nothing and applied nothing for a second. Node heartbeats and the system
+// shard's heartbeats are then less frequent and share one turn, because they are the main cost of an idle node.
 
-struct SignsOfLife {
-  static let restAfter = Nanoseconds.seconds(1)
+struct HeartbeatState {
+  static let idleAfter = Nanoseconds.seconds(1)
 
-  /// Answers and applied entries, as last seen; and since when.
+  /// The count of replies and applied entries, and when it last changed.
   var work: (count: UInt64, since: Instant) = (.max, .zero)
-  /// When peers are looked at next.
+  /// When the peers are checked next.
   var dueAt = Instant.zero
 }
 
@@ -25,7 +27,7 @@ final class Liveness {
   private let lane: Lane
   private let peerSet: PeerSet
 
-  private(set) var signs = SignsOfLife()
+  private(set) var heartbeats = HeartbeatState()
 
   init(lane: Lane, peerSet: PeerSet) {
     self.lane = lane
@@ -33,39 +35,41 @@ final class Liveness {
   }
 
   /// Sends the node heartbeats that are due and detects silent peers. Returns false if it is not time for that yet.
-  func giveSignsOfLife(hasRequests: Bool) -> Bool {
-    guard lane.now >= signs.dueAt else { return false }
-    // This process stood still: what others said meanwhile may wait to be read.
-    let isLate = signs.dueAt > .zero && lane.now - signs.dueAt >= lane.settings.raft.heartbeatInterval
-    let usesIdleHeartbeats = noteRest(hasRequests: hasRequests)
-    signs.dueAt =
+  func sendNodeHeartbeats(hasRequests: Bool) -> Bool {
+    guard lane.now >= heartbeats.dueAt else { return false }
+    // If this process was paused, messages from peers may still be waiting to be read.
+    let isLate = heartbeats.dueAt > .zero && lane.now - heartbeats.dueAt >= lane.settings.raft.heartbeatInterval
+    let usesIdleHeartbeats = updateIdleState(hasRequests: hasRequests)
+    heartbeats.dueAt =
       lane.now + (usesIdleHeartbeats ? lane.settings.raft.idleHeartbeatInterval : lane.settings.raft.heartbeatInterval)
     if usesIdleHeartbeats, lane.system.isLeader, lane.system.raft.nextDeadline > lane.now {
-      signs.dueAt = min(signs.dueAt, lane.system.raft.nextDeadline)
+      heartbeats.dueAt = min(heartbeats.dueAt, lane.system.raft.nextDeadline)
     }
     for peer in peerSet.peers where peer.isOpen {
-      // At rest two looks are too long a silence: only heartbeats and their answers come often enough to stand in for a sign.
-      let isOwed = usesIdleHeartbeats && !lane.system.isLeader && peer.node != lane.system.leader
-      if isOwed || !peer.hasSpoken { peerSet.send(.alive, to: peer.node) }
+      // Two idle intervals of silence would be too long. Only the system shard's heartbeats and their replies are
+      // regular enough to replace a node heartbeat.
+      let needsHeartbeat = usesIdleHeartbeats && !lane.system.isLeader && peer.node != lane.system.leader
+      if needsHeartbeat || !peer.hasSentInInterval { peerSet.send(.alive, to: peer.node) }
       if !isLate, !peer.isSilent, lane.now - max(peer.heardAt, peer.openedAt) >= lane.settings.raft.electionTimeoutMin {
         peerSet.setSilent(peer.node, true)
         lane.hooks.peerFellSilent(peer.node)
       }
     }
-    peerSet.forgetWhatWasSaid()
+    peerSet.beginHeartbeatInterval()
     return true
   }
 
-  private func noteRest(hasRequests: Bool) -> Bool {
+  private func updateIdleState(hasRequests: Bool) -> Bool {
     let count = lane.statistics.replies &+ lane.statistics.entriesApplied
-    if count != signs.work.count || hasRequests { signs.work = (count, lane.now) }
-    lane.system.raft.usesIdleHeartbeats = lane.now - signs.work.since >= SignsOfLife.restAfter
+    if count != heartbeats.work.count || hasRequests { heartbeats.work = (count, lane.now) }
+    lane.system.raft.usesIdleHeartbeats = lane.now - heartbeats.work.since >= HeartbeatState.idleAfter
     return lane.system.raft.usesIdleHeartbeats
   }
 
   func checkInvariants() {
     precondition(
-      signs.dueAt <= lane.now + max(lane.settings.raft.idleHeartbeatInterval, lane.settings.raft.heartbeatInterval),
+      heartbeats.dueAt <= lane.now
+        + max(lane.settings.raft.idleHeartbeatInterval, lane.settings.raft.heartbeatInterval),
       "the next heartbeat is at most one interval away")
   }
 }

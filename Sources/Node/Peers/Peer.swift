@@ -2,28 +2,28 @@ import FSPlacement
 import FSPrimitives
 import FSRaft
 
-/// Another node, as this one sends to it.
+/// The state of this node's link to another node.
 struct Peer {
   let node: NodeID
   var isOpen = false
   var outbox = Outbox()
-  /// How often the link opened in this life, and how many payloads went out since.
+  /// How often the link has opened in this process, and the payloads sent since it last opened.
   var opened: UInt64 = 0
   var sent: UInt64 = 0
   var received = ReplayWindows()
-  /// When it last said something, but for its status: one that failed says that too.
+  /// When the last message arrived. Status messages do not count, because a failed node sends them too.
   var heardAt = Instant.zero
   var openedAt = Instant.zero
-  /// The groups here know that it gives no sign of life.
+  /// Whether the local Raft groups have been notified that the peer is silent.
   var isSilent = false
-  /// `sent` when signs of life were last due.
+  /// The value of `sent` at the last heartbeat round.
   var sentBefore: UInt64 = 0
-  /// What it has reported of itself.
+  /// The peer's latest report about itself.
   var labels = NodeLabels()
   var isDegraded = true
   var disk: DiskUse?
-  /// It was sent something since.
-  var hasSpoken: Bool { sent != sentBefore }
+  /// Whether a payload was sent to the peer since the last heartbeat round.
+  var hasSentInInterval: Bool { sent != sentBefore }
 
   init(node: NodeID) { self.node = node }
 
@@ -36,13 +36,13 @@ struct Peer {
   }
 }
 
-/// The messages of one turn for one peer, packed into payloads. A payload begins with room for its envelope.
+/// One turn's messages for one peer, packed into payloads. Each payload starts with space for its envelope.
 struct Outbox {
   private var writer = ByteWriter()
   private var payloads: [ByteWriter] = []
-  /// Of the messages that wait.
+  /// The size of the queued messages.
   private(set) var bytes = 0
-  /// Of the last payload, within bounds: the next one is mostly like it.
+  /// The size of the last payload, capped. Used as the initial capacity of the next one.
   private var lastBytes = 0
 
   var isEmpty: Bool { bytes == 0 }
@@ -51,7 +51,7 @@ struct Outbox {
     append(message.byteCountGuess, payloadBytes: payloadBytes) { message.encode(into: &$0) }
   }
 
-  /// The same as `.raft(message)`, without the copy.
+  /// Equivalent to appending `.raft(message)`, but avoids a copy.
   mutating func append(_ message: RaftMessage, payloadBytes: Int) {
     append(message.byteCountGuess, payloadBytes: payloadBytes) { $0.write(message) }
   }
@@ -73,13 +73,13 @@ struct Outbox {
 
   private mutating func seal() {
     guard writer.count > 0 else { return }
-    // Fields ask for room for their longest form.
+    // Add slack, because each field reserves space for its longest encoding.
     lastBytes = min(writer.count + 96, 32 << 10)
     payloads.append(writer)
     writer = ByteWriter()
   }
 
-  /// Hands out all payloads in order, numbered on from `sent`; the outbox is empty again.
+  /// Passes all payloads to `use` in order, numbering them after `sent`, and empties the outbox.
   mutating func take(_ envelope: PayloadEnvelope, sent: inout UInt64, _ use: ([UInt8]) -> Void) {
     seal()
     var envelope = envelope

@@ -1,15 +1,15 @@
 import FSPrimitives
 import FSRaft
 
-/// How far a data directory had come when it said something.
+/// The state that a data directory had reached when it sent a payload.
 package struct DirectoryMark: Equatable, Sendable {
-  /// Number and nonce of the start (`Boots`).
+  /// The number and nonce of the start (`Boots`).
   package var boot: UInt64
   package var nonce: UInt64
-  /// The block of its log through which that start has relied on it: for votes and acknowledgements.
+  /// The last log block on which that start's votes and acknowledgements rely.
   package var sequence: UInt64
 
-  /// Whether a directory with these starts is the one that had come so far, and has lost nothing of it since.
+  /// Returns whether a directory with these starts is the one that reached this mark and has lost nothing since.
   func isContinued(by starts: [Boots.Boot]) -> Bool {
     guard let first = starts.first else { return false }
     let isForgotten = starts.count == Boots.countMax && boot < first.number
@@ -18,44 +18,44 @@ package struct DirectoryMark: Equatable, Sendable {
   }
 }
 
-/// What a node remembers of the data directories of others: the file `peers`. It has two slots, written in turn, so that a torn
-/// write leaves the one before.
+/// The marks that a node remembers for its peers' data directories, stored in the file `peers`. The file has two slots
+/// that are written alternately, so a torn write leaves the previous one intact.
 ///
 ///     offset  size  field of a slot
 ///          0     8  magic "FSpeers" and the format version, the digit 1
-///          8     8  generation; an even one stands in the first slot
-///         16     4  the node that refused this directory; 0 for none
-///         20     4  count of marks
+///          8     8  generation; even generations are stored in the first slot
+///         16     4  the node that rejected this directory; 0 for none
+///         20     4  number of marks
 ///         24     …  for each: node u32, incarnation u64, boot u64, nonce u64, sequence u64
-///          …     4  CRC-32C of all before
+///          …     4  CRC-32C of all preceding bytes
 package struct PeerMemory: Equatable, Sendable {
   struct Record: Equatable, Sendable {
     let member: Member
     var mark: DirectoryMark
   }
 
-  /// An order to write durably to the file.
+  /// A durable write to the file.
   package struct Write: Equatable, Sendable {
     package let offset: UInt64
     package let bytes: [UInt8]
   }
 
   package static let fileBytes = 2 * slotBytes
-  /// Beyond, the directory is forgotten whose last start was seen longest ago.
+  /// Beyond this count, the directory whose last start was seen longest ago is forgotten.
   static let countMax = 448
   private static let slotBytes = 16 << 10
   private static let magic = Array("FSpeers1".utf8)
 
-  /// Of the newest slot that is durable.
+  /// The generation of the newest durable slot.
   var generation: UInt64 = 0
-  /// That node knows a later state of this very directory.
-  package internal(set) var refusedBy: NodeID?
-  /// By the time of their last starts.
+  /// The node that has seen a later state of this data directory, if any.
+  package internal(set) var rejectedBy: NodeID?
+  /// Ordered by when each directory's last start was seen.
   var records: [Record] = []
 
   package init() {}
 
-  /// The newer slot that is sound; nothing is remembered without one.
+  /// Decodes the newest valid slot. The memory is empty if neither slot is valid.
   package init(file: [UInt8]) {
     for start in [0, Self.slotBytes] where start < file.count {
       let slot = try? file.withBytes { raw throws(DecodeError) in
@@ -73,12 +73,12 @@ package struct PeerMemory: Equatable, Sendable {
     records.append(Record(member: member, mark: mark))
   }
 
-  /// Makes the next generation of what is remembered now.
+  /// The write that stores the current memory as the next generation.
   var nextWrite: Write {
     var writer = ByteWriter(capacity: 28 + 36 * records.count)
     writer.writeBytes(Self.magic)
     writer.write(generation + 1)
-    writer.write(refusedBy?.rawValue ?? 0)
+    writer.write(rejectedBy?.rawValue ?? 0)
     writer.write(UInt32(records.count))
     for record in records {
       writer.write(record.member.node.rawValue)
@@ -91,11 +91,11 @@ package struct PeerMemory: Equatable, Sendable {
 
   private init(slot: UnsafeRawBufferPointer) throws(DecodeError) {
     var reader = ByteReader(slot)
-    guard try reader.readBytes(8).elementsEqual(Self.magic) else { throw .invalid("this is no list of peers") }
+    guard try reader.readBytes(8).elementsEqual(Self.magic) else { throw .invalid("not a peers file") }
     generation = try reader.read()
-    let (refuser, count): (UInt32, UInt32) = (try reader.read(), try reader.read())
-    guard count <= Self.countMax, generation < 1 << 62 else { throw .invalid("a list of peers over its limits") }
-    refusedBy = refuser == 0 ? nil : NodeID(refuser)
+    let (rejecter, count): (UInt32, UInt32) = (try reader.read(), try reader.read())
+    guard count <= Self.countMax, generation < 1 << 62 else { throw .invalid("the peers file exceeds its limits") }
+    rejectedBy = rejecter == 0 ? nil : NodeID(rejecter)
     for _ in 0..<count {
       let member = Member(node: NodeID(try reader.read()), incarnation: Incarnation(try reader.read()))
       let mark = DirectoryMark(boot: try reader.read(), nonce: try reader.read(), sequence: try reader.read())

@@ -11,9 +11,9 @@ import FSTables
 final class PeerSet {
   private let lane: Lane
 
-  /// Who the nodes are and where, as far as this one has applied the log.
+  /// The nodes and their addresses, as of this node's applied state.
   private(set) var nodeDirectory: NodeDirectory
-  /// Those of the directory but for this one, in order of node; and those that were of it.
+  /// The other nodes in the directory, sorted by node, and the nodes that were removed from it.
   private(set) var peers: [Peer]
   private var formerPeers: [Peer] = []
   /// Identifies this start of the data directory, and its newest durable log block, in every payload.
@@ -30,7 +30,7 @@ final class PeerSet {
 
   func isLinkOpen(_ node: NodeID) -> Bool { peerIndex(node).map { peers[$0].isOpen } ?? false }
 
-  /// It has said something lately, as a leader does all the time, and anybody who answers.
+  /// Returns whether the link is open and the peer has sent a message within an election timeout.
   func isHeard(_ node: NodeID) -> Bool {
     isLinkOpen(node) && wasHeard(node, within: lane.settings.raft.electionTimeoutMin)
   }
@@ -39,7 +39,7 @@ final class PeerSet {
     peerIndex(node).map { lane.now - peers[$0].heardAt < time } ?? false
   }
 
-  /// Puts a message into the peer's outbox; without an open link it is dropped, as the network may do at any time.
+  /// Queues a message for a peer. Without an open link the message is dropped, which the network may do at any time.
   func send(_ message: PeerMessage, to node: NodeID) {
     if let index = peerToSend(node) {
       peers[index].outbox.append(message, payloadBytes: lane.settings.limits.payloadBytes)
@@ -119,7 +119,7 @@ final class PeerSet {
     peers[index].isSilent = isSilent
   }
 
-  /// True when it was silent.
+  /// Records a message from a peer. Returns true if the peer was marked as silent.
   func setHeard(_ node: NodeID) -> Bool {
     guard let index = peerIndex(node) else { return false }
     peers[index].heardAt = lane.now
@@ -127,7 +127,7 @@ final class PeerSet {
     return peers[index].isSilent
   }
 
-  func forgetWhatWasSaid() {
+  func beginHeartbeatInterval() {
     for index in peers.indices { peers[index].sentBefore = peers[index].sent }
   }
 
@@ -144,7 +144,7 @@ final class PeerSet {
     if let index = peerIndex(node) { formerPeers.append(peers.remove(at: index)) }
   }
 
-  func meet(_ node: NodeID) {
+  func addPeer(_ node: NodeID) {
     let former = formerPeers.firstIndex { $0.node == node }
     let peer = former.map { formerPeers.remove(at: $0) } ?? Peer(node: node)
     peers.insert(peer, at: peers.firstIndex { $0.node > node } ?? peers.count)

@@ -1,55 +1,57 @@
 import FSPrimitives
 
-// Reads that this node answers from what it has applied, whoever leads (`fs-read: follower`), and says how old that can be.
+// Follower reads (`fs-read: follower`) are served from the local applied state, with an upper bound on their staleness.
 //
-//     asks the leader at moment M: how far are you?  ──►  a read like any other, of no row
-//                                                    ◄──  this version was the last one
-//     applied that far here: all that was acknowledged before M is here
+//     at time T, request the leader's latest version  ──►  a linearizable read of no rows
+//                                                     ◄──  version V
+//     once V is applied here, so is every write that was acknowledged before T
 //
-// So the age is counted by this node's clock alone, and an answer that comes late only makes the state look older than it is.
+// Staleness is therefore measured by the local clock alone, and a late reply can only make the state appear older than
+// it is.
 
 struct Freshness {
-  /// Beyond it nothing is answered: the node is cut off, or cannot follow.
+  /// No reads are served beyond this staleness, because the node is partitioned or cannot keep up.
   static let ageMax = Nanoseconds.seconds(10)
-  /// The leader is not asked more often, however many read.
+  /// The minimum interval between probes, regardless of the number of reads.
   static let interval = Nanoseconds.milliseconds(100)
 
-  private enum Question {
+  private enum Probe {
     case none
-    case asked
-    /// Answered; this version is not applied here yet.
-    case answered(Timestamp, asked: Instant)
+    case inFlight
+    /// The leader replied with a version that is not applied here yet.
+    case replied(Timestamp, sentAt: Instant)
   }
 
-  /// Everything that was acknowledged before this moment is applied here. Nil: nobody knows.
-  private(set) var moment: Instant?
-  private var question = Question.none
+  /// Every write acknowledged before this time is applied here. Nil if unknown.
+  private(set) var freshAt: Instant?
+  private var probe = Probe.none
 
-  /// Nil also when it is too old for an answer to begin.
+  /// Returns the staleness bound, or nil if it is unknown or exceeds `ageMax`.
   func age(_ now: Instant) -> Nanoseconds? {
-    guard let moment, now - moment <= Self.ageMax else { return nil }
-    return now - moment
+    guard let freshAt, now - freshAt <= Self.ageMax else { return nil }
+    return now - freshAt
   }
 
-  /// The next question is due. One at a time, so that a node that lags under load does not start anew again and again.
-  mutating func shouldAsk(_ now: Instant) -> Bool {
-    guard case .none = question, moment.map({ now - $0 >= Self.interval }) ?? true else { return false }
-    question = .asked
+  /// Starts a probe and returns true if one is due. Only one runs at a time, so that a lagging node does not chase a
+  /// moving target.
+  mutating func beginProbe(_ now: Instant) -> Bool {
+    guard case .none = probe, freshAt.map({ now - $0 >= Self.interval }) ?? true else { return false }
+    probe = .inFlight
     return true
   }
 
-  mutating func answered(_ version: Timestamp, asked: Instant) { question = .answered(version, asked: asked) }
-  mutating func notAnswered() { question = .none }
+  mutating func replied(_ version: Timestamp, sentAt: Instant) { probe = .replied(version, sentAt: sentAt) }
+  mutating func probeFailed() { probe = .none }
 
-  /// True when the state has become as fresh as the last answer says.
-  mutating func applied(_ present: Timestamp) -> Bool {
-    guard case .answered(let version, let asked) = question, present >= version else { return false }
-    (moment, question) = (asked, .none)
+  /// Returns true if the applied state has just reached the version of the last probe.
+  mutating func applied(_ latest: Timestamp) -> Bool {
+    guard case .replied(let version, let sentAt) = probe, latest >= version else { return false }
+    (freshAt, probe) = (sentAt, .none)
     return true
   }
 }
 
 extension Replica {
-  /// It follows its leader's rows.
-  var isReadable: Bool { !isVacant && !place.isElsewhere }
+  /// Whether the replica stores rows and receives its leader's entries.
+  var isReadable: Bool { !isPlaceholder && !place.isElsewhere }
 }

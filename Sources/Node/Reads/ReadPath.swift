@@ -4,9 +4,9 @@ import FSSchema
 import FSStore
 import FSTables
 
-// Linearizable reads: on the leader, from the applied state, once it is certain that nothing newer exists.
+// Linearizable reads run on the leader's applied state, once it is certain that no newer state exists.
 
-/// What a read has printed before it missed a page.
+/// The output that a read had produced when it missed a page.
 struct PartialRead {
   var progress = ReadProgress()
   var body: [UInt8] = []
@@ -45,7 +45,8 @@ final class ReadPath {
     self.timestamps = timestamps
   }
 
-  /// Answers a read without keeping it; false when a page is missing, a batch is written in part, or its rows are elsewhere.
+  /// Serves a read without entering it in the request table. Returns false if a page is missing, a staged batch is
+  /// partly written, or the rows are in another shard.
   private func serveNow(_ replica: Replica, _ request: PendingRequest) -> Bool {
     guard !replica.apply.isInBatch else { return false }
     var partial = PartialRead()
@@ -53,16 +54,16 @@ final class ReadPath {
       let reply = try perform(replica, request.operation, bytesMax: request.responseBytesMax, &partial)
       guard !reply.isStaleRoute else { return false }
       lane.statistics.reads += 1
-      router.answer(request.origin, reply)
+      router.deliver(request.origin, reply)
       return true
     } catch {
-      // The page is loaded and the read goes on when the request has its place in the table.
+      // The page is loaded and the read retried once the request is in the table.
       return false
     }
   }
 
-  /// Counts a new request towards the shard's load, and answers it at once if it is a read that need not wait.
-  /// Returns false if the router has to keep the request.
+  /// Counts a new request towards the shard's load, and serves it immediately if it is a read that need not wait.
+  /// Returns false if the router has to queue the request.
   func serveAtOnce(_ replica: Replica, _ request: PendingRequest) -> Bool {
     if case .follower = request.operation, replica.isReadable {
       admitFollowerRead(replica, request)
@@ -70,18 +71,19 @@ final class ReadPath {
     }
     guard replica.isLeader else { return false }
     activity.countLoad(replica, request.operation)
-    return request.operation.isReadOfRows && replica.canRead(at: lane.now) && router.isHere(request)
+    return request.operation.isRowRead && replica.canRead(at: lane.now) && router.isHere(request)
       && (replica === lane.system ? !router.isBeingDropped(replica, request) : !replica.machine.isClosed)
-      && !isOfUnsureMoment(replica, request) && serveNow(replica, request)
+      && !needsTimestampCheck(replica, request) && serveNow(replica, request)
   }
 
-  /// It is of a moment later than all that is applied here, and some of that may yet come.
-  private func isOfUnsureMoment(_ replica: Replica, _ request: PendingRequest) -> Bool {
-    guard case .snapshot(let moment, _) = request.operation else { return false }
-    return !request.isPrepared && moment > replica.newestMoment()
+  /// Returns whether the read's timestamp is newer than the applied state, so that commands at or before it may still
+  /// arrive.
+  private func needsTimestampCheck(_ replica: Replica, _ request: PendingRequest) -> Bool {
+    guard case .snapshot(let timestamp, _) = request.operation else { return false }
+    return !request.isPrepared && timestamp > replica.latestTimestamp()
   }
 
-  /// Brings a kept read (or the resolving of a name) forward: runs it, or asks Raft to confirm first.
+  /// Runs a queued read or catalog lookup, after Raft has confirmed the leadership if necessary.
   func read(_ replica: Replica, _ handle: RequestHandle) {
     guard !replica.canRead(at: lane.now) else { return runRead(handle) }
     if replica.raft.canServeRead(at: lane.now) {
@@ -98,9 +100,9 @@ final class ReadPath {
     waitForApply(replica, handle, through: index)
   }
 
-  func readRefused(_ replica: Replica, _ handle: RequestHandle) {
+  func readRejected(_ replica: Replica, _ handle: RequestHandle) {
     guard router.requests[handle]?.stage == .waitingForRead else { return }
-    // Raft refuses when leadership is gone (then it is asked elsewhere) or when too many wait.
+    // Raft rejects a read if leadership was lost, in which case it is rerouted, or if too many reads are waiting.
     guard replica.isLeader else { return router.route(handle) }
     lane.statistics.overloaded += 1
     router.finish(handle, Reply(.overloaded))
@@ -111,7 +113,7 @@ final class ReadPath {
     replica.reads.waitingForApply.append((index, handle))
   }
 
-  /// Runs what waited for an index that is applied now.
+  /// Runs the requests whose index is now applied.
   func runWaitingReads(_ replica: Replica) {
     guard !replica.reads.waitingForApply.isEmpty else { return }
     let waiting = replica.reads.waitingForApply
@@ -126,15 +128,15 @@ final class ReadPath {
     }
   }
 
-  /// The state is current enough for this request: answer from it. Writes come here when their table was not known.
+  /// Runs a request for which the applied state is current enough. Writes arrive here if they needed a current catalog.
   func runRead(_ handle: RequestHandle) {
     guard let request = router.requests[handle] else { return }
-    guard let replica = replicaSet.replica(request.shard), router.isHere(request), !replica.hasLostState else {
+    guard let replica = replicaSet.replica(request.shard), router.isHere(request), !replica.lacksState else {
       return router.route(handle)
     }
     if request.operation.isWrite { return lane.hooks.writeConfirmed(replica, handle, request) }
     if replica.apply.isInBatch { return waitForApply(replica, handle, through: replica.appliedIndex.next) }
-    if isOfUnsureMoment(replica, request) { return timestamps.awaitMoment(handle) }
+    if needsTimestampCheck(replica, request) { return timestamps.awaitReadTimestamp(handle) }
     var partial = router.takePartial(of: handle) ?? PartialRead()
     do throws(PageMissing) {
       let reply = try perform(replica, request.operation, bytesMax: request.responseBytesMax, &partial)
@@ -156,19 +158,21 @@ final class ReadPath {
 
   // MARK: - Execution
 
-  // Reads, performed on the applied state.
+  // Reads are executed against the applied state.
 
-  /// The answer to a read, from the state as it is now. After a miss hand in the same `partial` again.
-  /// `bytesMax` is the request's response limit.
+  /// Executes a read against the current state. After a page miss, call it again with the same `partial`. `bytesMax` is
+  /// the request's response limit.
   private func perform(_ replica: Replica, _ operation: Operation, bytesMax: Int, _ partial: inout PartialRead)
     throws(PageMissing) -> Reply
   {
     if case .follower(let read) = operation {
       var reply = try perform(replica, read, bytesMax: bytesMax, &partial)
-      reply.staleness = staleness(of: replica) ?? replica.reads.freshness.moment.map { lane.now - $0 }
+      reply.staleness = staleness(of: replica) ?? replica.reads.freshness.freshAt.map { lane.now - $0 }
       return reply
     }
-    if case .steer(let shard, .piece(let start)) = operation { return try piece(of: shard, replica, from: start) }
+    if case .shardAdmin(let shard, .readChunk(let start)) = operation {
+      return try mergeChunk(of: shard, replica, from: start)
+    }
     do throws(Rejection) {
       switch operation {
       case .listTables:
@@ -183,13 +187,13 @@ final class ReadPath {
         return renderer.listShards(
           of: try name.map { (name) throws(Rejection) in try replica.machine.catalog.find(name) })
       case .listJobs(let query): return lane.hooks.listJobs(query)
-      case .steer(let shard, _):
+      case .shardAdmin(let shard, _):
         return replica.shard == shard && replica.isSavedByMajority
-          ? Reply(status: 204) : Reply(Problem(.conflict, "Checkpoints of a majority do not hold the new shard yet."))
-      case .listSnapshots: return renderer.keptSnapshots()
-      case .presentVersion:
+          ? Reply(status: 204) : Reply(Problem(.conflict, "A majority has not checkpointed the new shard yet."))
+      case .listSnapshots: return renderer.listPinnedSnapshots()
+      case .latestVersion:
         var reply = Reply(status: 200)
-        reply.snapshot = replica.presentVersion
+        reply.snapshot = replica.latestVersion
         return reply
       case .takeTimestamps(let count): return timestamps.performTakeTimestamps(count)
       case .snapshot(let version, let read):
@@ -204,7 +208,7 @@ final class ReadPath {
     return try performEncoded(replica, operation, bytesMax: bytesMax, &partial)
   }
 
-  /// Leaves the read in `reads.bytes`.
+  /// Encodes the read into `reads.bytes`.
   private func encodeRead(_ replica: Replica, _ operation: Operation) throws(Rejection) {
     let catalog = replica.machine.catalog
     switch operation {
@@ -222,25 +226,25 @@ final class ReadPath {
     }
   }
 
-  private func piece(of shard: ShardID, _ replica: Replica, from start: [UInt8]) throws(PageMissing) -> Reply {
+  private func mergeChunk(of shard: ShardID, _ replica: Replica, from start: [UInt8]) throws(PageMissing) -> Reply {
     guard replica.shard == shard, replica.machine.span.isFrozen else {
       return Reply(Problem(.conflict, "The shard is not being merged."))
     }
     var reply = Reply(status: 200)
     (reply.body, reply.cursor) = try replica.machine.mergeChunk(
-      from: start, count: lane.settings.limits.mergeEntriesMax, latestVersion: replica.presentVersion, store: lane.store
+      from: start, count: lane.settings.limits.mergeEntriesMax, latestVersion: replica.latestVersion, store: lane.store
     )
     return reply
   }
 
-  /// Bytes that there is memory for, beside the answers of this turn and what is printed of others.
-  private var answerRoom: Int {
-    lane.settings.limits.answerBytesMax - router.answerBytes - router.requests.partialBytes
+  /// The bytes left for replies, after this turn's replies and the partial output of waiting reads.
+  private var replyBudget: Int {
+    lane.settings.limits.replyBytesMax - router.replyBytes - router.requests.partialBytes
   }
 
   private static let shortPageBytes = 64 << 10
 
-  private func noRoomForAnswers() -> Reply {
+  private func rejectOverBudget() -> Reply {
     lane.statistics.overloaded += 1
     return Reply(.overloaded)
   }
@@ -248,19 +252,19 @@ final class ReadPath {
   private func performEncoded(
     _ replica: Replica, _ operation: Operation, bytesMax: Int, _ partial: inout PartialRead
   ) throws(PageMissing) -> Reply {
-    // It would end where its own span does, and pass over shards.
-    if operation.isScan, replicaSet.isForfeit(replica) { return Reply(.forfeit(replica.shard)) }
-    let present = replica.newestMoment()
-    // A page of a scan can always be a short one.
-    let room = operation.isScan ? max(answerRoom, Self.shortPageBytes) : answerRoom
-    guard room > 0 else { return noRoomForAnswers() }
+    // The scan would stop at the end of this replica's outdated span and skip shards.
+    if operation.isScan, replicaSet.isUnrecoverable(replica) { return Reply(.unrecoverable(replica.shard)) }
+    let latest = replica.latestTimestamp()
+    // A scan can always return a short page.
+    let budget = operation.isScan ? max(replyBudget, Self.shortPageBytes) : replyBudget
+    guard budget > 0 else { return rejectOverBudget() }
     let outcome = try reads.bytes.withBytes { raw throws(PageMissing) in
       try replica.machine.read(
-        raw, latestVersion: present, store: lane.store, progress: &partial.progress,
-        bytesMax: min(room, bytesMax, operation.isStreamed ? lane.settings.limits.streamPageBytes : .max),
+        raw, latestVersion: latest, store: lane.store, progress: &partial.progress,
+        bytesMax: min(budget, bytesMax, operation.isStreamed ? lane.settings.limits.streamPageBytes : .max),
         rowBytesMax: bytesMax, into: &partial.body)
     }
-    if case .overBudget = outcome { return bytesMax < room ? .lookupTooLarge(for: bytesMax) : noRoomForAnswers() }
+    if case .overBudget = outcome { return bytesMax < budget ? .lookupTooLarge(for: bytesMax) : rejectOverBudget() }
     if case .rowTooLong(let bytes) = outcome { return Reply(responseBytesNeeded: bytes) }
     if case .wrongShard = outcome { return .staleRoute }
     var reply = Reply(status: 200, body: partial.body)
@@ -282,10 +286,10 @@ final class ReadPath {
 
   // MARK: - Follower reads
 
-  /// Answers at once where that is possible.
+  /// Serves a follower read immediately if possible, and otherwise queues it.
   private func admitFollowerRead(_ replica: Replica, _ request: PendingRequest) {
-    if replica.hasLostState { return router.answer(request.origin, Reply(.restoring(leader: replica.leaderName))) }
-    askHowFresh(replica)
+    if replica.lacksState { return router.deliver(request.origin, Reply(.restoring(leader: replica.leaderName))) }
+    requestFreshness(replica)
     if !router.isBeingDropped(replica, request), staleness(of: replica) != nil, serveNow(replica, request) { return }
     guard let handle = router.enqueue(request) else { return }
     if router.isBeingDropped(replica, request) { return router.setStage(.waitingForLeader, of: handle) }
@@ -293,45 +297,45 @@ final class ReadPath {
   }
 
   func readHere(_ replica: Replica, _ handle: RequestHandle) {
-    // Catching up takes seconds, and the leader answers at once.
+    // Catching up takes seconds, whereas the leader can reply immediately.
     let isBehind = replica !== lane.system && replica.raft.isCatchingUp && staleness(of: replica) == nil
     if !replica.isReadable || isBehind, let request = router.requests[handle],
       case .follower(let read) = request.operation
     {
       return router.gather(handle, request, nil) { _ in read }
     }
-    if replica.hasLostState { return router.finish(handle, Reply(.restoring(leader: replica.leaderName))) }
+    if replica.lacksState { return router.finish(handle, Reply(.restoring(leader: replica.leaderName))) }
     if staleness(of: replica) != nil { return runRead(handle) }
     router.setStage(.waitingForFreshness, of: handle)
-    askHowFresh(replica)
+    requestFreshness(replica)
   }
 
-  /// How old the applied state can be at most; nil when that is not known.
+  /// Returns an upper bound on the age of the applied state, or nil if none is known.
   func staleness(of replica: Replica) -> Nanoseconds? {
-    replica.canRead(at: lane.now) ? .zero : replica.hasLostState ? nil : replica.reads.freshness.age(lane.now)
+    replica.canRead(at: lane.now) ? .zero : replica.lacksState ? nil : replica.reads.freshness.age(lane.now)
   }
 
-  func askHowFresh(_ replica: Replica) {
-    guard replica.reads.freshness.shouldAsk(lane.now) else { return }
+  func requestFreshness(_ replica: Replica) {
+    guard replica.reads.freshness.beginProbe(lane.now) else { return }
     router.admit(
       PendingRequest(
-        origin: .freshness(replica.shard, asked: lane.now), deadline: lane.now + .seconds(2), shard: replica.shard,
-        operation: .presentVersion, stage: .waitingForLeader))
+        origin: .freshness(replica.shard, sentAt: lane.now), deadline: lane.now + .seconds(2), shard: replica.shard,
+        operation: .latestVersion, stage: .waitingForLeader))
   }
 
-  /// The answer to `askHowFresh`.
-  func toldHowFresh(_ replica: Replica, _ reply: Reply, asked: Instant) {
+  /// Handles the reply to `requestFreshness`.
+  func handleFreshnessReply(_ replica: Replica, _ reply: Reply, sentAt: Instant) {
     if let version = reply.snapshot {
-      replica.reads.freshness.answered(version, asked: asked)
+      replica.reads.freshness.replied(version, sentAt: sentAt)
       return noteFreshness(replica)
     }
-    replica.reads.freshness.notAnswered()
+    replica.reads.freshness.probeFailed()
     for handle in waitingForFreshness(of: replica) { router.finish(handle, Reply(reply.problem ?? .noQuorum)) }
   }
 
-  /// Something was applied, or the leader has answered.
+  /// Runs the waiting follower reads if the state has become fresh. Called after applying and after the leader's reply.
   func noteFreshness(_ replica: Replica) {
-    guard replica.reads.freshness.applied(replica.presentVersion) else { return }
+    guard replica.reads.freshness.applied(replica.latestVersion) else { return }
     for handle in waitingForFreshness(of: replica) { readHere(replica, handle) }
   }
 
@@ -339,12 +343,12 @@ final class ReadPath {
     router.requests.handles { $0.shard == replica.shard && $0.stage == .waitingForFreshness }
   }
 
-  /// Nothing of this shard gets a timestamp up to `moment` any more.
-  func readMoment(_ handle: RequestHandle, through moment: Timestamp) {
+  /// Continues a read once it is certain that no new command of its shard can get a timestamp up to `timestamp`.
+  func resumeTimestampRead(_ handle: RequestHandle, through timestamp: Timestamp) {
     guard let request = router.requests[handle], request.stage == .waitingForTimestamp else { return }
     guard let replica = replicaSet.replica(request.shard), replica.isLeader else { return router.route(handle) }
     let last = replica.raft.lastIndex
-    replica.close(through: moment, at: last)
+    replica.close(through: timestamp, at: last)
     router.setPrepared(handle)
     if replica.appliedIndex >= last { runRead(handle) } else { waitForApply(replica, handle, through: last) }
   }
@@ -369,7 +373,7 @@ extension Operation {
     }
   }
 
-  /// One page of a stream of rows.
+  /// Whether the operation reads one page of a row stream.
   fileprivate var isStreamed: Bool {
     switch self {
     case .scan(let query): query.lines

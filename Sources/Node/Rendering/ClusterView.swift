@@ -4,18 +4,18 @@ import FSPrimitives
 import FSRaft
 import FSTables
 
-/// What one round heard, as the API says it.
+/// Renders the node statuses collected in one round as the responses of `/v1/cluster` and `/v1/nodes`.
 struct ClusterView {
   let settings: NodeSettings
   let directory: NodeDirectory
   let generation: Generation
   let configuration: Configuration
-  /// Shards with replicas on nodes that have left, or with too few.
+  /// The number of shards that have replicas on removed nodes, or too few replicas.
   let following: Int
   let catalog: Catalog
   private let replicaSet: ReplicaSet
   private let placementAdvisor: PlacementAdvisor
-  /// In order of node.
+  /// The collected statuses, sorted by node.
   let heard: [NodeStatus]
 
   init(
@@ -49,7 +49,7 @@ struct ClusterView {
 
   private var voters: [NodeID] { configuration.voters.map(\.node) }
   private var healthy: Int { heard.filter { $0.state == "up" && voters.contains($0.node) }.count }
-  /// By the shard that is worst off.
+  /// The number of further node failures that the most vulnerable shard can survive.
   private var toleratedFailures: Int {
     let up = heard.filter { $0.state == "up" }.map(\.node)
     let spare = replicaSet.replicas.map(\.members.voters).map { voters in
@@ -66,13 +66,14 @@ struct ClusterView {
   private var limits: [String] {
     var limits = heard.flatMap(\.limits)
     for (node, address) in directory.addresses where !heard.contains(where: { $0.node == node }) {
-      limits.append("\(node) at \(address) does not answer\(repair(of: node))")
+      limits.append("\(node) at \(address) is not responding\(repair(of: node))")
     }
-    if leader == nil { limits.append("no leader is followed by a majority of the nodes") }
+    if leader == nil { limits.append("no leader is recognized by a majority of the nodes") }
     return limits + tablesWithoutLeader
   }
 
-  /// What becomes of a silent node's replicas; nothing, where no other member could take one, or there is no majority to copy from.
+  /// Describes when the replicas of an unresponsive node will be rebuilt. Returns an empty string if no other member
+  /// can take one, or if there is no quorum to copy from.
   private func repair(of silent: NodeID) -> String {
     let up = heard.filter { $0.state == "up" && voters.contains($0.node) }.map(\.node)
     let count = replicaSet.replicas.count { replica in
@@ -82,10 +83,11 @@ struct ClusterView {
     }
     guard count > 0, voters.contains(silent) else { return "" }
     let seconds = settings.placement.deadAfter.wholeMilliseconds / 1000
-    return "; \(count) of its replicas are made anew on others when it has been silent for \(seconds) s (dead-after)"
+    return
+      "; \(count) of its replicas will be rebuilt on other nodes once it has been down for \(seconds) s (dead-after)"
   }
 
-  /// Some of them by name.
+  /// A problem that names the first few tables without a leader; empty if there are none.
   private var tablesWithoutLeader: [String] {
     let led = Set(heard.flatMap(\.replicas).filter { $0.role == "leader" }.map(\.shard))
     let names = catalog.userTables.filter { table in
@@ -93,7 +95,7 @@ struct ClusterView {
     }.map(\.name)
     if names.isEmpty { return [] }
     let more = names.count > 3 ? " and \(names.count - 3) more" : ""
-    return ["nobody leads the table \(names.prefix(3).joined(separator: ", "))\(more)"]
+    return ["no leader for table \(names.prefix(3).joined(separator: ", "))\(more)"]
   }
 
   func clusterJSON() -> [UInt8] {
@@ -114,7 +116,7 @@ struct ClusterView {
     json.add("nodes", directory.addresses.map { nodeJSON($0.node, $0.address) })
     let obstacle =
       following == 0
-      ? nil : placementAdvisor.lackOfPlaces(among: placementAdvisor.nodeViews) { !configuration.contains($0) }
+      ? nil : placementAdvisor.placementProblem(among: placementAdvisor.nodeViews) { !configuration.contains($0) }
     if let change = configuration.changeJSON(following: following, obstacle: obstacle) {
       json.add("change", json: change)
     } else {
@@ -148,7 +150,7 @@ struct ClusterView {
     json.add("state", scrub.state.text)
     if scrub.state == .running { json.add("percent", scrub.percent) } else { json.add("percent", nil) }
     json.add("passes", scrub.passes)
-    if let before = scrub.finishedBefore {
+    if let before = scrub.timeSinceLastPass {
       json.add("finished_seconds_ago", before.rawValue / 1_000_000_000)
     } else {
       json.add("finished_seconds_ago", nil)
@@ -191,7 +193,7 @@ struct ClusterView {
     if replica.role == RaftGroup.Role.leader.text, let report = replicaSet.replica(replica.shard)?.place.report {
       json.add("bytes", report.bytes)
       json.add("requests_per_second", report.load)
-      if report.hasHotKey { json.add("note", "one hot key, or keys that only grow: no split divides its load") }
+      if report.hasHotKey { json.add("note", "one hot key or sequential keys: a split would not divide the load") }
     }
     json.add("log_bytes", replica.logBytes)
     json.add("log_bytes_max", replica.logBytesMax)

@@ -2,7 +2,7 @@ import FSEncoding
 import FSPrimitives
 import FSRaft
 
-/// What a node is to the shard.
+/// A node's role in a shard's configuration.
 enum MembershipState: String {
   case voter, learner, joining, leaving
 }
@@ -20,11 +20,11 @@ extension Configuration {
     }
   }
 
-  /// The change under way: how far it is, and the voters that are to be. Nil without one.
+  /// Returns the state and the target voters of the membership change in progress, or nil if there is none.
   ///
   /// - Parameters:
-  ///   - following: so many shards have replicas on nodes that have left, or too few.
-  ///   - obstacle: why some of them stay there.
+  ///   - following: The number of shards that have replicas on removed nodes, or too few replicas.
+  ///   - obstacle: The reason why some of those replicas cannot move.
   func changeJSON(following: Int = 0, obstacle: String? = nil) -> [UInt8]? {
     guard !isSettled || following > 0 else { return nil }
     var json = JSONObjectWriter()

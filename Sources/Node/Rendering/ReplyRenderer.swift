@@ -20,9 +20,9 @@ final class ReplyRenderer {
 
   // MARK: - Shard listings
 
-  // `GET /v1/shards`: which node leads the rows of a table, for clients that send their requests there.
+  // `GET /v1/shards` names the leader of each shard, for clients that do their own routing.
 
-  /// As this node knows them now, without asking anybody: of all tables, or of one, which need not exist.
+  /// Lists the shards of one table, or of all, from this node's local knowledge. The table need not exist.
   func knownShardsJSON(table name: String?) -> [UInt8] {
     guard let name else { return shardsJSON(of: lane.catalog.userTables) }
     return shardsJSON(of: lane.catalog.table(named: name).map { [$0] } ?? [])
@@ -49,8 +49,8 @@ final class ReplyRenderer {
 
   private func shardsJSON(of tables: [Table]) -> [UInt8] {
     var json = JSONObjectWriter()
-    // The catalog's last change: whoever has an older one may know less.
-    json.add("epoch", lane.system.presentVersion.rawValue)
+    // The version of the last catalog change. A listing with a lower epoch may be out of date.
+    json.add("epoch", lane.system.latestVersion.rawValue)
     json.add("shards", tables.flatMap(shardsJSON(in:)))
     json.add(
       "nodes",
@@ -94,7 +94,7 @@ final class ReplyRenderer {
   // MARK: - Outcomes of commands
 
   func reply(_ outcome: FSTables.Reply, to operation: Operation) -> Reply {
-    if case .once(_, let write) = operation { return reply(outcome, to: write) }
+    if case .idempotent(_, let write) = operation { return reply(outcome, to: write) }
     switch outcome {
     case .replayed(let first):
       lane.statistics.writesReplayed += 1
@@ -103,7 +103,9 @@ final class ReplyRenderer {
       return reply
     case .wrongShard: return .staleRoute
     case .keyMismatch, .superseded, .tooManyKeys, .jobRejected, .joinRejected, .notStaged:
-      guard let rejection = outcome.rejection(table: operation.table) else { preconditionFailure("these are refusals") }
+      guard let rejection = outcome.rejection(table: operation.table) else {
+        preconditionFailure("these outcomes are rejections")
+      }
       return Reply(problem(rejection, of: operation))
     case .row(let row): return reply(row, to: operation)
     case .batch(let rows):
@@ -115,17 +117,17 @@ final class ReplyRenderer {
     case .tableDropped, .tableRemoved, .revoked, .nodeSet, .renewed, .released, .closed, .held:
       return Reply(status: 204)
     case .pinned(let pin): return pinned(pin)
-    case .pinNotFound: return Reply(.snapshotNotKept)
+    case .pinNotFound: return Reply(.snapshotNotPinned)
     case .tooManyPins:
-      return Reply(Problem(.tooLarge, "\(TableLimits.pinsMax) snapshots are kept, the most there may be. Release one."))
+      return Reply(Problem(.tooLarge, "The limit of \(TableLimits.pinsMax) pinned snapshots is reached. Release one."))
     case .tableExists:
-      return refused(.tableExists, "Choose another name, or drop the table first with DELETE.", operation)
+      return rejectedReply(.tableExists, "Choose another name, or drop the table first with DELETE.", operation)
     case .tableDropping:
-      return refused(.conflict, "A table of this name is being dropped: repeat the request in a moment.", operation)
-    case .tableNotFound: return refused(.tableNotFound, "The table was dropped meanwhile.", operation)
-    case .tooManyTables: return Reply(Problem(.tooLarge, "The limit of tables is reached. Drop one first."))
+      return rejectedReply(.conflict, "A table of this name is being dropped. Retry shortly.", operation)
+    case .tableNotFound: return rejectedReply(.tableNotFound, "The table was dropped concurrently.", operation)
+    case .tooManyTables: return Reply(Problem(.tooLarge, "The maximum number of tables is reached. Drop one first."))
     case .tooManyNodes:
-      return Reply(Problem(.tooLarge, "The limit of recorded nodes is reached. Use the number of a removed one."))
+      return Reply(Problem(.tooLarge, "The node directory is full. Reuse the number of a removed node."))
     case .advanced, .expired, .splitMergeApplied, .splitPending, .jobSet, .partStaged, .partApplied, .malformed:
       return Reply(Problem(.internalError, "The command was not understood. Please report this with the request id."))
     }
@@ -138,7 +140,7 @@ final class ReplyRenderer {
     return reply
   }
 
-  private func refused(_ code: ErrorCode, _ detail: String, _ operation: Operation) -> Reply {
+  private func rejectedReply(_ code: ErrorCode, _ detail: String, _ operation: Operation) -> Reply {
     var problem = Problem(code, detail)
     problem.table = operation.table ?? operation.createdTable
     return Reply(problem)
@@ -158,16 +160,16 @@ final class ReplyRenderer {
     return reply
   }
 
-  /// What Tables refused, as the API says it; of a batch with the row that it is about.
+  /// Converts a rejection from Tables to an API error. For a batch, the error names the affected row.
   func problem(_ rejection: Rejection, of operation: Operation) -> Problem {
-    if case .once(_, let write) = operation { return self.problem(rejection, of: write) }
+    if case .idempotent(_, let write) = operation { return self.problem(rejection, of: write) }
     var problem = Problem(rejection, of: operation)
     guard let position = rejection.operation, let place = place(position, in: operation) else { return problem }
     problem.table = place.table
     if rejection.code == .crossShard, rejection.table == nil, let key = place.key {
       let other = replicaSet.shard(of: .get(RowPath(table: place.table, key: key), columns: nil))
       if other != replicaSet.shard(of: operation) {
-        problem.detail += " They are \(replicaSet.shard(of: operation).rawValue) and \(other.rawValue)."
+        problem.detail += " The shards are \(replicaSet.shard(of: operation).rawValue) and \(other.rawValue)."
       }
     }
     problem.key = place.key.map { String(decoding: $0, as: UTF8.self) }
@@ -185,8 +187,8 @@ final class ReplyRenderer {
     return reply
   }
 
-  /// All of them, oldest first, and what is kept of older versions for them and by `history-retention`.
-  func keptSnapshots() -> Reply {
+  /// Lists the pinned snapshots, oldest first, and the versions retained for them and for `history-retention`.
+  func listPinnedSnapshots() -> Reply {
     let clock = lane.system.machine.totals.history.clock
     var json = JSONObjectWriter()
     json.add("snapshots", lane.catalog.pins.map { self.json($0, at: clock) })
@@ -206,7 +208,7 @@ final class ReplyRenderer {
 
   func created(_ id: TableID) -> Reply {
     guard let table = lane.catalog.table(id) else {
-      return Reply(.outcomeUnknown("The table was created, and dropped meanwhile."))
+      return Reply(.outcomeUnknown("The table was created and then dropped concurrently."))
     }
     return created(table.description)
   }

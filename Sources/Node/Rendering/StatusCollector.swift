@@ -6,9 +6,10 @@ import FSRaft
 import FSStore
 import FSTables
 
-// `/v1/cluster` and `/v1/nodes`: a node asks the others how they are, waits a short while, and says what it heard.
+// To serve `/v1/cluster` and `/v1/nodes`, a node requests the status of its peers, waits briefly, and reports the
+// replies that arrived.
 
-/// One question to all nodes, and the requests that wait for its end.
+/// One status request to all peers, and the client request that waits for the result.
 struct StatusRound {
   let id: UInt64
   let handle: RequestHandle
@@ -68,16 +69,16 @@ final class StatusCollector {
     guard status.node == node, let index = statusRounds.firstIndex(where: { $0.id == id }) else { return }
     guard statusRounds[index].waiting.contains(node) else { return }
     statusRounds[index].heard.append(status)
-    statusPeer(node, answeredIn: index)
+    statusPeer(node, repliedIn: index)
     finishStatusRounds()
   }
 
-  private func statusPeer(_ node: NodeID, answeredIn index: Int) {
+  private func statusPeer(_ node: NodeID, repliedIn index: Int) {
     statusRounds[index].waiting.removeAll { $0 == node }
   }
 
   func statusPeerLost(_ node: NodeID) {
-    for index in statusRounds.indices { statusPeer(node, answeredIn: index) }
+    for index in statusRounds.indices { statusPeer(node, repliedIn: index) }
     finishStatusRounds()
   }
 
@@ -103,9 +104,10 @@ final class StatusCollector {
 
   func ownStatus() -> NodeStatus {
     var status = NodeStatus(
-      node: lane.settings.me.node, version: lane.settings.version, state: stateName, limits: limitsNow(),
-      replicas: replicaSet.replicas.filter { !$0.place.isElsewhere || !$0.isVacant && $0.appliedIndex > .zero }.map(
-        replicaStatus),
+      node: lane.settings.me.node, version: lane.settings.version, state: stateName, limits: currentProblems(),
+      replicas: replicaSet.replicas.filter { !$0.place.isElsewhere || !$0.isPlaceholder && $0.appliedIndex > .zero }
+        .map(
+          replicaStatus),
       disk: diskStatus, scrub: scrubber.scrubStatus, memory: memory)
     status.incarnation = lane.settings.me.incarnation
     return status
@@ -127,43 +129,45 @@ final class StatusCollector {
     return lane.isDraining ? "draining" : "up"
   }
 
-  /// What limits this node now, in words.
-  private func limitsNow() -> [String] {
+  /// Describes the problems that currently affect this node.
+  private func currentProblems() -> [String] {
     var limits: [String] = []
-    if let fault = lane.fault { limits.append("\(lane.settings.me.node) serves no more: \(fault.text)") }
+    if let fault = lane.fault { limits.append("\(lane.settings.me.node) is out of service: \(fault.text)") }
     switch spaceBudget.shortage {
     case .cap:
       limits.append(
-        "\(lane.settings.me.node): the log is full (\(lane.journal.liveBytes) bytes); writes are refused (disk-full)")
-    case .disk: limits.append("\(lane.settings.me.node): the disk has no room; writes are refused (disk-full)")
-    case .pages: limits.append("\(lane.settings.me.node): the data fill disk-limit; writes are refused (disk-full)")
+        "\(lane.settings.me.node): the log is full (\(lane.journal.liveBytes) bytes); writes are rejected (disk-full)")
+    case .disk: limits.append("\(lane.settings.me.node): the disk is full; writes are rejected (disk-full)")
+    case .pages:
+      limits.append("\(lane.settings.me.node): the data has reached disk-limit; writes are rejected (disk-full)")
     case nil: break
     }
-    return limits + replicaSet.replicas.flatMap(laggards)
+    return limits + replicaSet.replicas.flatMap(replicaProblems)
   }
 
-  /// Who is behind, and what is done about it.
-  private func laggards(_ replica: Replica) -> [String] {
+  /// Describes the replica's problems: lagging followers, lost data, corruption and snapshot transfers.
+  private func replicaProblems(_ replica: Replica) -> [String] {
     let shard = "shard \(replica.shard.rawValue)"
     var limits: [String] = []
     for follower in replica.raft.followers where replica.raft.configuration.isVoter(follower.member) {
       let behind = replica.raft.lastIndex.rawValue - min(replica.raft.lastIndex, follower.match).rawValue
       if follower.awaitsSnapshot {
         limits.append(
-          "\(shard): \(follower.member.node) lacks entries that the log no longer has; \(sent(replica, to: follower))")
+          "\(shard): \(follower.member.node) needs entries that are no longer in the log; "
+            + sent(replica, to: follower))
       } else if behind > 10_000 {
-        limits.append("\(shard): \(behind) log entries are kept for \(follower.member.node), which lacks them")
+        limits.append("\(shard): \(behind) log entries are retained for \(follower.member.node), which is lagging")
       }
     }
-    if replicaSet.isForfeit(replica) { limits.append(Problem.forfeit(replica.shard).detail) }
+    if replicaSet.isUnrecoverable(replica) { limits.append(Problem.unrecoverable(replica.shard).detail) }
     if let limit = quorumRecovery.lostMerge(of: replica) { limits.append(limit) }
-    if let lost = replica.lost {
-      limits.append("\(shard): \(lane.settings.me.node) gets a new copy of it, since \(lost.text)")
+    if let lost = replica.corruption {
+      limits.append("\(shard): \(lane.settings.me.node) is rebuilding its replica because \(lost.text)")
     }
-    // A learner's copy is no loss to anybody.
+    // A learner that is still receiving a snapshot does not reduce availability, so it is not a problem.
     if let incoming = replica.receiving.incoming, replica === lane.system || replica.members.isVoter(lane.settings.me) {
       limits.append(
-        "\(shard): a snapshot comes from \(incoming.from): \(incoming.bytes) of \(incoming.offer.bytes) bytes are here")
+        "\(shard): receiving a snapshot from \(incoming.from): \(incoming.bytes) of \(incoming.offer.bytes) bytes")
     }
     return limits
   }
@@ -171,9 +175,9 @@ final class StatusCollector {
   private func sent(_ replica: Replica, to follower: RaftGroup.FollowerStatus) -> String {
     guard let outgoing = replica.sending.outgoing,
       let receiver = outgoing.receivers.first(where: { $0.node == follower.member.node })
-    else { return "a snapshot is made for it" }
-    if !peerSet.isLinkOpen(receiver.node) { return "a snapshot waits for it to be reached" }
-    return "\(receiver.sentBytes) of \(outgoing.tree.bytes) bytes of a snapshot are sent"
+    else { return "preparing a snapshot" }
+    if !peerSet.isLinkOpen(receiver.node) { return "a snapshot is ready, but the node is unreachable" }
+    return "sending a snapshot: \(receiver.sentBytes) of \(outgoing.tree.bytes) bytes sent"
   }
 
   private func replicaStatus(_ replica: Replica) -> ReplicaStatus {
@@ -183,12 +187,12 @@ final class StatusCollector {
       commitIndex: raft.commitIndex, appliedIndex: replica.appliedIndex, lastIndex: raft.lastIndex,
       heldByAll: raft.heldByAll, stateHash: replica.stateHash, rows: replica.machine.totals.rows,
       logBytes: lane.journal.liveBytes, logBytesMax: lane.journal.capBytes,
-      presentVersion: replica.hasLostState ? .zero : replica.presentVersion)
+      latestVersion: replica.lacksState ? .zero : replica.latestVersion)
   }
 
   // MARK: - Jobs
 
-  // Jobs as operators ask for them and see them: `/v1/jobs`, `/v1/events`.
+  // `/v1/jobs` and `/v1/events`.
 
   func jobs(_ query: JobQuery, status: UInt16 = 200) -> Reply {
     if case .one(let id) = query {
@@ -203,12 +207,12 @@ final class StatusCollector {
     if query == .running {
       let nodes = placementAdvisor.nodeViews
       list.add("balanced", json: Array("\(placementAdvisor.isBalanced(nodes))".utf8))
-      list.add("passed_over", nodes.filter { $0.state != .up }.map(standing))
+      list.add("passed_over", nodes.filter { $0.state != .up }.map(passedOverJSON))
     }
     return Reply(status: status, body: list.finish())
   }
 
-  private func standing(_ node: NodeView) -> [UInt8] {
+  private func passedOverJSON(_ node: NodeView) -> [UInt8] {
     var json = JSONObjectWriter()
     json.add("node", node.member.node.description)
     json.add("state", node.state.name)
@@ -231,23 +235,28 @@ final class StatusCollector {
     if let shard = job.shards.first(where: { router.liveLeader(of: $0) == nil }) {
       return "a leader of shard \(shard.rawValue), which needs a majority of its replicas"
     }
-    if let rejection = jobRunner.jobs.progress[job.id]?.obstacle { return "its last order to be taken: \(rejection)" }
+    if let rejection = jobRunner.jobs.progress[job.id]?.obstacle {
+      return "its last command to be accepted: \(rejection)"
+    }
     switch job.kind {
     case .drain:
       let led = replicaSet.replicas.count { $0.leader == job.members[0].node }
       return led > 0
-        ? "\(led) leaders to leave the node" : "nothing: the node leads no shard until this job is cancelled"
+        ? "the leadership of \(led) shards to move off the node"
+        : "nothing: the node leads no shard until this job is cancelled"
     case .move:
       let learners = replicaSet.replica(job.shard)?.members.learners ?? []
       let views = placementAdvisor.nodeViews.filter { learners.contains($0.member) }.map {
         "\($0.member) (\($0.state.text))"
       }
       return views.isEmpty
-        ? "the voters to agree, all with a sound copy" : "\(views.joined(separator: ", ")) to get a copy"
-    case .leader: return "the hand-over"
+        ? "the voters to commit the change, each with an intact replica"
+        : "\(views.joined(separator: ", ")) to catch up"
+    case .leader: return "the leadership transfer"
     case .split:
-      return job.state == .saving ? "checkpoints to hold the new shard, which serves already" : "the shard to apply it"
-    case .merge: return "the rows to go through the log of shard \(job.shard.rawValue)"
+      return job.state == .saving
+        ? "checkpoints of the new shard, which is already serving" : "the shard to apply the split"
+    case .merge: return "the rows to be copied through the log of shard \(job.shard.rawValue)"
     }
   }
 
@@ -258,14 +267,14 @@ final class StatusCollector {
 }
 
 extension Job {
-  /// For a line of the log.
+  /// The job's shards and nodes, for log messages.
   var subject: String {
     (shards.map { "shard \($0.rawValue)" } + members.map(\.node.description)).joined(separator: " ")
   }
 }
 
 extension NodeView.State {
-  /// As the API has it.
+  /// The name of the state in the API.
   var name: String {
     switch self {
     case .up: "up"
@@ -280,10 +289,10 @@ extension NodeView.State {
   var text: String {
     switch self {
     case .up: "up"
-    case .suspect: "up, but was silent again and again"
-    case .degraded: "short of room, slow or stopping"
+    case .suspect: "up, but has been down repeatedly"
+    case .degraded: "low on disk space, slow or shutting down"
     case .drained: "drained"
-    case .down, .dead: "silent"
+    case .down, .dead: "down"
     }
   }
 }

@@ -3,11 +3,11 @@ import FSJournal
 import FSPrimitives
 import FSRaft
 
-// A node that comes back catches up in the background, as long as nobody waits for it (Decision 0033): the leader feeds it at one
-// rate, and it replays its own log at another.
+// A returning node catches up in the background as long as nothing waits for it (Decision 0033). The leader sends it
+// entries at one limited rate, and it replays its own log at another.
 
-struct CatchingUp {
-  /// Shards led here of which a follower lags. They take turns, a message each.
+struct CatchUpQueue {
+  /// The shards led by this node that have a lagging follower. They send one message each, in round-robin order.
   fileprivate var waiting: Deque<Replica> = []
   fileprivate var nextTurnAt = Instant.zero
 
@@ -22,7 +22,7 @@ final class CatchUpPacer {
   private let spaceBudget: SpaceBudget
   private let raftDriver: RaftDriver
 
-  private(set) var catchingUp = CatchingUp()
+  private(set) var catchingUp = CatchUpQueue()
 
   init(lane: Lane, spaceBudget: SpaceBudget, raftDriver: RaftDriver) {
     self.lane = lane
@@ -36,7 +36,7 @@ final class CatchUpPacer {
     catchingUp.waiting.append(replica)
   }
 
-  /// At the end of a turn.
+  /// Lets queued shards send as far as the rate limit allows. Called at the end of a turn.
   func allowCatchingUp() {
     while lane.now >= catchingUp.nextTurnAt, let replica = catchingUp.waiting.popFirst() {
       replica.scheduling.awaitsCatchUpTurn = false
@@ -48,10 +48,11 @@ final class CatchUpPacer {
     }
   }
 
-  /// What is kept for laggards is about to be given up (`tellLogHeld`), and they would need snapshots.
+  /// Whether the entries retained for lagging followers are about to be released (`updateLogRetention`), after which
+  /// those followers would need snapshots.
   private var isLogNearItsLimit: Bool {
-    let kept = lane.settings.limits.logKeptBytesMax
-    return spaceBudget.room.isDiskFull || kept > 0 && lane.journal.isLonger(than: kept / 4 * 5)
+    let limit = lane.settings.limits.logRetainedBytesMax
+    return spaceBudget.state.isDiskFull || limit > 0 && lane.journal.isLonger(than: limit / 4 * 5)
   }
 
   func checkInvariants() {
@@ -60,6 +61,6 @@ final class CatchUpPacer {
 }
 
 extension Nanoseconds {
-  /// What so many bytes take at that rate.
+  /// Creates the time that `bytes` take at `rate` bytes per second.
   init(bytes: Int, perSecond rate: UInt64) { self.init(UInt64(bytes) * 1_000_000_000 / rate) }
 }

@@ -2,22 +2,23 @@ import DequeModule
 import FSPrimitives
 import FSRaft
 
-// Replicas that have applied the same log hold the same state. Whether they do is compared while they run:
+// Replicas that have applied the same log must have the same state. They verify this continuously:
 //
-//     each follower, behind every 256th entry ── index, hash ──► the leader: has a majority the same one?
-//     who has another one ◄── index, the majority's hash ──┘
+//     each follower, after every 256th entry ── index, hash ──► the leader looks for a majority with the same hash
+//     a replica with a different hash ◄── index, the majority's hash ──┘
 //
-// Whoever learns that its state is another one answers nothing from it any more, after a restart neither, and gets the leader's in its
-// place: its log may be right, but nothing that it would answer, or send to others as a snapshot. The leader itself is no exception,
-// and hands over. Nobody is told so unless those who are right are there.
+// A divergent replica stops serving from its state, also after a restart, and replaces the state with the leader's. Its
+// log may be correct, but its replies and snapshots would not be. A divergent leader transfers leadership. A replica is
+// declared divergent only while the majority that disagrees with it is reachable.
 //
-// While no majority agrees nobody knows who is right: that is said, nobody stops, and no snapshot is made, since whoever got one
-// would vouch for a state that it did not make. A change of members, which somebody has decided on, gets one all the same.
+// If no majority agrees, the correct state is unknown. The leader logs this and all replicas keep serving. No snapshot
+// is sent, because the recipient would then vouch for a state that it did not compute. The exception is a membership
+// change, which is an explicit decision.
 //
-// What it does not do: a state that went wrong since the last comparison may still be sent as a snapshot. What is compared is the
-// sum of what commands have changed: a row whose bytes change in memory later is found when it is written again.
+// Limitations: a state that diverged after the last comparison can still be sent as a snapshot. The hash sums the
+// changes that commands made, so a row that is later corrupted in memory is detected only when it is written again.
 
-/// The state behind an entry, as a node says it has it.
+/// The hash of a replica's state after applying the entry at `index`.
 package struct StateHash: Equatable, Sendable {
   package var index: LogIndex
   package var hash: UInt64
@@ -30,15 +31,15 @@ package struct StateHash: Equatable, Sendable {
 
 struct StateComparison {
   private static let ownMax = 16
-  private static let toldMax = 256
+  private static let reportedMax = 256
 
-  /// Nothing is to be done before this entry.
+  /// The next index at which a hash is due.
   var next = LogIndex.zero
-  /// This replica's last ones, ascending.
+  /// This replica's most recent hashes, in log order.
   private var own: Deque<StateHash> = []
-  /// What others said, as it came.
-  private var told: Deque<(node: NodeID, state: StateHash)> = []
-  /// Since this place there are several answers and no majority.
+  /// The hashes that other replicas reported, in order of arrival.
+  private var reported: Deque<(node: NodeID, state: StateHash)> = []
+  /// The index since which the hashes differ without a majority.
   private(set) var undecidedAt: LogIndex?
 
   mutating func note(_ state: StateHash) {
@@ -47,38 +48,39 @@ struct StateComparison {
   }
 
   mutating func note(_ state: StateHash, of node: NodeID) {
-    told.removeAll { $0.node == node && $0.state.index == state.index }
-    if told.count == Self.toldMax { told.removeFirst() }
-    told.append((node, state))
+    reported.removeAll { $0.node == node && $0.state.index == state.index }
+    if reported.count == Self.reportedMax { reported.removeFirst() }
+    reported.append((node, state))
   }
 
   func checkInvariants() {
-    precondition(own.count <= Self.ownMax && told.count <= Self.toldMax, "the lists of state hashes are bounded")
+    precondition(
+      own.count <= Self.ownMax && reported.count <= Self.reportedMax, "the lists of state hashes are bounded")
     precondition(zip(own, own.dropFirst()).allSatisfy { $0.index < $1.index }, "own state hashes are in log order")
   }
 
-  /// It gets another state: what it said of the one before counts for nothing.
-  mutating func forget(_ node: NodeID) { told.removeAll { $0.node == node } }
+  /// Discards the hashes of a node whose state is being replaced.
+  mutating func forget(_ node: NodeID) { reported.removeAll { $0.node == node } }
 
-  /// Of this replica; nil when it is not known any more, or not yet.
+  /// Returns this replica's hash at `index`, or nil if it is no longer or not yet known.
   func own(at index: LogIndex) -> UInt64? { own.first { $0.index == index }?.hash }
 
-  /// The hash that a majority of the voters has behind this entry, and which of them have another one. Nil when nothing is decided.
-  /// Only those who are `present` count.
+  /// Returns the hash that a majority of the voters has at `index`, and the voters that have a different one. Returns
+  /// nil if there is no majority. Only `reachable` voters count.
   mutating func verdict(
-    at index: LogIndex, me: NodeID, voters: Int, present: [NodeID]
+    at index: LogIndex, me: NodeID, voters: Int, reachable: [NodeID]
   ) -> (right: UInt64, wrong: [NodeID])? {
-    var answers = told.filter { $0.state.index == index }.map { (node: $0.node, hash: $0.state.hash) }
-    if let hash = own(at: index) { answers.append((me, hash)) }
-    answers.removeAll { !present.contains($0.node) }
-    let right = answers.map(\.hash).first { hash in answers.count { $0.hash == hash } > voters / 2 }
+    var hashes = reported.filter { $0.state.index == index }.map { (node: $0.node, hash: $0.state.hash) }
+    if let hash = own(at: index) { hashes.append((me, hash)) }
+    hashes.removeAll { !reachable.contains($0.node) }
+    let right = hashes.map(\.hash).first { hash in hashes.count { $0.hash == hash } > voters / 2 }
     guard let right else {
-      // Others may yet answer.
-      if answers.count == present.count, Set(answers.map(\.hash)).count > 1 { undecidedAt = undecidedAt ?? index }
+      // The comparison is undecided only once all reachable voters have reported.
+      if hashes.count == reachable.count, Set(hashes.map(\.hash)).count > 1 { undecidedAt = undecidedAt ?? index }
       return nil
     }
     if let undecidedAt, undecidedAt <= index { self.undecidedAt = nil }
-    return (right, answers.filter { $0.hash != right }.map(\.node))
+    return (right, hashes.filter { $0.hash != right }.map(\.node))
   }
 }
 
@@ -98,7 +100,7 @@ final class ConsistencyChecker {
     self.repair = repair
   }
 
-  /// An entry is applied, whole, at which states are perhaps to be compared.
+  /// Records and reports the state hash if a comparison is due. Called after an entry is completely applied.
   func noteStateHash(_ replica: Replica) {
     let (index, interval) = (replica.appliedIndex, lane.settings.limits.compareEvery)
     replica.comparison.next = LogIndex((index.rawValue / interval + 1) * interval)
@@ -109,8 +111,8 @@ final class ConsistencyChecker {
     if let leader = replica.raft.leader?.node { peerSet.send(.stateHash(replica.shard, state), to: leader) }
   }
 
-  /// At the leader: what a follower has. At a follower: what a majority has.
-  func stateHashSaid(_ replica: Replica, _ state: StateHash, by node: NodeID) {
+  /// Handles a hash from a peer. The leader receives a follower's hash; a follower receives the majority's.
+  func stateHashReceived(_ replica: Replica, _ state: StateHash, by node: NodeID) {
     guard replica.isLeader else {
       guard replica.raft.leader?.node == node else { return }
       if let own = replica.comparison.own(at: state.index), own != state.hash { quarantine(replica, at: state.index) }
@@ -123,14 +125,15 @@ final class ConsistencyChecker {
     compareStates(replica, at: state.index)
   }
 
-  /// Not while members change: then it is not only the voters who are needed, and a new node may answer under an old one's name.
+  /// Compares the hashes at `index`. Skipped during a membership change, when the voters alone are not a quorum and a
+  /// new node may report under the name of an old one.
   private func compareStates(_ replica: Replica, at index: LogIndex) {
     let configuration = replica.raft.configuration
     guard configuration.isSettled, configuration.learners.isEmpty else { return }
     let (voters, before) = (configuration.voters.map(\.node), replica.comparison.undecidedAt)
-    let present = voters.filter { $0 == lane.settings.me.node || peerSet.isHeard($0) }
+    let reachable = voters.filter { $0 == lane.settings.me.node || peerSet.isHeard($0) }
     let verdict = replica.comparison.verdict(
-      at: index, me: lane.settings.me.node, voters: voters.count, present: present)
+      at: index, me: lane.settings.me.node, voters: voters.count, reachable: reachable)
     if let undecided = replica.comparison.undecidedAt, before == nil {
       lane.effects.notices.append(.statesDiffer(replica.shard, undecided))
     }
@@ -143,7 +146,7 @@ final class ConsistencyChecker {
   }
 
   private func quarantine(_ replica: Replica, at index: LogIndex) {
-    repair.loseState(of: replica, "its rows behind \(index) are not those of the majority", isWrong: true)
+    repair.handleCorruption(of: replica, "its rows at index \(index) differ from the majority's", isDivergent: true)
   }
 
   func checkInvariants(of replica: Replica) {

@@ -3,12 +3,12 @@ import FSRaft
 import FSStore
 import FSTables
 
-/// A snapshot that this node is getting.
+/// A snapshot that this node is receiving.
 struct IncomingSnapshot {
   enum Phase: Equatable {
     case clearing
     case receiving
-    /// So many checkpoints have begun since, and are finished of those.
+    /// Counts the checkpoints that have begun since all rows were stored, and how many of those have finished.
     case settling(begun: Int, finished: Int)
   }
 
@@ -16,47 +16,47 @@ struct IncomingSnapshot {
   let from: NodeID
   let offer: SnapshotOffer
   var phase = Phase.clearing
-  /// Keys up to this one are here.
+  /// The last key that is stored.
   var last: [UInt8]?
-  /// Asked for and still to come, in bytes; asked for again at this time.
-  var askedBytes = 0
-  var askAgainAt = Instant.zero
-  /// Came, and not stored yet: from this offset on.
+  /// The bytes that were requested and have not arrived. The request is sent again at `retryAt`.
+  var outstandingBytes = 0
+  var retryAt = Instant.zero
+  /// Received rows. Those from `offset` on are not stored yet.
   var payload: [UInt8] = []
   var offset = 0
   var hasAll = false
   var audit: StateAudit
   var entries: UInt64 = 0
   var bytes: UInt64 = 0
-  /// Of one that this node makes for itself.
+  /// Set if this node is rebuilding the state itself.
   var salvage: Salvage?
 
   var position: LogPosition { LogPosition(index: offer.record.appliedIndex, term: offer.record.appliedTerm) }
 }
 
-/// What storing, installing or clearing waits for.
+/// What blocks storing, installing or clearing a snapshot.
 enum SnapshotStall: Equatable {
   case page(PageID)
-  /// The disk has no room, or memory, of which a checkpoint gives some back; tried again at this time.
-  case room(Instant)
+  /// There is not enough disk space, or not enough memory, which a checkpoint frees. The value is the time to retry.
+  case diskSpace(Instant)
   case memory(Instant)
 }
 
 struct SnapshotReceiving {
   @Boxed var incoming: IncomingSnapshot?
   var hasIncoming: Bool { !_incoming.isNil }
-  /// The last one that was not what was promised.
-  var refused: (from: NodeID, id: UInt64)?
-  /// The page file may hold one that was not installed.
+  /// The last snapshot that this node rejected.
+  var rejected: (from: NodeID, id: UInt64)?
+  /// Whether the page file may contain a snapshot that was not installed.
   var hasLeftover = false
   var stall: SnapshotStall?
 
-  mutating func giveUp() { (incoming, hasLeftover, stall) = (nil, true, nil) }
+  mutating func abort() { (incoming, hasLeftover, stall) = (nil, true, nil) }
 
-  /// All of it is here, and waits for checkpoints.
+  /// Whether the snapshot is complete and waits for checkpoints.
   var isSettling: Bool { if hasIncoming, case .settling = incoming?.phase { true } else { false } }
 
-  /// A checkpoint is wanted now, for a snapshot that is here.
+  /// Whether the incoming snapshot needs a checkpoint now.
   var wantsCheckpoint: Bool {
     guard hasIncoming, let incoming else { return false }
     if case .memory = stall { return true }
@@ -64,9 +64,9 @@ struct SnapshotReceiving {
     return false
   }
 
-  func isGetting(_ id: UInt64, from node: NodeID) -> Bool { incoming?.id == id && incoming?.from == node }
+  func isReceiving(_ id: UInt64, from node: NodeID) -> Bool { incoming?.id == id && incoming?.from == node }
 
-  /// These are stored, which end there in the payload.
+  /// Accounts for stored `rows`, which end at offset `end` of the payload.
   mutating func count(_ rows: UnsafeBufferPointer<AppendRow>, through end: Int) {
     incoming?.offset = end
     incoming?.last = rows.last.map { [UInt8]($0.key) }
@@ -80,12 +80,12 @@ struct SnapshotReceiving {
   }
 
   mutating func checkpointFinished() {
-    if case .room = stall { stall = nil }
+    if case .diskSpace = stall { stall = nil }
     guard case .settling(let begun, let finished) = incoming?.phase, begun > finished else { return }
     incoming?.phase = .settling(begun: begun, finished: finished + 1)
   }
 
-  /// Both superblocks are to lead to it.
+  /// The number of checkpoints before installation. Both superblocks must reference the snapshot.
   static var checkpointsToInstall: Int {
     #if PLANTED_BUGS
       if PlantedBug.snapshotNotDurable.isPlanted { return 0 }
@@ -95,10 +95,10 @@ struct SnapshotReceiving {
 }
 
 extension ShardID {
-  /// Under this id a snapshot of the shard is stored until it takes its place.
+  /// The ID under which a snapshot of this shard is stored until it is installed.
   package var incoming: ShardID { ShardID(rawValue | 1 << 63) }
   package var isIncoming: Bool { rawValue >> 63 == 1 }
-  /// The shard that an incoming one is for.
+  /// The shard to which an incoming snapshot's ID belongs.
   var receiving: ShardID { ShardID(rawValue & ~(1 << 63)) }
 }
 

@@ -2,41 +2,44 @@ import FSPrimitives
 import FSRaft
 import FSStore
 
-// A page that cannot be read, or is not what leads to it says, and is not in memory either, costs a shard its state on this node. It
-// has its log: so it votes, acknowledges and stays a member, and gets the state from its leader beside what is left of its own.
+// A replica is corrupt if one of its pages is unreadable or fails verification, and is not in memory. The replica still
+// has its log, so it votes, acknowledges entries and stays a member. It receives a snapshot from the leader and stores
+// it beside the damaged tree.
 //
-//     damage ─► lost: applies and answers nothing ─► needed ─► snapshot ─► takes the damaged tree's place ─► goes on behind it
-//                 └─ leads? hands over, or leads on until somebody can
+//     damage ─► corrupt: applies and serves nothing ─► requests a snapshot ─► replaces the damaged tree ─► resumes
+//                 └─ a leader transfers leadership, or keeps leading until another replica can take over
 //
-// The snapshot ends with an entry that the log has: it replaces nothing of that, and the log need not say so. Until a checkpoint
-// holds the new tree a start finds the damaged one, and meets the damage again.
+// The snapshot ends at an entry that the log contains, so it replaces no part of the log and needs no log record. Until
+// a checkpoint includes the new tree, a restart finds the damaged tree and detects the damage again.
 //
-// The same happens to a state that is another one than the majority's (ConsistencyChecker.swift). Checkpoints say so of it, since nothing
-// else would tell at the next start.
+// A replica whose state differs from the majority's is repaired in the same way (ConsistencyChecker.swift). Checkpoints
+// record the divergence, because a restart could not detect it otherwise.
 //
-// Where no snapshot comes, as when every replica has lost some pages, it puts one together itself (Salvager.swift).
+// If no snapshot arrives, for example because every replica has lost pages, the replica rebuilds its state from the
+// readable ranges of all replicas (Salvager.swift).
 //
-// What it does not do: damage of the directory of trees, which is nobody's in particular, and of the only replica ends the node.
+// Limitations: the node fails if the damage is in the directory of trees, which belongs to no shard, or in a shard's
+// only replica.
 
-/// Why a replica cannot use what it has of its shard's state.
-struct LostState {
+/// The reason why a replica cannot use its state, and the progress of the repair.
+struct ReplicaCorruption {
   let text: String
-  /// Every page can be had, and holds what no other node has.
-  var isWrong = false
-  /// When the leader is asked for a snapshot again, or somebody to lead.
-  var askAt: Instant
-  /// A line of the node's log says so.
-  var isTold = false
-  /// Those of its tree that are known to be damaged.
+  /// Whether the pages are readable but their contents differ from the majority's.
+  var isDivergent = false
+  /// The time of the next snapshot request, or of the next attempt to transfer leadership.
+  var nextRequestAt: Instant
+  /// Whether the corruption has been logged.
+  var isLogged = false
+  /// The pages of the tree that are known to be damaged.
   var pages: [PageID] = []
-  /// When it begins to put a state together, and how often it has.
+  /// The time of the next salvage attempt. `salvages` counts the attempts so far.
   var salvageAt = Instant.never
   var salvages = 0
 }
 
 /// Takes a replica out of service when one of its pages is unreadable or its state is wrong, and requests a new copy.
 ///
-/// It owns `Replica.lost`.
+/// It owns `Replica.corruption`.
 ///
 /// Invariant: a corrupt replica applies nothing and sends no snapshot.
 final class ReplicaRepair {
@@ -72,15 +75,15 @@ final class ReplicaRepair {
     self.salvager = salvager
   }
 
-  private static let askInterval = Nanoseconds.seconds(1)
+  private static let requestInterval = Nanoseconds.seconds(1)
 
   func pageReadFailed(_ read: PageRead, _ errno: Int32) {
     pageLost(
-      read.missing, "page \(read.page.rawValue) could not be read (errno \(errno)); check the disk and the kernel's log"
+      read.missing, "page \(read.page.rawValue) could not be read (errno \(errno)); check the disk and the kernel log"
     )
   }
 
-  /// A page that was ordered cannot be had.
+  /// Handles a requested page that could not be loaded, and reroutes the requests that waited for it.
   func pageLost(_ missing: PageMissing, _ text: String) {
     guard lane.fault == nil else { return }
     let (user, waiting) = pageLoader.take(missing.page)
@@ -89,7 +92,7 @@ final class ReplicaRepair {
     for handle in waiting where router.requests[handle]?.stage == .waitingForPage(missing.page) { router.route(handle) }
   }
 
-  /// A page of which nothing is in memory cannot be had.
+  /// Handles an unreadable page that has no copy in memory.
   func pageLost(_ missing: PageMissing, of user: PageUser, _ text: String) {
     guard missing.kind != .bitmap else { return lane.fail(text) }
     switch user {
@@ -97,16 +100,16 @@ final class ReplicaRepair {
     case .discarded: spaceManager.abandonDiscarded(missing.page, text)
     case .shard(let shard):
       guard !isOfDirectory(missing.page, shard) else { return lane.fail(text) }
-      // Its table is gone.
+      // The shard may have been removed.
       guard let replica = replicaSet.replica(shard.receiving) else { return }
       replicaSet.touch(replica)
-      guard !shard.isIncoming else { return replica.receiving.giveUp() }
-      loseState(of: replica, text)
-      if replica.lost?.pages.contains(missing.page) == false { replica.lost?.pages.append(missing.page) }
+      guard !shard.isIncoming else { return replica.receiving.abort() }
+      handleCorruption(of: replica, text)
+      if replica.corruption?.pages.contains(missing.page) == false { replica.corruption?.pages.append(missing.page) }
     }
   }
 
-  /// The way to the shard's tree leads over it.
+  /// Returns whether `page` is a directory page on the path to the shard's tree.
   private func isOfDirectory(_ page: PageID, _ shard: ShardID) -> Bool {
     do throws(PageMissing) {
       _ = try lane.store.shardExists(shard)
@@ -114,39 +117,41 @@ final class ReplicaRepair {
     } catch { return error.page == page }
   }
 
-  func loseState(of replica: Replica, _ text: String, isWrong: Bool = false) {
+  func handleCorruption(of replica: Replica, _ text: String, isDivergent: Bool = false) {
     (replica.apply.awaitedPage, replica.apply.applyStall, replica.apply.cut) = (nil, nil, nil)
-    guard !replica.hasLostState else {
-      // What is wrong is not to be put together again.
-      if isWrong { replica.lost?.isWrong = true }
-      if isWrong, replica.receiving.incoming?.salvage != nil { replica.receiving.giveUp() }
+    guard !replica.lacksState else {
+      // A divergent state must not be salvaged.
+      if isDivergent { replica.corruption?.isDivergent = true }
+      if isDivergent, replica.receiving.incoming?.salvage != nil { replica.receiving.abort() }
       return replicaSet.touch(replica)
     }
     guard replica.raft.configuration.voters.contains(where: { $0 != lane.settings.me }) else { return lane.fail(text) }
-    replicaSet.setLostState(
-      LostState(text: text, isWrong: isWrong, askAt: lane.now, salvageAt: lane.now + Salvager.salvageAfter), of: replica
+    replicaSet.markCorrupt(
+      ReplicaCorruption(
+        text: text, isDivergent: isDivergent, nextRequestAt: lane.now, salvageAt: lane.now + Salvager.salvageAfter),
+      of: replica
     )
     snapshotSender.endSending(replica)
-    raftDriver.stepRaft(replica, .capacityChanged(spaceBudget.roomLevel(of: replica)))
+    raftDriver.stepRaft(replica, .capacityChanged(spaceBudget.capacityLevel(of: replica)))
     replicaSet.touch(replica)
   }
 
-  /// At the end of a turn.
-  func askForState(_ replica: Replica) {
-    guard replica.hasLostState, let lost = replica.lost else { return }
-    if !lost.isTold {
-      replica.lost?.isTold = true
-      lane.statistics.statesLost += 1
-      lane.effects.notices.append(.stateLost(replica.shard, lost.text))
+  /// Logs the corruption and periodically requests a snapshot or starts a salvage. Called at the end of a turn.
+  func driveRepair(_ replica: Replica) {
+    guard replica.lacksState, let lost = replica.corruption else { return }
+    if !lost.isLogged {
+      replica.corruption?.isLogged = true
+      lane.statistics.corruptReplicasFound += 1
+      lane.effects.notices.append(.replicaCorrupt(replica.shard, lost.text))
     }
-    guard lane.now >= lost.askAt else { return }
-    replica.lost?.askAt = lane.now + Self.askInterval
+    guard lane.now >= lost.nextRequestAt else { return }
+    replica.corruption?.nextRequestAt = lane.now + Self.requestInterval
     salvager.salvageWhenDue(replica, lost)
-    askLeaderForState(replica)
+    requestSnapshotFromLeader(replica)
   }
 
-  func askLeaderForState(_ replica: Replica) {
-    if replica.isLeader { return leadership.offerLeadership(replica, because: .lostState) }
+  func requestSnapshotFromLeader(_ replica: Replica) {
+    if replica.isLeader { return leadership.offerLeadership(replica, because: .corruptReplica) }
     guard let leader = replica.raft.leader?.node else { return }
     peerSet.send(.snapshot(replica.shard, .needed(installer.neededPosition(of: replica))), to: leader)
   }

@@ -4,9 +4,9 @@ import FSRaft
 import FSStore
 import FSTables
 
-/// A state between two commands.
+/// Identifies a shard's state between two commands.
 package struct StatePoint: Equatable, Sendable {
-  /// The last entry that is applied whole, and how many commands of the next one are.
+  /// The last completely applied entry. `ordinal` is the number of applied commands of the next entry.
   var index: LogIndex
   var ordinal: UInt32
   var hash: UInt64
@@ -14,36 +14,36 @@ package struct StatePoint: Equatable, Sendable {
   func isBefore(_ other: StatePoint) -> Bool { (index, ordinal) < (other.index, other.ordinal) }
 }
 
-/// One attempt to put a state together. It is stored as a snapshot is (`IncomingSnapshot`).
+/// One attempt to rebuild a state. The result is stored like a snapshot (`IncomingSnapshot`).
 final class Salvage {
-  /// All before this key is stored; nil: everything. No key of a state is less than the first one.
+  /// The first key that is not stored yet; nil when all are stored. No key sorts before the initial value.
   var next: [UInt8]? = [0]
-  /// The range that this replica cannot read, while it is asked for.
+  /// The locally unreadable range that is being requested from other replicas.
   var gap: SalvagedRange?
-  /// Which of the other members is asked, and whether it has been without answering.
+  /// Selects the member to request from. `isRequested` is true while its reply is outstanding.
   var donor: Int
-  var isAsked = false
-  /// Unless some of the gap has come by then, nobody can read it.
-  var giveUpAt = Instant.never
-  /// The state of this replica, or the latest one that a range came from.
+  var isRequested = false
+  /// The attempt is aborted if no part of the gap has arrived by this time.
+  var abortAt = Instant.never
+  /// The latest of this replica's state and the states from which ranges were copied.
   var goal: StatePoint
-  /// The ranges that others gave, and of which state.
+  /// The ranges copied from other replicas, each with the state that it came from.
   var borrowed: [(start: [UInt8], end: [UInt8], point: StatePoint)] = []
   var replay: SalvageReplay?
 
   init(donor: Int, own: StatePoint) { (self.donor, goal) = (donor, own) }
 }
 
-/// The log, applied to a tree that was put together.
+/// The replay of the log on a salvaged tree.
 final class SalvageReplay {
   let machine: ShardMachine
-  /// How far, but for the totals, which the machine has.
+  /// The position of the replay. The current totals are in `machine`, not here.
   var record: ReplicaRecord
   var entries: Deque<Entry> = []
   var load: LoadRequest?
   var hasMetGoal = false
-  /// At the goal with another hash, all that can be read is taken from whoever is there: from this key on, after what has come. First
-  /// the outcomes of writes, which mostly are all that differs.
+  /// The next key to copy if the replay reaches the goal with the wrong hash. All readable ranges are then copied from
+  /// a replica that is at the goal, starting with the idempotency records, which are usually the only difference.
   var adoptFrom: [UInt8]? = ShardMachine.firstRecordKey
   var adoptsRows = false
   var adoption: RangeAdoption?
@@ -55,11 +55,11 @@ final class SalvageReplay {
   }
 }
 
-/// Makes a range of a tree what it is at another replica.
+/// Overwrites a key range of a tree with the contents that another replica has.
 final class RangeAdoption {
   private let end: [UInt8]?
   private let theirKeys: Set<[UInt8]>
-  /// From this key on the tree may still have entries that the other has not.
+  /// The key from which the tree may still have entries that the other replica lacks.
   private var unseen: [UInt8]?
   private var changes: Deque<(key: [UInt8], value: [UInt8]?)>
 
@@ -69,8 +69,8 @@ final class RangeAdoption {
     (theirKeys, changes) = (Set(theirs.map(\.key)), Deque(theirs.map { ($0.key, $0.value) }))
   }
 
-  /// Goes on where it has thrown.
-  func carryOut(on machine: ShardMachine, _ store: Store) throws(PrepareFailure) {
+  /// Applies the changes. After an error, calling it again resumes where it stopped.
+  func apply(on machine: ShardMachine, _ store: Store) throws(PrepareFailure) {
     while true {
       while let change = changes.first {
         try machine.adopt(key: change.key, value: change.value, store: store)
@@ -85,7 +85,7 @@ final class RangeAdoption {
     }
   }
 
-  /// As far as they can be read.
+  /// Decodes entries up to the first one that is malformed.
   private static func entries(_ rows: [UInt8]) -> [(key: [UInt8], value: [UInt8])] {
     rows.withBytes { rows in
       var (reader, entries) = (ByteReader(rows), [(key: [UInt8], value: [UInt8])]())

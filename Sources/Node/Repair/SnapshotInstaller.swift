@@ -37,15 +37,16 @@ final class SnapshotInstaller {
     self.checkpointer = checkpointer
   }
 
-  private static let roomInterval = Nanoseconds.milliseconds(20)
+  private static let retryInterval = Nanoseconds.milliseconds(20)
 
-  /// What checks the entries of a shard's state; nil when its table is gone. One that is closed has its rows until then.
+  /// Returns an audit for the entries of the shard's state, or nil if its table is gone. A closed shard keeps its rows
+  /// until then.
   func audit(for replica: Replica) -> StateAudit? {
     if replica === lane.system { return StateAudit() }
     return lane.catalog.table(of: replica.shard).map { StateAudit(Catalog(only: $0)) }
   }
 
-  /// False, with `stall` set, when it is to be tried again.
+  /// Runs `body`. Returns false and sets `stall` if it has to be retried.
   func preparing(_ replica: Replica, _ body: () throws(PrepareFailure) -> Void) -> Bool {
     do throws(PrepareFailure) {
       try body()
@@ -62,20 +63,21 @@ final class SnapshotInstaller {
     case .missing(let missing):
       pageLoader.load(missing, for: .shard(replica.shard.incoming))
       replica.receiving.stall = .page(missing.page)
-    case .outOfMemory: replica.receiving.stall = .memory(lane.now + Self.roomInterval)
+    case .outOfMemory: replica.receiving.stall = .memory(lane.now + Self.retryInterval)
     case .diskFull:
-      // At the end of the turn it is seen whether the file can grow.
+      // Check at the end of the turn whether the file can grow.
       spaceBudget.noteChange()
-      replica.receiving.stall = .room(lane.now + Self.roomInterval)
+      replica.receiving.stall = .diskSpace(lane.now + Self.retryInterval)
     }
   }
 
-  /// Puts the tree in the place of the shard's, and lets the log begin anew behind it.
+  /// Replaces the shard's tree with the received one and, if necessary, restarts the log after the snapshot.
   func install(_ replica: Replica) {
     guard let ready = replica.receiving.incoming, replica.apply.awaitedPage == nil else { return }
-    // The next checkpoint waits until the log says so, and a full log may wait for the checkpoint.
+    // Avoid a deadlock: the next checkpoint waits for the snapshot's log record, and a full log may wait for that
+    // checkpoint.
     guard lane.journal.hasAllocatedSpaceForMore || ready.position.index <= replica.raft.durableIndex else {
-      replica.receiving.stall = .room(lane.now + Self.roomInterval)
+      replica.receiving.stall = .diskSpace(lane.now + Self.retryInterval)
       return
     }
     var record = ready.offer.record
@@ -84,23 +86,23 @@ final class SnapshotInstaller {
     do throws(PageMissing) { try machine.restore(lane.store, from: replica.shard.incoming) } catch {
       return stall(replica, by: .missing(error))
     }
-    guard putInPlace(replica, record) else { return }
-    let logGoesOn = canRestore(replica, from: ready.position)
-    if logGoesOn, replica.isVacant { replica.checkpoints.checkpointsToKeep = 2 }
-    replica.replaceState(record, machine, logGoesOn: logGoesOn)
+    guard replaceTree(replica, record) else { return }
+    let keepsLog = canRestore(replica, from: ready.position)
+    if keepsLog, replica.isPlaceholder { replica.checkpoints.checkpointsToKeep = 2 }
+    replica.replaceState(record, machine, keepsLog: keepsLog)
     if replica === lane.system {
       peerSet.forgetCatalog()
       replicaSet.forgetCatalog()
     }
     lane.statistics.snapshotsInstalled += 1
     lane.routesGeneration += 1
-    goOnWithState(replica, after: logGoesOn ? nil : SnapshotMark(record))
+    resumeAfterInstall(replica, after: keepsLog ? nil : SnapshotMark(record))
   }
 
-  /// The tree that came takes the place of the shard's. False when it is to be tried again.
-  func putInPlace(_ replica: Replica, _ record: ReplicaRecord) -> Bool {
+  /// Replaces the shard's tree with the incoming tree. Returns false if it has to be retried.
+  func replaceTree(_ replica: Replica, _ record: ReplicaRecord) -> Bool {
     guard !lane.store.isCheckpointing else {
-      replica.receiving.stall = .room(lane.now + Self.roomInterval)
+      replica.receiving.stall = .diskSpace(lane.now + Self.retryInterval)
       return false
     }
     return preparing(replica) { () throws(PrepareFailure) in
@@ -112,14 +114,14 @@ final class SnapshotInstaller {
     }
   }
 
-  /// The replica has another tree. With a `mark` its log begins anew there; otherwise it goes on.
-  func goOnWithState(_ replica: Replica, after mark: SnapshotMark?) {
+  /// Resumes the replica on its new tree. With a `mark`, the log restarts at that position; otherwise it continues.
+  func resumeAfterInstall(_ replica: Replica, after mark: SnapshotMark?) {
     let applied = replica.appliedIndex
     replica.apply.applyStall = nil
     lane.effects.notices.append(
-      mark == nil ? .stateRestored(replica.shard, applied) : .snapshotInstalled(replica.shard, applied))
-    stateCame(replica)
-    // Until a checkpoint holds it, a start finds the damage again.
+      mark == nil ? .replicaRestored(replica.shard, applied) : .snapshotInstalled(replica.shard, applied))
+    markRestored(replica)
+    // Until a checkpoint includes the new tree, a restart would find the damaged one.
     if mark == nil { checkpointer.requestCheckpoints(2) }
     raftDriver.stepRaft(replica, mark.map(RaftEvent.snapshotInstalled) ?? .applied(applied))
     router.routeWaiting(replica)
@@ -128,32 +130,33 @@ final class SnapshotInstaller {
     applier.applyCommitted(replica)
   }
 
-  /// A part of the next entry may have had consequences already, as the making of a table has: it is not to be undone.
+  /// Returns the earliest position at which a useful snapshot may end. A partly applied entry counts as applied,
+  /// because its effects, such as a created table, must not be undone.
   func neededPosition(of replica: Replica) -> LogPosition {
     let next = replica.appliedIndex.next
     guard !replica.isBetweenEntries, let term = replica.raft.term(at: next) else { return replica.position }
     return LogPosition(index: next, term: term)
   }
 
-  /// Whether the replica gets further by a snapshot that ends with this entry.
+  /// Returns whether a snapshot that ends at `position` would advance or repair the replica.
   func wantsSnapshot(_ replica: Replica, endingAt position: LogPosition) -> Bool {
     replica.raft.wantsSnapshot(endingAt: position) || canRestore(replica, from: position)
   }
 
-  /// Its state is lost, and its log goes on behind this entry.
+  /// Returns whether the replica lacks its state and its log can continue after `position`.
   func canRestore(_ replica: Replica, from position: LogPosition) -> Bool {
-    guard replica.hasLostState, !replica.isLeader else { return false }
+    guard replica.lacksState, !replica.isLeader else { return false }
     return position.index >= neededPosition(of: replica).index && position.index <= replica.raft.commitIndex
       && replica.raft.term(at: position.index) == position.term
   }
 
-  /// It has a state again.
-  private func stateCame(_ replica: Replica) {
-    replicaSet.clearLostState(of: replica)
-    raftDriver.tellRoom(to: replica)
+  /// Notes that the replica has a usable state again.
+  private func markRestored(_ replica: Replica) {
+    replicaSet.clearCorruption(of: replica)
+    raftDriver.reportCapacity(to: replica)
   }
 
   func checkInvariants(of replica: Replica) {
-    precondition(!replica.isVacant || replica.stateHash == nil, "a placeholder replica has no state hash")
+    precondition(!replica.isPlaceholder || replica.stateHash == nil, "a placeholder replica has no state hash")
   }
 }

@@ -2,17 +2,18 @@ import FSPrimitives
 import FSRaft
 import FSStore
 
-// A follower whose log ended too long ago gets the leader's state. It is stored as a shard of its own beside the old one, which goes
-// on meanwhile, and takes its place at once.
+// A follower that is too far behind for the log receives the leader's state. The snapshot is stored as a separate tree
+// while the old tree stays in use, and then replaces the old tree atomically.
 //
-//     clearing ─► receiving ─► settling ─────────────────────► installed
-//     what an     rows are     all are here and right; two      the log says so (a record that voids what it held), the tree
-//     earlier     stored as    checkpoints make them durable    takes the other's place, the old one is freed in the background;
-//     one left    they come    under both superblocks           the acknowledgement waits for the log
+// 1. Clearing: free what an earlier snapshot left behind.
+// 2. Receiving: store the rows as they arrive.
+// 3. Settling: all rows are stored and verified, and two checkpoints make them durable under both superblocks.
+// 4. Installed: a log record invalidates the earlier entries, the new tree replaces the old one, and the old one is
+//    freed in the background. The acknowledgement waits until the record is durable.
 //
-// A crash before the log's record is durable leaves the old state and log as they were; after it, a start finds the record and the
-// tree beside the shard, under whichever superblock is sound, and puts it in place. What is left of one that was not installed is
-// freed after a start: the leader offers another.
+// A crash before the record is durable leaves the old state and log unchanged. After that, startup finds the record and
+// the new tree under either superblock, and installs the tree. The remains of a snapshot that was not installed are
+// freed after a restart, and the leader offers another.
 
 /// Requests the rows of an offered snapshot, verifies them, and stores them beside the replica's tree.
 ///
@@ -48,10 +49,11 @@ final class SnapshotReceiver {
     self.salvager = salvager
   }
 
-  private static let askBytes = 1 << 20
-  private static let askAgainInterval = Nanoseconds.seconds(1)
-  /// When rows have come from beyond those that are awaited: unless they answer an earlier request, a part is lost.
-  private static let gapPatience = Nanoseconds.milliseconds(50)
+  private static let requestBytes = 1 << 20
+  private static let retryInterval = Nanoseconds.seconds(1)
+  /// The delay before requesting again when rows arrive out of order. Unless they belong to an earlier request, a
+  /// message was lost.
+  private static let gapTimeout = Nanoseconds.milliseconds(50)
 
   private static let batchBytesMax = 64 << 10
 
@@ -59,13 +61,13 @@ final class SnapshotReceiver {
     guard replica.receiving.hasIncoming || replica.receiving.hasLeftover, lane.isOpen else { return .never }
     switch replica.receiving.stall {
     case .page(let page): return pageLoader.isLoading(page) ? .never : lane.now
-    case .room(let at), .memory(let at): return at
+    case .diskSpace(let at), .memory(let at): return at
     case nil: break
     }
     guard let incoming = replica.receiving.incoming else { return lane.now }
     switch incoming.phase {
     case .clearing: return lane.now
-    case .receiving: return incoming.payload.isEmpty ? incoming.askAgainAt : lane.now
+    case .receiving: return incoming.payload.isEmpty ? incoming.retryAt : lane.now
     case .settling(_, let finished):
       let isReady = isSettled(replica, incoming, finished) && replica.apply.awaitedPage == nil
       return isReady && !lane.store.isCheckpointing ? lane.now : .never
@@ -80,68 +82,69 @@ final class SnapshotReceiver {
     guard installer.wantsSnapshot(replica, endingAt: position) else {
       return raftDriver.stepRaft(replica, .knownCommitted(position))
     }
-    if replica.receiving.isGetting(offer.id, from: node) { return }
-    if let refused = replica.receiving.refused, refused == (node, offer.id) {
+    if replica.receiving.isReceiving(offer.id, from: node) { return }
+    if let rejected = replica.receiving.rejected, rejected == (node, offer.id) {
       return peerSet.send(.snapshot(replica.shard, .gone(id: offer.id)), to: node)
     }
-    // One that is all here is as good as the one that is offered.
+    // A snapshot that is already complete is as good as the offered one.
     if replica.receiving.isSettling, let incoming = replica.receiving.incoming,
       installer.wantsSnapshot(replica, endingAt: incoming.position)
     {
       return
     }
-    guard !replicaSet.isBehindUnknownSplit(offer.record.span, of: replica.shard),
+    guard !replicaSet.isAfterUnknownSplit(offer.record.span, of: replica.shard),
       let audit = installer.audit(for: replica)
     else { return }
     replica.receiving.incoming = IncomingSnapshot(id: offer.id, from: node, offer: offer, audit: audit)
     replica.receiving.stall = nil
-    if spaceBudget.lacksRoom(for: offer.bytes) { return giveUpForRoom(replica, offer) }
+    if spaceBudget.lacksSpace(for: offer.bytes) { return rejectForLackOfSpace(replica, offer) }
     lane.effects.notices.append(
       .snapshotOffered(replica.shard, from: node, offer.record.appliedIndex, bytes: offer.bytes))
   }
 
-  private func giveUpForRoom(_ replica: Replica, _ offer: SnapshotOffer) {
+  private func rejectForLackOfSpace(_ replica: Replica, _ offer: SnapshotOffer) {
     guard let incoming = replica.receiving.incoming else { return }
-    replica.receiving.refused = (incoming.from, incoming.id)
+    replica.receiving.rejected = (incoming.from, incoming.id)
     peerSet.send(.snapshot(replica.shard, .gone(id: incoming.id)), to: incoming.from)
-    lane.effects.notices.append(.snapshotHasNoRoom(replica.shard, bytes: offer.bytes))
-    replica.receiving.giveUp()
+    lane.effects.notices.append(.snapshotLacksSpace(replica.shard, bytes: offer.bytes))
+    replica.receiving.abort()
   }
 
   func take(_ replica: Replica, _ rows: SnapshotRows) {
     guard let was = replica.receiving.incoming, was.phase == .receiving, !was.hasAll else { return }
     guard was.payload.isEmpty, rows.after == was.last else {
-      // The ones before them are not stored yet: they are asked for again as soon as that is done.
-      if !was.payload.isEmpty { replica.receiving.incoming?.askedBytes = 0 }
+      // The preceding rows are not stored yet. Request these rows again as soon as they are.
+      if !was.payload.isEmpty { replica.receiving.incoming?.outstandingBytes = 0 }
       if let after = rows.after, was.last?.lexicographicallyPrecedes(after) ?? true {
-        replica.receiving.incoming?.askAgainAt = min(was.askAgainAt, lane.now + Self.gapPatience)
+        replica.receiving.incoming?.retryAt = min(was.retryAt, lane.now + Self.gapTimeout)
       }
       return
     }
     replica.receiving.incoming?.payload = rows.payload
     replica.receiving.incoming?.offset = 0
     replica.receiving.incoming?.hasAll = rows.isLast
-    replica.receiving.incoming?.askedBytes = rows.endsRequest ? 0 : max(0, was.askedBytes - rows.payload.count)
-    replica.receiving.incoming?.askAgainAt = lane.now + Self.askAgainInterval
+    replica.receiving.incoming?.outstandingBytes =
+      rows.endsRequest ? 0 : max(0, was.outstandingBytes - rows.payload.count)
+    replica.receiving.incoming?.retryAt = lane.now + Self.retryInterval
     lane.statistics.snapshotBytesReceived += UInt64(rows.payload.count)
-    applier.noteStepOfCatchingUp()
+    applier.noteCatchUpProgress()
     storeRows(replica)
   }
 
-  // MARK: Turn by turn
+  // MARK: Work per turn
 
   func receiveSnapshot(_ replica: Replica) {
     guard lane.isOpen else { return }
     guard replica.receiving.hasIncoming || replica.receiving.hasLeftover else { return }
     switch replica.receiving.stall {
     case .page(let page) where pageLoader.isLoading(page): return
-    case .room(let at) where lane.now < at: return
+    case .diskSpace(let at) where lane.now < at: return
     case .memory(let at) where lane.now < at: return
     default: replica.receiving.stall = nil
     }
     guard let position = replica.receiving.incoming?.position else { return clearLeftover(replica) }
     let isSalvage = replica.receiving.incoming?.salvage != nil
-    guard isSalvage || installer.wantsSnapshot(replica, endingAt: position) else { return replica.receiving.giveUp() }
+    guard isSalvage || installer.wantsSnapshot(replica, endingAt: position) else { return replica.receiving.abort() }
     switch replica.receiving.incoming?.phase {
     case .clearing:
       if installer.preparing(replica, { () throws(PrepareFailure) in try clear(replica) }) {
@@ -153,26 +156,28 @@ final class SnapshotReceiver {
       if isSettled(replica, incoming, finished), !lane.store.isCheckpointing { installer.install(replica) }
     case nil: break
     }
-    if isSalvage { salvager.goOnSalvaging(replica) } else { ask(replica) }
+    if isSalvage { salvager.continueSalvage(replica) } else { requestRows(replica) }
     if replica.receiving.wantsCheckpoint { spaceBudget.noteChange() }
   }
 
-  /// What only takes a damaged tree's place need not be durable before: until it is, the log leads from the last checkpoint to it.
+  /// Returns whether the snapshot can be installed. One that only replaces a damaged tree need not be durable first,
+  /// because the log still covers everything since the last checkpoint.
   private func isSettled(_ replica: Replica, _ incoming: IncomingSnapshot, _ finished: Int) -> Bool {
     finished >= SnapshotReceiving.checkpointsToInstall || installer.canRestore(replica, from: incoming.position)
   }
 
-  private func ask(_ replica: Replica) {
+  private func requestRows(_ replica: Replica) {
     guard let was = replica.receiving.incoming, was.phase == .receiving, was.payload.isEmpty, !was.hasAll,
-      was.askedBytes == 0 || lane.now >= was.askAgainAt
+      was.outstandingBytes == 0 || lane.now >= was.retryAt
     else { return }
-    replica.receiving.incoming?.askedBytes = Self.askBytes
-    replica.receiving.incoming?.askAgainAt = lane.now + Self.askAgainInterval
+    replica.receiving.incoming?.outstandingBytes = Self.requestBytes
+    replica.receiving.incoming?.retryAt = lane.now + Self.retryInterval
     peerSet.send(
-      .snapshot(replica.shard, .request(id: was.id, after: was.last, bytesMax: UInt32(Self.askBytes))), to: was.from)
+      .snapshot(replica.shard, .request(id: was.id, after: was.last, bytesMax: UInt32(Self.requestBytes))), to: was.from
+    )
   }
 
-  /// What a snapshot that was not installed left in the page file.
+  /// Frees the remains of a snapshot that was not installed.
   private func clearLeftover(_ replica: Replica) {
     if installer.preparing(
       replica, { () throws(PrepareFailure) in try spaceManager.discardTree(replica.shard.incoming) })
@@ -195,7 +200,7 @@ final class SnapshotReceiver {
       !payload.isEmpty || replica.receiving.incoming?.hasAll == true
     else { return }
     replica.receiving.incoming?.payload = []
-    do throws(SnapshotRefusal) {
+    do throws(InvalidSnapshotError) {
       while let offset = replica.receiving.incoming?.offset, offset < payload.count {
         let isStored = try storeBatch(replica, payload, from: offset)
         guard isStored else {
@@ -204,21 +209,22 @@ final class SnapshotReceiver {
         }
       }
       if replica.receiving.incoming?.hasAll == true { try settle(replica) }
-    } catch { refuse(replica, error) }
+    } catch { reject(replica, error) }
   }
 
-  /// Why a snapshot is of no use.
-  private struct SnapshotRefusal: Error { let text: String }
+  /// The reason why a received snapshot is unusable.
+  private struct InvalidSnapshotError: Error { let text: String }
 
-  /// Stores the next entries. False when a page or room is missing: then none of them.
-  private func storeBatch(_ replica: Replica, _ payload: [UInt8], from offset: Int) throws(SnapshotRefusal) -> Bool {
-    try payload.withBytes { raw throws(SnapshotRefusal) -> Bool in
+  /// Stores the next batch of entries. Returns false, and stores none, if a page or space is missing.
+  private func storeBatch(_ replica: Replica, _ payload: [UInt8], from offset: Int) throws(InvalidSnapshotError) -> Bool
+  {
+    try payload.withBytes { raw throws(InvalidSnapshotError) -> Bool in
       let (rows, end) = try Self.batch(raw, offset)
-      return try rows.withUnsafeBufferPointer { rows throws(SnapshotRefusal) -> Bool in
+      return try rows.withUnsafeBufferPointer { rows throws(InvalidSnapshotError) -> Bool in
         guard try prepare(replica, rows) else { return false }
         for row in rows {
           if case .wrong(let text)? = replica.receiving.incoming?.audit.take(key: row.key, value: row.value) {
-            throw SnapshotRefusal(text: text)
+            throw InvalidSnapshotError(text: text)
           }
         }
         lane.store.append(replica.shard.incoming, rows)
@@ -229,10 +235,10 @@ final class SnapshotReceiver {
     }
   }
 
-  /// The next entries of a payload, and where they end.
+  /// Decodes the next batch of entries from `payload` and returns it with its end offset.
   private static func batch(
     _ payload: UnsafeRawBufferPointer, _ offset: Int
-  ) throws(SnapshotRefusal) -> (rows: [AppendRow], end: Int) {
+  ) throws(InvalidSnapshotError) -> (rows: [AppendRow], end: Int) {
     var reader = ByteReader(payload, offset: offset)
     var rows: [AppendRow] = []
     do throws(DecodeError) {
@@ -240,13 +246,13 @@ final class SnapshotReceiver {
         let key = try reader.readSized(limit: StoreLimits.keyCountMax)
         rows.append(AppendRow(key: key, value: try reader.readSized(limit: StoreLimits.valueCountMax)))
       }
-    } catch { throw SnapshotRefusal(text: "its rows cannot be read: \(error.message)") }
+    } catch { throw InvalidSnapshotError(text: "could not decode its rows: \(error.message)") }
     return (rows, reader.offset)
   }
 
   private func prepare(
     _ replica: Replica, _ rows: UnsafeBufferPointer<AppendRow>
-  ) throws(SnapshotRefusal) -> Bool {
+  ) throws(InvalidSnapshotError) -> Bool {
     do throws(AppendFailure) {
       try lane.store.prepareAppend(replica.shard.incoming, rows)
       return true
@@ -255,18 +261,18 @@ final class SnapshotReceiver {
       case .notPrepared(let failure):
         installer.stall(replica, by: failure)
         return false
-      case .rejected(let rejection): throw SnapshotRefusal(text: "its rows cannot be stored: \(rejection)")
+      case .rejected(let rejection): throw InvalidSnapshotError(text: "could not store its rows: \(rejection)")
       }
     }
   }
 
-  /// All is here: compares the sums. The record beside the tree says what it is.
-  private func settle(_ replica: Replica) throws(SnapshotRefusal) {
+  /// Verifies the totals of a complete snapshot and stores its record as the tree's metadata.
+  private func settle(_ replica: Replica) throws(InvalidSnapshotError) {
     guard let all = replica.receiving.incoming else { return }
     var wrong = all.audit.differences(from: all.offer.record.totals)
-    if all.entries != all.offer.entries { wrong.append("\(all.entries) entries, not \(all.offer.entries)") }
-    if all.bytes != all.offer.bytes { wrong.append("\(all.bytes) bytes, not \(all.offer.bytes)") }
-    guard wrong.isEmpty else { throw SnapshotRefusal(text: wrong.joined(separator: "; ")) }
+    if all.entries != all.offer.entries { wrong.append("\(all.entries) entries, expected \(all.offer.entries)") }
+    if all.bytes != all.offer.bytes { wrong.append("\(all.bytes) bytes, expected \(all.offer.bytes)") }
+    guard wrong.isEmpty else { throw InvalidSnapshotError(text: wrong.joined(separator: "; ")) }
     let isSet = installer.preparing(replica) { () throws(PrepareFailure) in
       try lane.store.prepareShard(replica.shard.incoming)
       lane.store.setMetadata(replica.shard.incoming, all.offer.record.encoded())
@@ -275,14 +281,14 @@ final class SnapshotReceiver {
     if isSet { replica.receiving.incoming?.phase = .settling(begun: 0, finished: 0) }
   }
 
-  private func refuse(_ replica: Replica, _ why: SnapshotRefusal) {
-    guard let refused = replica.receiving.incoming else { return }
+  private func reject(_ replica: Replica, _ why: InvalidSnapshotError) {
+    guard let rejected = replica.receiving.incoming else { return }
     lane.store.endWrite()
-    replica.receiving.refused = (refused.from, refused.id)
-    peerSet.send(.snapshot(replica.shard, .gone(id: refused.id)), to: refused.from)
-    lane.statistics.snapshotsRefused += 1
-    lane.effects.notices.append(.snapshotRefused(replica.shard, from: refused.from, why.text))
-    replica.receiving.giveUp()
+    replica.receiving.rejected = (rejected.from, rejected.id)
+    peerSet.send(.snapshot(replica.shard, .gone(id: rejected.id)), to: rejected.from)
+    lane.statistics.snapshotsRejected += 1
+    lane.effects.notices.append(.snapshotRejected(replica.shard, from: rejected.from, why.text))
+    replica.receiving.abort()
   }
 
   func checkInvariants(of replica: Replica) {
@@ -293,7 +299,7 @@ final class SnapshotReceiver {
 
 extension SnapshotOffer {
   fileprivate var isWellFormed: Bool {
-    !record.isVacant && record.appliedOrdinal == 0 && record.configurationIndex <= record.appliedIndex
+    !record.isPlaceholder && record.appliedOrdinal == 0 && record.configurationIndex <= record.appliedIndex
       && record.encoded().count <= StoreLimits.metadataCountMax
   }
 }

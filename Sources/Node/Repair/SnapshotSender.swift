@@ -3,16 +3,16 @@ import FSPrimitives
 import FSRaft
 import FSStore
 
-// A leader whose log lacks what a follower needs sends its state instead: the tree of the shard as it is at a checkpoint, entry by
-// entry, while writers go on.
+// When the log no longer has the entries that a follower needs, the leader sends its state instead. It sends the
+// shard's tree as of a checkpoint, entry by entry, while writes continue.
 //
-//     somebody awaits one ─► a checkpoint at an entry's end ─► the tree is kept ─► offers ─► requests, rows … ─► nobody awaits one:
-//                                                              it is let go
+//     a follower needs a snapshot ─► checkpoint at an entry boundary ─► pin the tree ─► offer ─► requests and rows …
+//       ─► no follower needs it any more ─► release the tree
 //
-// A checkpoint stands for one snapshot, of which all receivers get the same. It is given up, and made anew later, when this node
-// leads no more or its disk runs short of the pages that are held back for it.
+// All recipients get the same snapshot. It is abandoned, and created again later, if this node loses leadership or
+// needs the disk space of the pinned pages.
 
-/// A snapshot that this node has and offers.
+/// A snapshot that this node has pinned and offers to followers.
 struct OutgoingSnapshot {
   let id: UInt64
   let record: ReplicaRecord
@@ -20,43 +20,44 @@ struct OutgoingSnapshot {
   var receivers: [SnapshotRecipient] = []
 }
 
-/// Who gets it, and how far that has come.
+/// A recipient of a snapshot and the progress of its transfer.
 struct SnapshotRecipient {
   let node: NodeID
   var offerAt: Instant
-  /// What was asked for and is not sent: bytes, and the key behind which they begin.
+  /// The requested bytes that are not sent yet. They start after the key `after`.
   var wanted = 0
   var after: [UInt8]?
-  /// Entries that wait for the page of the next one.
+  /// Encoded entries that are held back until the page of the next entry is loaded.
   var begun: [UInt8] = []
   var begunAfter: [UInt8]?
   var page: PageID?
-  /// Of keys and values, for people.
+  /// The bytes of keys and values sent so far, for progress reports.
   var sentBytes: UInt64 = 0
 }
 
 struct SnapshotSending {
-  /// Followers that have the log, and need a state.
+  /// The followers that have the log but need the state.
   var needs: [SnapshotNeed] = []
   @Boxed var outgoing: OutgoingSnapshot?
   var hasOutgoing: Bool { !_outgoing.isNil }
-  /// The next checkpoint is to be kept.
+  /// Whether the tree is to be pinned at the next checkpoint.
   var wantsCheckpoint = false
   var count: UInt64 = 0
-  /// Not before this time another one is made.
-  var againAt = Instant.zero
-  /// Until then its receivers may be getting the log behind the last one; and whether that was made in this time of the one before.
+  /// The earliest time for another snapshot.
+  var retryAt = Instant.zero
+  /// Until this time, recipients may be catching up on the log after the last snapshot. `followsAnother` is true if
+  /// that snapshot was created within the same period of its predecessor.
   var catchingUpUntil = Instant.zero
   var followsAnother = false
 
-  /// One that followed another is being sent, or the log behind it.
+  /// Returns whether a snapshot that closely followed another, or the log after it, is being sent.
   func isRepeated(at now: Instant) -> Bool { followsAnother && (hasOutgoing || now < catchingUpUntil) }
 }
 
-/// Whoever told this leader that its state is lost. It says so again and again.
+/// A follower's request for a snapshot because it lacks its state. The request expires unless it is renewed.
 struct SnapshotNeed: Equatable {
   let node: NodeID
-  /// Of no use is what ends before.
+  /// A snapshot that ends before this position is of no use.
   let position: LogPosition
   var until: Instant
 }
@@ -75,7 +76,7 @@ final class SnapshotSender {
   private let peerSet: PeerSet
   private let applier: Applier
 
-  /// When the next rows of a snapshot may be sent: they are paced, those of all shards together.
+  /// The earliest time to send more rows. All shards share one rate limit.
   private var snapshotRowsAt = Instant.zero
 
   init(lane: Lane, pageLoader: PageLoader, spaceBudget: SpaceBudget, peerSet: PeerSet, applier: Applier) {
@@ -87,17 +88,17 @@ final class SnapshotSender {
   }
 
   private static let offerInterval = Nanoseconds.milliseconds(300)
-  private static let askedInterval = Nanoseconds.seconds(2)
-  private static let againInterval = Nanoseconds.seconds(5)
+  private static let activeOfferInterval = Nanoseconds.seconds(2)
+  private static let retryInterval = Nanoseconds.seconds(5)
   private static let catchingUpTime = Nanoseconds.seconds(30)
   private static let awayMax = Nanoseconds.seconds(10)
 
-  /// When sending has something to do, if nothing happens.
+  /// Returns the next time at which sending has work to do if no event arrives.
   func snapshotSendingDeadline(_ replica: Replica) -> Instant {
     guard replica.sending.hasOutgoing || replica.sending.wantsCheckpoint else { return .never }
     guard let outgoing = replica.sending.outgoing else {
-      // Otherwise whatever it waits for ends with a turn.
-      return lane.now < replica.sending.againAt ? replica.sending.againAt : .never
+      // Anything else that it waits for arrives as an event, which starts a turn.
+      return lane.now < replica.sending.retryAt ? replica.sending.retryAt : .never
     }
     var earliest = Instant.never
     for receiver in outgoing.receivers where !(receiver.page.map(pageLoader.isLoading) ?? false) {
@@ -106,12 +107,12 @@ final class SnapshotSender {
     return earliest
   }
 
-  /// At the end of a turn.
+  /// Starts, advances or ends the replica's outgoing snapshot. Called at the end of a turn.
   func sendSnapshots(_ replica: Replica) {
     guard hasFollowerAwaitingSnapshot(of: replica) || replica.sending.hasOutgoing || replica.sending.wantsCheckpoint
     else { return }
     if !replica.sending.needs.isEmpty { replica.sending.needs.removeAll { lane.now >= $0.until } }
-    guard replica.isLeader, !replica.hasLostState, !lane.isDraining, canReachReceiver(of: replica),
+    guard replica.isLeader, !replica.lacksState, !lane.isDraining, canReachReceiver(of: replica),
       isStateTrusted(replica)
     else {
       return endSending(replica)
@@ -121,7 +122,7 @@ final class SnapshotSender {
       return
     }
     if isHoldingTooMuch || isOutdated(replica) {
-      if isHoldingTooMuch { replica.sending.againAt = lane.now + Self.againInterval }
+      if isHoldingTooMuch { replica.sending.retryAt = lane.now + Self.retryInterval }
       return endSending(replica)
     }
     noteReceivers(replica)
@@ -129,13 +130,13 @@ final class SnapshotSender {
     sendRows(replica)
   }
 
-  /// A checkpoint is wanted now, that is to be kept.
+  /// Returns whether the replica needs a checkpoint now in order to pin its tree.
   func wantsCheckpointToSend(_ replica: Replica) -> Bool {
-    replica.sending.wantsCheckpoint && lane.now >= replica.sending.againAt && replica.appliedOrdinal == 0
+    replica.sending.wantsCheckpoint && lane.now >= replica.sending.retryAt && replica.appliedOrdinal == 0
   }
 
-  /// The checkpoint has just begun, nothing was changed since.
-  func keepCheckpointToSend(_ replica: Replica) {
+  /// Pins the tree for a snapshot. Must be called right after a checkpoint begins, before any change.
+  func pinCheckpointToSend(_ replica: Replica) {
     guard replica.sending.wantsCheckpoint, replica.sending.outgoing == nil, case let record = replica.record,
       record.appliedOrdinal == 0
     else { return }
@@ -143,18 +144,19 @@ final class SnapshotSender {
       let tree = try lane.store.pinTree(replica.shard)
       replica.sending.count += 1
       replica.sending.followsAnother = lane.now < replica.sending.catchingUpUntil
-      var kept = record
-      kept.hardState = HardState()
-      replica.sending.outgoing = OutgoingSnapshot(id: lane.boot << 24 | replica.sending.count, record: kept, tree: tree)
+      var offered = record
+      offered.hardState = HardState()
+      replica.sending.outgoing = OutgoingSnapshot(
+        id: lane.boot << 24 | replica.sending.count, record: offered, tree: tree)
       replica.sending.wantsCheckpoint = false
-      lane.effects.notices.append(.snapshotMade(replica.shard, kept.appliedIndex, bytes: tree.bytes))
+      lane.effects.notices.append(.snapshotMade(replica.shard, offered.appliedIndex, bytes: tree.bytes))
     } catch {
       preconditionFailure("a shard's record is in memory after it was written")
     }
   }
 
-  /// While replicas differ without a majority nobody is given a state, but by somebody's decision: who changes the members then has
-  /// chosen who leads, and nothing else would end it.
+  /// Returns whether the state may be sent. While replicas differ without a majority, it is sent only for a membership
+  /// change: the operator has then chosen the leader, and nothing else would resolve the disagreement.
   func isStateTrusted(_ replica: Replica) -> Bool {
     replica.comparison.undecidedAt == nil || !replica.raft.configuration.isSettled
   }
@@ -168,7 +170,8 @@ final class SnapshotSender {
     return lacking + replica.sending.needs.map(\.node).filter { !lacking.contains($0) }
   }
 
-  /// Nothing is kept for a node that is away, but for a moment, if it has got a part.
+  /// Returns whether any recipient is reachable. A disconnected recipient counts for a short time if it has already
+  /// received part of the snapshot.
   private func canReachReceiver(of replica: Replica) -> Bool {
     receivers(of: replica).contains { node in
       if peerSet.isLinkOpen(node) { return true }
@@ -177,19 +180,20 @@ final class SnapshotSender {
     }
   }
 
-  /// Pages are held back for it that others want.
+  /// Whether pinned pages occupy space that is needed for other work.
   private var isHoldingTooMuch: Bool {
-    lane.store.heldBytes > 0 && (lane.store.freeSpace.isTight || spaceBudget.room.pages != nil)
+    lane.store.heldBytes > 0 && (lane.store.freeSpace.isTight || spaceBudget.state.pages != nil)
   }
 
-  /// A receiver found that it is not what was promised: another one is made, later.
-  func snapshotRefused(_ replica: Replica, _ id: UInt64) {
+  /// Abandons a snapshot that a recipient has rejected. Another one is created later.
+  func snapshotRejected(_ replica: Replica, _ id: UInt64) {
     guard replica.sending.outgoing?.id == id else { return }
-    replica.sending.againAt = lane.now + Self.againInterval
+    replica.sending.retryAt = lane.now + Self.retryInterval
     endSending(replica)
   }
 
-  /// Of no use to somebody, or followed by a log that has lost what comes next before anybody got anything.
+  /// Returns whether the snapshot is too old for some recipient, or the log after it was truncated before any rows were
+  /// sent.
   private func isOutdated(_ replica: Replica) -> Bool {
     guard let outgoing = replica.sending.outgoing else { return false }
     let index = outgoing.record.appliedIndex
@@ -204,12 +208,12 @@ final class SnapshotSender {
     replica.sending.wantsCheckpoint = false
     guard let outgoing = replica.sending.outgoing else { return }
     if hasFollowerAwaitingSnapshot(of: replica) {
-      lane.effects.notices.append(.snapshotGivenUp(replica.shard, outgoing.record.appliedIndex))
+      lane.effects.notices.append(.snapshotAbandoned(replica.shard, outgoing.record.appliedIndex))
     }
     lane.store.releaseTree(outgoing.tree)
     replica.sending.outgoing = nil
     replica.sending.catchingUpUntil = lane.now + Self.catchingUpTime
-    applier.roomCameBack()
+    applier.spaceFreed()
     for receiver in outgoing.receivers {
       peerSet.send(.snapshot(replica.shard, .gone(id: outgoing.id)), to: receiver.node)
     }
@@ -242,30 +246,31 @@ final class SnapshotSender {
     var receiver = outgoing.receivers[i]
     if after == nil { receiver.sentBytes = 0 }
     (receiver.wanted, receiver.after, receiver.begun, receiver.begunAfter) = (bytesMax, after, [], after)
-    receiver.offerAt = lane.now + Self.askedInterval
+    receiver.offerAt = lane.now + Self.activeOfferInterval
     replica.sending.outgoing?.receivers[i] = receiver
   }
 
   // MARK: Rows
 
-  /// Commits that wait for a snapshot wait for no rate; the other snapshots then wait for that one.
+  /// Returns the time at which the next rows are due. A snapshot that blocks commits ignores the rate limit, and delays
+  /// the other snapshots instead.
   private func rowsDueAt(_ replica: Replica) -> Instant {
     replica.raft.needsSnapshotToCommit ? lane.now : snapshotRowsAt
   }
 
-  /// One payload a turn, to the receivers in turn, no faster than is allowed.
+  /// Sends at most one payload per turn, to the recipients in round-robin order, within the rate limit.
   private func sendRows(_ replica: Replica) {
     guard lane.now >= rowsDueAt(replica), let outgoing = replica.sending.outgoing else { return }
     for i in outgoing.receivers.indices {
       var receiver = outgoing.receivers[i]
       guard receiver.wanted > 0, !(receiver.page.map(pageLoader.isLoading) ?? false) else { continue }
       receiver.page = nil
-      replica.sending.outgoing?.receivers[i].begun = []  // one owner, so that it is not copied
+      replica.sending.outgoing?.receivers[i].begun = []  // keep the buffer uniquely referenced
       let sent = fillRows(replica, &receiver, outgoing)
       replica.sending.outgoing?.receivers[i] = receiver
       guard sent > 0 else { continue }
       lane.statistics.snapshotBytesSent += UInt64(sent)
-      // From when it was due: the wait for its pages is part of its time.
+      // Measure from when the payload was due, so that waiting for its pages counts towards its time.
       let next =
         min(snapshotRowsAt, lane.now) + Nanoseconds(bytes: sent, perSecond: lane.settings.limits.snapshotBytesPerSecond)
       snapshotRowsAt = isLate(receiver, outgoing) ? lane.now : max(next, lane.now)
@@ -274,12 +279,12 @@ final class SnapshotSender {
     }
   }
 
-  /// The log that is kept for it nears its limit sooner than the snapshot its end: behind it entries would be gone, and another
-  /// snapshot would have to follow, and another.
+  /// Returns whether the retained log will reach its limit before the snapshot is complete. The entries after the
+  /// snapshot would then be gone, and one snapshot after another would be needed.
   private func isLate(_ receiver: SnapshotRecipient, _ outgoing: OutgoingSnapshot) -> Bool {
-    let kept = lane.settings.limits.logKeptBytesMax / 2 * 3
-    guard kept > 0, lane.journal.isLonger(than: kept / 2) else { return false }
-    return Double(lane.journal.liveBytes) / Double(kept) > Double(receiver.sentBytes)
+    let limit = lane.settings.limits.logRetainedBytesMax / 2 * 3
+    guard limit > 0, lane.journal.isLonger(than: limit / 2) else { return false }
+    return Double(lane.journal.liveBytes) / Double(limit) > Double(receiver.sentBytes)
       / Double(max(1, outgoing.tree.bytes))
   }
 
@@ -288,14 +293,14 @@ final class SnapshotSender {
     replica.sending.outgoing?.receivers.append(receiver)
   }
 
-  /// Collects entries until a payload is full or a page is missing. Returns the bytes that were sent.
+  /// Collects entries until a payload is full or a page is missing. Returns the number of bytes sent.
   private func fillRows(_ replica: Replica, _ receiver: inout SnapshotRecipient, _ outgoing: OutgoingSnapshot) -> Int {
     let isHurried = replica.raft.needsSnapshotToCommit || isLate(receiver, outgoing)
     let bytesMax = min(
       receiver.wanted, lane.settings.limits.payloadBytes, isHurried ? .max : lane.settings.limits.snapshotPartBytes)
     var writer = ByteWriter(continuing: receiver.begun)
     receiver.begun = []
-    /// Where the last key stands among what is written.
+    /// The position of the last key in `writer`.
     var last = 0..<0
     func note() { if !last.isEmpty { receiver.after = Array(writer.bytes[last]) } }
     do throws(PageMissing) {
@@ -338,7 +343,7 @@ final class SnapshotSender {
       after: receiver.begunAfter, payload: payload, checksum: crc32c(payload), endsRequest: receiver.wanted == 0,
       isLast: isLast)
     receiver.begunAfter = receiver.after
-    receiver.offerAt = lane.now + Self.askedInterval
+    receiver.offerAt = lane.now + Self.activeOfferInterval
     peerSet.send(.snapshot(replica.shard, .rows(id: id, rows)), to: receiver.node)
     return max(1, payload.count)
   }
@@ -346,8 +351,8 @@ final class SnapshotSender {
   private static let needInterval = Nanoseconds.seconds(5)
 
   func snapshotNeeded(_ replica: Replica, _ position: LogPosition, by node: NodeID) {
-    // One without a state has none to give, and is to know who else lacks it.
-    guard replica.isLeader, replica.hasLostState || replica.position.isAtLeastAsUpToDate(as: position),
+    // A leader without a state cannot send one, but it has to know which followers lack theirs too.
+    guard replica.isLeader, replica.lacksState || replica.position.isAtLeastAsUpToDate(as: position),
       replica.raft.getsSnapshots(node)
     else { return }
     replica.comparison.forget(node)

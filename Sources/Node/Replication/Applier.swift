@@ -6,15 +6,15 @@ import FSSchema
 import FSStore
 import FSTables
 
-// Committed entries, applied in order, command by command, a turn's share at a time.
+// Committed entries are applied in order, command by command, within a budget per turn.
 
-/// What the next command waits for.
+/// The resource that the next command is waiting for.
 enum ApplyStall: Equatable {
-  /// Frames: a checkpoint gives some back.
+  /// Page frames, which a checkpoint frees.
   case memory
-  /// Pages: two checkpoints free those that the superblocks hold, or the file grows.
-  case room
-  /// The replica that a split gives rows to.
+  /// Free pages. Two checkpoints release the pages that the superblocks reference, or the file grows.
+  case space
+  /// The replica that receives the rows of a split.
   case catalog
 }
 
@@ -34,21 +34,21 @@ final class Applier {
   private let raftDriver: RaftDriver
   private let readPath: ReadPath
 
-  /// Committed entries wait to be applied there, or did a moment ago.
+  /// The replicas that have, or recently had, committed entries to apply.
   private(set) var unapplied: [Replica] = []
-  /// Commands of some entry are being applied.
+  /// Guards against re-entry while an entry is being applied.
   private var isApplying = false
-  /// How much of `NodeLimits.applyBytesMax` this turn has left.
-  private var applyRoom: Int
-  /// What the processor's memory was asked for, of the entry that is being applied.
+  /// The part of `NodeLimits.applyBytesMax` that is left in this turn.
+  private var applyBudget: Int
+  /// Prefetch state for the entry being applied.
   private let lookahead = Lookahead()
-  /// Memory ran out: commands that wait for it are tried again once no more pages than these are frozen.
+  /// Commands that ran out of memory are retried once the number of frozen pages has dropped to this.
   private var frozenToApply: Int?
-  /// Before this time no follower here goes on with its replay.
+  /// The earliest time at which a paced replay may continue.
   private var replayAt = Instant.zero
-  /// Until then this node counts as catching up itself.
-  private var lastsUntil = Instant.zero
-  /// And until then as one that answers writes.
+  /// The node counts as catching up until this time.
+  private var catchingUpUntil = Instant.zero
+  /// The node counts as serving writes until this time.
   private var leadsUntil = Instant.zero
 
   init(
@@ -61,28 +61,28 @@ final class Applier {
     self.spaceBudget = spaceBudget
     self.raftDriver = raftDriver
     self.readPath = readPath
-    applyRoom = lane.settings.limits.applyBytesMax
+    applyBudget = lane.settings.limits.applyBytesMax
   }
 
-  /// What a command counts for beside its bytes, in bytes: a row of 1 KiB takes about twice the time of one of 100 bytes.
+  /// The fixed cost of a command, in bytes. A 1 KiB row takes about twice as long to apply as a 100-byte row.
   private static let commandCost = 1 << 10
 
-  /// When that is.
+  /// The earliest time at which applying can continue.
   var applyDeadline: Instant {
     var earliest = Instant.never
     for replica in unapplied where replica.hasCommitted && canApply(replica) {
-      guard let entry = replica.nextCommitted, hasPlace(entry, replica) else { continue }
+      guard let entry = replica.nextCommitted, hasLogSpace(entry, replica) else { continue }
       guard isReplayPaced(replica) else { return lane.now }
       earliest = max(lane.now, replayAt)
     }
     return earliest
   }
 
-  /// The store has too little memory or room for some shard's next command.
+  /// Whether any shard's next command is waiting for memory or disk space.
   var isApplyStalled: Bool { unapplied.contains { $0.apply.applyStall ?? .catalog != .catalog } }
 
-  /// A later turn: whoever had no share in the one before comes first.
-  func applyOn() {
+  /// Continues applying in a later turn. Replicas that made progress move to the end of the queue.
+  func continueApplying() {
     guard !unapplied.isEmpty else { return }
     let waiting = unapplied
     unapplied = []
@@ -103,19 +103,21 @@ final class Applier {
   private func canApply(_ replica: Replica) -> Bool {
     lane.fault == nil && !lane.isClosing && !replica.isGone && replica.apply.awaitedPage == nil
       && replica.apply.applyStall == nil
-      && !replica.hasLostState
+      && !replica.lacksState
   }
 
-  /// A checkpoint that speaks of an entry waits until the log has it, and a full log may wait for the checkpoint: so what is applied
-  /// has its place there.
-  private func hasPlace(_ entry: Entry, _ replica: Replica) -> Bool {
+  /// Returns whether the entry has space allocated in the log. A checkpoint waits until its applied entries are
+  /// durable, and a full log may wait for the checkpoint, so applying an entry without space could deadlock.
+  private func hasLogSpace(_ entry: Entry, _ replica: Replica) -> Bool {
     lane.journal.hasAllocatedSpaceForPending || entry.index <= replica.raft.durableIndex
   }
 
-  /// Applies what is committed until a page is missing or the turn's share is used up. Each command is applied whole.
+  /// Applies committed entries until a page is missing or the turn's budget is used up. Each command is applied
+  /// atomically.
   ///
-  /// An answer to a command may propose the next one, and that may find more committed. Then this is called again from inside: the
-  /// entry at hand would begin anew. Whoever is applying goes on with what came, and the next turn with that of another shard.
+  /// A reply can propose another command and thereby commit more entries, which re-enters this method. The nested call
+  /// returns immediately, because it would restart the current entry. The outer call applies the new entries of its own
+  /// shard, and the next turn applies those of other shards.
   func applyCommitted(_ replica: Replica) {
     guard canApply(replica), !isApplying else { return noteUnapplied(replica) }
     isApplying = true
@@ -138,24 +140,24 @@ final class Applier {
     }
   }
 
-  /// Gives up the rest of this turn's apply budget.
-  func exhaustBudget() { applyRoom = 0 }
+  /// Discards the rest of this turn's apply budget.
+  func exhaustBudget() { applyBudget = 0 }
 
   /// Restores the apply budget for the next turn.
-  func resetBudget() { applyRoom = lane.settings.limits.applyBytesMax }
+  func resetBudget() { applyBudget = lane.settings.limits.applyBytesMax }
 
-  /// Another turn is to go on there.
+  /// Queues the replica for a later turn if it has entries left to apply.
   private func noteUnapplied(_ replica: Replica) {
-    guard !replica.apply.isUnapplied, replica.hasCommitted, !replica.isVacant else { return }
+    guard !replica.apply.isUnapplied, replica.hasCommitted, !replica.isPlaceholder else { return }
     replica.apply.isUnapplied = true
     unapplied.append(replica)
   }
 
-  /// False when no entry was applied to its end.
+  /// Applies entries within the budget. Returns false if no entry was completed.
   private func applyShare(of replica: Replica) -> Bool {
     var appliedAny = false
-    while applyRoom > 0, lane.fault == nil, !replica.hasLostState, let entry = replica.nextCommitted,
-      hasPlace(entry, replica)
+    while applyBudget > 0, lane.fault == nil, !replica.lacksState, let entry = replica.nextCommitted,
+      hasLogSpace(entry, replica)
     {
       precondition(entry.index == replica.appliedIndex.next, "entries are applied in order, each once")
       guard applyEntry(replica, entry) else { break }
@@ -170,7 +172,7 @@ final class Applier {
       dropAppended(replica, through: entry)
       appliedAny = true
       if replica.apply.isInBatch {
-        // Reads have waited, and come before the next such entry.
+        // Let the waiting reads run before another staged batch blocks them.
         replica.apply.isInBatch = false
         if !replica.reads.waitingForApply.isEmpty { break }
       }
@@ -178,7 +180,7 @@ final class Applier {
     return appliedAny
   }
 
-  /// True when the whole entry is applied.
+  /// Returns true if the entry is now fully applied.
   private func applyEntry(_ replica: Replica, _ entry: Entry) -> Bool {
     guard entry.kind == .command else {
       lane.hooks.configurationApplied(replica, entry)
@@ -194,14 +196,14 @@ final class Applier {
     }
   }
 
-  /// Its commands from `cursor` on; `raw` is the entry's payload.
+  /// Applies the entry's commands from `cursor` on. `raw` is the entry's payload.
   private func apply(
     _ replica: Replica, _ entry: Entry, _ raw: UnsafeRawBufferPointer, _ cursor: inout EntryCursor
   ) throws(DecodeError) -> Bool {
     let (machine, lookahead, shard, store) = (replica.machine, lookahead, replica.shard, lane.store)
     while !cursor.isAtEnd {
       let range = try cursor.command(raw)
-      let ahead = try lookahead.look(from: cursor.ordinal, shard, store)
+      let ahead = try lookahead.prefetch(from: cursor.ordinal, shard, store)
       let version = cursor.version
       let outcome: FSTables.Reply
       do throws(PrepareFailure) {
@@ -213,7 +215,7 @@ final class Applier {
           replica.apply.cursor = cursor
           return false
         }
-        replica.apply.checkpointsForRoom = 0
+        replica.apply.checkpointsAwaitingSpace = 0
       } catch {
         waitToApply(replica, error)
         replica.apply.cursor = cursor
@@ -221,11 +223,11 @@ final class Applier {
         return false
       }
       count(outcome, replica)
-      applyRoom -= range.count + Self.commandCost
-      if !replica.proposals.appended.isEmpty { answerApplied(replica, entry, cursor.ordinal, outcome) }
+      applyBudget -= range.count + Self.commandCost
+      if !replica.proposals.appended.isEmpty { replyToApplied(replica, entry, cursor.ordinal, outcome) }
       cursor.advance(over: range)
-      replica.presentVersion = version
-      if applyRoom <= 0, !cursor.isAtEnd {
+      replica.latestVersion = version
+      if applyBudget <= 0, !cursor.isAtEnd {
         replica.apply.cursor = cursor
         return false
       }
@@ -233,16 +235,16 @@ final class Applier {
     return true
   }
 
-  /// What the node itself proposes is no client's command.
+  /// Counts an applied command as either internal or a client's.
   private func count(_ outcome: FSTables.Reply, _ replica: Replica) {
     switch outcome {
     case .advanced, .expired, .tableRemoved, .jobSet, .jobRejected, .splitMergeApplied, .splitPending, .partStaged:
-      lane.statistics.ownCommandsApplied += 1
+      lane.statistics.internalCommandsApplied += 1
     case .partApplied:
-      lane.statistics.ownCommandsApplied += 1
+      lane.statistics.internalCommandsApplied += 1
       replica.apply.isInBatch = true
-      // Its few bytes stand for those of a part.
-      applyRoom -= TableLimits.partBytesMax
+      // The command is small but processes a whole part.
+      applyBudget -= TableLimits.partBytesMax
     default: lane.statistics.commandsApplied += 1
     }
   }
@@ -260,13 +262,13 @@ final class Applier {
         for ahead in lane.store.takeReadAhead() { pageLoader.load(ahead, for: .shard(replica.shard)) }
       }
       replica.apply.awaitedPage = missing.page
-    // The next turn tries it again.
+    // If the store allows a large batch, the next turn retries the command.
     case .outOfMemory: if !lane.store.allowLargeBatch() { stallForMemory(replica) }
-    case .diskFull: replica.apply.applyStall = .room
+    case .diskFull: replica.apply.applyStall = .space
     }
   }
 
-  private func answerApplied(_ replica: Replica, _ entry: Entry, _ ordinal: UInt32, _ outcome: FSTables.Reply) {
+  private func replyToApplied(_ replica: Replica, _ entry: Entry, _ ordinal: UInt32, _ outcome: FSTables.Reply) {
     guard let appended = replica.proposals.appended.first, appended.index == entry.index, appended.term == entry.term
     else {
       return
@@ -283,14 +285,15 @@ final class Applier {
 
   // MARK: - Read-ahead
 
-  // Pages that the next commands will miss, ordered together: a disk reads many in hardly more time than one.
+  // The pages that upcoming commands will miss are requested together, because a disk reads many pages in little more
+  // time than one.
 
-  /// Pages on their way at most because of this, and commands that are looked at in one go.
+  /// The limits on read-ahead pages in flight, and on commands examined per call.
   private static let pagesAheadMax = 64
   private static let commandsAheadMax = 1024
 
-  /// Applying waits for a page at `cursor` of `entry`. Looks at the commands behind, each once, as far as they are in memory;
-  /// and at a part of a staged batch whenever it waits.
+  /// Reads ahead while applying waits for a page at `cursor`. Examines each following command that is in memory once,
+  /// and a part of a staged batch every time that part waits.
   private func loadAhead(_ replica: Replica, _ entry: Entry, _ cursor: EntryCursor) {
     guard pageLoader.count <= Self.pagesAheadMax / 2 else { return }
     var ahead = replica.apply.ahead ?? (entry.index, cursor)
@@ -302,7 +305,7 @@ final class Applier {
         try loadPages(at: ahead.cursor, replica) { !ShardMachine.runsPart($0) }
       }
     } catch {
-      // Applying will meet the same and say so.
+      // Applying will hit the same error and report it.
     }
     replica.apply.ahead = ahead
   }
@@ -320,7 +323,7 @@ final class Applier {
     }
   }
 
-  /// To the next command, over the ends of entries. False when no more is in memory.
+  /// Advances to the next command, across entry boundaries. Returns false if no further entry is in memory.
   private func advance(_ replica: Replica, _ place: inout (index: LogIndex, cursor: EntryCursor)) throws(DecodeError)
     -> Bool
   {
@@ -335,40 +338,41 @@ final class Applier {
 
   // MARK: - Stalls and paced replay
 
-  /// Within a second before its last step it took rows of a snapshot, or applied entries far behind its leader, and none as the
-  /// leader of a table's shard.
-  var onlyCatchesUp: Bool { lane.now < lastsUntil && lane.now >= leadsUntil }
+  /// Whether, within the last second, the node has received snapshot rows or applied entries far behind its leader, and
+  /// has applied none as the leader of a user shard.
+  var isOnlyCatchingUp: Bool { lane.now < catchingUpUntil && lane.now >= leadsUntil }
 
-  func noteStepOfCatchingUp() { lastsUntil = lane.now + .seconds(1) }
+  func noteCatchUpProgress() { catchingUpUntil = lane.now + .seconds(1) }
 
   private func noteApplied(by replica: Replica) {
-    if replica.raft.isCatchingUp { noteStepOfCatchingUp() }
+    if replica.raft.isCatchingUp { noteCatchUpProgress() }
     if replica.isLeader, replica !== lane.system { leadsUntil = lane.now + .seconds(1) }
   }
 
-  /// It replays what the start found in the log, the leader has yet to send much more, and no room depends on it.
+  /// Returns whether applying is rate-limited: the replica is replaying its recovered log, the leader still has much
+  /// more to send, and no space depends on the replay.
   func isReplayPaced(_ replica: Replica) -> Bool {
     guard replica.appliedIndex < replica.apply.recoveredIndex, replica !== lane.system, replica.raft.isCatchingUp else {
       return false
     }
-    return !lane.journal.isLong && spaceBudget.room.pages == nil
-      && replicaSet.attention.claims.bytes < lane.settings.raft.unappliedBytesMax / 4 * 3
+    return !lane.journal.isLong && spaceBudget.state.pages == nil
+      && replicaSet.readySet.claims.bytes < lane.settings.raft.unappliedBytesMax / 4 * 3
   }
 
-  /// An eighth of a turn's share, if it is time for it. False when no entry was applied to its end.
+  /// Applies an eighth of a turn's budget if the pace allows it. Returns false if no entry was completed.
   private func replayShare(of replica: Replica) -> Bool {
-    guard lane.now >= replayAt, applyRoom > 0 else { return false }
-    let (room, share) = (applyRoom, min(applyRoom, lane.settings.limits.applyBytesMax / 8 + 1))
-    applyRoom = share
+    guard lane.now >= replayAt, applyBudget > 0 else { return false }
+    let (budget, share) = (applyBudget, min(applyBudget, lane.settings.limits.applyBytesMax / 8 + 1))
+    applyBudget = share
     let appliedAny = applyShare(of: replica)
-    let used = share - applyRoom
-    applyRoom = room - used
+    let used = share - applyBudget
+    applyBudget = budget - used
     replayAt = lane.now + Nanoseconds(bytes: used, perSecond: lane.settings.limits.replayBytesPerSecond)
     return appliedAny
   }
 
-  /// What waited for this tries its next command again.
-  func applyAgain(_ isOver: (ApplyStall) -> Bool) {
+  /// Retries the next command of every replica whose stall is over.
+  func retryStalled(_ isOver: (ApplyStall) -> Bool) {
     if isOver(.memory) { frozenToApply = nil }
     for replica in unapplied where replica.apply.applyStall.map(isOver) ?? false {
       replica.apply.applyStall = nil
@@ -378,16 +382,16 @@ final class Applier {
 
   /// Counts a finished checkpoint at every replica that waits for free pages.
   func countCheckpoint() {
-    for replica in unapplied where replica.apply.applyStall == .room { replica.apply.checkpointsForRoom += 1 }
+    for replica in unapplied where replica.apply.applyStall == .space { replica.apply.checkpointsAwaitingSpace += 1 }
   }
 
-  /// Pages are free that a snapshot held: more of them may come with the next checkpoints.
-  func roomCameBack() {
-    for replica in unapplied { replica.apply.checkpointsForRoom = 0 }
-    applyAgain { $0 == .room }
+  /// Retries after a snapshot has released its pages. The next checkpoints may free more of them.
+  func spaceFreed() {
+    for replica in unapplied { replica.apply.checkpointsAwaitingSpace = 0 }
+    retryStalled { $0 == .space }
   }
 
-  /// The store has no frames for the next command. Pages that a checkpoint has written give some back.
+  /// Stalls a replica for lack of frames. Frames become free as a checkpoint writes pages.
   private func stallForMemory(_ replica: Replica) {
     replica.apply.applyStall = .memory
     awaitFrames()
@@ -398,12 +402,12 @@ final class Applier {
   /// A new checkpoint has frozen more pages, so commands that wait for memory get a new threshold.
   func checkpointBegan() { if frozenToApply != nil { awaitFrames() } }
 
-  /// So many more frames make it worth while to try the command again.
+  /// The number of freed frames that makes a retry worthwhile.
   private static let framesToApply = 64
 
-  func goOnApplying() {
+  func resumeAfterFramesFreed() {
     guard let frozen = frozenToApply, lane.store.statistics.frozenPages <= frozen else { return }
-    applyAgain { $0 == .memory }
+    retryStalled { $0 == .memory }
   }
 
   func checkInvariants() {

@@ -2,28 +2,28 @@ import DequeModule
 import FSPrimitives
 import FSRaft
 
-/// Entries that the start left on disk, on their way back to be applied once they are committed: a few reads at a time, used in
-/// the order of the log, whichever ends first.
+/// Committed entries that startup left on disk and that are being read back for applying. Several reads run
+/// concurrently and are consumed in log order.
 struct Backlog {
   private struct Part {
-    let order: LoadRequest
+    let request: LoadRequest
     let last: LogIndex
-    /// Empty until they have come.
+    /// Empty until the read completes.
     var entries: Deque<Entry> = []
   }
 
   static let partsMax = 4
-  /// Raft numbers its own orders from one.
+  /// Raft numbers its own load requests from one, so these IDs cannot collide with them.
   private static let firstID = UInt64(1) << 63
 
   private var parts: Deque<Part> = []
   private var nextID = firstID
 
-  static func isOrder(_ order: LoadRequest) -> Bool { order.id >= firstID }
+  static func isBacklogRequest(_ request: LoadRequest) -> Bool { request.id >= firstID }
 
   var isEmpty: Bool { parts.isEmpty }
-  var hasRoom: Bool { parts.count < Self.partsMax }
-  /// Through here it was ordered.
+  var canRequestMore: Bool { parts.count < Self.partsMax }
+  /// The last index that has been requested.
   var last: LogIndex? { parts.last?.last }
   var first: Entry? { parts.first?.entries.first }
 
@@ -35,22 +35,26 @@ struct Backlog {
     return nil
   }
 
-  mutating func order(_ shard: ShardID, from: LogIndex, through: LogIndex, bytesMax: Int) -> LoadRequest {
+  mutating func makeRequest(_ shard: ShardID, from: LogIndex, through: LogIndex, bytesMax: Int) -> LoadRequest {
     defer { nextID += 1 }
     return LoadRequest(shard: shard, id: nextID, from: from, through: through, bytesMax: bytesMax)
   }
 
-  mutating func ordered(_ order: LoadRequest, through last: LogIndex) { parts.append(Part(order: order, last: last)) }
+  mutating func noteRequested(_ request: LoadRequest, through last: LogIndex) {
+    parts.append(Part(request: request, last: last))
+  }
 
-  /// Nobody waits for what is being read any more.
+  /// Drops all entries and abandons the reads in flight.
   mutating func clear() { parts.removeAll() }
 
-  func awaits(_ order: LoadRequest) -> Bool { parts.contains { $0.order == order } }
+  func awaits(_ request: LoadRequest) -> Bool { parts.contains { $0.request == request } }
 
-  /// False when the entries are for somebody else.
-  mutating func take(_ entries: [Entry], _ order: LoadRequest) -> Bool {
-    guard Self.isOrder(order), let position = parts.firstIndex(where: { $0.order == order }) else { return false }
-    precondition(entries.last?.index == parts[position].last, "the log holds what it said it would")
+  /// Stores the entries of a completed read. Returns false if the read does not belong to the backlog.
+  mutating func take(_ entries: [Entry], _ request: LoadRequest) -> Bool {
+    guard Self.isBacklogRequest(request), let position = parts.firstIndex(where: { $0.request == request }) else {
+      return false
+    }
+    precondition(entries.last?.index == parts[position].last, "a log read delivers the promised entries")
     parts[position].entries = Deque(entries)
     return true
   }

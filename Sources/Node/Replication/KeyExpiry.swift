@@ -1,11 +1,12 @@
 import FSPrimitives
 
-// Writes with an idempotency key. The shard decides about them when it applies them (Tables/Idempotency); a node says how much time has
-// passed, and sends such a write again when its answer is lost.
+// Idempotency keys. The shard deduplicates writes when it applies them (Tables/Idempotency). The node proposes the
+// elapsed time, and resends an idempotent write if its reply is lost.
 
-/// When a leader next has old records dropped.
+/// The leader's timer for expiring old idempotency records.
 struct KeyExpiry {
-  /// A whole interval has passed then, all of it under this leader. Zero: it has not begun to count.
+  /// The end of the current interval, which lies entirely within this leader's term. Zero until the first interval
+  /// starts.
   var dueAt = Instant.zero
   var isUnfinished = false
 

@@ -2,42 +2,42 @@ import FSPrimitives
 import FSStore
 import FSTables
 
-/// Asks the processor's memory for what the commands behind the one at hand will touch: for their leaves in groups, and for the
-/// place of each one's record shortly before its turn.
+/// Prefetches the memory that upcoming commands will touch: their leaves in groups, and each record's insertion point
+/// shortly before its command is applied.
 final class Lookahead {
-  /// Commands whose leaves are looked for side by side.
+  /// The number of commands whose leaves are looked up together.
   private static let groupCount = 8
-  /// So many commands before its turn a record's place is asked for: its leaf's header has come by then.
-  private static let placeDistance: UInt32 = 2
+  /// How many commands ahead an insertion point is prefetched. The leaf's header is in the cache by then.
+  private static let insertionPointDistance: UInt32 = 2
 
-  /// Two groups, by their distance from `first`.
+  /// A ring buffer of two groups, indexed by the distance from `first`.
   private let keys = UnsafeMutableBufferPointer<PrefetchKey>.allocate(capacity: 2 * groupCount)
   private var first: UInt32 = 0
-  /// The first command that was not looked at; nil when none is left.
+  /// The first command that has not been prefetched, or nil if none is left.
   private var front: EntryCursor?
   private var seen: UInt32 = 0
 
   init() { keys.initialize(repeating: PrefetchKey.none) }
   deinit { keys.deallocate() }
 
-  /// The commands from `cursor` on are going to be applied.
+  /// Starts prefetching for the commands from `cursor` on.
   func begin(_ cursor: EntryCursor) {
     (first, seen) = (cursor.ordinal, cursor.ordinal)
     front = cursor.count - cursor.ordinal > 1 ? cursor : nil
   }
 
-  /// The command at `ordinal` is next. Returns the leaf of its row, as far as it was seen.
-  func look(from ordinal: UInt32, _ shard: ShardID, _ store: Store) throws(DecodeError) -> LeafHint {
+  /// Prefetches ahead of the command at `ordinal`, which is applied next. Returns the leaf of its row, if known.
+  func prefetch(from ordinal: UInt32, _ shard: ShardID, _ store: Store) throws(DecodeError) -> LeafHint {
     if front != nil, (ordinal - first) % UInt32(Self.groupCount) == 0 {
-      if ordinal == first { try ask(shard, store) }
-      try ask(shard, store)
+      if ordinal == first { try prefetchGroup(shard, store) }
+      try prefetchGroup(shard, store)
     }
-    let next = ordinal + Self.placeDistance
+    let next = ordinal + Self.insertionPointDistance
     if next < seen { store.prefetchInsertionPoint(keys[Int(next - first) % keys.count]) }
     return ordinal < seen ? keys[Int(ordinal - first) % keys.count].leaf : .none
   }
 
-  private func ask(_ shard: ShardID, _ store: Store) throws(DecodeError) {
+  private func prefetchGroup(_ shard: ShardID, _ store: Store) throws(DecodeError) {
     guard var cursor = front else { return }
     let start = Int(seen - first) % keys.count
     var count = 0

@@ -43,7 +43,8 @@ final class Proposer {
 
   // MARK: - Batching and proposing
 
-  /// This node will not learn what became of the commands that it has appended.
+  /// Fails the appended requests with an unknown outcome, because this node will not learn their results. Requests that
+  /// have appended only staged parts go back to waiting.
   func abandonAppended(_ replica: Replica, _ why: String) {
     for entry in replica.proposals.appended {
       replica.proposals.patchedPages -= entry.patchedPages
@@ -63,7 +64,7 @@ final class Proposer {
     (replica.proposals.patchedPages, replica.proposals.batchPatchedPages) = (0, 0)
   }
 
-  /// Routes the requests again whose commands have not reached the log.
+  /// Reroutes the requests whose commands have not reached the log.
   func rerouteBatched(of replica: Replica) {
     for case .some(let handle) in replica.takeBatched() {
       router.setStage(.waitingForLeader, of: handle)
@@ -72,7 +73,7 @@ final class Proposer {
   }
 
   func append(_ replica: Replica, _ handle: RequestHandle) {
-    // Applying decides; this keeps tries that are bound to fail out of the log.
+    // Applying makes the final decision. This check only keeps commands that are certain to fail out of the log.
     if !replica.machine.span.isPristine, lane.commands.bytes.withBytes({ replica.machine.belongsToAnotherShard($0) }) {
       return router.finish(handle, .staleRoute)
     }
@@ -81,12 +82,12 @@ final class Proposer {
     if lane.commands.needsStaging(partOperations: lane.settings.limits.partOperations) {
       return queueToStage(replica, handle, patchedPages)
     }
-    if isTaken(replica, handle, patchedPages) { batchCommand(replica, handle, patchedPages) }
+    if admitCommand(replica, handle, patchedPages) { batchCommand(replica, handle, patchedPages) }
   }
 
-  /// Whether there is room for the command in `commands`. If not, its request is answered.
-  private func isTaken(_ replica: Replica, _ handle: RequestHandle, _ patchedPages: Int) -> Bool {
-    if let problem = spaceBudget.wantOfRoom(replica, patchedPages) {
+  /// Returns whether there is capacity for the command in `Lane.commands`. If not, rejects its request.
+  private func admitCommand(_ replica: Replica, _ handle: RequestHandle, _ patchedPages: Int) -> Bool {
+    if let problem = spaceBudget.spaceProblem(replica, patchedPages) {
       router.finish(handle, Reply(problem))
       return false
     }
@@ -97,7 +98,7 @@ final class Proposer {
   }
 
   private func batchCommand(_ replica: Replica, _ handle: RequestHandle, _ patchedPages: Int) {
-    if !replica.proposals.batch.hasRoom(for: lane.commands.bytes) { proposeBatch(replica) }
+    if !replica.proposals.batch.canAppend(lane.commands.bytes) { proposeBatch(replica) }
     replica.proposals.batch.append(lane.commands.bytes)
     replica.proposals.batchHandles.append(handle)
     replica.proposals.batchPatchedPages += patchedPages
@@ -106,7 +107,7 @@ final class Proposer {
     router.setStage(.batched, of: handle)
   }
 
-  /// Ends the batch, and appends to the log what has its timestamps. Its requests are then `.appended`.
+  /// Finishes the open batch and appends the batches that can get timestamps. Their requests become `.appended`.
   func proposeBatch(_ replica: Replica) {
     if !replica.proposals.batch.isEmpty {
       replica.proposals.unstampedBytes += replica.proposals.batch.byteCount
@@ -122,17 +123,17 @@ final class Proposer {
   }
 
   private func proposeUnstamped(_ replica: Replica) {
-    while let count = replica.proposals.unstamped.first?.handles.count, replicaSet.windowRoom(of: replica) > 0 {
+    while let count = replica.proposals.unstamped.first?.handles.count, replicaSet.windowCredit(of: replica) > 0 {
       guard let first = timestamps.takeTimestamps(count, for: replica) else {
         return timestamps.awaitTimestamps(replica)
       }
-      // What an answer may still bring for those behind it is older.
-      if replica.proposals.unstamped[0].isAsked { replica.forgetAsked() }
+      // The request in flight would give the following batches older timestamps than this one.
+      if replica.proposals.unstamped[0].isRequested { replica.clearTimestampRequests() }
       proposeFirst(of: replica, first)
     }
   }
 
-  /// The commands of its first batch have these timestamps.
+  /// Proposes the replica's first batch, with consecutive timestamps starting at `first`.
   private func proposeFirst(of replica: Replica, _ first: Timestamp) {
     var batch = replica.proposals.unstamped.removeFirst()
     replica.proposals.unstampedBytes -= batch.payload.count
@@ -144,7 +145,7 @@ final class Proposer {
       replica.proposals.appended.append(
         AppendedEntry(
           index: proposal.index, term: proposal.term, handles: batch.handles, patchedPages: batch.patchedPages))
-      raftDriver.carryOutRaft(replica)
+      raftDriver.performRaftEffects(replica)
     } catch {
       replica.proposals.patchedPages -= batch.patchedPages
       notProposed(replica, batch.handles, error)
@@ -152,9 +153,9 @@ final class Proposer {
   }
 
   private func notProposed(_ replica: Replica, _ handles: [RequestHandle?], _ rejection: ProposalError) {
-    let hasOwn = handles.contains { $0 == nil }
-    if hasOwn { lane.hooks.ownCommandsRejected() }
-    replica.history.advanceInFlight = replica.history.advanceInFlight && !hasOwn
+    let hasInternal = handles.contains { $0 == nil }
+    if hasInternal { lane.hooks.internalCommandsRejected() }
+    replica.history.advanceInFlight = replica.history.advanceInFlight && !hasInternal
     for case .some(let handle) in handles {
       switch rejection {
       case .notLeader, .transferring: router.setStage(.waitingForLeader, of: handle)
@@ -166,15 +167,15 @@ final class Proposer {
     if case .notLeader = rejection { router.routeWaiting(replica) }
   }
 
-  /// The command in `commands`, which nobody waits for.
-  func proposeOwn(_ replica: Replica) {
-    batchOwn(replica)
+  /// Proposes the internal command in `Lane.commands` immediately.
+  func proposeInternal(_ replica: Replica) {
+    batchInternal(replica)
     proposeBatch(replica)
   }
 
-  /// The same, with the other commands of this turn.
-  func batchOwn(_ replica: Replica) {
-    if !replica.proposals.batch.hasRoom(for: lane.commands.bytes) { proposeBatch(replica) }
+  /// Adds the internal command in `Lane.commands` to this turn's batch.
+  func batchInternal(_ replica: Replica) {
+    if !replica.proposals.batch.canAppend(lane.commands.bytes) { proposeBatch(replica) }
     replica.proposals.batch.append(lane.commands.bytes)
     replica.proposals.batchHandles.append(nil)
     replicaSet.touch(replica)
@@ -188,7 +189,7 @@ final class Proposer {
     for replica in replicas {
       replica.proposals.awaitsTimestamps = false
       if replica.isGone { continue }
-      while let batch = replica.proposals.unstamped.first, batch.isAsked {
+      while let batch = replica.proposals.unstamped.first, batch.isRequested {
         proposeFirst(of: replica, next)
         next = next + UInt64(batch.handles.count)
       }
@@ -199,40 +200,42 @@ final class Proposer {
 
   // MARK: - Fairness between shards
 
-  // A shard that is flooded leaves room for the others. The log, the links and the disk serve whoever comes first, so a leader lets only
-  // a window of each shard's entries come at a time; further commands wait in front of the log, without timestamps (Docs/Decisions/0031).
+  // A flooded shard must not starve the others. The log, the links and the disk are first come, first served, so a
+  // leader allows only a window of unapplied entries per shard. Further commands wait outside the log, without
+  // timestamps (Docs/Decisions/0031).
 
-  /// At the end of a turn. A batch that would only wait behind others stays open, and fills.
+  /// Proposes as much as the window allows, at the end of a turn. A batch that would only queue stays open and grows.
   func proposeWithinWindow(_ replica: Replica) {
     if !replica.proposals.unstamped.isEmpty { proposeUnstamped(replica) }
-    if !replica.proposals.batch.isEmpty, replicaSet.windowRoom(of: replica) > replica.proposals.unstampedBytes {
+    if !replica.proposals.batch.isEmpty, replicaSet.windowCredit(of: replica) > replica.proposals.unstampedBytes {
       proposeBatch(replica)
     }
-    let isHeldBack = replica.batchedBytes > 0 && replicaSet.windowRoom(of: replica) <= replica.proposals.unstampedBytes
-    if isHeldBack, !replica.proposals.isHeldBack { lane.statistics.writesHeldBack += 1 }
-    replica.proposals.isHeldBack = isHeldBack
+    let isThrottled =
+      replica.batchedBytes > 0 && replicaSet.windowCredit(of: replica) <= replica.proposals.unstampedBytes
+    if isThrottled, !replica.proposals.isThrottled { lane.statistics.writesThrottled += 1 }
+    replica.proposals.isThrottled = isThrottled
   }
 
-  /// Room has come behind the turn's last look at it.
-  func isLetThrough(_ replica: Replica) -> Bool {
-    replica.proposals.isHeldBack && !replica.proposals.awaitsTimestamps && replicaSet.windowRoom(of: replica) > 0
+  /// Returns whether a throttled replica has gained credit since this turn last checked its window.
+  func canResumeProposing(_ replica: Replica) -> Bool {
+    replica.proposals.isThrottled && !replica.proposals.awaitsTimestamps && replicaSet.windowCredit(of: replica) > 0
   }
 
-  /// No further command is taken. What waits in front of the log counts as in its queue, for which its reserve is made; a third of
-  /// that, and of the requests that may wait, is left to other shards.
+  /// Returns whether further commands must be rejected. Batched commands count towards the journal's queue, for which
+  /// its reserve is sized. A throttled shard leaves a third of that queue, and of the request table, to other shards.
   private func isFlooded(_ replica: Replica) -> Bool {
     let (queueMax, limits) = (lane.journal.waitingBytesMax, lane.settings.limits)
-    if lane.journal.waitingBytes + replicaSet.attention.claims.batchedBytes >= queueMax { return true }
-    guard replica.proposals.isHeldBack else { return false }
+    if lane.journal.waitingBytes + replicaSet.readySet.claims.batchedBytes >= queueMax { return true }
+    guard replica.proposals.isThrottled else { return false }
     return replica.batchedBytes >= queueMax / 3 * 2 || router.requests.count >= limits.requestsMax / 3 * 2
       || router.requests.bytes >= limits.requestBytesMax / 3 * 2
   }
 
   // MARK: - Staged batches
 
-  /// True when the request is a long batch, and has to wait for another one.
+  /// Queues a large batch unparsed if another one is being staged. Returns true if it did.
   func waitsToStage(_ handle: RequestHandle, _ operation: Operation) -> Bool {
-    if case .once(_, let write) = operation { return waitsToStage(handle, write) }
+    if case .idempotent(_, let write) = operation { return waitsToStage(handle, write) }
     guard case .batch(let body) = operation, body.count > TableLimits.partBytesMax else { return false }
     staged.planned.removeAll { $0.handle == handle }
     guard staged.hasLong else { return false }
@@ -241,7 +244,7 @@ final class Proposer {
     return true
   }
 
-  /// Takes the batch in `commands`, if there is room for its parts and for its rows.
+  /// Queues the batch in `Lane.commands` for staging, if there is space for both its parts and its rows.
   private func queueToStage(_ replica: Replica, _ handle: RequestHandle, _ patchedPages: Int) {
     staged.planned.removeAll { $0.handle == handle }
     let bytes = staged.planned.reduce(lane.commands.bytes.count) { $0 + $1.batch.byteCount }
@@ -260,19 +263,19 @@ final class Proposer {
     }
     let write = StagedWrite(batch, of: handle, at: replica, patchedPages: patchedPages)
     lane.commands.conclude(batch)
-    guard isTaken(replica, handle, write.pages + batch.byteCount / Store.pageBytes) else { return }
+    guard admitCommand(replica, handle, write.pages + batch.byteCount / Store.pageBytes) else { return }
     staged.planned.append(write)
     router.setStage(.waitingToStage, of: handle)
   }
 
-  /// What the request has in the log, or on its way there, is parts, which change no row.
+  /// Returns whether the request has proposed only staged parts, which change no rows.
   func isStaging(_ handle: RequestHandle, at replica: Replica?) -> Bool {
     router.requests[handle]?.stage.isProposed == true
       && staged.planned.contains { $0.handle == handle && $0.replica === replica }
   }
 
-  /// At the end of a turn: the first of each shard takes its next step, if its last one is applied.
-  func goOnStaging() {
+  /// Advances the first staged batch of each shard if its previous step is applied. Called at the end of a turn.
+  func continueStaging() {
     if !staged.hasLong {
       while let first = staged.waiting.first, router.requests[first]?.stage != .waitingToStage {
         staged.waiting.removeFirst()
@@ -282,7 +285,7 @@ final class Proposer {
     var taken: [ShardID] = []
     for write in staged.planned {
       let shard = write.replica.shard
-      if goesOn(write, hasTurn: !taken.contains(shard)) {
+      if advanceStaging(write, hasTurn: !taken.contains(shard)) {
         taken.append(shard)
       } else {
         staged.planned.removeAll { $0 === write }
@@ -290,79 +293,84 @@ final class Proposer {
     }
   }
 
-  /// False: its last entry is made, or it is answered, or it is for another leader.
-  private func goesOn(_ write: StagedWrite, hasTurn: Bool) -> Bool {
+  /// Takes a batch's next step. Returns false once its final entry is batched, or its request has ended or was
+  /// rerouted.
+  private func advanceStaging(_ write: StagedWrite, hasTurn: Bool) -> Bool {
     let (replica, batch, stage) = (write.replica, write.batch, router.requests[write.handle]?.stage)
     if stage?.isProposed == true { return true }
-    guard replica.isLeader, !replica.isGone, !replica.hasLostState, !replica.raft.isTransferring else {
+    guard replica.isLeader, !replica.isGone, !replica.lacksState, !replica.raft.isTransferring else {
       if stage == .waitingToStage { router.route(write.handle) }
       return false
     }
-    guard stage == .waitingToStage else { return giveUp(write) }
+    guard stage == .waitingToStage else { return abortStaging(write) }
     guard hasTurn, !isFlooded(replica) else { return true }
     guard write.partsProposed < batch.partCount else {
       lane.commands.conclude(batch)
-      guard isTaken(replica, write.handle, write.pages) else { return giveUp(write) }
+      guard admitCommand(replica, write.handle, write.pages) else { return abortStaging(write) }
       proposeLastEntry(of: write)
       return false
     }
-    let keep = lane.settings.limits.deadlineMax + expiryInterval
-    lane.commands.stage(part: write.partsProposed, of: batch, ttlMilliseconds: keep.wholeMilliseconds)
-    guard isTaken(replica, write.handle, 0) else { return giveUp(write) }
+    let ttl = lane.settings.limits.deadlineMax + expiryInterval
+    lane.commands.stage(part: write.partsProposed, of: batch, ttlMilliseconds: ttl.wholeMilliseconds)
+    guard admitCommand(replica, write.handle, 0) else { return abortStaging(write) }
     write.partsProposed += 1
     batchCommand(replica, write.handle, 0)
     return true
   }
 
-  /// Without a conclusion before it, the write of a part only removes it. Returns false, for `goesOn`.
-  private func giveUp(_ write: StagedWrite) -> Bool {
-    for part in 0..<write.partsProposed where spaceBudget.hasRoomForOwnWork(of: write.replica) {
+  /// Removes the staged parts: without a preceding conclusion, writing a part only deletes it. Always returns false,
+  /// for `advanceStaging`.
+  private func abortStaging(_ write: StagedWrite) -> Bool {
+    for part in 0..<write.partsProposed where spaceBudget.hasSpaceForInternalCommands(of: write.replica) {
       lane.commands.write(part: part, of: write.batch)
-      batchOwn(write.replica)
+      batchInternal(write.replica)
     }
     return false
   }
 
   private func proposeLastEntry(of write: StagedWrite) {
     let (replica, batch) = (write.replica, write.batch)
-    // An entry of its own has room for all.
+    // Start a new entry, so that all of these commands fit into it.
     proposeBatch(replica)
     for part in 0..<batch.partCount {
       lane.commands.check(part: part, of: batch)
-      batchOwn(replica)
+      batchInternal(replica)
     }
     lane.commands.conclude(batch)
     batchCommand(replica, write.handle, write.pages)
     for part in 0..<batch.partCount {
       lane.commands.write(part: part, of: batch)
-      batchOwn(replica)
+      batchInternal(replica)
     }
     lane.statistics.batchesStaged += 1
   }
 
   // MARK: - Idempotency keys
 
-  /// A minute of a day: the group sleeps in between.
+  /// 1/1440 of the retention time (a minute per day), so that the group can quiesce in between.
   private var expiryInterval: Nanoseconds {
     max(.seconds(1), Nanoseconds(lane.settings.limits.idempotencyTime.rawValue / 1440))
   }
 
-  /// Of the command in `commands`. The first interval that counts for its record has begun before it.
+  /// Adds an idempotency key to the command in `Lane.commands`. The TTL includes an extra interval, because the first
+  /// interval counted against the record began before the write.
   func makeIdempotent(_ key: IdempotencyKey) {
-    let keep = lane.settings.limits.idempotencyTime + expiryInterval
+    let ttl = lane.settings.limits.idempotencyTime + expiryInterval
     lane.commands.makeIdempotent(
-      key, ttlMilliseconds: keep.wholeMilliseconds, bytesMax: lane.settings.limits.idempotencyBytesMax)
+      key, ttlMilliseconds: ttl.wholeMilliseconds, bytesMax: lane.settings.limits.idempotencyBytesMax)
   }
 
-  /// An interval that cannot be proposed is not counted: records are kept longer, never shorter.
+  /// Proposes an expiry command when one is due. An interval that cannot be proposed is not counted, so records may
+  /// expire late but never early.
   func proposeExpiry(_ replica: Replica) {
     let expiry = replica.proposals.expiry
     guard lane.now >= expiry.deadline else { return }
     let hasPassed = lane.now >= expiry.dueAt
     replica.proposals.expiry = KeyExpiry(dueAt: hasPassed ? lane.now + expiryInterval : expiry.dueAt)
-    guard expiry.dueAt > .zero, !replica.raft.isTransferring, spaceBudget.hasRoomForOwnWork(of: replica) else { return }
+    guard expiry.dueAt > .zero, !replica.raft.isTransferring, spaceBudget.hasSpaceForInternalCommands(of: replica)
+    else { return }
     lane.commands.expire(elapsed: hasPassed ? expiryInterval.wholeMilliseconds : 0)
-    proposeOwn(replica)
+    proposeInternal(replica)
   }
 
   func checkInvariants() {
@@ -372,7 +380,7 @@ final class Proposer {
 
   func checkInvariants(of replica: Replica) {
     let proposals = replica.proposals
-    precondition(proposals.batch.count == proposals.batchHandles.count, "every command of the batch has its handle")
+    precondition(proposals.batch.count == proposals.batchHandles.count, "every command of the batch has a handle")
     precondition(
       proposals.unstampedBytes == proposals.unstamped.reduce(0) { $0 + $1.payload.count }, "unstamped bytes add up")
     precondition(

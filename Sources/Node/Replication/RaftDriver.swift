@@ -3,9 +3,9 @@ import FSJournal
 import FSPrimitives
 import FSRaft
 
-// Raft and the journal, wired: what Raft wants durable goes into the journal; what is durable goes back.
+// Connects Raft to the journal: Raft's persist requests go to the journal, and their completions go back to Raft.
 
-/// Steps the Raft groups and the journal, and carries out their effects.
+/// Steps the Raft groups and the journal, and performs their effects.
 ///
 /// Invariants:
 /// - All effects of a Raft step are taken before another step begins, so the buffer is empty between events.
@@ -16,11 +16,11 @@ final class RaftDriver {
   private let spaceBudget: SpaceBudget
   private let peerSet: PeerSet
 
-  /// Reused from step to step: empty in between.
+  /// Scratch buffers, empty between steps.
   private var raftEffects = RaftEffects()
   private var journalEffects = JournalEffects()
   private var spareJournalEffects = JournalEffects()
-  /// So far the catalog was known before this start, which may have left some of that for later.
+  /// The catalog's commit position from before this start. Startup may not have applied all of it.
   private var catalogCommitted: LogPosition?
 
   init(lane: Lane, replicaSet: ReplicaSet, spaceBudget: SpaceBudget, peerSet: PeerSet, catalogCommitted: LogPosition?) {
@@ -31,17 +31,17 @@ final class RaftDriver {
     self.catalogCommitted = catalogCommitted
   }
 
-  /// Steps the group and carries out what follows, until nothing more follows.
+  /// Steps the group and performs all resulting effects.
   func stepRaft(_ replica: Replica, _ event: RaftEvent) {
     guard lane.fault == nil, !lane.isClosing else { return }
     spaceBudget.noteChange()
     replica.raft.step(event, at: lane.now, into: &raftEffects)
-    carryOutRaft(replica)
+    performRaftEffects(replica)
   }
 
-  /// What the last step of this group wants. All of it is taken out before anything is done that may step the same group or another, whose
-  /// effects are then carried out at once. The lists that each write fills keep their memory.
-  func carryOutRaft(_ replica: Replica) {
+  /// Performs the effects of the group's last step. The buffer is emptied before any call that may step a group again,
+  /// because nested steps reuse it. The lists that every write fills keep their capacity.
+  func performRaftEffects(_ replica: Replica) {
     replicaSet.touch(replica)
     raftEffects.persist.drain { lane.journal.append(shard: replica.shard, request: $0) }
     raftEffects.messages.drain { peerSet.send($0) }
@@ -49,19 +49,19 @@ final class RaftDriver {
     let hasCommitted = !raftEffects.committed.isEmpty
     raftEffects.committed.drain { replica.apply.committed.append($0) }
     if !raftEffects.changes.isEmpty || !raftEffects.readsReady.isEmpty || !raftEffects.readsRejected.isEmpty {
-      tellChangesAndReads(replica)
+      deliverChangesAndReads(replica)
     }
     if hasCommitted { lane.hooks.entriesCommitted(replica) }
     if replica.raft.cacheFloor > replica.appliedIndex { readBacklog(replica) }
     takeJournalResults()
   }
 
-  private func tellChangesAndReads(_ replica: Replica) {
-    let (changes, ready, refused) = (raftEffects.changes, raftEffects.readsReady, raftEffects.readsRejected)
+  private func deliverChangesAndReads(_ replica: Replica) {
+    let (changes, ready, rejected) = (raftEffects.changes, raftEffects.readsReady, raftEffects.readsRejected)
     (raftEffects.changes, raftEffects.readsReady, raftEffects.readsRejected) = ([], [], [])
     for change in changes { lane.hooks.roleChanged(replica, change) }
     for read in ready { lane.hooks.readIndexDecided(replica, RequestHandle(read.id), at: read.index) }
-    for id in refused { lane.hooks.readIndexDecided(replica, RequestHandle(id), at: nil) }
+    for id in rejected { lane.hooks.readIndexDecided(replica, RequestHandle(id), at: nil) }
   }
 
   func journalStep(_ event: JournalEvent) {
@@ -70,18 +70,18 @@ final class RaftDriver {
     takeJournalResults()
   }
 
-  /// Appends an entry to the leader's log. The caller must call `carryOutRaft` afterwards.
+  /// Appends an entry to the leader's log. The caller must call `performRaftEffects` afterwards.
   func propose(_ payload: [UInt8], to replica: Replica) throws(ProposalError) -> Proposal {
     try replica.raft.propose(payload, at: lane.now, into: &raftEffects)
   }
 
-  /// Starts or cancels a membership change. The caller must call `carryOutRaft` afterwards, also after an error.
+  /// Starts or cancels a membership change. The caller must call `performRaftEffects` afterwards, also after an error.
   func proposeMembers(_ change: MemberChange, to replica: Replica) throws(MemberChangeError) -> Proposal {
     try replica.raft.changeMembers(change, at: lane.now, into: &raftEffects)
   }
 
   /// Starts reading entries from the log. Returns the last index that the read will deliver, or nil if it failed.
-  func loadEntries(_ order: LoadRequest) -> LogIndex? { lane.journal.load(order, into: &journalEffects) }
+  func loadEntries(_ request: LoadRequest) -> LogIndex? { lane.journal.load(request, into: &journalEffects) }
 
   func removeUnusedSegments() { lane.journal.removeUnusedSegments(into: &journalEffects) }
 
@@ -102,14 +102,14 @@ final class RaftDriver {
     takeJournalResults()
   }
 
-  /// Takes what the journal says to the node; its orders go on to the driver.
+  /// Handles the journal's results and passes its I/O effects to the driver.
   private func takeJournalResults() {
     repeat {
       while !journalEffects.list.isEmpty {
         var taken = JournalEffects()
         swap(&taken, &spareJournalEffects)
         swap(&taken, &journalEffects)
-        for effect in taken.list { journalSaid(effect) }
+        for effect in taken.list { handleJournalEffect(effect) }
         taken.removeAll()
         swap(&taken, &spareJournalEffects)
       }
@@ -117,7 +117,7 @@ final class RaftDriver {
     } while !journalEffects.list.isEmpty
   }
 
-  private func journalSaid(_ effect: JournalEffect) {
+  private func handleJournalEffect(_ effect: JournalEffect) {
     switch effect {
     case .write, .prepare, .remove, .read: lane.effects.journal.append(effect)
     case .persisted(let shard, let id):
@@ -125,21 +125,25 @@ final class RaftDriver {
       if let replica = replicaSet.replica(shard) {
         stepRaft(replica, .persisted(id))
       } else {
-        lane.hooks.persistedOfGone(shard, id)
+        lane.hooks.removedShardPersisted(shard, id)
       }
-    case .loaded(let order, let entries):
-      guard let replica = replicaSet.replica(order.shard), !lane.hooks.takeToReplay(entries, order, replica) else {
+    case .loaded(let request, let entries):
+      guard let replica = replicaSet.replica(request.shard), !lane.hooks.takeToReplay(entries, request, replica) else {
         return
       }
-      guard replica.apply.backlog.take(entries, order) else { return stepRaft(replica, .entriesLoaded(order, entries)) }
-      lane.hooks.entriesCommitted(replica)
-    case .loadFailed(let order, .notHere):
-      guard let replica = replicaSet.replica(order.shard), !lane.hooks.takeToReplay([], order, replica) else { return }
-      if replica.apply.backlog.awaits(order) {
-        return lane.fail("the log lacks the committed entry \(order.from) of shard \(order.shard.rawValue)")
+      guard replica.apply.backlog.take(entries, request) else {
+        return stepRaft(replica, .entriesLoaded(request, entries))
       }
-      let isGone = order.from < lane.journal.firstIndex(of: replica.shard)
-      stepRaft(replica, isGone ? .entriesGone(order) : .entriesLoaded(order, []))
+      lane.hooks.entriesCommitted(replica)
+    case .loadFailed(let request, .notHere):
+      guard let replica = replicaSet.replica(request.shard), !lane.hooks.takeToReplay([], request, replica) else {
+        return
+      }
+      if replica.apply.backlog.awaits(request) {
+        return lane.fail("committed entry \(request.from) of shard \(request.shard.rawValue) is missing from the log")
+      }
+      let isGone = request.from < lane.journal.firstIndex(of: replica.shard)
+      stepRaft(replica, isGone ? .entriesGone(request) : .entriesLoaded(request, []))
     case .loadFailed(_, .fault(let fault)), .failed(let fault): lane.fail(fault.text)
     case .opened:
       lane.markOpen()
@@ -148,31 +152,31 @@ final class RaftDriver {
     }
   }
 
-  /// What the log says to be committed need not wait for a leader at the next start.
-  func tellCommitted(_ replica: Replica) {
+  /// Records the commit index in the log, so that the next start can apply up to it without waiting for a leader.
+  func notifyCommitted(_ replica: Replica) {
     let raft = replica.raft
-    guard raft.commitIndex > replica.log.committedTold, let term = raft.commitTerm else { return }
-    replica.log.committedTold = raft.commitIndex
+    guard raft.commitIndex > replica.log.reportedCommitted, let term = raft.commitTerm else { return }
+    replica.log.reportedCommitted = raft.commitIndex
     lane.journal.noteCommitted(replica.shard, raft.commitIndex, term)
   }
 
-  /// Orders the next committed entries that are not in memory, as many reads as may be under way.
+  /// Starts reading the next committed entries that are not in memory, up to the limit of concurrent reads.
   func readBacklog(_ replica: Replica) {
     let end = min(replica.raft.commitIndex, replica.raft.cacheFloor)
-    while lane.fault == nil, replica.apply.backlog.hasRoom {
+    while lane.fault == nil, replica.apply.backlog.canRequestMore {
       let from = (replica.apply.backlog.last ?? replica.appliedIndex).next
       guard from <= end else { return }
-      let order = replica.apply.backlog.order(
+      let request = replica.apply.backlog.makeRequest(
         replica.shard, from: from, through: end, bytesMax: lane.settings.limits.backlogReadBytes)
-      guard let last = lane.journal.load(order, into: &journalEffects) else { return }
-      replica.apply.backlog.ordered(order, through: last)
+      guard let last = lane.journal.load(request, into: &journalEffects) else { return }
+      replica.apply.backlog.noteRequested(request, through: last)
     }
   }
 
   // MARK: - Events for Raft groups
 
-  /// All groups here that have a member on this node.
-  func tellGroups(of node: NodeID, _ event: (Member) -> RaftEvent) {
+  /// Sends an event to every local group that has a member on `node`.
+  func notifyGroups(of node: NodeID, _ event: (Member) -> RaftEvent) {
     guard lane.fault == nil else { return }
     for replica in replicaSet.replicas {
       for member in replica.raft.configuration.peers(of: lane.settings.me) where member.node == node {
@@ -181,26 +185,27 @@ final class RaftDriver {
     }
   }
 
-  /// A new leader expects nothing of nodes that are not there.
-  func tellWhoIsAway(_ replica: Replica) {
+  /// Notifies a new leader of the members that are silent, so that it does not wait for them.
+  func notifySilentPeers(_ replica: Replica) {
     for member in replica.raft.configuration.peers(of: lane.settings.me) where !peerSet.isHeard(member.node) {
       stepRaft(replica, .silent(member))
     }
   }
 
-  /// Looks again how much room there is, and tells Raft, which tells the leader.
-  func noteRoom() {
+  /// Recomputes the capacity level and passes a change to Raft, which reports it to the leaders.
+  func refreshCapacity() {
     guard spaceBudget.updateLevel() else { return }
-    for replica in replicaSet.replicas { tellRoom(to: replica) }
+    for replica in replicaSet.replicas { reportCapacity(to: replica) }
   }
 
-  func tellRoom(to replica: Replica) {
-    if spaceBudget.roomLevel(of: replica) != replica.raft.capacity {
-      stepRaft(replica, .capacityChanged(spaceBudget.roomLevel(of: replica)))
+  func reportCapacity(to replica: Replica) {
+    if spaceBudget.capacityLevel(of: replica) != replica.raft.capacity {
+      stepRaft(replica, .capacityChanged(spaceBudget.capacityLevel(of: replica)))
     }
   }
 
-  /// When the log has opened. Shards that this node has voted in do not wait for a leader of the system's shard.
+  /// Restores the catalog's commit position once the log is open, so that shards in which this node has voted need not
+  /// wait for a leader of the system shard.
   private func resumeCatalog() {
     if let position = catalogCommitted.take() { stepRaft(lane.system, .knownCommitted(position)) }
   }
@@ -214,7 +219,7 @@ final class RaftDriver {
 }
 
 extension JournalFault {
-  /// For people: what failed, where, and what it means.
+  /// A message for operators that says what failed and where.
   var text: String {
     let place = "log segment \(file) at offset \(offset)"
     switch kind {

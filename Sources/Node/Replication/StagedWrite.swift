@@ -3,16 +3,16 @@ import FSSchema
 import FSStore
 import FSTables
 
-// Batches that are too large for one command (Tables/Batches, Docs/Decisions/0032). The leader proposes a part when the one before is
-// applied, so other writes go on in between, and at last the entry that checks and writes all of them. A shard has one place for parts:
-// its batches take turns.
+// Staged batches, which are too large for one command (Tables/Batches, Docs/Decisions/0032). The leader proposes each
+// part after the previous one is applied, so other writes proceed in between. A final entry checks and writes all
+// parts. A shard stages one batch at a time.
 
-/// A batch on its way into the log, or waiting for its turn.
+/// A batch that is being staged or is queued for staging.
 final class StagedWrite {
   let handle: RequestHandle
   let replica: Replica
   let batch: StagedBatch
-  /// What its rows will take, of which the bytes of its last entry say nothing.
+  /// The pages that the rows will need, which the size of the final entry does not reflect.
   let pages: Int
   var partsProposed = 0
 
@@ -25,9 +25,9 @@ final class StagedWrite {
 }
 
 struct StagedWrites {
-  /// In the order in which they came.
+  /// Parsed batches, in order of arrival.
   var planned: [StagedWrite] = []
-  /// Requests with long bodies, which are not parsed yet. To parse several in one turn would hold up heartbeats.
+  /// Requests with large bodies that are not parsed yet. Parsing several in one turn would delay heartbeats.
   var waiting: Deque<RequestHandle> = []
 
   var isEmpty: Bool { planned.isEmpty && waiting.isEmpty }

@@ -3,7 +3,7 @@ import FSRaft
 import FSSchema
 import FSTables
 
-// Writes on the leader: planned into commands, gathered into one entry a turn, answered when applied.
+// Writes on the leader are encoded as commands, batched into one entry per turn, and replied to when applied.
 
 /// Encodes a write request as a command for `Proposer`, and replies once the command is applied.
 ///
@@ -30,8 +30,8 @@ final class WritePath {
     self.proposer = proposer
   }
 
-  /// Makes a write's command and puts it into the turn's batch. What the catalog refuses is refused only when the
-  /// catalog is certainly current.
+  /// Encodes a write and adds it to this turn's batch. An encoding error is returned only once the catalog is known to
+  /// be current.
   func plan(_ replica: Replica, _ handle: RequestHandle, _ request: PendingRequest) {
     if replica.raft.isTransferring { return router.setStage(.waitingForLeader, of: handle) }
     if !proposer.staged.isEmpty, proposer.waitsToStage(handle, request.operation) { return }
@@ -44,7 +44,7 @@ final class WritePath {
     }
   }
 
-  /// The catalog is current: what it refuses now is refused.
+  /// Like `plan`, after the catalog has been confirmed as current, so that an encoding error is final.
   func planConfirmed(_ replica: Replica, _ handle: RequestHandle, _ request: PendingRequest) {
     do throws(Rejection) {
       try encode(replica, request.operation)
@@ -54,7 +54,7 @@ final class WritePath {
     }
   }
 
-  /// Leaves the command in `commands.bytes`.
+  /// Encodes the operation into `Lane.commands`.
   private func encode(_ replica: Replica, _ operation: Operation) throws(Rejection) {
     let catalog = replica.machine.catalog
     switch operation {
@@ -77,50 +77,51 @@ final class WritePath {
       do throws(Rejection) {
         try withBytes(body, []) { (body, _) throws(Rejection) in try lane.commands.batch(json: body, catalog: catalog) }
       } catch { throw crossShard(replica, error) ?? error }
-    case .once(let key, let write):
+    case .idempotent(let key, let write):
       try encode(replica, write)
       proposer.makeIdempotent(key)
     default: try lane.hooks.encodeCatalogChange(replica, operation, catalog)
     }
   }
 
-  /// Another table than that of the first operation is in another shard.
+  /// Returns a more precise error if a batch names a table that exists but is not the table of its first operation.
   private func crossShard(_ replica: Replica, _ rejection: Rejection) -> Rejection? {
     guard rejection.code == .tableNotFound, let name = rejection.table, replica !== lane.system,
       let other = lane.catalog.table(named: name)
     else { return nil }
     if other.id.isSystem {
       return Rejection(
-        .forbidden, "Table \(name) belongs to the system and is changed by the cluster only.", table: name,
+        .forbidden, "Table \(name) is a system table and is read-only.", table: name,
         operation: rejection.operation)
     }
     return Rejection(
       .crossShard,
-      "\(name) is in shard \(other.id.shard.rawValue), the table of the first operation in shard \(replica.shard.rawValue): "
-        + "send a batch for each table.", table: name, operation: rejection.operation)
+      "Table \(name) is in shard \(other.id.shard.rawValue), but the first operation's table is in shard "
+        + "\(replica.shard.rawValue). Send a separate batch for each table.", table: name,
+      operation: rejection.operation)
   }
 
-  // MARK: - Answers
+  // MARK: - Replies
 
-  /// The command of a request was applied: answers it.
+  /// Continues or finishes a request whose command was applied.
   func commandApplied(_ handle: RequestHandle, _ outcome: FSTables.Reply) {
     guard let request = router.requests[handle] else { return }
     switch outcome {
     case .row(.schemaChanged), .batchFailed(_, .schemaChanged):
-      // Nothing was changed, and the catalog now knows better: encode it again.
+      // The schema changed and nothing was written, so encode the request again.
       router.setStage(.waitingForLeader, of: handle)
       router.route(handle)
     case .partStaged: router.setStage(.waitingToStage, of: handle)
-    case .held, .splitMergeApplied, .splitPending: router.finish(handle, steered(request))
+    case .held, .splitMergeApplied, .splitPending: router.finish(handle, shardCommandReply(request))
     case .tableCreated(let description): router.setStage(.waitingForTable(description.id), of: handle)
     case .tableDropped(let table): router.setStage(.waitingForRemoval(table), of: handle)
     default: router.finish(handle, renderer.reply(outcome, to: request.operation))
     }
   }
 
-  private func steered(_ request: PendingRequest) -> Reply {
+  private func shardCommandReply(_ request: PendingRequest) -> Reply {
     guard let replica = replicaSet.replica(request.shard) else { return Reply(.noQuorum) }
-    if case .steer(_, .hold(_, let epoch)) = request.operation, epoch != replica.machine.span.epoch {
+    if case .shardAdmin(_, .hold(_, let epoch)) = request.operation, epoch != replica.machine.span.epoch {
       return Reply(Problem(.conflict, "A shard is being split or merged."))
     }
     activity.noteChanged(replica)

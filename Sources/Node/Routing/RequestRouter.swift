@@ -3,9 +3,9 @@ import FSRaft
 import FSSchema
 import FSTables
 
-// Requests: taken, routed, finished. A request is in the table exactly while somebody waits for it.
+// Requests are accepted, routed and finished here. A request is in the table exactly while its reply is awaited.
 
-/// Holds every request that waits, sends it to its shard's leader, and delivers its reply.
+/// Holds every pending request, sends it to its shard's leader, and delivers its reply.
 ///
 /// Invariants:
 /// - A request is in the table exactly until it gets its one reply.
@@ -20,12 +20,12 @@ final class RequestRouter {
   private(set) var requests: RequestTable
   private(set) var wheel: DeadlineWheel
   private(set) var routing = Routing()
-  /// Of the answers of this turn.
-  private(set) var answerBytes = 0
-  /// Questions go to this node, which passes them on; the direct way is tried again at that time.
+  /// The size of this turn's replies.
+  private(set) var replyBytes = 0
+  /// The peer that relays timestamp requests, and when the direct route is tried again.
   private var detour: NodeID?
   private var directAt = Instant.zero
-  /// How many were tried: each peer has its turn.
+  /// The number of detours so far, for rotating through the peers.
   private var detours = 0
 
   init(lane: Lane, replicaSet: ReplicaSet, peerSet: PeerSet, renderer: ReplyRenderer) {
@@ -33,14 +33,15 @@ final class RequestRouter {
     self.replicaSet = replicaSet
     self.peerSet = peerSet
     self.renderer = renderer
-    // A node that got an empty directory counts its boots from 1 again, and may still be answered what it asked before.
+    // A node with a new data directory counts its boots from 1 again but may still receive replies to earlier requests,
+    // so the incarnation is mixed in.
     requests = RequestTable(
       countMax: lane.settings.limits.requestsMax, bytesMax: lane.settings.limits.requestBytesMax,
       boot: lane.boot ^ lane.settings.me.incarnation.rawValue & 0xFFFF)
     wheel = DeadlineWheel(now: lane.now)
   }
 
-  // MARK: - The state of a waiting request
+  // MARK: - The state of a pending request
 
   func setStage(_ stage: RequestStage, of handle: RequestHandle) { requests.setStage(stage, of: handle) }
   func setPrepared(_ handle: RequestHandle) { requests.setPrepared(handle) }
@@ -48,7 +49,7 @@ final class RequestRouter {
   func takePartial(of handle: RequestHandle) -> PartialRead? { requests.takePartial(of: handle) }
 
   /// Restores the budget for reply bytes for the next turn.
-  func resetAnswerBytes() { answerBytes = 0 }
+  func resetReplyBytes() { replyBytes = 0 }
 
   /// Ends every request, because the node has failed.
   func finishAllAfterFault(_ text: String) {
@@ -73,12 +74,12 @@ final class RequestRouter {
         responseBytesMax: request.responseBytesMax))
   }
 
-  /// Serves a request at once where that is possible, otherwise keeps it.
+  /// Serves a request immediately if possible, and otherwise queues and routes it.
   func admit(_ request: PendingRequest) {
-    if let problem = rejection(of: request) { return answer(request.origin, Reply(problem)) }
+    if let problem = rejection(of: request) { return deliver(request.origin, Reply(problem)) }
     if let replica = replicaSet.replica(request.shard), lane.hooks.serveAtOnce(replica, request) { return }
     guard let handle = enqueue(request) else { return }
-    if request.operation.isAboutNodes { return lane.hooks.dispatch(lane.system, handle, request) }
+    if request.operation.isNodeLevel { return lane.hooks.dispatch(lane.system, handle, request) }
     route(handle)
   }
 
@@ -86,15 +87,15 @@ final class RequestRouter {
   func enqueue(_ request: PendingRequest) -> RequestHandle? {
     guard let handle = requests.insert(request) else {
       lane.statistics.overloaded += 1
-      answer(request.origin, Reply(.overloaded))
+      deliver(request.origin, Reply(.overloaded))
       return nil
     }
     wheel.add(handle, deadline: request.deadline)
     return handle
   }
 
-  /// The table's name may be another one's by now, of which this node has not heard, or nobody's before this shard is gone. Until then the
-  /// request waits.
+  /// Returns whether the request's table is being dropped. The request must then wait: the name may already belong to a
+  /// new table that this node does not know, and it must not be reported as missing before the shard is gone.
   func isBeingDropped(_ replica: Replica, _ request: PendingRequest) -> Bool {
     guard replica !== lane.system else {
       let catalog = lane.catalog
@@ -104,40 +105,43 @@ final class RequestRouter {
     return replica.machine.isClosed && request.operation.table != nil
   }
 
-  /// Not about a table that this node has heard of since somebody sent it to the system's shard.
+  /// Returns false if the request was routed to the system shard but its table has since become known.
   func isHere(_ request: PendingRequest) -> Bool {
     request.shard != lane.system.shard || replicaSet.shard(of: request.operation) == lane.system.shard
   }
 
   private func rejection(of request: PendingRequest) -> Problem? {
     var leader: String? { (replicaSet.replica(request.shard) ?? lane.system).leaderName }
-    if let fault = lane.fault, !request.operation.isAboutNodes { return .failed(fault.text) }
-    if lane.isClosing, !request.operation.isAboutNodes { return .draining(leader: leader) }
+    if let fault = lane.fault, !request.operation.isNodeLevel { return .failed(fault.text) }
+    if lane.isClosing, !request.operation.isNodeLevel { return .draining(leader: leader) }
     if request.deadline <= lane.now { return .deadlinePassed(executed: false) }
-    if lane.system.isNobody, !request.operation.isAboutNodes, !servesOn(request) { return .removed }
-    if lane.isDraining, case .client = request.origin, !request.operation.isAboutNodes {
+    if lane.system.isRemovedWithoutLeader, !request.operation.isNodeLevel, !isServedAfterRemoval(request) {
+      return .removed
+    }
+    if lane.isDraining, case .client = request.origin, !request.operation.isNodeLevel {
       return .draining(leader: leader)
     }
     return nil
   }
 
-  /// A node that has left the system's shard may lead tables until others have them.
-  private func servesOn(_ request: PendingRequest) -> Bool {
+  /// Returns whether a node that has left the system shard still serves the request. It may lead user shards until they
+  /// have moved.
+  private func isServedAfterRemoval(_ request: PendingRequest) -> Bool {
     request.origin == .timestamps || replicaSet.replica(request.shard)?.isLeader == true
   }
 
-  /// Sends a request on its way: runs it here, forwards it, or lets it wait for a leader. Nothing of it was executed.
+  /// Runs a request locally, forwards it, or makes it wait for a leader. The request must not have been executed.
   func route(_ handle: RequestHandle) {
     guard var request = requests[handle] else { return }
     if request.shard == lane.system.shard || replicaSet.replica(request.shard) == nil {
-      // Its table may have become known since, or be gone.
+      // The table may have been created or dropped since the request was last routed.
       let shard = replicaSet.shard(of: request.operation)
       if shard != request.shard {
         requests.move(handle, to: shard)
-        (request.shard, request.isPassedOn) = (shard, true)
+        (request.shard, request.mayForward) = (shard, true)
       }
     }
-    // The table's replica is about to be made.
+    // The table's replica is about to be created.
     guard let replica = replicaSet.replica(request.shard) else {
       return requests.setStage(.waitingForLeader, of: handle)
     }
@@ -146,21 +150,22 @@ final class RequestRouter {
     if case .follower = request.operation { return lane.hooks.dispatch(replica, handle, request) }
     if replica.isLeader {
       let isAboutLeader = if case .transferLeadership = request.operation { true } else { false }
-      if replica.isVacant, replicaSet.isForfeit(replica) {
+      if replica.isPlaceholder, replicaSet.isUnrecoverable(replica) {
         return finish(
           handle,
-          request.operation == .steer(replica.shard, .close) ? Reply(status: 204) : Reply(.forfeit(replica.shard)))
+          request.operation == .shardAdmin(replica.shard, .close)
+            ? Reply(status: 204) : Reply(.unrecoverable(replica.shard)))
       }
-      // Somebody who has the state is about to lead.
-      if replica.hasLostState, !isAboutLeader { return requests.setStage(.waitingForLeader, of: handle) }
+      // Leadership is about to move to a replica that has the state.
+      if replica.lacksState, !isAboutLeader { return requests.setStage(.waitingForLeader, of: handle) }
       return lane.hooks.dispatch(replica, handle, request)
     }
-    if case .peer(_, let id) = request.origin, !request.isPassedOn {
+    if case .peer(_, let id) = request.origin, !request.mayForward {
       _ = requests.remove(handle)
       return send(.forwardReply(id: id, .notLeader(replica.leader)), to: request.origin)
     }
-    if lane.system.isNobody, request.origin != .timestamps { return finish(handle, Reply(.removed)) }
-    let relay = if case .timestamps = request.origin { wayToOracle } else { NodeID?.none }
+    if lane.system.isRemovedWithoutLeader, request.origin != .timestamps { return finish(handle, Reply(.removed)) }
+    let relay = if case .timestamps = request.origin { oracleRelay } else { NodeID?.none }
     guard let leader = relay ?? replica.leader, leader != lane.settings.me.node, peerSet.isLinkOpen(leader) else {
       return requests.setStage(.waitingForLeader, of: handle)
     }
@@ -170,7 +175,7 @@ final class RequestRouter {
 
   private func forward(_ handle: RequestHandle, _ request: PendingRequest, to leader: NodeID) {
     let bytes = request.operation.byteCount
-    if bytes > lane.settings.limits.smallForwardBytes, !request.origin.isOfNode,
+    if bytes > lane.settings.limits.smallForwardBytes, !request.origin.isInternal,
       !routing.window(to: leader, bytesMax: lane.settings.limits.forwardWindowBytes).acquire(
         handle, bytes: bytes, requests)
     {
@@ -191,7 +196,8 @@ final class RequestRouter {
     }
   }
 
-  /// Tries again what waits for the shard's leader, or for any. Called when one is known or its link opens.
+  /// Retries the requests that wait for the replica's leader, or for any leader if `replica` is nil. Called when a
+  /// leader becomes known or a link opens.
   func routeWaiting(_ replica: Replica? = nil) {
     guard requests.count > 0 else { return }
     let handles = requests.handles {
@@ -200,22 +206,22 @@ final class RequestRouter {
     for handle in handles { route(handle) }
   }
 
-  // MARK: - Ends
+  // MARK: - Finishing requests
 
-  /// Answers and forgets a request; nothing happens when it was answered already.
+  /// Replies to a request and removes it. Does nothing if the request has already finished.
   func finish(_ handle: RequestHandle, _ reply: Reply) {
     if reply.isStaleRoute, awaitRoute(handle) { return }
     guard let request = requests.remove(handle) else { return }
-    if request.isResent { return answer(request.origin, reply.afterResending) }
-    answer(request.origin, reply)
+    if request.isResent { return deliver(request.origin, reply.afterResending) }
+    deliver(request.origin, reply)
   }
 
-  func answer(_ origin: Origin, _ reply: Reply) {
+  func deliver(_ origin: Origin, _ reply: Reply) {
     lane.statistics.replies += 1
-    answerBytes += reply.body.count
+    replyBytes += reply.body.count
     switch origin {
     case .client(let id): lane.effects.replies.append((id, reply))
-    case .peer(_, let id): send(.forwardReply(id: id, .answered(reply.fitting)), to: origin)
+    case .peer(_, let id): send(.forwardReply(id: id, .answered(reply.limitedForForwarding)), to: origin)
     case .part(let handle, let number): gathered(handle, number, reply)
     case .freshness, .timestamps, .closing, .job, .whole: lane.hooks.internalReply(origin, reply)
     }
@@ -234,13 +240,13 @@ final class RequestRouter {
         wheel.add(handle, deadline: request.deadline)
         continue
       }
-      // It is there, though nobody leads it yet.
+      // The table exists, although it has no leader yet.
       if case .waitingForTable(let table) = request.stage {
         finish(handle, renderer.created(table))
         continue
       }
       lane.statistics.deadlinesMissed += 1
-      // What this turn has taken in is proposed at its end all the same.
+      // A batched command is still proposed at the end of the turn.
       let executed = request.stage == .batched || request.stage.mayHaveExecuted(write: request.operation.isWrite)
       finish(
         handle, Reply(expired(request, executed: executed && !isStaging(handle, replicaSet.replica(request.shard)))))
@@ -257,18 +263,19 @@ final class RequestRouter {
     guard let request = requests[handle], case .forwarded(let target) = request.stage else { return }
     switch outcome {
     case .answered(let reply):
-      // A read that was sent on may still be answered by whom it was sent to first.
+      // A rerouted read may also accept the reply of its earlier target.
       if target == node || !request.operation.isWrite { finish(handle, reply) }
     case .notLeader:
       guard target == node else { return }
       requests.setStage(.waitingForLeader, of: handle)
       if case .timestamps = request.origin, detour == node { detour = nil }
-      // Asked again when this node learns of a leader; at once if it knows of another one already.
+      // Retry now if another leader is known, and otherwise when one becomes known.
       if let leader = replicaSet.replica(request.shard)?.leader, leader != node { route(handle) }
     }
   }
 
-  /// A write that was sent and not answered is sent again only with an idempotency key; a read is.
+  /// Handles the forwarded requests after a link has closed. Reads and idempotent writes are resent; other writes fail
+  /// with an unknown outcome.
   func abandonForwards(to node: NodeID) {
     for handle in requests.handles(where: { $0.stage == .forwarded(node) }) {
       guard let request = requests[handle], !maybeResend(handle, request) else { continue }
@@ -281,8 +288,8 @@ final class RequestRouter {
     }
   }
 
-  /// The shard has another leader: reads follow it, writes get a short time for the old one's answer. If nothing was heard of that one
-  /// for as long as it takes to replace a leader, they do not wait for it: it is cut off, or stands still.
+  /// Handles a change of leader. Reads are rerouted, and writes wait briefly for the old leader's reply. They do not
+  /// wait if the old leader has been silent for an election timeout, because it is then partitioned or paused.
   func leaderChanged(_ replica: Replica, to leader: NodeID) {
     if replica === lane.system { detour = nil }
     guard requests.count > 0 else { return }
@@ -299,7 +306,7 @@ final class RequestRouter {
         continue
       }
       guard peerSet.isHeard(old) else {
-        let why = "\(old) fell silent after the request was sent to it, and \(leader) leads now."
+        let why = "\(old) stopped responding after the request was sent to it, and \(leader) is now the leader."
         finish(handle, Reply(.outcomeUnknown(why)))
         continue
       }
@@ -315,8 +322,8 @@ final class RequestRouter {
 
   func awaitRoutes() { routing.dueAt = lane.now }
 
-  /// At the end of a turn.
-  func routeAgain() {
+  /// Retries the requests that wait for a route or a leader. Called at the end of a turn.
+  func retryRouting() {
     routing.dueAt = .never
     guard requests.count > 0 else { return }
     for handle in requests.handles(where: { $0.stage == .waitingForRoute || $0.stage == .waitingForLeader }) {
@@ -327,7 +334,7 @@ final class RequestRouter {
     }
   }
 
-  /// Its shard does not have its rows. False: that is for the node to hear from which it came.
+  /// Schedules a retry after a stale route. Returns false for a forwarded request, which its sender must reroute.
   private func awaitRoute(_ handle: RequestHandle) -> Bool {
     guard let request = requests[handle] else { return true }
     if case .peer = request.origin { return false }
@@ -339,9 +346,9 @@ final class RequestRouter {
     return true
   }
 
-  // MARK: Reads in parts
+  // MARK: Scatter-gather reads
 
-  /// True when it is a lookup in several shards, which is under way now.
+  /// Starts a lookup that spans several shards. Returns false for any other request.
   private func scatter(_ handle: RequestHandle, _ request: PendingRequest) -> Bool {
     guard let body = request.operation.lookupBody else { return false }
     if case .peer = request.origin { return false }
@@ -371,7 +378,7 @@ final class RequestRouter {
     }
   }
 
-  /// Each part ends by the deadline of the whole, so nothing of a gathering stays behind.
+  /// Collects the reply to one part. Every part ends by the parent's deadline, so no gathering is leaked.
   private func gathered(_ handle: RequestHandle, _ number: Int, _ part: Reply) {
     guard let gathering = routing.gatherings.removeValue(forKey: handle), let request = requests[handle],
       case .gathering(let left) = request.stage
@@ -381,10 +388,10 @@ final class RequestRouter {
     }
     var reply = part
     if let age = part.staleness {
-      gathering.moment = min(gathering.moment, Instant(nanoseconds: lane.now.nanoseconds - age.rawValue))
+      gathering.freshAt = min(gathering.freshAt, Instant(nanoseconds: lane.now.nanoseconds - age.rawValue))
     }
     if case .follower = request.operation, part.problem?.retry ?? .never == .never {
-      reply.staleness = lane.now - gathering.moment
+      reply.staleness = lane.now - gathering.freshAt
     }
     guard let lookup = gathering.lookup, part.problem == nil else { return finish(handle, reply) }
     gathering.bodies[number] = part.body
@@ -399,15 +406,15 @@ final class RequestRouter {
     guard let body = lookup.gathered(gathering.bodies) else {
       return finish(handle, Reply(Problem(.internalError, "A shard's rows could not be read.")))
     }
-    // Each shard has shown a moment of its own, unless one was asked for.
-    reply.snapshot = if case .snapshot(let moment, _) = request.operation { moment } else { nil }
+    // Unless the request named a snapshot, each shard was read at its own timestamp.
+    reply.snapshot = if case .snapshot(let timestamp, _) = request.operation { timestamp } else { nil }
     reply.body = body
     finish(handle, reply)
   }
 
   // MARK: - Changes of leader and detours to the oracle
 
-  /// Routes the requests again that waited at a replica which no longer leads.
+  /// Reroutes the requests that were waiting at a replica that no longer leads.
   func rerouteStuck(at replica: Replica) {
     guard requests.count > 0 else { return }
     let stuck = requests.handles { request in
@@ -419,15 +426,15 @@ final class RequestRouter {
       }
     }
     for handle in stuck {
-      // Whoever leads next has to see anew to what was prepared here.
+      // The next leader has to redo the preparation.
       requests.setPrepared(handle, false)
       route(handle)
     }
   }
 
-  /// The answer to a forwarded request may never come. False when it has no idempotency key.
+  /// Resends a forwarded request whose reply may never arrive. Returns false if it has no idempotency key.
   func maybeResend(_ handle: RequestHandle, _ request: PendingRequest) -> Bool {
-    guard case .once = request.operation else { return false }
+    guard case .idempotent = request.operation else { return false }
     requests.setResent(handle)
     requests.setStage(.waitingForLeader, of: handle)
     route(handle)
@@ -439,20 +446,22 @@ final class RequestRouter {
 
   /// Sends the pending timestamp request again through the next peer.
   func tryNextDetour() {
-    let ways = peerSet.peers.map(\.node).filter { peerSet.isHeard($0) && $0 != detour ?? lane.system.leader }
+    let candidates = peerSet.peers.map(\.node).filter { peerSet.isHeard($0) && $0 != detour ?? lane.system.leader }
     detours += 1
-    detour = ways.isEmpty ? nil : ways[detours % ways.count]
+    detour = candidates.isEmpty ? nil : candidates[detours % candidates.count]
     directAt = lane.now + .seconds(10)
     for handle in requests.handles(where: { if case .timestamps = $0.origin { true } else { false } }) { route(handle) }
   }
 
-  /// Nil: straight to its leader. Of that a node hears nothing that has left the system's shard.
-  private var wayToOracle: NodeID? {
-    guard detour == nil, lane.system.isNobody else { return detour }
+  /// The peer that relays timestamp requests, or nil to send them directly. A node that has left the system shard no
+  /// longer learns its leader and needs a relay.
+  private var oracleRelay: NodeID? {
+    guard detour == nil, lane.system.isRemovedWithoutLeader else { return detour }
     return lane.system.raft.successors.map(\.node).first(where: peerSet.isHeard)
   }
 
-  /// Whether another node's request is passed on to the oracle. Never in a circle: a leader that is none any more knows of a later one.
+  /// Returns whether to relay a peer's request to the oracle. Relaying cannot loop, because a former leader only knows
+  /// of later leaders.
   func relays(_ operation: Operation, of node: NodeID) -> Bool {
     guard case .takeTimestamps = operation, let leader = lane.system.leader else { return false }
     return leader != node
@@ -460,7 +469,7 @@ final class RequestRouter {
 
   /// Ends every request that needs a shard, because the node is closing.
   func finishAllAtClose() {
-    for handle in requests.handles(where: { !$0.operation.isAboutNodes }) { finishAtClose(handle) }
+    for handle in requests.handles(where: { !$0.operation.isNodeLevel }) { finishAtClose(handle) }
   }
 
   private func finishAtClose(_ handle: RequestHandle) {
@@ -473,8 +482,8 @@ final class RequestRouter {
           ? .outcomeUnknown("The node stopped.") : .draining(leader: replicaSet.replica(request.shard)?.leaderName)))
   }
 
-  /// Somebody leads the table: whoever created it can write to it.
-  func tableLed(_ replica: Replica) {
+  /// Finishes the requests that created the table, which is writable now that it has a leader.
+  func tableGotLeader(_ replica: Replica) {
     guard requests.count > 0, replica !== lane.system else { return }
     let table = TableID(of: replica.shard)
     for handle in requests.handles(where: { $0.stage == .waitingForTable(table) }) {
@@ -486,18 +495,19 @@ final class RequestRouter {
     replicaSet.replica(shard)?.leader.flatMap { $0 == lane.settings.me.node || peerSet.isHeard($0) ? $0 : nil }
   }
 
-  /// Without the system's shard no request finds a leader here any more, whatever its table.
-  func nobodyIsKnown(_ replica: Replica) {
+  /// Reroutes the waiting requests of a removed replica that knows no leader. For the system shard this affects the
+  /// requests of all tables.
+  func leaderUnknownAfterRemoval(_ replica: Replica) {
     routeWaiting(replica === lane.system ? nil : replica)
   }
 
-  /// A client that routes itself has asked the wrong node.
+  /// Redirects a client that does its own routing and has contacted the wrong node.
   private func redirect(_ handle: RequestHandle, _ operation: Operation, to leader: NodeID) {
     lane.statistics.redirected += 1
     var problem = Problem(
-      .wrongNode, "Nothing was executed. Ask \(leader), or leave `fs-route` out to have it sent there.")
+      .wrongNode, "The request was not executed. Send it to \(leader), or omit `fs-route` to have it forwarded.")
     (problem.leader, problem.table, problem.epoch) = (
-      leader.description, operation.table, lane.system.presentVersion.rawValue
+      leader.description, operation.table, lane.system.latestVersion.rawValue
     )
     finish(handle, Reply(problem))
   }

@@ -3,26 +3,26 @@ import FSSchema
 import FSStore
 import FSTables
 
-/// Who waits for the answer.
+/// The recipient of a request's reply.
 enum Origin: Equatable, Sendable {
   /// A client of this node.
   case client(RequestID)
   /// Another node that forwarded its client's request.
   case peer(NodeID, id: UInt64)
-  /// This node: it asks the shard's leader how far the log is, at this moment.
-  case freshness(ShardID, asked: Instant)
-  /// This node, for timestamps.
+  /// This node, probing the shard leader's latest version. `sentAt` is the time of the probe.
+  case freshness(ShardID, sentAt: Instant)
+  /// This node, requesting timestamps.
   case timestamps
-  /// This node, as the leader of the system's shard: a table that is being dropped is to take no commands any more.
+  /// This node as the system shard's leader, closing a shard of a dropped table to further commands.
   case closing(ShardID)
-  /// The same, for a job, in this term.
+  /// This node as the system shard's leader, running a step of a job in the given term.
   case job(UInt64, Term)
-  /// A part of a client's read, by its number.
+  /// The numbered part of a client's read.
   case part(of: RequestHandle, Int)
-  /// A request that is answered when all its parts are.
+  /// A request that continues once all its sub-requests have finished.
   case whole(RequestHandle)
 
-  var isOfNode: Bool {
+  var isInternal: Bool {
     switch self {
     case .client, .peer, .part: false
     default: true
@@ -30,43 +30,43 @@ enum Origin: Equatable, Sendable {
   }
 }
 
-/// Where a request that could not be answered at once stands.
+/// The state of a pending request.
 enum RequestStage: Equatable {
-  /// Nobody is known to lead, or whoever was asked did not. Nothing was executed.
+  /// No leader is known, or the node that was tried is not the leader. Nothing was executed.
   case waitingForLeader
-  /// Its rows were not where the catalog has them. Nothing was executed.
+  /// The shard named by the catalog does not own the rows. Nothing was executed.
   case waitingForRoute
-  /// So many parts of the read are not answered.
+  /// This many parts of the read are outstanding.
   case gathering(Int)
-  /// This node leads; a round confirms it, then the request runs (again).
+  /// Waits for a read-index round on this leader, and then runs (again).
   case waitingForRead
-  /// Runs when the replica has applied through the index.
+  /// Runs when the replica has applied the index.
   case waitingForApply(LogIndex)
-  /// Runs here as soon as it is known how old the applied state is.
+  /// Runs locally once the staleness of the applied state is known.
   case waitingForFreshness
-  /// Runs again when the page has come.
+  /// Runs again when the page is loaded.
   case waitingForPage(PageID)
   /// A large batch waits for its turn, or for its next step. Nothing was executed.
   case waitingToStage
-  /// Its command is in the entry that the end of the turn proposes, if the node does not fail before. Nothing was executed yet.
+  /// The command is batched and will be proposed unless the node fails first. Nothing was executed yet.
   case batched
-  /// Its command is in the log of this leader: from here only its result says what became of it.
+  /// The command is in this leader's log. Only applying it reveals the outcome.
   case appended(LogIndex)
   /// A large request waits for credit in the leader's `ForwardWindow`. Nothing was executed.
   case waitingToForward
-  /// Sent to the node that leads.
+  /// Sent to the leader.
   case forwarded(NodeID)
-  /// Raft hands the leadership over; the new leader answers.
+  /// Raft is transferring leadership, and the new leader will reply.
   case transferring
-  /// Other nodes were asked how they are.
+  /// Waits for the status of other nodes.
   case waitingForStatus
-  /// Other shards have something to do first; so many have not answered.
+  /// Waits for this many sub-requests to other shards.
   case waitingForParts(Int)
-  /// A read of a moment that may be newer than all that is applied: a timestamp says.
+  /// A read whose timestamp may be newer than the applied state waits for a timestamp from the oracle.
   case waitingForTimestamp
-  /// The table is created, and nobody leads it yet.
+  /// The table was created but has no leader yet.
   case waitingForTable(TableID)
-  /// The table is dropped, and not gone yet.
+  /// The table was dropped but is not removed yet.
   case waitingForRemoval(TableID)
 
   var isProposed: Bool {
@@ -76,7 +76,7 @@ enum RequestStage: Equatable {
     }
   }
 
-  /// What a missed deadline means for the request.
+  /// Returns whether a request that ends in this stage may have been executed.
   func mayHaveExecuted(write: Bool) -> Bool {
     switch self {
     case .appended, .waitingForTable, .waitingForRemoval: true
@@ -89,28 +89,28 @@ enum RequestStage: Equatable {
 struct PendingRequest {
   var origin: Origin
   var deadline: Instant
-  /// Whose leader decides about it.
+  /// The shard whose leader executes the request.
   var shard: ShardID
   var operation: Operation
   var stage: RequestStage
-  /// A read that missed a page goes on from here.
+  /// The progress of a read that missed a page.
   var partial: PartialRead?
-  /// Whoever sent it here did not know the table: it may be sent on.
-  var isPassedOn = false
-  /// Other shards have done what comes first; or it is known what is the newest moment.
+  /// Whether a peer's request may be forwarded again, for example because the peer did not know the table.
+  var mayForward = false
+  /// Whether the preparatory step is done: the shards hold their versions, or the read timestamp is closed.
   var isPrepared = false
-  /// A write that was sent to a leader, whose answer is not waited for any more.
+  /// Whether the write was already sent to a leader whose reply is no longer awaited.
   var isResent = false
-  /// It is not to be forwarded.
+  /// Whether the client must be redirected instead of the request being forwarded.
   var isDirect = false
   /// See `Request.responseBytesMax`.
   var responseBytesMax = Int.max
 }
 
-/// Names one request for its life: 16 bits of the start's number, 28 bits of how often the slot was used, 20 bits of slot.
+/// Identifies a request: 16 bits of boot number, 28 bits of slot generation and 20 bits of slot index.
 ///
-/// A name is not used again, by a later start of the node neither: a request that was forwarded may be answered when the process
-/// that sent it is gone, and whoever waits there now has asked something else.
+/// Handles are not reused, even across restarts. The reply to a forwarded request can arrive after the sending process
+/// has exited, and must not be matched to a new request.
 struct RequestHandle: Hashable, Sendable {
   static let slotBits: UInt64 = 20
   static let generationBits: UInt64 = 28
@@ -124,7 +124,7 @@ struct RequestHandle: Hashable, Sendable {
   var slot: Int { Int(rawValue & (1 << Self.slotBits - 1)) }
 }
 
-/// The requests that wait, in slots that are used again. Bounded in number and bytes.
+/// The pending requests, in reusable slots. Limited in count and in bytes.
 struct RequestTable {
   private struct Slot {
     var generation: UInt64
@@ -135,27 +135,29 @@ struct RequestTable {
   private var free: [Int] = []
   private(set) var count = 0
   private(set) var bytes = 0
-  /// Of answers that are printed in part.
+  /// The size of the partial output of waiting reads.
   private(set) var partialBytes = 0
-  private static let ownMax = 1 << 15
+  private static let internalMax = 1 << 15
   private let countMax: Int
   private let bytesMax: Int
   private let boot: UInt64
 
-  /// `boot` is the number of the node's start.
+  /// Creates an empty table. `boot` is the node's boot number.
   init(countMax: Int, bytesMax: Int, boot: UInt64) {
-    precondition(countMax + Self.ownMax <= 1 << RequestHandle.slotBits, "a handle names any slot")
+    precondition(countMax + Self.internalMax <= 1 << RequestHandle.slotBits, "a handle can address every slot")
     self.countMax = countMax
     self.bytesMax = bytesMax
     self.boot = boot
   }
 
-  /// Nil when the table is full: the request is refused, nothing was done.
+  /// Inserts a request, or returns nil if the table is full.
   mutating func insert(_ request: PendingRequest) -> RequestHandle? {
     let size = request.operation.byteCount
-    // Clients' requests wait for what the node asks by itself: those few are never too many.
-    let isOwn = request.origin.isOfNode
-    guard count < countMax + (isOwn ? Self.ownMax : 0), isOwn || bytes + size <= bytesMax else { return nil }
+    // Client requests depend on internal ones, so the few internal requests have their own allowance.
+    let isInternal = request.origin.isInternal
+    guard count < countMax + (isInternal ? Self.internalMax : 0), isInternal || bytes + size <= bytesMax else {
+      return nil
+    }
     let slot: Int
     if let reused = free.popLast() {
       slot = reused
@@ -173,10 +175,10 @@ struct RequestTable {
     RequestHandle(slot: slot, generation: slots[slot].generation, boot: boot)
   }
 
-  /// The request, or nil when it was answered already.
+  /// The request, or nil if it has finished.
   subscript(handle: RequestHandle) -> PendingRequest? { holds(handle) ? slots[handle.slot].request : nil }
 
-  /// A slot has the handle's generation exactly while the request is in it.
+  /// A slot's generation matches the handle exactly while the request occupies the slot.
   private func holds(_ handle: RequestHandle) -> Bool {
     handle.slot < slots.count && self.handle(handle.slot) == handle
   }
@@ -192,7 +194,7 @@ struct RequestTable {
     slots[handle.slot].request?.partial = partial
   }
 
-  /// What a read has printed, and nobody else holds: it goes on in the same memory.
+  /// Moves a read's partial output out of the table, so that the read can append to it without a copy.
   mutating func takePartial(of handle: RequestHandle) -> PartialRead? {
     guard holds(handle), let partial = slots[handle.slot].request?.partial.take() else { return nil }
     partialBytes -= partial.body.count
@@ -209,13 +211,13 @@ struct RequestTable {
     slots[handle.slot].request?.isResent = true
   }
 
-  /// It is about another shard than was thought.
+  /// Reassigns a request to another shard and resets its progress.
   mutating func move(_ handle: RequestHandle, to shard: ShardID) {
     guard holds(handle) else { return }
     _ = takePartial(of: handle)
     setPrepared(handle, false)
     slots[handle.slot].request?.shard = shard
-    slots[handle.slot].request?.isPassedOn = true
+    slots[handle.slot].request?.mayForward = true
   }
 
   mutating func shorten(_ handle: RequestHandle, to deadline: Instant) {
@@ -233,7 +235,7 @@ struct RequestTable {
     return request
   }
 
-  /// The handles of all requests for which `matches` holds, in slot order. For rare events: looks at every slot.
+  /// Returns the handles of all matching requests, in slot order. Scans every slot, so use it only for rare events.
   func handles(where matches: (PendingRequest) -> Bool) -> [RequestHandle] {
     var found: [RequestHandle] = []
     for (index, slot) in slots.enumerated() {
@@ -245,11 +247,11 @@ struct RequestTable {
   }
 }
 
-/// Deadlines of requests in buckets of 20 ms, so that setting one costs nothing and most are never looked at again.
-/// A deadline is met late by at most one bucket.
+/// A timing wheel of request deadlines with 20 ms buckets. Adding a deadline is cheap, and it fires at most one bucket
+/// late.
 struct DeadlineWheel {
   static let bucket = Nanoseconds.milliseconds(20)
-  /// 123 s: more than the longest deadline that the API allows.
+  /// Covers 123 s, which is more than the longest deadline that the API allows.
   private static let bucketCount: UInt64 = 6144
   private var buckets: [[RequestHandle]]
   private var nextBucket: UInt64
@@ -261,19 +263,19 @@ struct DeadlineWheel {
   }
 
   mutating func add(_ handle: RequestHandle, deadline: Instant) {
-    // Rounded up, so that nothing is called late before it is.
+    // Round up, so that no request expires early.
     let wanted = deadline.nanoseconds / Self.bucket.rawValue + 1
     let number = min(max(wanted, nextBucket), nextBucket + Self.bucketCount - 1)
     buckets[Int(number % Self.bucketCount)].append(handle)
     count += 1
   }
 
-  /// When to look again; never while nothing waits.
+  /// The time of the next bucket, or `.never` if the wheel is empty.
   var nextDeadline: Instant {
     count == 0 ? .never : Instant(nanoseconds: nextBucket * Self.bucket.rawValue)
   }
 
-  /// Takes out all handles whose bucket has passed; most were answered long ago.
+  /// Removes and returns the handles of all elapsed buckets. Most of those requests have already finished.
   mutating func expire(at now: Instant) -> [RequestHandle] {
     let current = now.nanoseconds / Self.bucket.rawValue
     var due: [RequestHandle] = []

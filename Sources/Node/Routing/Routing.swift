@@ -2,13 +2,14 @@ import FSPrimitives
 import FSSchema
 import FSTables
 
-// Requests to tables of several shards. The node that a client has asked routes by its catalog; the shard decides by its own span. Where they
-// differ nothing is executed, and that node tries again until its catalog has caught up: no client hears of a stale route.
+// Routing for tables with several shards. The node that received a request routes it by its catalog, and the shard
+// checks it against its own span. If they disagree, nothing is executed, and the node retries until its catalog has
+// caught up. Clients never see a stale route.
 
 struct Routing {
-  /// When requests are tried again that wait for a route or a leader.
+  /// When the requests that wait for a route or a leader are retried.
   var dueAt = Instant.never
-  /// By the request that they answer. Only looked up.
+  /// The scattered reads, by their client request. Never iterated.
   var gatherings: [RequestHandle: Gathering] = [:]
   /// One for each peer to which a large request has been forwarded.
   private(set) var forwardWindows: [ForwardWindow] = []
@@ -22,33 +23,34 @@ struct Routing {
   }
 }
 
-/// A read that is answered by others: a lookup by those of its shards, or a follower's read by the leader, as there is no replica here.
+/// A read that is served by sub-requests: a lookup that spans shards, or a follower read that goes to the leader
+/// because there is no usable local replica.
 final class Gathering {
   let lookup: ScatteredLookup?
-  /// Everything that was acknowledged before is shown.
-  var moment: Instant
+  /// The result reflects every write acknowledged before this time.
+  var freshAt: Instant
   var bodies: [[UInt8]]
   var bytes = 0
 
   init(_ lookup: ScatteredLookup?, at now: Instant) {
-    (self.lookup, moment, bodies) = (lookup, now, Array(repeating: [], count: lookup?.count ?? 1))
+    (self.lookup, freshAt, bodies) = (lookup, now, Array(repeating: [], count: lookup?.count ?? 1))
   }
 }
 
 extension Reply {
-  /// Other nodes take payloads of 20 MiB.
+  /// Peers accept payloads of up to 20 MiB.
   private static let forwardedBytesMax = 18 << 20
 
-  /// What is too long for another node would end its link.
-  var fitting: Reply {
+  /// This reply, or an error if it is so large that the peer would close the link.
+  var limitedForForwarding: Reply {
     guard body.count > Self.forwardedBytesMax else { return self }
     return Reply(
-      Problem(.tooLarge, "The answer has \(body.count) bytes, too many to be passed on: ask the leader itself."))
+      Problem(.tooLarge, "The response is too large to forward (\(body.count) bytes). Send the request to the leader."))
   }
 }
 
 extension Reply {
-  /// Between nodes only.
+  /// Used only between nodes.
   static let staleRoute = Reply(Problem(.wrongNode, "The rows are in another shard."))
 
   /// The reply to a lookup that exceeded its response limit. Its size is unknown, so the next limit is four times as large.
@@ -70,7 +72,7 @@ extension Operation {
 
   func withLookup(_ body: [UInt8]) -> Operation {
     switch self {
-    case .snapshot(let moment, _): .snapshot(moment, .lookup(body: body))
+    case .snapshot(let timestamp, _): .snapshot(timestamp, .lookup(body: body))
     case .follower: .follower(.lookup(body: body))
     default: .lookup(body: body)
     }
@@ -78,13 +80,14 @@ extension Operation {
 }
 
 extension Reply {
-  /// That the second try was not executed says nothing of the first.
+  /// The reply for a write that was resent. A failed retry says nothing about the first attempt, so the outcome becomes
+  /// unknown.
   var afterResending: Reply {
     #if PLANTED_BUGS
       if PlantedBug.resendForgotten.isPlanted { return self }
     #endif
     guard let problem, problem.retry != .never || problem.code == .tableNotFound else { return self }
-    let detail = "A leader got the request and did not answer; the next try ended with `\(problem.code.name)`. "
-    return Reply(Problem(.outcomeUnknown, detail + "Repeat it with the same idempotency key to find out."))
+    let detail = "A leader received the request but did not reply, and the retry failed with `\(problem.code.name)`. "
+    return Reply(Problem(.outcomeUnknown, detail + "Retry with the same idempotency key to learn the outcome."))
   }
 }

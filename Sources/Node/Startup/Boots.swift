@@ -1,26 +1,28 @@
 import FSJournal
 import FSPrimitives
 
-/// The starts of a data directory: the file `boots`, replaced as a whole at each start before anything happens in its name, and
-/// again when its start block is durable. From then on a log that ends before that start has lost a file.
+/// The boot history of a data directory, stored in the file `boots`.
 ///
-/// A start has a number, one above the last, and a random nonce. Two directories that were copied from one another have
-/// lists that part, so a peer that remembers the last pair it accepted can tell them (DiskFencing.swift).
+/// The file is replaced atomically at each boot, before the boot has any other effect, and again when the boot's start
+/// block is durable. From then on, a log that ends before that boot must have lost a file.
+///
+/// Each boot has a number, one above the previous, and a random nonce. The histories of a directory and its copy
+/// diverge, so a peer that remembers the last pair it accepted can distinguish them (DiskFencing.swift).
 ///
 ///     offset  size  field
 ///          0     7  magic "FSboots"
 ///          7     1  format version, the digit 3
 ///          8     8  data directory id
-///         16     8  boot number of the last start whose start block is durable; 0 for none
-///         24     4  the log's file that it was written to
-///         28     4  count of starts
-///         32     …  for each: boot number u64, nonce u64, the last block that it found in the log u64 (not in format 2)
-///          …     4  CRC-32C of all before
+///         16     8  number of the last boot whose start block is durable; 0 for none
+///         24     4  the log file that contains that block
+///         28     4  number of boots
+///         32     …  for each: boot number u64, nonce u64, last log block found u64 (not in format 2)
+///          …     4  CRC-32C of all preceding bytes
 package struct Boots: Equatable, Sendable {
   package struct Boot: Equatable, Sendable {
     package var number: UInt64
     package var nonce: UInt64
-    /// The sequence of the last block that it found in the log; the greatest number where that is not known.
+    /// The sequence of the last block that this boot found in the log; `.max` if unknown.
     package var foundSequence = UInt64.max
     package init(number: UInt64, nonce: UInt64) {
       self.number = number
@@ -28,16 +30,16 @@ package struct Boots: Equatable, Sendable {
     }
   }
 
-  /// Older pairs are dropped beyond this; peers remember only the last that they accepted.
+  /// The maximum number of boots. Older ones are dropped; peers remember only the last one that they accepted.
   package static let countMax = 4096
-  /// Of the encoded list.
+  /// The maximum size of the encoded history.
   package static let bytesMax = 36 + 24 * countMax
   private static let magic = Array("FSboots".utf8)
   private static let version = UInt8(ascii: "3")
 
   package var directory: UInt64
   package private(set) var list: [Boot]
-  /// The last start whose start block is durable.
+  /// The last boot whose start block is durable.
   package private(set) var opened: OpenedStart?
 
   package init(directory: UInt64) {
@@ -47,7 +49,7 @@ package struct Boots: Equatable, Sendable {
 
   package var last: Boot? { list.last }
 
-  /// Adds the next start. Make the encoded list durable before doing anything in its name.
+  /// Adds the next boot. The encoded history must be durable before the boot has any other effect.
   package mutating func add(nonce: UInt64) -> Boot {
     let boot = Boot(number: (list.last?.number ?? 0) + 1, nonce: nonce)
     list.append(boot)
@@ -55,19 +57,19 @@ package struct Boots: Equatable, Sendable {
     return boot
   }
 
-  /// Adds the next start, as `add` does, and says what a node is opened with.
+  /// Adds the next boot, like `add`, and returns the information needed to open a node.
   package mutating func begin(nonce: UInt64, peers: PeerMemory) -> NumberedStart {
     var start = NumberedStart(add(nonce: nonce), opened: opened)
     (start.earlier, start.peers) = (list.dropLast(), peers)
     return start
   }
 
-  /// Recovery has ended: the last start found the log through the block with this sequence.
+  /// Records the sequence of the last block that recovery found in the log.
   package mutating func noteFound(_ sequence: UInt64) { list[list.count - 1].foundSequence = sequence }
 
-  /// The start block of the last start is durable.
+  /// Records that the start block of the current boot is durable.
   package mutating func noteOpened(_ start: OpenedStart) {
-    precondition(start.boot == last?.number, "the start that is under way")
+    precondition(start.boot == last?.number, "only the current boot can be marked as opened")
     opened = start
   }
 
@@ -88,16 +90,16 @@ package struct Boots: Equatable, Sendable {
     let body = Array(bytes[..<(bytes.count - 4)])
     let expected = crc32c(body)
     self = try decode(bytes) { (reader) throws(DecodeError) in
-      guard try reader.readBytes(7).elementsEqual(Self.magic) else { throw .invalid("this is no list of starts") }
+      guard try reader.readBytes(7).elementsEqual(Self.magic) else { throw .invalid("not a boot history file") }
       let version: UInt8 = try reader.read()
       guard version == Self.version || version == Self.version - 1 else {
-        throw .invalid("a list of starts of another format")
+        throw .invalid("unsupported boot history format")
       }
       var boots = Boots(directory: try reader.read())
       let opened = OpenedStart(boot: try reader.read(), file: try reader.read())
       boots.list = try Self.readList(&reader, hasSequences: version == Self.version)
       guard opened.boot <= boots.list.last?.number ?? 0, (opened.boot == 0) == (opened.file == 0) else {
-        throw .invalid("a start that was opened and never counted")
+        throw .invalid("the opened boot is not in the boot history")
       }
       if opened.boot > 0 { boots.opened = opened }
       guard try reader.read(UInt32.self) == expected else { throw .invalid("its checksum does not match") }
@@ -114,26 +116,28 @@ package struct Boots: Equatable, Sendable {
 
   static func readList(_ reader: inout ByteReader, hasSequences: Bool = true) throws(DecodeError) -> [Boot] {
     let count: UInt32 = try reader.read()
-    guard count <= UInt32(countMax) else { throw .invalid("a list of starts over its limit") }
+    guard count <= UInt32(countMax) else { throw .invalid("too many entries in boot history") }
     var list: [Boot] = []
     for _ in 0..<count {
       var boot = Boot(number: try reader.read(), nonce: try reader.read())
       if hasSequences { boot.foundSequence = try reader.read() }
-      guard boot.number > list.last?.number ?? 0, boot.number < .max else { throw .invalid("starts that do not rise") }
+      guard boot.number > list.last?.number ?? 0, boot.number < .max else {
+        throw .invalid("boot numbers are not increasing")
+      }
       list.append(boot)
     }
     return list
   }
 }
 
-/// A start that has its number, and what those before it have left.
+/// A numbered boot, with the information that earlier boots left for it.
 package struct NumberedStart: Sendable {
   package let boot: Boots.Boot
-  /// The last one that has its start block.
+  /// The last boot whose start block is durable.
   package let opened: OpenedStart?
   var earlier: [Boots.Boot] = []
   var peers = PeerMemory()
 
-  /// Of a directory that no peer remembers; otherwise see `Boots.begin`.
+  /// Creates a boot of a directory that no peer remembers. Otherwise use `Boots.begin`.
   package init(_ boot: Boots.Boot, opened: OpenedStart? = nil) { (self.boot, self.opened) = (boot, opened) }
 }

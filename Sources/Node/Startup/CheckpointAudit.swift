@@ -45,7 +45,7 @@ package struct CheckpointAudit {
       let record = try ReplicaRecord(decoding: tree.metadata)
       records.append((tree.shard, record))
       // A split may have started to fill the tree of a placeholder replica.
-      guard pages.isSound, !record.isVacant else { return }
+      guard pages.isSound, !record.isPlaceholder else { return }
       problems += audit.differences(from: record.totals).map { "\(place): \($0)" }
     } catch { problems.append("\(place): invalid shard record: \(error.message)") }
   }

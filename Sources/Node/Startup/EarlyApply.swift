@@ -3,17 +3,18 @@ import FSRaft
 import FSStore
 import FSTables
 
-// At a start, entries that the log itself calls committed are applied while what stands behind them is still being read: reading waits
-// for the disk, applying for the processor. It is the same as what the loop would do with them later, and ends where it would have
-// to wait there: when the dirty pages want a checkpoint, when there is no room, or when too many pages are not in memory, since
-// the loop reads many of those at a time and this one at a time.
+// At startup, entries that the log marks as committed are applied while the rest of the log is still being read, which
+// overlaps CPU work with disk I/O. The result is the same as if the event loop applied them later.
+//
+// Early apply stops where the event loop would have to wait: when the dirty pages need a checkpoint, or when space runs
+// out. It also stops after too many page misses, because it reads one page at a time and the event loop reads many.
 
-/// One shard's state while that goes on.
+/// The state of one shard during early apply.
 final class EarlyShard {
   let machine: ShardMachine
-  /// Of the checkpoint, or of a table that was created since.
+  /// The initial record: from the checkpoint, or that of a table created since.
   let begun: ReplicaRecord
-  /// What is applied by now.
+  /// The record as of the last applied command.
   private(set) var record: ReplicaRecord
 
   init(_ machine: ShardMachine, _ record: ReplicaRecord) {
@@ -25,7 +26,7 @@ final class EarlyShard {
   }
 
   fileprivate func applied(_ ordinal: UInt32, _ version: Timestamp) {
-    (record.appliedOrdinal, record.presentVersion) = (ordinal, version)
+    (record.appliedOrdinal, record.latestVersion) = (ordinal, version)
   }
 
   var state: ReplicaRecord {
@@ -36,7 +37,7 @@ final class EarlyShard {
 }
 
 final class EarlyApply {
-  /// Pages that are read here, one after the other.
+  /// The maximum number of synchronous page reads.
   private static let loadsMax = 64
 
   private(set) var shards: [ShardID: EarlyShard]
@@ -47,7 +48,7 @@ final class EarlyApply {
   private let lookahead = Lookahead()
   private var loads = 0
 
-  /// `load` brings a page into memory; false when it cannot.
+  /// `load` reads a page into memory and returns false if it fails.
   init(
     _ shards: [ShardID: EarlyShard], _ system: EarlyShard, _ me: Member, _ store: Store,
     load: @escaping (PageMissing) -> Bool
@@ -59,9 +60,10 @@ final class EarlyApply {
     self.load = load
   }
 
-  /// Applies the next entry of a shard. False when that is for later, with what follows; some of its commands may be applied.
+  /// Applies the next entry of a shard. Returns false if this entry and the following ones are left to the event loop;
+  /// some of its commands may have been applied.
   func take(_ id: ShardID, _ entry: Entry) -> Bool {
-    guard let shard = shards[id] ?? begin(id), !shard.record.isVacant else { return false }
+    guard let shard = shards[id] ?? begin(id), !shard.record.isPlaceholder else { return false }
     precondition(entry.index == shard.record.appliedIndex.next, "entries are applied in order, each once")
     guard store.statistics.dirtyPages < store.dirtyPagesMax, entry.kind != .command || applyCommands(of: entry, shard)
     else { return false }
@@ -69,10 +71,12 @@ final class EarlyApply {
     return true
   }
 
-  /// A table that was created after the checkpoint.
+  /// Creates the first shard of a table that was created after the checkpoint.
   private func begin(_ id: ShardID) -> EarlyShard? {
     let catalog = system.machine.catalog
-    guard let home = catalog.shard(id), home.isFirst, let table = catalog.table(home.table) else { return nil }
+    guard let shardRecord = catalog.shard(id), shardRecord.isFirst, let table = catalog.table(shardRecord.table) else {
+      return nil
+    }
     let isReady = preparing { () throws(PrepareFailure) in
       defer { store.endWrite() }
       try store.prepareShard(id)
@@ -80,12 +84,12 @@ final class EarlyApply {
     }
     guard isReady else { return nil }
     let shard = EarlyShard(
-      ShardMachine(table, shard: id, beside: system.machine), ReplicaRecord.bootstrap(home, on: me))
+      ShardMachine(table, shard: id, beside: system.machine), ReplicaRecord.bootstrap(shardRecord, on: me))
     shards[id] = shard
     return shard
   }
 
-  /// True when all of them are applied. An entry that cannot be read is left to the loop, which says so.
+  /// Returns true if all commands were applied. A malformed entry is left to the event loop, which reports it.
   private func applyCommands(of entry: Entry, _ shard: EarlyShard) -> Bool {
     do throws(DecodeError) {
       var cursor = try EntryCursor(entry.payload, skipping: shard.record.appliedOrdinal)
@@ -93,7 +97,7 @@ final class EarlyApply {
       return try entry.payload.withBytes { raw throws(DecodeError) in
         while !cursor.isAtEnd {
           let range = try cursor.command(raw)
-          let ahead = try lookahead.look(from: cursor.ordinal, shard.machine.shard, store)
+          let ahead = try lookahead.prefetch(from: cursor.ordinal, shard.machine.shard, store)
           let version = cursor.version
           let command = UnsafeRawBufferPointer(rebasing: raw[range])
           var isSplit = false

@@ -4,17 +4,17 @@ import FSRaft
 import FSStore
 import FSTables
 
-// From files to a node: what happens between the start of a process and its first step. Synchronous, because nothing else
-// can happen before; nothing is changed on disk.
+// Opens a node from its files, between process start and the first turn. This is synchronous, because nothing else can
+// run yet, and it changes nothing on disk.
 
-/// The files of one lane, as they are read at start.
+/// Read access to the files of one lane at startup.
 package protocol LaneFiles: JournalSource {
   var pagesBytes: UInt64 { get }
   /// Fills `target` from the page file. Offset and count are multiples of 4096; `target` is aligned to 4096.
   func readPages(offset: UInt64, into target: UnsafeMutableRawBufferPointer) throws(JournalReadError)
 }
 
-/// Why a data directory is not opened. Nothing of it was changed.
+/// The reason why a data directory could not be opened. The directory is unchanged.
 package enum OpenError: Error, Sendable, CustomStringConvertible {
   case noPageFile
   case store(StoreError)
@@ -28,22 +28,22 @@ package enum OpenError: Error, Sendable, CustomStringConvertible {
 
   package var description: String {
     switch self {
-    case .noPageFile: "it holds no page file; `fscluster init` makes a cluster's data directories"
+    case .noPageFile: "it contains no page file; create the data directories of a cluster with `fscluster init`"
     case .store(let rejection): "the page file: \(rejection)"
     case .journal(let rejection): "the log: \(rejection)"
     case .page(let damage): "the page file: \(damage)"
-    case .unreadable(let offset, let errno): "the page file cannot be read at offset \(offset) (errno \(errno))"
-    case .record(let text): "the shard's record cannot be read: \(text)"
-    case .anotherNode(let found, let expected): "it belongs to node \(found), this is \(expected)"
-    case .anotherCluster(let found, let expected): "it belongs to cluster \(found), this is \(expected)"
+    case .unreadable(let offset, let errno): "could not read the page file at offset \(offset) (errno \(errno))"
+    case .record(let text): "could not read the shard record: \(text)"
+    case .anotherNode(let found, let expected): "it belongs to node \(found), not to \(expected)"
+    case .anotherCluster(let found, let expected): "it belongs to cluster \(found), not to \(expected)"
     case .outdated(let node, let me):
-      "\(node) knows a later state of it, so it is an old copy or a clone, or its disk lost writes. Stop the node, move its "
-        + "directory away, and let it come back as a learner: `fscluster join --name \(me)`"
+      "\(node) has seen a later state of it, so it is an old copy or a clone, or its disk lost writes. Stop the "
+        + "node, move its data directory away, and rejoin it as a learner with `fscluster join --name \(me)`"
     }
   }
 }
 
-/// Whose page file this is, from the first superblock that can be read. Compare before anything is written.
+/// Returns the page file's identity from the first readable superblock. Check it before writing anything.
 package func readIdentity(_ files: some LaneFiles) throws(OpenError) -> StoreIdentity {
   let pages = try readSuperblocks(files)
   for bytes in [pages.first, pages.second] {
@@ -58,28 +58,28 @@ package func readIdentity(_ files: some LaneFiles) throws(OpenError) -> StoreIde
       ? .damaged(first: .field("unreadable"), second: .field("unreadable")) : .foreign)
 }
 
-/// What a start finds of the shards.
+/// The shards found at startup.
 struct OpenedShards {
-  /// The system's first, then by number.
+  /// The system shard's replica, then the others by shard ID.
   var replicas: [Replica]
-  /// Logs of shards whose tables are not known yet: their creation is to be applied again.
+  /// The logs of shards that are not in the catalog yet, because their creation has to be applied again.
   var logs: [ShardID: RecoveredShard]
-  /// Trees of tables that are gone.
+  /// The shards that were removed but still have trees.
   var leftovers: [ShardID]
-  /// A snapshot took some shard's place.
+  /// Whether startup installed a snapshot of any shard.
   var hadSnapshot: Bool
-  /// Of the log, which some shards lack therefore.
+  /// Damaged parts of the log that were skipped, so that some shards lack entries.
   var losses: [JournalDamage] = []
-  /// What the log calls committed of the system's shard.
+  /// The last position of the system shard that the log marks as committed.
   var catalogCommitted: LogPosition?
 }
 
-/// What a shard holds when the node begins.
+/// The state of a shard at startup.
 struct RestoredState {
-  /// Of the checkpoint, or of the snapshot that is in its place.
+  /// The record of the checkpoint, or of the snapshot that replaced it.
   var record: ReplicaRecord
   var machine: ShardMachine
-  /// What is applied by now.
+  /// The record after early apply.
   var applied: ReplicaRecord
 
   init(record: ReplicaRecord, machine: ShardMachine, applied: ReplicaRecord? = nil) {
@@ -87,7 +87,7 @@ struct RestoredState {
   }
 }
 
-/// The parts of a lane that a start has read from its files.
+/// The parts of a lane that startup has read from its files.
 struct OpenedLane {
   let settings: NodeSettings
   let store: Store
@@ -110,7 +110,7 @@ enum Startup {
     let stored = try StoredShards(store, files)
     let journalIdentity = JournalIdentity(directory: identity.directory, lane: identity.lane, boot: start.boot.number)
     let early = EarlyApply(stored.shards, stored.system, settings.me, store) { missing in
-      do throws(OpenError) { try loadPage(missing, store, files) } catch { return false }  // the loop will say why
+      do throws(OpenError) { try loadPage(missing, store, files) } catch { return false }  // reported by the event loop
       return true
     }
     let recovered = try recover(files, journalIdentity, stored, start.opened, settings, skipsLostBlocks ? nil : early)
@@ -141,7 +141,8 @@ enum Startup {
     let checkpoints = stored.records.map {
       ShardCheckpoint(shard: $0.key, appliedIndex: $0.value.appliedIndex, hardState: $0.value.hardState)
     }
-    // Each shard has its share of the memory. What is left of a damaged log others may ask for.
+    // Each shard gets an equal share of the memory. A damaged log is not limited that way, because other nodes may
+    // request its remaining entries.
     let shares = early == nil ? 1 : max(1, checkpoints.count - 1)
     let share = settings.limits.recoveredBytesMax / shares
     do throws(JournalError) {
@@ -179,14 +180,15 @@ enum Startup {
     return opened
   }
 
-  /// The log says that a snapshot took the shard's place, and no checkpoint was made since: it stands beside the shard.
+  /// Installs a snapshot that the log records as installed but that no checkpoint includes as such. Its tree is still
+  /// stored under the shard's incoming ID.
   private static func install(
     _ position: LogPosition, _ shard: ShardID, _ system: ShardMachine, _ store: Store, _ files: some LaneFiles
   ) throws(OpenError) -> RestoredState {
     let bytes = try loading(store, files) { () throws(PageMissing) in try store.metadata(shard.incoming) }
     guard let bytes, let record = try? ReplicaRecord(decoding: bytes),
       record.appliedIndex == position.index, record.appliedTerm == position.term
-    else { throw .record("the log says that a snapshot of shard \(shard) was installed, and it is not there") }
+    else { throw .record("the log records an installed snapshot of shard \(shard), but the snapshot is missing") }
     let machine = machine(of: shard, record, beside: system)
     try loading(store, files) { () throws(PageMissing) in try machine.restore(store, from: shard.incoming) }
     try preparing(store, files) { () throws(PrepareFailure) in
@@ -196,7 +198,7 @@ enum Startup {
     return RestoredState(record: record, machine: machine)
   }
 
-  /// What executes a shard's commands, for a state that is there.
+  /// Returns the state machine for a shard's existing state.
   static func machine(of shard: ShardID, _ record: ReplicaRecord, beside system: ShardMachine) -> ShardMachine {
     guard shard != ShardID.system else { return ShardMachine(shard: shard, totals: record.totals) }
     return ShardMachine(
@@ -215,8 +217,8 @@ enum Startup {
       appliedTerm: record.appliedTerm, committedIndex: state.applied.appliedIndex,
       lastIndex: log?.lastIndex ?? record.appliedIndex, terms: log?.terms ?? [],
       configurations: log?.configurations ?? [], entries: log?.entries ?? [])
-    restored.capacity = record.isVacant ? .restoring : .ample
-    // Whoever has promised anything has a term on record.
+    restored.capacity = record.isPlaceholder ? .restoring : .ample
+    // A replica that has voted or acknowledged anything has a term on record.
     restored.isNew = shard != ShardID.system && restored.hardState.term == .zero
     (restored.lostThrough, restored.salvagedEntries) = (log?.lostThrough, log?.salvagedEntries ?? [])
     #if PLANTED_BUGS
@@ -224,7 +226,7 @@ enum Startup {
     #endif
     let seed = settings.seed ^ shard.rawValue &* 0x9E37_79B9_7F4A_7C15
     let raft = RaftGroup(
-      shard: shard, me: settings.me, settings: shard == ShardID.system ? settings.ofSystem : settings.ofTables,
+      shard: shard, me: settings.me, settings: shard == ShardID.system ? settings.systemRaft : settings.tableRaft,
       restored: restored,
       random: SeededRandom(seed: shard == ShardID.system ? settings.seed : seed), now: now)
     let replica = Replica(
@@ -234,13 +236,13 @@ enum Startup {
   }
 }
 
-/// The shards that a checkpoint has.
+/// The shards in a checkpoint.
 private struct StoredShards {
   private(set) var records: [ShardID: ReplicaRecord] = [:]
   private(set) var shards: [ShardID: EarlyShard] = [:]
   let system: EarlyShard
-  /// Snapshots that were on their way, or took their shards' places; and what is left of shards whose tables were gone already. No
-  /// checkpoint may ever have described those.
+  /// The trees of incoming snapshots, whether installed or not, and the remains of removed shards. These may have no
+  /// record in any checkpoint.
   private(set) var incoming: [ShardID] = []
 
   init(_ store: Store, _ files: some LaneFiles) throws(OpenError) {
@@ -255,7 +257,7 @@ private struct StoredShards {
         throw .record("shard \(shard): \(error.message)")
       }
     }
-    guard let record = records[ShardID.system] else { throw .record("shard \(ShardID.system) is not there") }
+    guard let record = records[ShardID.system] else { throw .record("shard \(ShardID.system) is missing") }
     let machine = ShardMachine(shard: ShardID.system, totals: record.totals)
     try loading(store, files) { () throws(PageMissing) in try machine.restore(store) }
     system = EarlyShard(machine, record)
@@ -271,7 +273,7 @@ private struct StoredShards {
   }
 }
 
-/// Runs `body` again and again, loading each page that it misses.
+/// Runs `body` until it succeeds, loading each page that it misses.
 private func loading<T>(
   _ store: Store, _ files: some LaneFiles, _ body: () throws(PageMissing) -> T
 ) throws(OpenError) -> T {
@@ -282,7 +284,7 @@ private func loading<T>(
   }
 }
 
-/// The same for a batch of changes.
+/// Like `loading`, for a batch of changes.
 private func preparing(
   _ store: Store, _ files: some LaneFiles, _ body: () throws(PrepareFailure) -> Void
 ) throws(OpenError) {
@@ -292,7 +294,7 @@ private func preparing(
       return try body()
     } catch {
       guard case .missing(let missing) = error else {
-        throw .record("the snapshot that was installed finds no room (\(error))")
+        throw .record("not enough space to install the snapshot (\(error))")
       }
       try loadPage(missing, store, files)
     }
@@ -300,10 +302,10 @@ private func preparing(
 }
 
 private func loadPage(_ missing: PageMissing, _ store: Store, _ files: some LaneFiles) throws(OpenError) {
-  let order = store.pageRead(for: missing)
-  let bytes = try readPage(files, order.fileOffset)
+  let read = store.pageRead(for: missing)
+  let bytes = try readPage(files, read.fileOffset)
   do throws(PageDamage) {
-    try bytes.withBytes { raw throws(PageDamage) in try store.pageLoaded(order, raw) }
+    try bytes.withBytes { raw throws(PageDamage) in try store.pageLoaded(read, raw) }
   } catch { throw .page(error) }
 }
 
@@ -325,8 +327,8 @@ private func readPage(_ files: some LaneFiles, _ offset: UInt64) throws(OpenErro
   return [UInt8](buffer)
 }
 
-/// The page file of a new lane: empty but for shard 1, whose record names the founders. For `init`; write it, then sync
-/// file and directory.
+/// Returns the page file of a new lane. It contains only shard 1, whose record names the initial voters. Used by
+/// `init`, which must write it and then sync the file and its directory.
 package func formatLane(identity: StoreIdentity, initialVoters: Configuration) -> [UInt8] {
   let (first, second) = Store.format(identity: identity)
   var image = first + second
@@ -350,28 +352,28 @@ package func formatLane(identity: StoreIdentity, initialVoters: Configuration) -
       store.endWrite()
       writeCheckpoint(of: store, to: &image)
     }
-  } catch { preconditionFailure("an empty store in memory opens and takes a shard: \(error)") }
+  } catch { preconditionFailure("could not create a shard in an empty in-memory store: \(error)") }
   return image
 }
 
-/// Runs one checkpoint to its end on a file in memory.
+/// Runs one complete checkpoint on an in-memory file.
 private func writeCheckpoint(of store: Store, to image: inout [UInt8]) {
-  var orders: [CheckpointEffect] = []
-  store.beginCheckpoint(into: &orders)
-  while !orders.isEmpty {
-    let order = orders.removeFirst()
-    switch order {
+  var effects: [CheckpointEffect] = []
+  store.beginCheckpoint(into: &effects)
+  while !effects.isEmpty {
+    let effect = effects.removeFirst()
+    switch effect {
     case .grow(let fileBytes):
       image.append(contentsOf: [UInt8](repeating: 0, count: Int(fileBytes) - image.count))
-      store.step(.grown, into: &orders)
+      store.step(.grown, into: &effects)
     case .writePage(let page, let offset):
       image.replaceSubrange(Int(offset)..<Int(offset) + Store.pageBytes, with: store.bytes(of: page))
-      store.step(.written(page), into: &orders)
-    case .sync: store.step(.synced, into: &orders)
-    case .awaitLog: store.step(.logDurable, into: &orders)
+      store.step(.written(page), into: &effects)
+    case .sync: store.step(.synced, into: &effects)
+    case .awaitLog: store.step(.logDurable, into: &effects)
     case .writeSuperblock(let page, let offset):
       image.replaceSubrange(Int(offset)..<Int(offset) + Store.pageBytes, with: store.bytes(of: page))
-      store.step(.superblockWritten, into: &orders)
+      store.step(.superblockWritten, into: &effects)
     case .shrink, .awaitDiskSpace, .finished, .failed: break
     }
   }

@@ -2,40 +2,40 @@ import FSPrimitives
 import FSRaft
 import FSTables
 
-/// What a checkpoint says of a shard besides its rows: the metadata of the shard in the store.
+/// The metadata that a checkpoint stores for a shard in addition to its rows.
 ///
 ///     offset  size  field
-///          0     1  format, 3
+///          0     1  format, 4
 ///          1     8  applied index
-///          9     4  applied ordinal: commands of the next entry that are applied too
+///          9     4  applied ordinal: the number of applied commands of the next entry
 ///         13     8  term of the applied index
 ///         21     8  timestamp of the last command applied
 ///         29    89  totals: state hash, rows, history
 ///        118     8  index of the configuration
 ///        126     4  length of the configuration, then the configuration
-///          …     1  flags: 1 the shard is closed, its table was dropped; 2 the rows are not those of the majority;
-///                        4 there is a promise; 8 there have been idempotency keys; 16 it is vacant; 32 there is a span
+///          …     1  flags: 1 closed (its table was dropped); 2 divergent; 4 has a promise;
+///                        8 has had idempotency keys; 16 placeholder; 32 has a span
 ///          …     8  term of the hard state
 ///          …     1  1 if a vote was cast; then node u32, incarnation u64
 ///          …    16  a promise: index, term (see `HardState`)
 ///          …     …  a `ShardSpan`
-///          …    16  of idempotency keys: clock, bytes
+///          …    16  idempotency key totals: clock, bytes
 package struct ReplicaRecord: Equatable, Sendable {
   package var appliedIndex: LogIndex
-  /// Commands of the entry behind `appliedIndex` that are applied too.
+  /// The number of applied commands of the entry after `appliedIndex`.
   package var appliedOrdinal: UInt32
   package var appliedTerm: Term
   /// The timestamp of the last command applied; zero before the first one.
-  package var presentVersion: Timestamp
+  package var latestVersion: Timestamp
   package var totals: ShardTotals
   package var configurationIndex: LogIndex
   package var configuration: Configuration
-  /// The table was dropped: the shard takes no commands any more.
+  /// Whether the table was dropped and the shard no longer accepts commands.
   package var isClosed = false
-  /// The rows are not those of the majority: others are to take their place, and nothing is answered from them.
-  package var isWrong = false
-  /// It has no rows here (Vacancy.swift).
-  package var isVacant = false
+  /// Whether the rows differ from the majority's. They must be replaced, and are not served.
+  package var isDivergent = false
+  /// Whether this node has no rows of the shard (Placeholder.swift).
+  package var isPlaceholder = false
   package var span = ShardSpan()
   package var hardState: HardState
 
@@ -48,14 +48,14 @@ package struct ReplicaRecord: Equatable, Sendable {
     writer.write(appliedIndex.rawValue)
     writer.write(appliedOrdinal)
     writer.write(appliedTerm.rawValue)
-    writer.write(presentVersion.rawValue)
+    writer.write(latestVersion.rawValue)
     totals.encode(into: &writer)
     writer.write(configurationIndex.rawValue)
     writer.write(UInt32(configuration.count))
     writer.writeBytes(configuration)
     let hasKeys = totals.idempotency != IdempotencyTotals()
-    let flags = UInt8((isClosed ? 1 : 0) | (isWrong ? 2 : 0) | (hardState.promised == nil ? 0 : 4))
-    writer.write(flags | (hasKeys ? 8 : 0) | (isVacant ? 16 : 0) | (span.isPristine ? 0 : 32))
+    let flags = UInt8((isClosed ? 1 : 0) | (isDivergent ? 2 : 0) | (hardState.promised == nil ? 0 : 4))
+    writer.write(flags | (hasKeys ? 8 : 0) | (isPlaceholder ? 16 : 0) | (span.isPristine ? 0 : 32))
     writer.write(hardState.term.rawValue)
     writer.write(UInt8(hardState.vote == nil ? 0 : 1))
     if let vote = hardState.vote {
@@ -75,13 +75,13 @@ package struct ReplicaRecord: Equatable, Sendable {
   }
 
   package init(
-    appliedIndex: LogIndex, appliedOrdinal: UInt32 = 0, appliedTerm: Term, presentVersion: Timestamp = .zero,
+    appliedIndex: LogIndex, appliedOrdinal: UInt32 = 0, appliedTerm: Term, latestVersion: Timestamp = .zero,
     totals: ShardTotals, configurationIndex: LogIndex, configuration: Configuration, hardState: HardState
   ) {
     self.appliedIndex = appliedIndex
     self.appliedOrdinal = appliedOrdinal
     self.appliedTerm = appliedTerm
-    self.presentVersion = presentVersion
+    self.latestVersion = latestVersion
     self.totals = totals
     self.configurationIndex = configurationIndex
     self.configuration = configuration
@@ -94,19 +94,19 @@ package struct ReplicaRecord: Equatable, Sendable {
 
   private init(from reader: inout ByteReader) throws(DecodeError) {
     guard try reader.read(UInt8.self) == ReplicaRecord.formatVersion else {
-      throw .invalid("a shard record of an unknown format")
+      throw .invalid("unknown shard record format")
     }
     appliedIndex = try ReplicaRecord.index(&reader)
     appliedOrdinal = try reader.read()
     appliedTerm = try ReplicaRecord.term(&reader)
-    presentVersion = Timestamp(try reader.read())
+    latestVersion = Timestamp(try reader.read())
     totals = try ShardTotals(from: &reader)
     configurationIndex = try ReplicaRecord.index(&reader)
     let count: UInt32 = try reader.read()
     configuration = try Configuration(decoding: [UInt8](try reader.readBytes(Int(count))))
     let flags: UInt8 = try reader.read()
-    guard flags <= 63 else { throw .invalid("a shard record with unknown flags") }
-    (isClosed, isWrong, isVacant) = (flags & 1 != 0, flags & 2 != 0, flags & 16 != 0)
+    guard flags <= 63 else { throw .invalid("unknown flags in shard record") }
+    (isClosed, isDivergent, isPlaceholder) = (flags & 1 != 0, flags & 2 != 0, flags & 16 != 0)
     let term = try ReplicaRecord.term(&reader)
     let voted = try reader.readFlag()
     var vote: Member?
@@ -120,24 +120,24 @@ package struct ReplicaRecord: Equatable, Sendable {
     }
     if flags & 32 != 0 {
       span = try ShardSpan(from: &reader)
-      guard !span.isPristine else { throw .invalid("a span of a shard that was never split") }
+      guard !span.isPristine else { throw .invalid("shard record has a span although the shard was never split") }
     }
     guard flags & 8 != 0 else { return }
     (totals.idempotency.clock, totals.idempotency.bytes) = (try reader.read(), try reader.read())
     guard totals.idempotency != IdempotencyTotals(), totals.idempotency.clock < 1 << 63 else {
-      throw .invalid("totals of idempotency keys that no shard has")
+      throw .invalid("invalid idempotency key totals")
     }
   }
 
   private static func index(_ reader: inout ByteReader) throws(DecodeError) -> LogIndex {
     let index: UInt64 = try reader.read()
-    guard index <= PeerLimits.indexMax else { throw .invalid("an index beyond every log") }
+    guard index <= PeerLimits.indexMax else { throw .invalid("log index out of range") }
     return LogIndex(index)
   }
 
   private static func term(_ reader: inout ByteReader) throws(DecodeError) -> Term {
     let term: UInt64 = try reader.read()
-    guard term <= PeerLimits.termMax else { throw .invalid("a term beyond every election") }
+    guard term <= PeerLimits.termMax else { throw .invalid("term out of range") }
     return Term(term)
   }
 }

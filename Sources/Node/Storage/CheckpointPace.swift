@@ -1,33 +1,33 @@
 import FSPrimitives
 import FSStore
 
-/// How fast a checkpoint writes its pages.
+/// The rate at which a checkpoint writes its pages.
 ///
 ///     pages
-///      all │            ┌────────  after half of the log that makes the next one due, or half of the time
-///          │         ┌──┘          since the one before began; less when several nodes take turns
+///      all │            ┌────────  after half of the log that triggers the next checkpoint, or half of the time
+///          │         ┌──┘          since the previous one began; sooner when several nodes take turns
 ///          │      ┌──┘
 ///          │   ┌──┘
-///          │───┘ some at once
+///          │───┘ an initial burst
 ///          └───────────────────── log, or time
 ///
-/// So the disk, which has to make the log durable meanwhile, gets a few pages between two writes of the log and not all at
-/// once, and half of the time or more remains without any. A checkpoint hurries as far as memory makes it: dirty and frozen pages
-/// together stay below `dirtyPagesMax` twice.
+/// The disk also has to sync the log. Pacing gives it a few pages between two log writes instead of all at once, and
+/// leaves at least half of the time free of page writes. Memory pressure speeds a checkpoint up: dirty and frozen pages
+/// together stay below twice `dirtyPagesMax`.
 struct CheckpointPace: Equatable {
   var begunAt: Instant
   var logBytesAtBegin: UInt64
-  /// All that it writes.
+  /// The total number of pages to write.
   var pages: Int
-  /// With so much more log it has written them all,
+  /// All pages are due once the log has grown by this many bytes.
   var logBytes: UInt64
-  /// and at the latest after so long.
+  /// All pages are due after this time at the latest.
   var time: Nanoseconds
-  /// Since then a snapshot waits for its end, and so many pages were due then.
+  /// The time since which a snapshot has been waiting for this checkpoint, and the number of pages that were due then.
   private(set) var awaitedSince = Instant.never
   private(set) var pagesWhenAwaited = 0
 
-  /// What the world has come to.
+  /// The current measurements on which the pace depends.
   struct Facts: Equatable {
     var now: Instant
     var logBytes: UInt64
@@ -35,7 +35,7 @@ struct CheckpointPace: Equatable {
     var dirtyPagesMax: Int
   }
 
-  /// How many pages may have been ordered by now.
+  /// Returns the number of page writes that may have been issued by now.
   func due(_ facts: Facts, _ limits: NodeLimits) -> Int {
     let byLog = share(facts.logBytes - logBytesAtBegin, of: logBytes)
     let byTime = share((facts.now - begunAt).rawValue, of: time.rawValue)
@@ -43,7 +43,7 @@ struct CheckpointPace: Equatable {
     return max(limits.checkpointPagesAtOnce, byLog, byTime, byMemory, dueAsAwaited(facts.now, limits))
   }
 
-  /// From now on it goes on at `checkpointAwaitedBytesPerSecond` at least.
+  /// Raises the rate to at least `checkpointAwaitedBytesPerSecond` from now on.
   mutating func noteAwaited(_ facts: Facts, _ limits: NodeLimits) {
     if awaitedSince == .never { (pagesWhenAwaited, awaitedSince) = (due(facts, limits), facts.now) }
   }

@@ -1,22 +1,21 @@
 import FSPrimitives
 import FSRaft
 
-/// Whose turn it is to make a checkpoint. A node that writes pages is slower to make the log durable; no write waits for it
-/// while a majority of the voters is as fast as ever.
+/// Staggers the checkpoints of the voters. A node that writes pages syncs its log more slowly, but writes are not
+/// delayed as long as a majority of the voters is not checkpointing.
 ///
-/// Each node says to the others when it begins and when it has ended. Nothing depends on that: a message may be lost, and a
-/// checkpoint that presses does not wait for its turn.
+/// Each node announces the start and the end of its checkpoints. Correctness does not depend on this: messages may be
+/// lost, and an urgent checkpoint does not wait for its turn.
 struct CheckpointTurns {
-  /// Of those whose turn has come at the same time the first voter begins, and the next ones so much later each: by then they
-  /// have heard of it.
+  /// The delay per seat. If several voters are due at once, the first one begins and the others hear of it in time.
   private static let step = Nanoseconds.milliseconds(20)
 
-  /// The others that write one, and until when at the latest.
+  /// The peers that are checkpointing, each with the latest time at which it finishes.
   private var writers: [(node: NodeID, until: Instant)] = []
-  /// Since when one that is due could begin.
+  /// The time since which a due checkpoint has been free to begin.
   private var freeSince: Instant?
 
-  /// - Parameter time: how long it may take; zero when it has ended.
+  /// Records that `node` is checkpointing for at most `time`. Zero means that the checkpoint has ended.
   mutating func heard(_ node: NodeID, writesFor time: Nanoseconds, at now: Instant) {
     writers.removeAll { $0.node == node }
     if time > .zero { writers.append((node, now + time)) }
@@ -25,7 +24,7 @@ struct CheckpointTurns {
   mutating func lost(_ node: NodeID) { writers.removeAll { $0.node == node } }
   mutating func begun() { freeSince = nil }
 
-  /// Whether the node with this seat may begin the one that is due.
+  /// Returns whether the node with this seat may begin its due checkpoint.
   mutating func isTurn(of seat: VoterSeat, among voters: [Member], at now: Instant) -> Bool {
     writers.removeAll { $0.until <= now }
     let busy = writers.count { writer in voters.contains { $0.node == writer.node } }
@@ -39,21 +38,22 @@ struct CheckpointTurns {
   }
 }
 
-/// The place of a node among the voters, counted from 0.
+/// A node's zero-based position among the voters.
 struct VoterSeat: Equatable {
   var number: Int
   var voters: Int
 
-  /// Nil for who does not vote.
+  /// Returns nil if `me` is not a voter.
   init?(_ me: Member, _ voters: [Member]) {
     guard let number = voters.firstIndex(of: me) else { return nil }
     self.number = number
     self.voters = voters.count
   }
 
-  /// So many voters may be slow, and a majority is not. Two cannot spare any, and take turns all the same.
+  /// The number of voters that can be slow without slowing a majority. Two voters cannot spare one, but still take
+  /// turns.
   var writersMax: Int { max(1, (voters - 1) / 2) }
 
-  /// Into so many parts the way from one checkpoint to the next is cut; it is made in one of them, so that all have a turn.
+  /// The number of slots in a checkpoint interval. Each checkpoint fits in one slot, so that every voter gets a turn.
   var turns: Int { max(2, (voters + writersMax - 1) / writersMax) }
 }

@@ -4,25 +4,26 @@ import FSRaft
 import FSStore
 import FSTables
 
-// Checkpoints: the store's own machine, told when to begin, and told when the log behind it is durable.
+// The store has its own state machine for checkpoints. The checkpointer starts it and notifies it when the log is
+// durable.
 
 struct CheckpointState {
   /// Bytes of log written when the last checkpoint began.
   var logBytesAtBegin: UInt64 = 0
-  /// When a page file that could not grow for want of room on the disk is tried again.
+  /// The time to retry growing the page file after the disk was full.
   var growAgainAt = Instant.never
-  /// All pages are written; the superblock waits for the log.
+  /// Whether all pages are written and the superblock waits for the log.
   var awaitsLog = false
-  /// A page that the next beginning needs is being loaded.
+  /// A page that is being loaded so that the next checkpoint can begin.
   var awaitsPage: PageID?
-  /// Of the checkpoint under way.
+  /// The pace of the running checkpoint.
   var pace: CheckpointPace?
-  /// When that is to be looked at again, even if nothing happens.
+  /// The time at which the pace is evaluated again if no event arrives.
   var paceAt = Instant.never
-  /// When the last one began; at first, when the node was opened.
+  /// The start time of the last checkpoint; initially the time at which the node was opened.
   var begunAt: Instant
   var turns = CheckpointTurns()
-  /// None has begun since the start.
+  /// Whether no checkpoint has begun since startup.
   var isFirst = true
 
   init(now: Instant) { begunAt = now }
@@ -47,12 +48,12 @@ final class Checkpointer {
   private let snapshotSender: SnapshotSender
 
   private(set) var checkpoint: CheckpointState
-  /// Checkpoints that have to begin before no superblock leads to damage any more.
+  /// The number of requested checkpoints that have yet to begin, for example until no superblock references damage.
   private(set) var checkpointsToBegin = 0
-  /// Those that the checkpoint under way holds anew; and the one before it.
+  /// The replicas whose records the running checkpoint updates. `checkpointed` is the same for the previous checkpoint.
   private var checkpointing: [Replica] = []
   private var checkpointed: [Replica]
-  /// Shards that are gone, and the checkpoints that have to end before no start needs their log.
+  /// Removed shards, each with the number of checkpoints that must finish before a restart no longer needs its log.
   private var gone: [(shard: ShardID, checkpoints: Int)] = []
 
   init(
@@ -68,36 +69,38 @@ final class Checkpointer {
     self.applier = applier
     self.snapshotSender = snapshotSender
     checkpoint = CheckpointState(now: lane.now)
-    // Of those that the next checkpoint does not hold anew, both superblocks say the same from then on.
+    // If the next checkpoint does not update one of these replicas, both superblocks then agree on it.
     checkpointed = replicaSet.replicas.filter { $0.checkpoints.checkpointed != nil }
   }
 
-  /// A checkpoint begins when enough log came since the last one or many pages are dirty, and it is this node's turn. It does
-  /// not wait for that when the log has many segments or is full, when the store runs short of clean frames, or when something
-  /// waits for it.
+  /// Begins a checkpoint if the log has grown enough or many pages are dirty, and it is this node's turn.
+  ///
+  /// The checkpoint does not wait for its turn if the log is long or full, if the store is short of clean frames, or if
+  /// other work waits for it.
   func beginCheckpointWhenDue() {
-    // Turns that only read look at nothing; heartbeats see to it that there are others.
-    guard spaceBudget.room.mayHaveChanged || applier.isApplyStalled || checkpointsToBegin > 0 else { return }
+    // Skip the checks in read-only turns. Heartbeats guarantee that other turns occur.
+    guard spaceBudget.state.mayHaveChanged || applier.isApplyStalled || checkpointsToBegin > 0 else { return }
     guard lane.isOpen, !lane.store.isCheckpointing, lane.store.checkpointFault == nil else { return }
     let logBytes = lane.journal.statistics.bytesWritten - checkpoint.logBytesAtBegin
     let (dirtyPages, dirtyPagesMax) = (lane.store.statistics.dirtyPages, lane.store.dirtyPagesMax)
-    let isPressing =
+    let isUrgent =
       logBytes > 0 && logBytes / 2 >= lane.settings.limits.checkpointLogBytes || dirtyPages > dirtyPagesMax || isLogLong
       || lane.store.freeSpace.wantsCheckpoint || checkpointsToBegin > 0
       || applier.unapplied.contains(where: stallWantsCheckpoint)
-      || replicaSet.attention.moving.contains(where: wantsCheckpoint)
-    guard isPressing || isTurnToCheckpoint(logBytes, dirtyPages, dirtyPagesMax / 8 * 7) else { return }
+      || replicaSet.readySet.withSnapshotWork.contains(where: wantsCheckpoint)
+    guard isUrgent || isTurnToCheckpoint(logBytes, dirtyPages, dirtyPagesMax / 8 * 7) else { return }
     beginCheckpoint()
   }
 
   private func isTurnToCheckpoint(_ logBytes: UInt64, _ dirtyPages: Int, _ pages: Int) -> Bool {
     let log = lane.settings.limits.checkpointLogBytes
-    // Asked in each turn, and mostly answered here.
+    // This runs in every turn, and usually returns here.
     let least = checkpoint.isFirst ? 8 : 1
     guard logBytes > 0, logBytes >= log / UInt64(least) || dirtyPages > pages / least else { return false }
     let voters = lane.system.raft.configuration.voters
     guard let seat = VoterSeat(lane.settings.me, voters), seat.voters > 1 else { return logBytes >= log }
-    // Nodes that start together have theirs apart: the first ones come after a part of the way.
+    // Stagger the first checkpoints of nodes that start together: each comes after a different fraction of the
+    // interval.
     let parts = checkpoint.isFirst ? (seat.number + 1, seat.voters) : (1, 1)
     guard
       logBytes >= log / UInt64(parts.1) * UInt64(parts.0) || dirtyPages > pages / parts.1 * parts.0
@@ -105,8 +108,8 @@ final class Checkpointer {
     return checkpoint.turns.isTurn(of: seat, among: voters, at: lane.now)
   }
 
-  /// Tells the other nodes for how long at most this one writes a checkpoint; zero: it has ended.
-  private func tellTurn(_ time: Nanoseconds) {
+  /// Notifies the peers that this node is checkpointing for at most `time`. Zero means that the checkpoint has ended.
+  private func announceCheckpoint(_ time: Nanoseconds) {
     for peer in peerSet.peers { peerSet.send(.checkpointing(time), to: peer.node) }
   }
 
@@ -122,32 +125,33 @@ final class Checkpointer {
   func requestCheckpoints(_ count: Int) { checkpointsToBegin = max(count, checkpointsToBegin) }
 
   private func wantsCheckpoint(_ replica: Replica) -> Bool {
-    snapshotSender.wantsCheckpointToSend(replica) || replica.receiving.wantsCheckpoint || replica.isWrongUntold
+    snapshotSender.wantsCheckpointToSend(replica) || replica.receiving.wantsCheckpoint || replica.isDivergenceUnsaved
   }
 
-  /// What a superblock speaks of is not reused before the next but one is durable: two checkpoints give back all that can be,
-  /// and more of them only take pages.
+  /// Returns whether a checkpoint could unblock the replica. Pages that a superblock references become reusable after
+  /// two more checkpoints, so further checkpoints would only consume pages.
   private func stallWantsCheckpoint(_ replica: Replica) -> Bool {
     switch replica.apply.applyStall {
     case nil, .catalog: false
     case .memory: true
-    case .room: !lane.store.isGrowing && replica.apply.checkpointsForRoom < 2
+    case .space: !lane.store.isGrowing && replica.apply.checkpointsAwaitingSpace < 2
     }
   }
 
-  /// A checkpoint, or the one behind it, would let segments go: other nodes do not need them any more, and it is the last ones that
-  /// hold them.
+  /// Whether the log is long and checkpoints could release segments that other nodes no longer need.
   private var isLogLong: Bool {
     guard lane.journal.isLong else { return false }
-    return replicaSet.replicas.contains { min($0.appliedIndex, $0.log.heldTold) > $0.checkpoints.released ?? .zero }
+    return replicaSet.replicas.contains { min($0.appliedIndex, $0.log.reportedHeld) > $0.checkpoints.released ?? .zero }
   }
 
-  /// Between commands, perhaps in the middle of an entry: the position says so.
+  /// Begins a checkpoint between two commands, possibly in the middle of an entry. The record stores the exact
+  /// position.
   private func beginCheckpoint() {
     if let page = checkpoint.awaitsPage, pageLoader.isLoading(page) { return }
-    // The system's stands in every one, so that there is something to write: whoever waits for two superblocks gets them.
+    // Always include the system shard, so that the checkpoint is never empty and writes a superblock for those who
+    // wait.
     let changed =
-      (lane.system.scheduling.isChanged ? [] : [lane.system]) + replicaSet.attention.changed.filter { !$0.isGone }
+      (lane.system.scheduling.isChanged ? [] : [lane.system]) + replicaSet.readySet.changed.filter { !$0.isGone }
     let records = changed.map(\.record)
     func isNew(_ replica: Replica, _ record: ReplicaRecord) -> Bool {
       replica === lane.system || CheckpointedReplica(record) != replica.checkpoints.checkpointed
@@ -168,61 +172,61 @@ final class Checkpointer {
     checkpoint.logBytesAtBegin = lane.journal.statistics.bytesWritten
     checkpointsToBegin = max(0, checkpointsToBegin - 1)
     lane.effects.notices.append(.checkpointBegan)
-    var orders: [CheckpointEffect] = []
-    lane.store.beginCheckpoint(writesMax: 0, into: &orders)
+    var effects: [CheckpointEffect] = []
+    lane.store.beginCheckpoint(writesMax: 0, into: &effects)
     for (replica, record) in zip(changed, records) where isNew(replica, record) {
       replica.checkpoints.checkpointing = record
     }
     replicaSet.clearChanged()
     checkpointing = changed.filter { $0.checkpoints.checkpointing != nil }
-    for replica in replicaSet.attention.moving where !replica.isGone {
-      snapshotSender.keepCheckpointToSend(replica)
+    for replica in replicaSet.readySet.withSnapshotWork where !replica.isGone {
+      snapshotSender.pinCheckpointToSend(replica)
       replica.receiving.checkpointBegan()
     }
     setPace()
-    takeCheckpointOrders(orders)
+    handleCheckpointEffects(effects)
   }
 
   func checkpointStep(_ event: CheckpointEvent) {
     guard lane.fault == nil else { return }
     spaceBudget.noteChange()
-    var orders: [CheckpointEffect] = []
-    lane.store.step(event, into: &orders)
-    takeCheckpointOrders(orders)
-    if case .grown = event { applier.applyAgain { $0 == .room } }
-    applier.goOnApplying()
+    var effects: [CheckpointEffect] = []
+    lane.store.step(event, into: &effects)
+    handleCheckpointEffects(effects)
+    if case .grown = event { applier.retryStalled { $0 == .space } }
+    applier.resumeAfterFramesFreed()
   }
 
-  /// Lets the page file grow ahead of need, or gives back what it does not need.
+  /// Grows the page file ahead of demand, or shrinks it.
   func resizeStore() {
     guard lane.isOpen else { return }
-    var orders: [CheckpointEffect] = []
-    lane.store.resizeWhenDue(into: &orders)
-    if !orders.isEmpty { takeCheckpointOrders(orders) }
+    var effects: [CheckpointEffect] = []
+    lane.store.resizeWhenDue(into: &effects)
+    if !effects.isEmpty { handleCheckpointEffects(effects) }
   }
 
-  /// Tries to grow the page file again when it is time to.
+  /// Retries growing the page file when the retry is due.
   func growWhenDue() {
     guard lane.now >= checkpoint.growAgainAt else { return }
     checkpoint.growAgainAt = .never
     checkpointStep(.retryGrow)
   }
 
-  private func takeCheckpointOrders(_ orders: [CheckpointEffect]) {
-    for order in orders {
-      switch order {
-      case .grow, .shrink, .writePage, .sync, .writeSuperblock: lane.effects.checkpoint.append(order)
-      case .awaitDiskSpace: checkpoint.growAgainAt = lane.now + lane.settings.limits.growAgainAfter
+  private func handleCheckpointEffects(_ effects: [CheckpointEffect]) {
+    for effect in effects {
+      switch effect {
+      case .grow, .shrink, .writePage, .sync, .writeSuperblock: lane.effects.checkpoint.append(effect)
+      case .awaitDiskSpace: checkpoint.growAgainAt = lane.now + lane.settings.limits.growRetryInterval
       case .awaitLog: checkpoint.awaitsLog = true
       case .finished: checkpointFinished()
       case .failed(let failure): checkpointFailed(failure)
       }
     }
-    answerCheckpointWait()
+    resumeCheckpointIfLogDurable()
   }
 
-  /// A superblock may only speak of what the log has durably.
-  func answerCheckpointWait() {
+  /// Lets the checkpoint write its superblock once the log is durable through everything that it describes.
+  func resumeCheckpointIfLogDurable() {
     guard checkpoint.awaitsLog, lane.fault == nil, checkpointing.allSatisfy(\.hasLogOfCheckpoint) else { return }
     checkpoint.awaitsLog = false
     checkpointStep(.logDurable)
@@ -231,34 +235,34 @@ final class Checkpointer {
   private func checkpointFinished() {
     guard lane.system.checkpoints.checkpointing != nil else { return }
     checkpoint.pace = nil
-    tellTurn(.zero)
+    announceCheckpoint(.zero)
     lane.statistics.checkpoints += 1
     lane.effects.notices.append(
       .checkpointFinished(shards: checkpointing.count, pages: lane.store.statistics.pages))
-    // Those of the one before stand in both superblocks now, as they were then at least.
+    // The replicas of the previous checkpoint are now in both superblocks, with at least the state that they had then.
     let before = checkpointed.filter { $0.checkpoints.checkpointing == nil }
     for replica in checkpointing + before where !replica.isGone {
       guard let older = replica.checkpointFinished() else { continue }
       raftDriver.journalStep(.checkpointed(replica.shard, older.appliedIndex, older.hardState))
     }
-    for replica in replicaSet.attention.moving {
+    for replica in replicaSet.readySet.withSnapshotWork {
       replica.receiving.checkpointFinished()
       if replica.checkpoints.checkpointsToKeep > 0, !replica.isGone {
         replica.checkpoints.checkpointsToKeep -= 1
-        raftDriver.tellRoom(to: replica)
+        raftDriver.reportCapacity(to: replica)
       }
-      // A tree takes another's place between two checkpoints, and the next one may begin in this turn.
+      // A tree can be replaced only between checkpoints, and the next one may begin in this turn.
       if replica.receiving.hasIncoming { replicaSet.touch(replica) }
     }
-    replicaSet.forgetMoved()
+    replicaSet.pruneSnapshotWork()
     applier.countCheckpoint()
     (checkpointed, checkpointing) = (checkpointing, [])
     forgetLogsOfGone()
-    applier.applyAgain { _ in true }
+    applier.retryStalled { _ in true }
   }
 
-  /// Nothing is lost: the log holds everything since the last checkpoint. But nobody knows what the disk holds of this
-  /// one, so the node stops; a restart recovers from the older superblock.
+  /// Fails the node, because the on-disk state of this checkpoint is unknown. No data is lost: the log has everything
+  /// since the last checkpoint, and a restart recovers from the older superblock.
   private func checkpointFailed(_ failure: CheckpointFault) {
     lane.effects.notices.append(.checkpointFailed("\(failure.step) failed with errno \(failure.errno)"))
     lane.fail(
@@ -277,43 +281,44 @@ final class Checkpointer {
     checkpoint.pace = pace
     checkpoint.isFirst = false
     checkpoint.turns.begun()
-    tellTurn(lane.settings.limits.checkpointTurnMax)
+    announceCheckpoint(lane.settings.limits.checkpointTurnMax)
     applier.checkpointBegan()
   }
 
-  /// At the end of a turn: lets the checkpoint under way write as many more pages as it is time for. All of them when
-  /// writes wait for its end.
+  /// Allows the page writes that are due, or all of them if writes wait for the checkpoint. Called at the end of a
+  /// turn.
   func paceCheckpoint() {
     checkpoint.paceAt = .never
     guard var pace = checkpoint.pace else { return }
     let facts = CheckpointPace.Facts(
       now: lane.now, logBytes: lane.journal.statistics.bytesWritten, dirtyPages: lane.store.statistics.dirtyPages,
       dirtyPagesMax: lane.store.dirtyPagesMax)
-    if replicaSet.attention.moving.contains(where: \.snapshotAwaitsCheckpoint) {
+    if replicaSet.readySet.withSnapshotWork.contains(where: \.snapshotAwaitsCheckpoint) {
       pace.noteAwaited(facts, lane.settings.limits)
       checkpoint.pace = pace
     }
     let isHurried =
       isLogLong || lane.store.freeSpace.isTight || applier.unapplied.contains(where: \.awaitsCheckpoint)
-      || replicaSet.attention.moving.contains(where: \.awaitsCheckpoint)
+      || replicaSet.readySet.withSnapshotWork.contains(where: \.awaitsCheckpoint)
     let due = isHurried ? pace.pages : pace.due(facts, lane.settings.limits)
     if due < pace.pages { checkpoint.paceAt = lane.now + lane.settings.limits.checkpointPaceStep }
-    var orders: [CheckpointEffect] = []
-    lane.store.allowWrites(due, into: &orders)
-    takeCheckpointOrders(orders)
+    var effects: [CheckpointEffect] = []
+    lane.store.allowWrites(due, into: &effects)
+    handleCheckpointEffects(effects)
   }
 
-  /// Its log is needed as long as a superblock speaks of the shard. One that is being written may.
+  /// Notes that a shard was removed. Its log is needed while any superblock includes it, which a running checkpoint
+  /// may.
   func noteGone(_ shard: ShardID) { gone.append((shard, lane.store.isCheckpointing ? 3 : 2)) }
 
-  /// The log of a shard that is gone has become durable, as a checkpoint that began before may wait for it.
-  func persistedOfGone(_ shard: ShardID, _ id: PersistID) {
+  /// Handles a durable log write of a removed shard. A checkpoint that began before the removal may be waiting for it.
+  func removedShardPersisted(_ shard: ShardID, _ id: PersistID) {
     guard let replica = checkpointing.first(where: { $0.shard == shard }) else { return }
     var ignored = RaftEffects()
     replica.raft.step(.persisted(id), at: lane.now, into: &ignored)
   }
 
-  /// A checkpoint has ended.
+  /// Releases the logs of removed shards that no superblock includes any more. Called when a checkpoint finishes.
   private func forgetLogsOfGone() {
     for position in gone.indices { gone[position].checkpoints -= 1 }
     for log in gone where log.checkpoints <= 0 { lane.journal.forget(log.shard) }

@@ -118,7 +118,7 @@ final class Compactor {
     dueAt = lane.now + Self.stepInterval
     for _ in 0..<Self.leavesPerStep {
       guard var tree = current.trees.popLast() else { return finish(current) }
-      if let shard = tree.shard, replicaSet.replica(shard)?.hasLostState != false { continue }
+      if let shard = tree.shard, replicaSet.replica(shard)?.lacksState != false { continue }
       do throws(PrepareFailure) { try lane.store.compactNextLeaf(&tree) } catch {
         current.trees.append(tree)
         if case .diskFull = error { return finish(current) }

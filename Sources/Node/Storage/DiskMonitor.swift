@@ -3,30 +3,31 @@ import FSPrimitives
 import FSRaft
 import FSStore
 
-/// How long this leader's disk takes for what a majority of the others has durably already.
+/// Measures how long the leader's disk takes to persist entries that are already durable on a majority.
 ///
-/// Such entries are committed without it (the leader's own write is one vote of several), so at first a slow disk costs nobody
-/// anything. But all that waits for it stays in memory, and in the end nothing more is taken: before that somebody else leads.
+/// Such entries commit without the leader's own write, so at first a slow disk delays no request. But everything that
+/// waits for the disk stays in memory, until the leader has to reject writes. Leadership should move before that
+/// happens.
 struct DiskLag {
-  /// The mean of the waits from which the disk counts as slow, and a single wait that says so by itself.
+  /// The disk counts as slow if the mean wait reaches `meanMax` or a single wait reaches `waitMax`.
   static let meanMax = Nanoseconds.milliseconds(50)
   static let waitMax = Nanoseconds.milliseconds(500)
 
   private struct Wait {
-    /// The last entry that was committed when it began.
+    /// The commit index when the wait began.
     let index: LogIndex
     let since: Instant
   }
 
   private var wait: Wait?
   private var durable = LogIndex.zero
-  /// Of the page that applying waits for. No entry need follow that would show the disk to be slow.
+  /// Tracks the page read that blocks applying. There may be no further entry that would reveal the slow disk.
   var applying = Stall<PageID>()
-  /// Of the waits so far; the newest counts an eighth.
+  /// The exponential moving average of the waits. The newest has a weight of 1/8.
   private(set) var mean = Nanoseconds.zero
 
-  /// True when somebody else should lead.
-  mutating func look(committed: LogIndex, durable: LogIndex, now: Instant) -> Bool {
+  /// Records the current indexes. Returns true if leadership should be transferred.
+  mutating func observe(committed: LogIndex, durable: LogIndex, now: Instant) -> Bool {
     if let begun = wait, durable >= begun.index {
       count(now - begun.since)
       wait = nil
@@ -44,13 +45,13 @@ struct DiskLag {
   }
 }
 
-/// Notices that the same thing is waited for all the time.
+/// Detects that a wait for the same thing does not end.
 struct Stall<Awaited: Equatable> {
   private var awaited: Awaited?
   private(set) var since = Instant.zero
 
-  /// True once for each `DiskLag.waitMax` that it lasts.
-  mutating func look(awaiting new: Awaited?, now: Instant) -> Bool {
+  /// Records what is awaited now. Returns true once for each `DiskLag.waitMax` that the same wait lasts.
+  mutating func observe(awaiting new: Awaited?, now: Instant) -> Bool {
     if new != awaited { (awaited, since) = (new, now) }
     guard new != nil, now - since >= DiskLag.waitMax else { return false }
     since = now
@@ -58,8 +59,10 @@ struct Stall<Awaited: Equatable> {
   }
 }
 
-/// Whether reads still end. A long queue that moves is no stall: another leader would only get the same load. Nor is one page
-/// that hangs while others come, unless applying waits for it: the reads of its rows run into their deadlines.
+/// Tracks whether disk reads still complete.
+///
+/// A long queue that advances is not a stall, because another leader would get the same load. Neither is a single
+/// hanging page while other reads complete, unless it blocks applying; requests for its rows time out.
 struct ReadStalls {
   fileprivate var pages = Stall<UInt64>()
   fileprivate var log = Stall<ReadID>()
@@ -85,27 +88,31 @@ final class DiskMonitor {
     self.leadership = leadership
   }
 
-  /// A leader hears of time passing at every heartbeat, so it also notices a disk that says nothing at all.
+  /// Transfers leadership if the disk is slow. This runs at every heartbeat, so it also detects a disk that hangs.
   func watchDisk(_ replica: Replica) {
     guard replica.isLeader else { return replica.diskLag = DiskLag() }
     let raft = replica.raft
-    let isLogSlow = replica.diskLag.look(committed: raft.commitIndex, durable: raft.durableIndex, now: lane.now)
-    guard replica.diskLag.applying.look(awaiting: replica.apply.awaitedPage, now: lane.now) || isLogSlow else { return }
+    let isLogSlow = replica.diskLag.observe(committed: raft.commitIndex, durable: raft.durableIndex, now: lane.now)
+    guard replica.diskLag.applying.observe(awaiting: replica.apply.awaitedPage, now: lane.now) || isLogSlow else {
+      return
+    }
     leadership.offerLeadership(replica, because: .slowDisk)
   }
 
-  /// Where nobody writes, only reads show that the disk hangs. The shards that wait for one get another leader.
+  /// Transfers the leadership of shards whose reads hang. Without writes, only reads reveal a hanging disk.
   func watchReads() {
-    if readStalls.pages.look(awaiting: pageLoader.count > 0 ? pageLoader.ended : nil, now: lane.now) {
-      handOver(pageLoader.shards)
+    if readStalls.pages.observe(awaiting: pageLoader.count > 0 ? pageLoader.ended : nil, now: lane.now) {
+      transferLeadership(pageLoader.shards)
     }
-    if readStalls.log.look(awaiting: lane.journal.oldestRead, now: lane.now) { handOver(lane.journal.shardsBeingRead) }
+    if readStalls.log.observe(awaiting: lane.journal.oldestRead, now: lane.now) {
+      transferLeadership(lane.journal.shardsBeingRead)
+    }
   }
 
-  private func handOver(_ shards: [ShardID]) {
+  private func transferLeadership(_ shards: [ShardID]) {
     for shard in Set(shards).sorted() {
       guard let replica = replicaSet.replica(shard), replica.isLeader else { continue }
-      // Who lacks entries might need the very reads that hang.
+      // A lagging follower might need the very reads that hang in order to catch up.
       let current = replica.raft.followers.filter { $0.match >= replica.raft.commitIndex }
       leadership.offerLeadership(replica, because: .slowDisk, among: current.map(\.member))
     }

@@ -2,7 +2,7 @@ import FSJournal
 import FSPrimitives
 import FSStore
 
-/// What scrubbing is at.
+/// The progress of scrubbing.
 struct ScrubState {
   enum Phase: Equatable {
     case off
@@ -18,7 +18,7 @@ struct ScrubState {
   var readsInFlight = 0
   /// When the next step is due.
   var nextAt: Instant
-  /// Damaged pages that get another place as soon as memory and disk have room for that.
+  /// Damaged pages that are rewritten elsewhere as soon as there is enough memory and disk space.
   var rewrites: [PageScrubDamage] = []
   var finishedAt: Instant?
 
@@ -29,72 +29,73 @@ struct ScrubState {
   }
 }
 
-/// When the next read of a pass is due.
+/// Schedules the reads of a scrub pass.
 struct ScrubPace: Equatable {
   var begunAt: Instant
-  /// What a pass may take.
+  /// The target duration of a pass.
   var time: Nanoseconds
   var doneBytes: UInt64 = 0
-  /// The last order, and the bytes that it was about.
-  var orderedAt = Instant.zero
-  var orderedBytes: UInt64 = 0
+  /// The time and the size of the last read that was issued.
+  var issuedAt = Instant.zero
+  var issuedBytes: UInt64 = 0
 
   init(begunAt: Instant, time: Nanoseconds) {
     self.begunAt = begunAt
     self.time = time
   }
 
-  /// What is left of `total` bytes is spread evenly over what is left of the time; never faster than `rate` bytes a second.
+  /// Returns when the next read is due. The rest of the `total` bytes is spread evenly over the remaining time, at no
+  /// more than `rate` bytes per second.
   func due(of total: UInt64, rate: UInt64) -> Instant {
     guard doneBytes > 0 else { return begunAt }
-    let left = (begunAt + time) - orderedAt
-    let part = Double(orderedBytes) / Double(max(total, doneBytes) - doneBytes + max(1, orderedBytes))
-    let byTime = orderedAt + Nanoseconds(UInt64(Double(left.rawValue) * part))
-    let byRate = orderedAt + Nanoseconds(bytes: Int(orderedBytes), perSecond: rate)
+    let left = (begunAt + time) - issuedAt
+    let part = Double(issuedBytes) / Double(max(total, doneBytes) - doneBytes + max(1, issuedBytes))
+    let byTime = issuedAt + Nanoseconds(UInt64(Double(left.rawValue) * part))
+    let byRate = issuedAt + Nanoseconds(bytes: Int(issuedBytes), perSecond: rate)
     return max(byTime, byRate)
   }
 
-  /// So long nobody sleeps: how much there is to read may change.
+  /// The longest sleep between two checks, because the amount of data to read can change.
   var waitMax: Nanoseconds { Nanoseconds(time.rawValue / 64) }
 
-  mutating func note(ordered bytes: UInt64, at now: Instant) {
+  mutating func note(issued bytes: UInt64, at now: Instant) {
     doneBytes += bytes
-    (orderedAt, orderedBytes) = (now, bytes)
+    (issuedAt, issuedBytes) = (now, bytes)
   }
 }
 
-/// An order to read from the disk, past all memory. Hand it back with the bytes, decrypted (`Node.scrubbed`).
+/// A request to read from disk, bypassing all caches. Pass it back with the decrypted bytes (`Node.scrubbed`).
 package enum ScrubRead: Hashable, Sendable {
   case page(PageScrubRead)
   case log(LogScrubRead)
 }
 
-/// What became of damage.
+/// How detected damage was handled.
 package enum ScrubOutcome: Equatable, Sendable {
-  /// Its content is in memory and will be written to another place.
-  case mending
-  /// A checkpoint writes it anew; after the second one nothing leads to the damage.
+  /// The page's content is in memory and will be written elsewhere.
+  case repairing
+  /// The next checkpoint rewrites the page. After a second checkpoint, nothing references the damaged copy.
   case rewritten
-  /// Nothing leads there any more.
+  /// Nothing references the page any more.
   case gone
-  /// It has moved in its tree: the next pass meets it again.
+  /// The page has moved within its tree. The next pass finds it again.
   case later
-  /// The state of its shard is lost on this node, and comes anew from the leader.
-  case stateLost
-  /// The node serves no more.
+  /// The replica is corrupt and is rebuilt from the leader.
+  case replicaCorrupt
+  /// The node is out of service.
   case fatal
 }
 
-/// For status answers.
+/// The progress of scrubbing, as shown in the node's status.
 package struct ScrubStatus: Equatable, Sendable {
   package enum State: UInt8, Sendable { case off, waiting, running }
 
   package var state = State.off
-  /// Of the pass under way.
+  /// The progress of the current pass.
   package var percent: UInt64 = 0
   package var passes: UInt64 = 0
-  /// Since the last finished pass; nil: none has finished since the start.
-  package var finishedBefore: Nanoseconds?
+  /// The time since the last pass finished; nil if none has finished since startup.
+  package var timeSinceLastPass: Nanoseconds?
   package var damage: UInt64 = 0
   package var rewritten: UInt64 = 0
 

@@ -2,16 +2,16 @@ import FSJournal
 import FSPrimitives
 import FSStore
 
-// Scrubbing: everything that this node holds on its disk is read again in the time that the setting gives to a pass, and compared
-// with what it has to be. Store and Journal say what is next and judge it; here stands when, and what follows.
+// Scrubbing rereads and verifies everything on this node's disk once per configured interval. Store and Journal choose
+// the next read and verify it. The scrubber paces the reads and handles damage.
 //
-//     waiting ─► pages ─► log ─► waiting …           a pass begins when the one before has had its time
+//     waiting ─► pages ─► log ─► waiting …           a pass begins one interval after the previous one began
 //
-//     damage ─┬─ a page whose content is in memory, a superblock ──► written anew by the next checkpoints
-//             ├─ any other page of a shard ────────────────────────► the shard's state comes anew (ReplicaRepair.swift)
-//             └─ the log, the store's own pages ───────────────────► the node serves no more, as when a load meets it
+//     damage ─┬─ a superblock, or a page that is in memory ──► the next checkpoints rewrite it
+//             ├─ any other page of a shard ──────────────────► the replica is rebuilt (ReplicaRepair.swift)
+//             └─ the log, or the store's own pages ──────────► the node fails, as it does when a normal read finds it
 //
-// A node with damage that it cannot mend has vouched for what it does not hold: it must not go on to acknowledge.
+// A node with damage that it cannot repair has acknowledged data that it no longer has, so it must stop acknowledging.
 
 /// Reads all pages and log segments in the background to find damage, and starts its repair.
 ///
@@ -45,19 +45,19 @@ final class Scrubber {
     scrub = ScrubState(every: lane.settings.scrubEvery, now: lane.now)
   }
 
-  /// Whoever waits for pages comes first; then scrubbing looks again.
+  /// How long scrubbing yields to foreground page reads before it checks again.
   private static let scrubYieldTime = Nanoseconds.milliseconds(5)
 
   func scrubWhenDue() {
     guard lane.now >= scrub.nextAt, lane.isOpen, !lane.isClosing else { return }
     scrub.nextAt = .never
     if scrub.phase == .waiting { beginWhenDue() }
-    mendDamage()
+    repairDamage()
     guard lane.fault == nil else { return }
-    // The way through a damaged tree ends at the damage.
-    guard replicaSet.attention.lostStates == 0 else { return scrub.nextAt = lane.now + .seconds(1) }
+    // A damaged tree cannot be traversed, so wait for its repair.
+    guard replicaSet.readySet.corruptReplicas == 0 else { return scrub.nextAt = lane.now + .seconds(1) }
     let isBusy = pageLoader.count >= lane.settings.limits.scrubYieldsAt || applier.isApplyStalled
-    if isBusy { return lookAgainSoon() }
+    if isBusy { return retrySoon() }
     guard lane.now >= scrubDue else { return scheduleScrub() }
     switch scrub.phase {
     case .pages: scrubPages()
@@ -66,7 +66,7 @@ final class Scrubber {
     }
   }
 
-  private func lookAgainSoon() { scrub.nextAt = min(scrub.nextAt, lane.now + Self.scrubYieldTime) }
+  private func retrySoon() { scrub.nextAt = min(scrub.nextAt, lane.now + Self.scrubYieldTime) }
 
   private func beginWhenDue() {
     let begin = scrub.pace.begunAt + lane.settings.scrubEvery
@@ -83,17 +83,17 @@ final class Scrubber {
       switch try scrub.pages.next(lane.store) {
       case .next(let read, let skipped):
         lane.statistics.scrubSkippedPages += UInt64(skipped)
-        if let read { order(.page(read)) }
+        if let read { issue(.page(read)) }
         let count = skipped + (read == nil ? 0 : 1)
-        scrub.pace.note(ordered: UInt64(count * Store.pageBytes), at: lane.now)
+        scrub.pace.note(issued: UInt64(count * Store.pageBytes), at: lane.now)
       case .done:
-        // What is on its way may show more.
+        // Reads in flight may reveal more pages.
         guard scrub.readsInFlight == 0 else { return }
         scrub.phase = .log
       }
     } catch {
       pageLoader.load(error, for: scrub.pages.shard.map(PageUser.shard) ?? .store)
-      return lookAgainSoon()
+      return retrySoon()
     }
     scheduleScrub()
   }
@@ -101,11 +101,11 @@ final class Scrubber {
   private func scrubLog() {
     guard scrub.readsInFlight == 0 else { return }
     guard let read = scrub.log.next(lane.journal) else { return finishScrubbing() }
-    order(.log(read))
-    scrub.pace.note(ordered: UInt64(read.count), at: lane.now)
+    issue(.log(read))
+    scrub.pace.note(issued: UInt64(read.count), at: lane.now)
   }
 
-  private func order(_ read: ScrubRead) {
+  private func issue(_ read: ScrubRead) {
     scrub.readsInFlight += 1
     lane.effects.scrubReads.append(read)
   }
@@ -156,14 +156,14 @@ final class Scrubber {
   private func take(_ verdict: PageScrubVerdict) {
     guard case .damaged(let damage) = verdict else { return }
     lane.statistics.scrubDamage += 1
-    lane.effects.notices.append(.scrubDamage(damage.description, .mending))
+    lane.effects.notices.append(.scrubDamage(damage.description, .repairing))
     scrub.rewrites.append(damage)
-    mendDamage()
+    repairDamage()
   }
 
   private func take(_ verdict: LogScrubVerdict, of read: LogScrubRead) {
     switch verdict {
-    // The block that goes on behind the piece is read again.
+    // The block that extends past this read is read again, so do not count it twice.
     case .sound(let bytes): scrub.pace.doneBytes -= UInt64(read.count - bytes)
     case .outdated: break
     case .damaged(let damage):
@@ -177,27 +177,27 @@ final class Scrubber {
     lane.fail("scrubbing found that \(text)")
   }
 
-  /// Gives damaged pages another place, or gives up.
-  private func mendDamage() {
+  /// Rewrites damaged pages elsewhere, or escalates if that is impossible.
+  private func repairDamage() {
     guard !scrub.rewrites.isEmpty, !lane.store.isBatchOpen else { return }
     let damages = scrub.rewrites
     scrub.rewrites = []
     for damage in damages where lane.fault == nil {
-      do throws(PrepareFailure) { mended(damage, try lane.store.rewrite(damage)) } catch {
+      do throws(PrepareFailure) { handleRewrite(damage, try lane.store.rewrite(damage)) } catch {
         if case .missing(let missing) = error {
           pageLoader.load(missing, for: damage.read.shard.map(PageUser.shard) ?? .store)
         }
         scrub.rewrites.append(damage)
-        lookAgainSoon()
+        retrySoon()
       }
     }
   }
 
-  private func mended(_ damage: PageScrubDamage, _ result: PageRewrite) {
+  private func handleRewrite(_ damage: PageScrubDamage, _ result: PageRewrite) {
     switch result {
     case .rewritten:
       lane.statistics.scrubRewritten += 1
-      // The tree that is being sent still leads to the place that rotted.
+      // A tree that is pinned for a snapshot still references the damaged page.
       for replica in replicaSet.replicas { snapshotSender.endSending(replica) }
       checkpointer.requestCheckpoints(2)
       spaceBudget.noteChange()
@@ -207,7 +207,7 @@ final class Scrubber {
     case .impossible:
       guard let shard = damage.read.shard else { return stopForDamage(damage.description) }
       repair.pageLost(damage.read.missing, of: .shard(shard), damage.description)
-      lane.effects.notices.append(.scrubDamage(damage.description, lane.fault == nil ? .stateLost : .fatal))
+      lane.effects.notices.append(.scrubDamage(damage.description, lane.fault == nil ? .replicaCorrupt : .fatal))
     }
   }
 
@@ -221,7 +221,7 @@ final class Scrubber {
       status.percent = min(99, scrub.pace.doneBytes * 100 / max(1, bytesToScrub))
     }
     status.passes = lane.statistics.scrubPasses
-    status.finishedBefore = scrub.finishedAt.map { lane.now - $0 }
+    status.timeSinceLastPass = scrub.finishedAt.map { lane.now - $0 }
     status.damage = lane.statistics.scrubDamage
     status.rewritten = lane.statistics.scrubRewritten
     return status

@@ -3,34 +3,35 @@ import FSPrimitives
 import FSRaft
 import FSStore
 
-// Pages of trees that were discarded are freed a few a turn, with whatever else the turn has to do. It is this node's own
-// business: other replicas do it when they come to it, and a checkpoint holds how far it has come.
+// The pages of discarded trees are freed a few per turn, alongside other work. This is local to each node: other
+// replicas free theirs independently, and checkpoints record the progress.
 
-/// What a shard's leader knows of the room of its voters.
-struct VotersRoom {
-  /// When it looks again: at once when one of them says that it has little, otherwise not in each turn.
-  var lookAt = Instant.zero
-  /// Who has no ample room, and whether a majority has.
+/// What a shard's leader knows about the free space of its voters.
+struct VoterSpace {
+  /// The time of the next check. Checks are periodic, or immediate when a voter reports a shortage.
+  var nextCheckAt = Instant.zero
+  /// The voters that are short of space. `hasMajority` is true if a majority has enough.
   var short: [NodeID] = []
   var hasMajority = true
-  /// Voters that said so keep a majority from having room. A new leader that has not heard from them yet knows of no shortage.
+  /// Whether reported shortages leave no majority with enough space. A new leader that has not heard from its voters
+  /// yet assumes no shortage.
   var isMajorityShort: Bool { !hasMajority && !short.isEmpty }
-  /// When leadership may be offered again.
-  var handOverAt = Instant.zero
+  /// The earliest time for another leadership transfer.
+  var nextTransferAt = Instant.zero
 }
 
-/// What freeing waits for.
+/// What freeing discarded pages is waiting for.
 enum ReclaimState {
-  case goesOn
+  case ready
   case awaitsPage(PageID)
-  /// Memory or disk had no room for it; tried again in each turn that there is.
-  case awaitsRoom
+  /// There was not enough memory or disk space. Retried in every turn, but does not cause one.
+  case awaitsSpace
 }
 
 /// Keeps disk space available: resizes the page file, frees discarded trees, limits log retention, and reacts to a
 /// shortage on any voter.
 ///
-/// It owns `Replica.votersRoom`.
+/// It owns `Replica.voterSpace`.
 ///
 /// Invariant: the tree of the system shard is never queued to be discarded.
 final class SpaceManager {
@@ -44,12 +45,12 @@ final class SpaceManager {
   private let checkpointer: Checkpointer
   private let diskMonitor: DiskMonitor
 
-  private var reclaim = ReclaimState.goesOn
-  /// The last shortage that was written to the log.
-  private var shortageTold: Shortage?
-  /// When the logs of all replicas are looked at again, for what may go.
-  private var lookAtLogsAt = Instant.zero
-  /// Trees that nobody reads any more, as soon as there is room to say so.
+  private var reclaim = ReclaimState.ready
+  /// The last shortage that was logged.
+  private var loggedShortage: Shortage?
+  /// The time at which the log retention of all replicas is next updated.
+  private var nextLogTrimAt = Instant.zero
+  /// The shards whose trees are discarded as soon as the store can record that.
   private var discards: [ShardID]
 
   init(
@@ -74,49 +75,52 @@ final class SpaceManager {
   func reclaimPages() {
     guard lane.isOpen, lane.store.mayHaveDiscarded else { return }
     if case .awaitsPage(let page) = reclaim, pageLoader.isLoading(page) { return }
-    reclaim = .goesOn
+    reclaim = .ready
     do throws(PrepareFailure) { _ = try lane.store.reclaim(pagesMax: Self.reclaimPagesMax) } catch {
-      guard case .missing(let missing) = error else { return reclaim = .awaitsRoom }
+      guard case .missing(let missing) = error else { return reclaim = .awaitsSpace }
       reclaim = .awaitsPage(missing.page)
       pageLoader.load(missing, for: .discarded)
     }
   }
 
-  /// A page of what is being freed cannot be had: what is below it stays taken.
+  /// Handles an unreadable page of a discarded tree. The pages below it are leaked.
   func abandonDiscarded(_ page: PageID, _ text: String) {
     do throws(PrepareFailure) {
-      // Otherwise another one is to be freed before it.
+      // False means that another page has to be freed first.
       guard try lane.store.abandonDiscarded(page) else { return }
       lane.effects.notices.append(.scrubDamage(text, .gone))
     } catch {
-      // It is one of the store's own pages. Else the order is given again, and leads here.
+      // If this page is missing, it is one of the store's own. Otherwise the read is issued again and fails back to
+      // here.
       if case .missing(let missing) = error, missing.page == page { lane.fail(text) }
     }
   }
 
-  /// Whether the next turn is wanted at once.
+  /// Whether reclaiming needs another turn immediately.
   var hasMoreToReclaim: Bool {
     guard lane.isOpen, !lane.isClosing, lane.store.mayHaveDiscarded else { return false }
     switch reclaim {
-    case .goesOn: return true
+    case .ready: return true
     case .awaitsPage(let page): return !pageLoader.isLoading(page)
-    case .awaitsRoom: return false
+    case .awaitsSpace: return false
     }
   }
 
   // MARK: - Log retention, shortages and discarded trees
 
-  /// Entries that every voter has need not be kept for anybody. When the log is longer than its share, or the disk has had no room for
-  /// more of it for a while, a leader keeps what those lack that answer or get a snapshot, as long as it may be half as long again
-  /// and takes deletes; beyond that nothing. But where one snapshot has followed another, that was too little: then it keeps all that
-  /// costs nobody a write.
-  func tellLogHeld(_ replica: Replica) {
-    var held = replica.isVacant ? replica.appliedIndex : replica.raft.retainedFrom.previous
-    if spaceBudget.room.isDiskFull || lane.journal.isLonger(than: lane.settings.limits.logKeptBytesMax) {
+  /// Reports to the journal which entries no follower needs any more.
+  ///
+  /// Normally these are the entries that every voter has. If the log exceeds its retention limit, or the disk has been
+  /// full for a while, a leader retains only what responsive followers and snapshot recipients need. It does so up to
+  /// 1.5 times the limit, and only while deletes still fit; beyond that it retains nothing. If one snapshot has already
+  /// followed another, that was too little, so the leader retains as much as it can without blocking writes.
+  func updateLogRetention(_ replica: Replica) {
+    var held = replica.isPlaceholder ? replica.appliedIndex : replica.raft.retainedFrom.previous
+    if spaceBudget.state.isDiskFull || lane.journal.isLonger(than: lane.settings.limits.logRetainedBytesMax) {
       held = max(held, min(replica.appliedIndex, neededByLive(replica) ?? replica.appliedIndex))
     }
-    guard held > replica.log.heldTold, lane.fault == nil else { return }
-    replica.log.heldTold = held
+    guard held > replica.log.reportedHeld, lane.fault == nil else { return }
+    replica.log.reportedHeld = held
     spaceBudget.noteChange()
     replicaSet.touch(replica)
     raftDriver.noteHeld(held, of: replica)
@@ -124,70 +128,73 @@ final class SpaceManager {
 
   private func neededByLive(_ replica: Replica) -> LogIndex? {
     let isRetained =
-      !lane.journal.isLonger(than: lane.settings.limits.logKeptBytesMax / 2 * 3)
+      !lane.journal.isLonger(than: lane.settings.limits.logRetainedBytesMax / 2 * 3)
       || replica.sending.isRepeated(at: lane.now) && lane.journal.canWriteAnotherSegment
     guard isRetained, lane.journal.hasSpaceForDeletes else { return nil }
     let needed = [replica.sending.outgoing?.record.appliedIndex, replica.raft.minLiveMatchIndex].compactMap { $0 }.min()
     return needed.map { $0 == .zero ? .zero : $0.previous }
   }
 
-  /// A line for the log when writes begin to be refused, and when they are taken again.
-  func tellShortage() {
-    guard lane.fault == nil, spaceBudget.shortage != shortageTold else { return }
-    shortageTold = spaceBudget.shortage
+  /// Logs when the node starts rejecting writes for lack of space, and when it accepts them again.
+  func logShortageChange() {
+    guard lane.fault == nil, spaceBudget.shortage != loggedShortage else { return }
+    loggedShortage = spaceBudget.shortage
     lane.effects.notices.append(.shortage(spaceBudget.shortage))
   }
 
-  /// At the end of a turn: room is made ahead, and it is seen who has some.
-  func lookAtRoom() {
-    guard spaceBudget.room.mayHaveChanged || applier.isApplyStalled else { return }
+  /// Grows the page file ahead of demand and updates the space state of the node and its voters. Called at the end of a
+  /// turn.
+  func updateDiskSpaceState() {
+    guard spaceBudget.state.mayHaveChanged || applier.isApplyStalled else { return }
     spaceBudget.clearChange()
     if !lane.isClosing { checkpointer.resizeStore() }
-    if lane.journal.isDiskFull || spaceBudget.room.fullDisk != nil { spaceBudget.noteFullDisk() }
-    raftDriver.noteRoom()
+    if lane.journal.isDiskFull || spaceBudget.state.fullDisk != nil { spaceBudget.noteFullDisk() }
+    raftDriver.refreshCapacity()
     diskMonitor.watchReads()
     replicaSet.forEachTouched { replica in
       diskMonitor.watchDisk(replica)
-      if lane.now >= replica.votersRoom.lookAt || spaceBudget.shortage != nil || !replica.votersRoom.short.isEmpty {
-        noteVotersRoom(replica)
+      if lane.now >= replica.voterSpace.nextCheckAt || spaceBudget.shortage != nil || !replica.voterSpace.short.isEmpty
+      {
+        updateVoterSpace(replica)
       }
     }
   }
 
-  /// A log that is kept no longer than for those who follow: what each shard needs of it changes with them.
-  func lookAtLogs() {
-    guard spaceBudget.room.isDiskFull || lane.journal.isLonger(than: lane.settings.limits.logKeptBytesMax),
-      lane.now >= lookAtLogsAt
+  /// Periodically updates the retention of all replicas while the log is over its limit or the disk is full. What a
+  /// shard retains then depends on which followers respond.
+  func trimLogsWhenDue() {
+    guard spaceBudget.state.isDiskFull || lane.journal.isLonger(than: lane.settings.limits.logRetainedBytesMax),
+      lane.now >= nextLogTrimAt
     else {
       return
     }
-    lookAtLogsAt = lane.now + Self.logsInterval
-    for replica in replicaSet.replicas { tellLogHeld(replica) }
+    nextLogTrimAt = lane.now + Self.logsInterval
+    for replica in replicaSet.replicas { updateLogRetention(replica) }
   }
 
   private static let logsInterval = Nanoseconds.milliseconds(10)
   private static let votersInterval = Nanoseconds.milliseconds(250)
 
-  /// Who of the voters has room.
-  private func noteVotersRoom(_ replica: Replica) {
-    replica.votersRoom.lookAt = lane.now + Self.votersInterval
-    replica.votersRoom.short.removeAll(keepingCapacity: true)
-    replica.votersRoom.hasMajority = true
+  /// Determines which voters have enough space, and transfers leadership if this node is short but a majority is not.
+  private func updateVoterSpace(_ replica: Replica) {
+    replica.voterSpace.nextCheckAt = lane.now + Self.votersInterval
+    replica.voterSpace.short.removeAll(keepingCapacity: true)
+    replica.voterSpace.hasMajority = true
     guard replica.isLeader else { return }
     var ample = 0
-    if spaceBudget.shortage == nil { ample += 1 } else { replica.votersRoom.short.append(lane.settings.me.node) }
+    if spaceBudget.shortage == nil { ample += 1 } else { replica.voterSpace.short.append(lane.settings.me.node) }
     replica.raft.forEachResponsiveVoter { member, level in
-      if level.isEnough { ample += 1 } else { replica.votersRoom.short.append(member.node) }
+      if level.isEnough { ample += 1 } else { replica.voterSpace.short.append(member.node) }
     }
     let quorum = replica.raft.configuration.voters.count / 2 + 1
-    replica.votersRoom.hasMajority = ample >= quorum
-    if spaceBudget.shortage != nil, ample >= quorum { leadership.offerLeadership(replica, because: .noRoom) }
+    replica.voterSpace.hasMajority = ample >= quorum
+    if spaceBudget.shortage != nil, ample >= quorum { leadership.offerLeadership(replica, because: .noSpace) }
   }
 
   /// Queues the trees of a removed shard to be discarded.
   func discardLater(_ shard: ShardID) { discards.append(shard) }
 
-  /// What the page file has of tables that are gone, and of snapshots for them.
+  /// Discards the trees of removed shards and of their incoming snapshots.
   func discardTrees() {
     while let shard = discards.last {
       do throws(PrepareFailure) {

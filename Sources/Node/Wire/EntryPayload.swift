@@ -1,8 +1,10 @@
 import FSPrimitives
 import FSTables
 
-/// The payload of a command entry: a count and a timestamp, then each command behind its length. A command's position is its
-/// ordinal; its own timestamp, the version of the rows that it writes, is so much above the first one.
+/// Builds the payload of a command entry: a count, a timestamp and the length-prefixed commands.
+///
+/// A command's position is its ordinal. Its timestamp, which is the version of the rows that it writes, is the first
+/// timestamp plus the ordinal.
 ///
 ///     offset  size  field
 ///          0     1  format, 2
@@ -16,8 +18,8 @@ package struct EntryBuilder: Sendable {
   package static let commandBytesMax = (1 << 20) + (100 << 10)
   static let headerBytes = 13
   private static let timestampOffset = 5
-  /// A buffer that grew beyond this is not kept for the next entry.
-  private static let keptBytesMax = 128 << 10
+  /// A buffer that grew beyond this size is not reused for the next entry.
+  private static let retainedBytesMax = 128 << 10
 
   private var writer = ByteWriter()
   package private(set) var count = 0
@@ -27,15 +29,15 @@ package struct EntryBuilder: Sendable {
   package var isEmpty: Bool { count == 0 }
   package var byteCount: Int { count == 0 ? 0 : writer.count }
 
-  /// False when the command must go into the next entry.
-  package func hasRoom(for command: [UInt8]) -> Bool {
+  /// Returns false if the command must go into the next entry.
+  package func canAppend(_ command: [UInt8]) -> Bool {
     precondition(command.count <= Self.commandBytesMax, "a command is checked against its limit when it is encoded")
     if count == 0 { return true }
     return count < Self.commandsMax && writer.count + 4 + command.count <= Self.bytesMax
   }
 
   package mutating func append(_ command: [UInt8]) {
-    precondition(hasRoom(for: command), "the caller asks for room first")
+    precondition(canAppend(command), "the caller checks that the command fits")
     if count == 0 {
       writer.bytes.reserveCapacity(Self.headerBytes + 4 + command.count)
       writer.write(EntryCursor.format)
@@ -47,22 +49,24 @@ package struct EntryBuilder: Sendable {
     count += 1
   }
 
-  /// Gives the commands of a finished payload their timestamps: `first` and those behind it.
+  /// Assigns consecutive timestamps, starting at `first`, to the commands of a finished payload.
   package static func stamp(_ payload: inout [UInt8], _ first: Timestamp) {
     payload.withUnsafeMutableBytes {
       $0.storeBytes(of: first.rawValue.littleEndian, toByteOffset: timestampOffset, as: UInt64.self)
     }
   }
 
-  /// The finished payload with its timestamps, from `first` on.
+  /// Returns the finished payload with timestamps starting at `first`.
   package mutating func finish(_ first: Timestamp) -> [UInt8] {
     var payload = finish()
     EntryBuilder.stamp(&payload, first)
     return payload
   }
 
-  /// The finished payload, without timestamps yet; the builder is empty again. Entries stay in memory for long, so a payload has no spare room: what
-  /// grew on the way, to twice its size at worst, is copied, and its buffer serves the next entry.
+  /// Returns the finished payload without timestamps, and empties the builder.
+  ///
+  /// Entries stay in memory for a long time, so a payload should have no spare capacity. A buffer that has grown, to
+  /// twice its content at worst, is copied and then reused for the next entry.
   package mutating func finish() -> [UInt8] {
     precondition(count > 0, "an entry holds a command")
     writer.patch(UInt32(count), at: 1)
@@ -74,7 +78,7 @@ package struct EntryBuilder: Sendable {
         used = grown.count
       }
     }
-    if writer.bytes.capacity > Self.keptBytesMax { writer = ByteWriter() }
+    if writer.bytes.capacity > Self.retainedBytesMax { writer = ByteWriter() }
     writer.bytes.removeAll(keepingCapacity: true)
     return payload
   }
@@ -85,26 +89,26 @@ package struct EntryBuilder: Sendable {
   }
 }
 
-/// Walks the commands of an entry's payload in order; keeps its place over pauses.
+/// Iterates over the commands of an entry's payload. It keeps its position while applying is paused.
 package struct EntryCursor: Sendable {
   package let payload: [UInt8]
   fileprivate static let format: UInt8 = 2
 
   package let count: UInt32
-  /// Of the first command.
+  /// The timestamp of the first command.
   private let first: Timestamp
   package private(set) var ordinal: UInt32 = 0
   private var offset = EntryBuilder.headerBytes
 
-  /// Throws when the payload is not one that `EntryBuilder` made: a checksummed log holds no other.
+  /// Throws if `EntryBuilder` did not produce the payload, which cannot happen for an entry of a checksummed log.
   package init(_ payload: [UInt8], skipping skipped: UInt32 = 0) throws(DecodeError) {
     self.payload = payload
     (count, first) = try payload.withBytes { raw throws(DecodeError) -> (UInt32, Timestamp) in
       var reader = ByteReader(raw)
       let format: UInt8 = try reader.read()
-      guard format == EntryCursor.format else { throw .invalid("an entry of an unknown format") }
+      guard format == EntryCursor.format else { throw .invalid("unknown entry format") }
       let count: UInt32 = try reader.read()
-      guard count >= 1, count <= UInt32(EntryBuilder.commandsMax) else { throw .invalid("an impossible count") }
+      guard count >= 1, count <= UInt32(EntryBuilder.commandsMax) else { throw .invalid("command count out of range") }
       let first = Timestamp(try reader.read())
       guard first > .zero, first.rawValue < 1 << 63 else { throw .invalid("commands without timestamps") }
       return (count, first)
@@ -120,12 +124,12 @@ package struct EntryCursor: Sendable {
   /// The timestamp of the current command.
   package var version: Timestamp { first + UInt64(ordinal) }
 
-  /// The place of the current command's bytes.
+  /// Returns the range of the current command in the payload.
   package func current() throws(DecodeError) -> Range<Int> {
     try payload.withBytes { raw throws(DecodeError) in try command(raw) }
   }
 
-  /// The same, by one who has the payload's bytes at hand.
+  /// Like `current`, for a caller that already has a pointer to the payload.
   @inline(__always)
   func command(_ raw: UnsafeRawBufferPointer) throws(DecodeError) -> Range<Int> {
     guard raw.count >= offset + 4 else { throw .truncated }
@@ -136,7 +140,7 @@ package struct EntryCursor: Sendable {
 
   package mutating func advance() throws(DecodeError) { advance(over: try current()) }
 
-  /// Behind the current command, which is at `command`.
+  /// Advances past the current command, whose range is `command`.
   @inline(__always)
   mutating func advance(over command: Range<Int>) {
     offset = command.upperBound

@@ -1,6 +1,6 @@
 import FSPrimitives
 
-// What a node says of itself, on the wire (Docs/Formats.md, "Status").
+// The wire format of a node's status (Docs/Formats.md, "Status").
 
 extension NodeStatus {
   func encode(into writer: inout ByteWriter) {
@@ -22,7 +22,7 @@ extension NodeStatus {
     let limits = try reader.readTexts()
     self.init(node: node, version: version, state: state, limits: limits, replicas: [])
     let count = try reader.readVarint()
-    guard count <= 1 << 16 else { throw .invalid("more replicas than a node has") }
+    guard count <= 1 << 16 else { throw .invalid("too many replicas in node status") }
     for _ in 0..<count { replicas.append(try ReplicaStatus(from: &reader)) }
     disk.data = try reader.readVarint()
     disk.garbage = try reader.readVarint()
@@ -40,18 +40,18 @@ extension ScrubStatus {
   func encode(into writer: inout ByteWriter) {
     writer.write(state.rawValue)
     for number in [percent, passes, damage, rewritten] { writer.writeVarint(number) }
-    writer.write(finishedBefore != nil)
-    if let finishedBefore { writer.writeVarint(finishedBefore.rawValue) }
+    writer.write(timeSinceLastPass != nil)
+    if let timeSinceLastPass { writer.writeVarint(timeSinceLastPass.rawValue) }
   }
   init(from reader: inout ByteReader) throws(DecodeError) {
     self.init()
-    guard let state = State(rawValue: try reader.read()) else { throw .invalid("an unknown state of scrubbing") }
+    guard let state = State(rawValue: try reader.read()) else { throw .invalid("unknown scrub state") }
     self.state = state
     percent = try reader.readVarint()
     passes = try reader.readVarint()
     damage = try reader.readVarint()
     rewritten = try reader.readVarint()
-    finishedBefore = try reader.readFlag() ? Nanoseconds(try reader.readVarint()) : nil
+    timeSinceLastPass = try reader.readFlag() ? Nanoseconds(try reader.readVarint()) : nil
   }
 }
 
@@ -64,7 +64,7 @@ extension ReplicaStatus {
     for index in [commitIndex, appliedIndex, lastIndex, heldByAll] { writer.writeVarint(index.rawValue) }
     writer.write(stateHash != nil)
     if let stateHash { writer.write(stateHash) }
-    for number in [rows, logBytes, logBytesMax, presentVersion.rawValue] { writer.writeVarint(number) }
+    for number in [rows, logBytes, logBytesMax, latestVersion.rawValue] { writer.writeVarint(number) }
   }
   init(from reader: inout ByteReader) throws(DecodeError) {
     shard = ShardID(try reader.readVarint())
@@ -80,6 +80,6 @@ extension ReplicaStatus {
     rows = try reader.readVarint()
     logBytes = try reader.readVarint()
     logBytesMax = try reader.readVarint()
-    presentVersion = Timestamp(try reader.readVarint())
+    latestVersion = Timestamp(try reader.readVarint())
   }
 }

@@ -1,15 +1,15 @@
 import FSPrimitives
 
-/// What stands before the messages of a payload, so that one that comes twice is told: the sender's data directory, its session
-/// (its boot number there and how often this link opened since) and the payload's number in it.
+/// The header of a payload, which lets the receiver detect duplicates. It identifies the sender's data directory, its
+/// session (the boot number and how often the link has opened since) and the payload's sequence in that session.
 ///
 ///     offset  size  field
 ///          0     8  session
 ///          8     7  sequence in the session, from 1
 ///         15     1  the sender's generation
-///         16     8  incarnation of the data directory: a node that got an empty one counts its boots from 1 again
-///         24     8  nonce of the start
-///         32     8  sequence of the block through which the start relies on its log
+///         16     8  incarnation of the data directory; boot numbers restart at 1 in a new directory
+///         24     8  nonce of the boot
+///         32     8  sequence of the last log block that the boot relies on
 package struct PayloadEnvelope: Equatable, Sendable {
   package static let byteCount = 40
   var incarnation: Incarnation
@@ -27,15 +27,15 @@ package struct PayloadEnvelope: Equatable, Sendable {
     self.sequence = sequence
   }
 
-  /// Leaves its place at the beginning of a payload.
+  /// Reserves space for the envelope at the start of a payload.
   static func reserve(in writer: inout ByteWriter) {
-    precondition(writer.count == 0, "an envelope stands first")
+    precondition(writer.count == 0, "the envelope is at the start of the payload")
     writer.bytes.append(contentsOf: repeatElement(0, count: byteCount))
   }
 
-  /// Fills the place that was left.
+  /// Writes the envelope into the reserved space.
   func patch(into payload: inout ByteWriter) {
-    precondition(payload.count >= Self.byteCount, "its place was left")
+    precondition(payload.count >= Self.byteCount, "space for the envelope was reserved")
     payload.bytes.withUnsafeMutableBytes { raw in
       raw.storeBytes(of: session.littleEndian, toByteOffset: 0, as: UInt64.self)
       raw.storeBytes(of: sequence.littleEndian, toByteOffset: 8, as: UInt64.self)
@@ -57,12 +57,13 @@ package struct PayloadEnvelope: Equatable, Sendable {
   }
 }
 
-/// The windows of a node's last few data directories. What one that is forgotten said would count as new again: by then it is gone.
+/// The replay windows of a peer's last few incarnations. Payloads of an evicted incarnation would count as new again,
+/// but by then that incarnation no longer exists.
 struct ReplayWindows: Sendable {
   private static let countMax = 4
   private var windows: [(incarnation: Incarnation, window: ReplayWindow)] = []
 
-  /// True the first time.
+  /// Returns true if the payload was not seen before.
   mutating func accept(_ envelope: PayloadEnvelope) -> Bool {
     if let index = windows.firstIndex(where: { $0.incarnation == envelope.incarnation }) {
       return windows[index].window.accept(envelope)
@@ -73,15 +74,15 @@ struct ReplayWindows: Sendable {
   }
 }
 
-/// Which payloads of a peer were taken already: the highest number and the 64 below it (RFC 4303, section 3.4.3, tells
-/// the technique). What is older than that, or of an older session, counts as taken.
+/// Tracks which payloads of a peer were received: the highest sequence and the 64 below it (RFC 4303, section 3.4.3).
+/// Older payloads, and those of an older session, count as duplicates.
 struct ReplayWindow: Sendable {
   private var session: UInt64 = 0
   private var highest: UInt64 = 0
-  /// Bit n: the payload `highest - n` was taken.
+  /// Bit n is set if the payload `highest - n` was received.
   private var taken: UInt64 = 0
 
-  /// True the first time.
+  /// Returns true if the payload was not seen before.
   mutating func accept(_ envelope: PayloadEnvelope) -> Bool {
     if envelope.session < session { return false }
     if envelope.session > session {

@@ -6,7 +6,7 @@ import FSRaft
 
 private enum Kind: UInt8 {
   case raft = 1
-  case forward, forwardReply, statusRequest, statusReply, snapshot, stateHash, checkpointing, alive, admission, recovery
+  case forward, forwardReply, statusRequest, statusReply, snapshot, stateHash, checkpointing, alive, fencing, recovery
   case report
 }
 
@@ -27,9 +27,9 @@ extension ForwardOutcome {
     case 1: self = .answered(try Reply(from: &reader))
     case 2:
       let node = try reader.readVarint()
-      guard node <= UInt64(UInt32.max) else { throw .invalid("a node id over 32 bits") }
+      guard node <= UInt64(UInt32.max) else { throw .invalid("node ID exceeds 32 bits") }
       self = .notLeader(node == 0 ? nil : NodeID(UInt32(node)))
-    default: throw .invalid("an unknown outcome")
+    default: throw .invalid("unknown outcome of a forwarded request")
     }
   }
 }
@@ -65,7 +65,7 @@ extension PeerMessage {
     case .alive: break
     case .report(let report): report.encode(into: &writer)
     case .recovery(let survivors): writer.writeSized(survivors.encoded())
-    case .admission(let message): message.encode(into: &writer)
+    case .fencing(let message): message.encode(into: &writer)
     }
   }
 
@@ -82,33 +82,34 @@ extension PeerMessage {
     case .alive: .alive
     case .report: .report
     case .recovery: .recovery
-    case .admission: .admission
+    case .fencing: .fencing
     }
   }
 
-  /// A node that failed says what it is, and nothing else.
-  var isSignOfLife: Bool {
+  /// Whether the message shows that the sender is in service. A failed node still sends status and fencing messages.
+  var countsAsHeartbeat: Bool {
     switch self {
-    case .statusReply, .admission: false
+    case .statusReply, .fencing: false
     default: true
     }
   }
 
-  /// Taking it again does no harm. An answer is to one forward, and the same request may be forwarded again since.
-  var mayRepeat: Bool {
+  /// Whether handling a duplicate is harmless. A reply belongs to one forwarding attempt, and the same request may have
+  /// been forwarded again since.
+  var isIdempotent: Bool {
     switch self {
     case .forward, .forwardReply: false
     default: true
     }
   }
 
-  /// All messages of a payload behind its envelope. Kinds that this version does not know are skipped.
+  /// Decodes the messages that follow a payload's envelope. Unknown kinds are skipped.
   package static func decodeAll(_ payload: [UInt8], from start: Int = 0) throws(DecodeError) -> [PeerMessage] {
     guard start <= payload.count else { throw .truncated }
     return try payload.withBytes { raw throws(DecodeError) in
       var reader = ByteReader(raw, offset: start)
       var messages: [PeerMessage] = []
-      // Answers of Raft take about 50 bytes, and come by the dozen.
+      // Raft replies take about 50 bytes each and arrive by the dozen.
       messages.reserveCapacity(min(reader.remaining / 40, 64))
       while !reader.isAtEnd {
         let kind = Kind(rawValue: try reader.read())
@@ -116,7 +117,7 @@ extension PeerMessage {
         var body = ByteReader(try reader.readBytes(Int(length)))
         guard let kind else { continue }
         messages.append(try decodeBody(kind, &body))
-        if !body.isAtEnd { throw .invalid("a peer message with bytes behind its end") }
+        if !body.isAtEnd { throw .invalid("trailing bytes after peer message") }
       }
       return messages
     }
@@ -150,13 +151,13 @@ extension PeerMessage {
     case .report: return .report(try NodeReport(from: &body))
     case .recovery:
       return .recovery(survivors: try Configuration(decoding: body.readOwned(limit: Configuration.encodedBytesMax)))
-    case .admission: return .admission(try AdmissionMessage(from: &body))
+    case .fencing: return .fencing(try FencingMessage(from: &body))
     }
   }
 }
 
 extension ByteWriter {
-  /// Kind and length, and what `body` writes.
+  /// Writes the kind, the length, and the bytes that `body` produces.
   @inline(__always) fileprivate mutating func write(_ kind: Kind, _ body: (inout ByteWriter) -> Void) {
     let lengthAt = count + 1
     writeFields(bytesMax: 5) {
@@ -167,6 +168,6 @@ extension ByteWriter {
     patch(UInt32(count - lengthAt - 4), at: lengthAt)
   }
 
-  /// As `PeerMessage.raft` is encoded.
+  /// Writes `message` in the encoding of `PeerMessage.raft`.
   mutating func write(_ message: borrowing RaftMessage) { write(.raft) { message.encode(into: &$0) } }
 }

@@ -1,34 +1,35 @@
 import FSPrimitives
 import FSRaft
 
-// What nodes say to each other. One payload (one frame of the link, one packet of the simulated network) holds the
-// messages of one turn; each starts with its kind and its length, so that a later version can skip what it knows not.
+// The messages between nodes. One payload (a frame of the link, or a packet of the simulated network) holds the
+// messages of one turn. Each message starts with its kind and length, so that a receiver can skip kinds it does not
+// know.
 
-/// The large ones that are rare are indirect: each message is as large as the largest.
+/// A message to a peer. Large, rare cases are indirect, because an enum is as large as its largest case.
 package enum PeerMessage: Equatable, Sendable {
   case raft(RaftMessage)
-  /// A client's request to a shard that the sender does not lead. `remaining` is what is left of the deadline: clocks of
-  /// two machines are never compared. `responseBytesMax` is that of the `Request`; `.max` means no limit.
+  /// A client's request for a shard that the sender does not lead. `remaining` is the time until the deadline, because
+  /// the clocks of two machines are never compared. `responseBytesMax` is that of the `Request`; `.max` means no limit.
   case forward(ShardID, id: UInt64, remaining: Nanoseconds, responseBytesMax: UInt32 = .max, Operation)
   case forwardReply(id: UInt64, ForwardOutcome)
   case statusRequest(id: UInt64)
   indirect case statusReply(id: UInt64, NodeStatus)
-  /// About a snapshot of this shard.
+  /// Part of a snapshot transfer for this shard.
   indirect case snapshot(ShardID, SnapshotMessage)
-  /// From a follower: the state that it has behind an entry. From the leader: the one that a majority has there.
+  /// A follower's state hash after an entry or, from the leader, the majority's hash at that entry.
   case stateHash(ShardID, StateHash)
-  /// The sender writes a checkpoint, for so long at most; zero: no more.
+  /// The sender is checkpointing for at most this long. Zero means that the checkpoint has ended.
   case checkpointing(Nanoseconds)
-  /// Nothing else was to be said for a while.
+  /// A node heartbeat, sent when there has been no other message for a while.
   case alive
-  case admission(AdmissionMessage)
-  /// To a node of an earlier generation: who belongs to the sender's.
+  case fencing(FencingMessage)
+  /// The members of the sender's generation, sent to a node of an earlier generation.
   case recovery(survivors: Configuration)
   indirect case report(NodeReport)
 }
 
 extension PeerMessage {
-  /// For the size of a buffer: enough for what is sent for each write.
+  /// An estimate of the encoded size, for sizing buffers. It is sufficient for the messages on the write path.
   var byteCountGuess: Int {
     if case .snapshot(_, .rows(_, let rows)) = self { return rows.payload.count + 1024 }
     if case .raft(let message) = self { return message.byteCountGuess }
@@ -45,11 +46,11 @@ extension RaftMessage {
 
 package enum ForwardOutcome: Equatable, Sendable {
   case answered(Reply)
-  /// Not executed; whom the receiver takes for the leader.
+  /// The request was not executed. The value is the leader as far as the receiver knows it.
   case notLeader(NodeID?)
 }
 
-/// What a node says of itself, for `/v1/nodes` and `/v1/cluster`.
+/// A node's own status, for `/v1/nodes` and `/v1/cluster`.
 package struct NodeStatus: Equatable, Sendable {
   package var node: NodeID
   package var version: String
@@ -75,21 +76,22 @@ package struct NodeStatus: Equatable, Sendable {
   }
 }
 
-/// What takes the room on a node's disk, in bytes.
+/// A node's disk usage, in bytes.
 package struct DiskStatus: Equatable, Sendable {
-  /// Pages of the newest trees; pages that only checkpoints still need; what is free in the page file.
+  /// `data` counts the pages of the current trees, `garbage` those that only checkpoints need, and `free` the rest of
+  /// the page file.
   package var data: UInt64 = 0
   package var garbage: UInt64 = 0
   package var free: UInt64 = 0
-  /// All segments of the log, with those that are kept for later.
+  /// All log segments, including those kept for reuse.
   package var log: UInt64 = 0
-  /// `disk-limit`; 0: none.
+  /// The `disk-limit` setting; 0 if there is none.
   package var limit: UInt64 = 0
 
   package init() {}
 }
 
-/// What a node uses of memory, and may use, in bytes. The driver tells it: 0 until it has.
+/// A node's memory usage and budget, in bytes. Both are 0 until the driver reports them.
 package struct MemoryStatus: Equatable, Sendable {
   package var resident: UInt64
   package var budget: UInt64
@@ -109,11 +111,11 @@ package struct ReplicaStatus: Equatable, Sendable {
   package var appliedIndex: LogIndex
   package var lastIndex: LogIndex
   package var heldByAll: LogIndex
-  /// Of the state at exactly `appliedIndex`; nil while the node does not know it.
+  /// The hash of the state at exactly `appliedIndex`; nil while it is unknown.
   package var stateHash: UInt64?
   package var rows: UInt64
   package var logBytes: UInt64
   package var logBytesMax: UInt64
-  /// Of the last command applied; zero while the state is lost.
-  package var presentVersion = Timestamp.zero
+  /// The version of the last applied command; zero while the replica lacks its state.
+  package var latestVersion = Timestamp.zero
 }

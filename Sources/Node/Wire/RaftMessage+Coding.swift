@@ -1,7 +1,7 @@
 import FSPrimitives
 import FSRaft
 
-// Raft's messages on the wire. Raft itself knows no bytes.
+// The wire format of Raft messages. The Raft target itself does no encoding.
 
 private enum BodyKind: UInt8 {
   case preVote = 1
@@ -54,7 +54,7 @@ extension RaftMessage {
       writer.writeVarint(position.index.rawValue)
       writer.writeVarint(position.term.rawValue)
       append.encode(into: &writer)
-    default: preconditionFailure("written above")
+    default: preconditionFailure("appends and their replies are encoded by the caller")
     }
   }
 
@@ -67,7 +67,7 @@ extension RaftMessage {
   }
 
   private static func readBody(_ reader: inout ByteReader) throws(DecodeError) -> Body {
-    guard let kind = BodyKind(rawValue: try reader.read()) else { throw .invalid("an unknown Raft message") }
+    guard let kind = BodyKind(rawValue: try reader.read()) else { throw .invalid("unknown Raft message") }
     switch kind {
     case .preVote: return .preVote(try VoteRequest(from: &reader))
     case .vote: return .vote(try VoteRequest(from: &reader))
@@ -133,9 +133,9 @@ extension Append {
     let readRound = try reader.readVarint()
     let quiesces = try reader.readFlag()
     let count = try reader.readVarint()
-    guard count <= UInt64(PeerLimits.entriesMax) else { throw .invalid("more entries than a message holds") }
+    guard count <= UInt64(PeerLimits.entriesMax) else { throw .invalid("too many entries in message") }
     guard count <= UInt64(reader.remaining / Entry.encodedBytesMin) else {
-      throw .invalid("more entries than the message has bytes for")
+      throw .invalid("entry count exceeds the message size")
     }
     var entries: [Entry] = []
     entries.reserveCapacity(Int(count))
@@ -151,10 +151,10 @@ extension Append {
 }
 
 extension Entry {
-  /// Term, kind and length in a byte each.
+  /// The smallest encoded entry: one byte each for term, kind and length.
   fileprivate static let encodedBytesMin = 3
 
-  /// The index is not written: entries of a message follow each other.
+  /// Encodes the entry without its index, because the entries of a message are consecutive.
   func encode(into writer: inout ByteWriter) {
     writer.writeFields(bytesMax: 2 * FieldWriter.varintBytesMax + 1) {
       $0.writeVarint(term.rawValue)
@@ -166,7 +166,7 @@ extension Entry {
 
   init(at index: LogIndex, from reader: inout ByteReader) throws(DecodeError) {
     let term = try reader.readTerm()
-    guard let kind = EntryKind(rawValue: try reader.read()) else { throw .invalid("an unknown kind of entry") }
+    guard let kind = EntryKind(rawValue: try reader.read()) else { throw .invalid("unknown entry kind") }
     self.init(index: index, term: term, kind: kind, payload: try reader.readOwned(limit: PeerLimits.entryBytesMax))
   }
 }
@@ -206,12 +206,12 @@ extension AppendReply {
       let hintIndex = try reader.readIndex()
       outcome = .rejected(
         previousIndex: previousIndex, hintIndex: hintIndex, hintTerm: try reader.readTerm())
-    default: throw .invalid("an unknown outcome of an append")
+    default: throw .invalid("unknown append outcome")
     }
     let sentAt = Instant(nanoseconds: try reader.read())
     let readRound = try reader.readVarint()
-    guard let room = CapacityLevel(rawValue: try reader.read()) else { throw .invalid("an unknown level of room") }
+    guard let capacity = CapacityLevel(rawValue: try reader.read()) else { throw .invalid("unknown capacity level") }
     self.init(
-      outcome: outcome, sentAt: sentAt, readRound: readRound, capacity: room, quiesces: try reader.readFlag())
+      outcome: outcome, sentAt: sentAt, readRound: readRound, capacity: capacity, quiesces: try reader.readFlag())
   }
 }

@@ -3,35 +3,36 @@ import FSPrimitives
 import FSRaft
 import FSTables
 
-/// What a leader tells all nodes of its shard. Nothing but the group's own log says who its members are; this is how others know.
+/// A leader's report about its shard to all nodes. Only the group's own log defines its members, so non-members learn
+/// them from these reports.
 package struct ShardReport: Equatable, Sendable {
   var shard: ShardID
   var term: Term
-  /// The one in force, and where it stands in the log.
+  /// The current configuration. `configurationIndex` is its position in the log.
   var configuration: Configuration
   var configurationIndex: LogIndex
   var isCommitted: Bool
-  /// Of rows; requests a second.
+  /// The size of the rows. `load` is in requests per second.
   var bytes: UInt64 = 0
   var load: UInt64 = 0
-  /// Of all else in its tree.
+  /// The size of everything else in the shard's tree.
   var retainedBytes: UInt64 = 0
-  /// Of its span.
+  /// The epoch of the shard's span.
   var epoch: UInt64 = 1
   var hasHistory = false
-  /// It is busy enough to be split, and no key divides its load.
+  /// Whether the shard is busy enough to be split, but no key divides its load.
   var hasHotKey = false
-  /// Where it should be split; empty: nowhere.
+  /// The key at which the shard should be split; empty if it should not be.
   var splitKey: [UInt8] = []
 
-  /// Its voters are the only members that the group may have.
+  /// Whether the configuration is committed and no membership change is in progress.
   var isSettled: Bool { isCommitted && configuration.isSettled }
 }
 
-/// A node's word about itself and some of the shards that it leads.
+/// A node's report about itself and some of the shards that it leads.
 package struct NodeReport: Equatable, Sendable {
   var labels: NodeLabels
-  /// It is short of room, slow, or stopping.
+  /// Whether the node is low on disk space, slow or shutting down.
   var isDegraded: Bool
   var disk: DiskUse?
   var shards: [ShardReport]
@@ -64,26 +65,26 @@ extension NodeReport {
   init(from reader: inout ByteReader) throws(DecodeError) {
     let (zone, flags) = (try reader.readText(limit: PeerLimits.textBytesMax), try reader.read(UInt8.self))
     let datacenter = flags & 4 == 0 ? "" : try reader.readText(limit: PeerLimits.textBytesMax)
-    guard flags < 16, datacenter.isEmpty == (flags & 4 == 0) else { throw .invalid("a report with unknown flags") }
+    guard flags < 16, datacenter.isEmpty == (flags & 4 == 0) else { throw .invalid("unknown flags in node report") }
     let disk = flags & 8 == 0 ? nil : DiskUse(percent: try reader.read(), scale: try reader.read())
-    if let disk, disk.percent > 100 || disk.scale > 57 { throw .invalid("more than a disk has") }
+    if let disk, disk.percent > 100 || disk.scale > 57 { throw .invalid("disk usage out of range") }
     self.init(
       labels: NodeLabels(datacenter: datacenter, zone: zone, prefersLeading: flags & 2 != 0),
       isDegraded: flags & 1 != 0, disk: disk, shards: [])
     while !reader.isAtEnd {
       let (shard, term, index) = (ShardID(try reader.readVarint()), try reader.readTerm(), try reader.readIndex())
-      let (bytes, load, kept) = (try reader.readVarint(), try reader.readVarint(), try reader.readVarint())
+      let (bytes, load, retained) = (try reader.readVarint(), try reader.readVarint(), try reader.readVarint())
       let epoch = try reader.readVarint()
-      guard max(bytes, load, kept) < 1 << 44 else { throw .invalid("more than a shard has") }
+      guard max(bytes, load, retained) < 1 << 44 else { throw .invalid("shard size or load out of range") }
       var report = ShardReport(
         shard: shard, term: term, configuration: shards.last?.configuration ?? .unknown, configurationIndex: index,
-        isCommitted: try reader.readFlag(), bytes: bytes, load: load, retainedBytes: kept, epoch: epoch,
+        isCommitted: try reader.readFlag(), bytes: bytes, load: load, retainedBytes: retained, epoch: epoch,
         hasHistory: try reader.readFlag(),
         hasHotKey: try reader.readFlag(),
         splitKey: try reader.readOwned(limit: ShardSpan.keyBytesMax))
       let members = try reader.readOwned(limit: Configuration.encodedBytesMax)
       if !members.isEmpty { report.configuration = try Configuration(decoding: members) }
-      guard report.configuration.isKnown else { throw .invalid("a shard without voters") }
+      guard report.configuration.isKnown else { throw .invalid("shard report has no voters") }
       shards.append(report)
     }
   }

@@ -2,59 +2,60 @@ import FSPrimitives
 import FSRaft
 import FSStore
 
-// What two nodes say to each other about a snapshot of a shard. The receiver asks, so it is never sent more than it has room for,
-// and a message that is lost is asked for again.
+// The snapshot transfer protocol. The receiver pulls the rows, so it never gets more than it can buffer, and it
+// requests lost messages again.
 //
 //     sender                                      receiver
-//     offer(record, what it counts)   ─────────►
-//                                     ◄─────────  request(behind this key, so many bytes)
+//     offer(record, totals)           ─────────►
+//                                     ◄─────────  request(after this key, byte limit)
 //     rows, rows, … rows (ends)       ─────────►  stores them
-//                                     ◄─────────  request(behind the last key)
-//     …                                           has all: compares the sums, makes it durable, installs it
-//                                     ◄─────────  needed (when the receiver lost its state)
-//     gone                            ─────────►  (when the sender cannot keep it any more)
-//                                     ◄─────────  gone (when it is not what was promised: the sender makes another)
+//                                     ◄─────────  request(after the last key)
+//     …                                           verifies the totals, makes the snapshot durable, installs it
+//                                     ◄─────────  needed (the receiver lacks its state)
+//     gone                            ─────────►  (the sender has released the snapshot)
+//                                     ◄─────────  gone (the receiver rejects it; the sender creates another)
 
 package enum SnapshotMessage: Equatable, Sendable {
   case offer(SnapshotOffer)
-  /// The entries behind `after` (nil: from the first one on), at most so many bytes of them, but one at least.
+  /// Requests the entries after the key `after`, or from the start if it is nil. The sender returns at most `bytesMax`
+  /// bytes, but at least one entry.
   case request(id: UInt64, after: [UInt8]?, bytesMax: UInt32)
   case rows(id: UInt64, SnapshotRows)
   case gone(id: UInt64)
-  /// The state is lost: of use is a snapshot that ends with this entry or behind it.
+  /// The replica lacks its state and needs a snapshot that ends at or after this position.
   case needed(LogPosition)
-  /// The entries from this key on, of the tree as it is now: by a replica that cannot read them (Salvager.swift).
+  /// Requests a range of the current tree that the requesting replica cannot read (Salvager.swift).
   case rangeWanted(id: UInt64, [UInt8], before: [UInt8]?)
-  /// The first of them. Nil: a page is being read, ask again.
+  /// The first part of a requested range. Nil means that a page is being loaded and the request should be retried.
   case range(id: UInt64, [UInt8], SalvagedRange?, of: StatePoint)
 }
 
-/// A snapshot that can be had.
+/// The description of an available snapshot.
 package struct SnapshotOffer: Equatable, Sendable {
-  /// The sender's boot and a count: no two snapshots of a sender have the same.
+  /// The sender's boot number and a counter. It is unique among the sender's snapshots.
   package var id: UInt64
-  /// What the sender's checkpoint says of the shard. Its term and vote are the sender's own.
+  /// The shard's record in the sender's checkpoint. Its term and vote do not apply to the receiver.
   package var record: ReplicaRecord
-  /// Of the shard's tree: entries, and the bytes of their keys and values.
+  /// The number of entries in the tree. `bytes` is the total size of their keys and values.
   package var entries: UInt64
   package var bytes: UInt64
 }
 
-/// Some entries of the shard's tree, in order of their keys.
+/// Consecutive entries of the shard's tree, in key order.
 package struct SnapshotRows: Equatable, Sendable {
-  /// The key of the entry before them.
+  /// The key of the preceding entry.
   package var after: [UInt8]?
-  /// Of each: varint length and bytes of its key, then of its value.
+  /// For each entry, the key and then the value, each with a varint length prefix.
   package var payload: [UInt8]
   /// CRC-32C of the payload.
   package var checksum: UInt32
-  /// No more come for this request.
+  /// Whether these are the last rows for the current request.
   package var endsRequest: Bool
-  /// There are none behind them.
+  /// Whether these are the last rows of the snapshot.
   package var isLast: Bool
 }
 
-// MARK: Bytes (Docs/Formats.md, "Peer messages")
+// MARK: Encoding (Docs/Formats.md, "Peer messages")
 
 private enum SnapshotKind: UInt8 {
   case offer = 1
@@ -108,7 +109,7 @@ extension SnapshotMessage {
   }
 
   init(from reader: inout ByteReader) throws(DecodeError) {
-    guard let kind = SnapshotKind(rawValue: try reader.read()) else { throw .invalid("a snapshot message of no kind") }
+    guard let kind = SnapshotKind(rawValue: try reader.read()) else { throw .invalid("unknown snapshot message") }
     let id: UInt64 = try reader.read()
     switch kind {
     case .offer:
@@ -118,21 +119,23 @@ extension SnapshotMessage {
     case .request:
       let after = try reader.readOptionalBytes()
       let bytes = try reader.readVarint()
-      guard bytes > 0, bytes <= UInt64(PeerLimits.bodyBytesMax) else { throw .invalid("a request for no rows") }
+      guard bytes > 0, bytes <= UInt64(PeerLimits.bodyBytesMax) else {
+        throw .invalid("snapshot request size out of range")
+      }
       self = .request(id: id, after: after, bytesMax: UInt32(bytes))
     case .rows:
       let after = try reader.readOptionalBytes()
       let checksum: UInt32 = try reader.read()
       let (endsRequest, isLast) = (try reader.readFlag(), try reader.readFlag())
       let payload = try reader.readOwned(limit: PeerLimits.bodyBytesMax)
-      guard crc32c(payload) == checksum else { throw .invalid("rows of a snapshot that were changed on their way") }
+      guard crc32c(payload) == checksum else { throw .invalid("checksum mismatch in snapshot rows") }
       self = .rows(
         id: id,
         SnapshotRows(after: after, payload: payload, checksum: checksum, endsRequest: endsRequest, isLast: isLast))
     case .gone: self = .gone(id: id)
     case .needed:
       let term = try reader.readVarint()
-      guard id <= PeerLimits.indexMax, term <= PeerLimits.termMax else { throw .invalid("an entry beyond every log") }
+      guard id <= PeerLimits.indexMax, term <= PeerLimits.termMax else { throw .invalid("log position out of range") }
       self = .needed(LogPosition(index: LogIndex(id), term: Term(term)))
     case .rangeWanted:
       let start = try Self.readStart(&reader)
@@ -150,17 +153,17 @@ extension SnapshotMessage {
     }
   }
 
-  /// A key, or the least bytes behind one.
+  /// Reads a range bound: a key, or the immediate successor of one, which is one byte longer.
   private static func readStart(_ reader: inout ByteReader) throws(DecodeError) -> [UInt8] {
     let start = try reader.readOwned(limit: StoreLimits.keyCountMax + 1)
-    guard !start.isEmpty else { throw .invalid("a range without a beginning") }
+    guard !start.isEmpty else { throw .invalid("range has an empty start key") }
     return start
   }
 
   private static func readEnd(_ reader: inout ByteReader, behind start: [UInt8]) throws(DecodeError) -> [UInt8]? {
     guard try reader.readFlag() else { return nil }
     let end = try readStart(&reader)
-    guard start.lexicographicallyPrecedes(end) else { throw .invalid("a range that ends before it begins") }
+    guard start.lexicographicallyPrecedes(end) else { throw .invalid("range ends before it starts") }
     return end
   }
 }

@@ -50,10 +50,10 @@ package enum Boot {
     let identity = try readIdentity(configuration)
     let contexts = try TLSContexts(configuration)
     let ring = try makeRing()
-    if let refusal = ring.setupError {
+    if let setupError = ring.setupError {
       log.warning(
         "io_uring is unavailable; falling back to slower system calls",
-        metadata: ["reason": "\(systemText(refusal.code))", "hint": "\(refusal.remedy)"])
+        metadata: ["reason": "\(systemText(setupError.code))", "hint": "\(setupError.remedy)"])
     }
     try checkResolvable([configuration.address])
     let directory = try DataDirectory(path: configuration.data)
@@ -194,7 +194,7 @@ package enum Boot {
     var journalSettings = budget.journal
     memoryBudget.apply(to: &journalSettings)
     settings.limits.checkpointLogBytes = min(settings.limits.checkpointLogBytes, budget.logBytesMax / 4)
-    settings.limits.logKeptBytesMax = budget.logBytesMax / 2
+    settings.limits.logRetainedBytesMax = budget.logBytesMax / 2
     settings.limits.diskBytesMax = configuration.diskLimit
     let frames = Int(configuration.memory) / Store.pageBytes
     var limits = StoreLimits(framesMax: frames, pagesMax: budget.pages)

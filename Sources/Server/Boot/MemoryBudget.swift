@@ -80,7 +80,7 @@ struct MemoryBudget: Equatable {
     settings.limits.windowBytes = min(settings.limits.windowBytes, Int(logWaitingBytes / 4))
     settings.limits.recoveredBytesMax = Int(raftCacheBytes)
     settings.limits.requestBytesMax = Int(requestBytes)
-    settings.limits.answerBytesMax = Int(responseBytes)
+    settings.limits.replyBytesMax = Int(responseBytes)
     settings.limits.outboxBytesMax = Int(linkBytes)
   }
 

@@ -128,8 +128,8 @@ extension Clients {
 
   /// Returns the state of the join. The incarnation in `proof` shows that the caller is the one who used the token, not
   /// someone who merely saw it.
-  private func standing(_ token: TokenClaims, proof: UnsafeRawBufferPointer? = nil) throws(Problem) -> JoinStanding {
-    guard let standing = node.joinStanding(token.serial) else { throw .notEnrolled }
+  private func standing(_ token: TokenClaims, proof: UnsafeRawBufferPointer? = nil) throws(Problem) -> JoinStatus {
+    guard let standing = node.joinStatus(token.serial) else { throw .notEnrolled }
     guard let proof else { return standing }
     let given = try FlatObject(proof, names: ["incarnation"])["incarnation"]
     guard given.flatMap({ Incarnation(digits: $0) }) == standing.record.incarnation else {
@@ -138,7 +138,7 @@ extension Clients {
     return standing
   }
 
-  private func describe(_ standing: JoinStanding) -> Reply {
+  private func describe(_ standing: JoinStatus) -> Reply {
     var (json, peers) = (JSONObjectWriter(), JSONObjectWriter())
     for (node, address) in node.nodeDirectory.addresses { peers.add(node.description, address) }
     json.add("cluster", node.settings.clusterName)
@@ -150,7 +150,7 @@ extension Clients {
     return Reply(status: 200, body: json.finish())
   }
 
-  private func certify(_ standing: JoinStanding) throws(Problem) -> Reply {
+  private func certify(_ standing: JoinStatus) throws(Problem) -> Reply {
     let join = standing.record
     guard standing.member == nil else {
       throw Problem(.forbidden, "\(join.node) is already a member and has a certificate.")

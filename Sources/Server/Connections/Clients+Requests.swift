@@ -120,9 +120,9 @@ extension Clients {
       let user = authenticator.user(view.header(.authorization), connection.transport.identity, connection.cachedToken)
       submit(
         .pinSnapshot(owner: user, milliseconds: milliseconds), head, view.startedAt, handle, connection, session)
-    case .operation(.once(var key, let write)):
+    case .operation(.idempotent(var key, let write)):
       key.user = authenticator.user(view.header(.authorization), connection.transport.identity, connection.cachedToken)
-      submit(.once(key, write), head, view.startedAt, handle, connection, session)
+      submit(.idempotent(key, write), head, view.startedAt, handle, connection, session)
     case .operation(let operation):
       submit(operation, head, view.startedAt, handle, connection, session)
     case .stream where !view.allowsStreaming, .watchShards where !view.allowsStreaming:

@@ -132,7 +132,7 @@ enum RequestKind: UInt8, CaseIterable {
     case .put, .patch, .delete: self = .write
     case .scan, .lookup: self = .scan
     case .snapshot(_, let read), .follower(let read): self = RequestKind(read)
-    case .once(_, let write): self = RequestKind(write)
+    case .idempotent(_, let write): self = RequestKind(write)
     case .batch: self = .batch
     default: self = .other
     }

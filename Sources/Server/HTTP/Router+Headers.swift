@@ -59,7 +59,7 @@ extension Router {
   /// Adds an idempotency key to a write. The caller fills in the key's user.
   static func once(_ key: UnsafeRawBufferPointer, _ head: RequestHead, _ route: Route) -> Route {
     if case .rejected = route { return route }
-    guard case .operation(let write) = route, write.isWriteOfRows else {
+    guard case .operation(let write) = route, write.isRowWrite else {
       return .rejected(
         Problem(.invalidArgument, "`idempotency-key` applies only to batches and to PUT, PATCH and DELETE of a row."))
     }
@@ -73,13 +73,13 @@ extension Router {
     guard head.sequence == nil || sequence > 0 else {
       return .rejected(Problem(.invalidArgument, "`fs-sequence` must be a positive integer of at most 18 digits."))
     }
-    return .operation(.once(IdempotencyKey(user: "", key: Array(key), sequence: sequence), write))
+    return .operation(.idempotent(IdempotencyKey(user: "", key: Array(key), sequence: sequence), write))
   }
 
   /// Converts a read to a follower read.
   static func asFollowerRead(_ route: Route) -> Route {
     switch route {
-    case .operation(let operation) where operation.hasSnapshots: return .operation(.follower(operation))
+    case .operation(let operation) where operation.supportsSnapshots: return .operation(.follower(operation))
     case .rejected: return route
     default:
       return .rejected(
@@ -91,7 +91,7 @@ extension Router {
   static func atSnapshot(_ read: UnsafeRawBufferPointer, _ route: Route) -> Route {
     guard let snapshot = snapshot(read) else { return route }
     switch route {
-    case .operation(let operation) where operation.hasSnapshots: return .operation(.snapshot(snapshot, operation))
+    case .operation(let operation) where operation.supportsSnapshots: return .operation(.snapshot(snapshot, operation))
     case .stream(let query, let rowsMax, _): return .stream(query, rowsMax: rowsMax, snapshot: snapshot)
     case .rejected: return route
     default:

@@ -39,13 +39,13 @@ extension Server {
     page.counter(
       "internal_commands_applied_total",
       "Internal commands applied, such as garbage collection of dropped data and old versions.",
-      statistics.ownCommandsApplied)
+      statistics.internalCommandsApplied)
     page.counter("entries_applied_total", "Log entries applied on this node.", statistics.entriesApplied)
     page.counter("reads_total", "Reads served from the applied state.", statistics.reads)
     page.counter("read_rounds_total", "Reads that needed a quorum round to confirm leadership.", statistics.readRounds)
     page.counter("overloaded_total", "Requests rejected because the node was overloaded.", statistics.overloaded)
     page.counter(
-      "writes_throttled_total", "Times that backpressure began to delay a shard's writes.", statistics.writesHeldBack)
+      "writes_throttled_total", "Times that backpressure began to delay a shard's writes.", statistics.writesThrottled)
     page.counter("batches_staged_total", "Batches written to the log in several parts.", statistics.batchesStaged)
     page.counter("deadlines_missed_total", "Requests whose deadline passed.", statistics.deadlinesMissed)
     page.counter("leader_changes_total", "Times that this node became leader.", statistics.leaderChanges)
@@ -83,9 +83,10 @@ extension Server {
     page.counter(
       "snapshots_installed_total", "Snapshots installed on this node.", statistics.snapshotsInstalled)
     page.counter(
-      "corrupt_replicas_total", "Corrupt replicas that had to be rebuilt from the leader.", statistics.statesLost)
+      "corrupt_replicas_total", "Corrupt replicas that had to be rebuilt from the leader.",
+      statistics.corruptReplicasFound)
     page.counter(
-      "snapshots_rejected_total", "Received snapshots that failed verification.", statistics.snapshotsRefused)
+      "snapshots_rejected_total", "Received snapshots that failed verification.", statistics.snapshotsRejected)
     page.gauge("log_full", "1 if writes are rejected because the log or disk is full.", node.shortage == nil ? 0 : 1)
   }
 
@@ -106,7 +107,7 @@ extension Server {
     page.gauge("store_pages_resident", "Pages in memory.", UInt64(store.residentPages))
     page.gauge("store_pages_dirty", "Pages changed since the last checkpoint began.", UInt64(store.dirtyPages))
     page.gauge("store_frame_bytes", "Size of the page cache.", UInt64(store.frameBytes))
-    let nearness = node.frameNearness
+    let nearness = node.frameLocality
     page.gauge(
       "store_numa_regions_sampled", "Page cache regions sampled for NUMA placement.", UInt64(nearness.resident))
     page.gauge("store_numa_regions_local", "Sampled regions on the CPU's local NUMA node.", UInt64(nearness.near))
@@ -120,7 +121,7 @@ extension Server {
     let history = node.totals.history
     page.gauge("history_versions", "Old row versions retained in the MVCC history.", history.records)
     page.gauge("history_bytes", "Bytes of keys and values in the MVCC history.", history.bytes)
-    page.gauge("snapshots_pinned", "Snapshots pinned by clients.", UInt64(node.keptSnapshotCount))
+    page.gauge("snapshots_pinned", "Snapshots pinned by clients.", UInt64(node.pinnedSnapshotCount))
     page.counter("pages_read_total", "Pages read from the page file.", pageFile.pagesRead)
     page.counter("pages_written_total", "Pages written to the page file.", pageFile.pagesWritten)
     page.gauge("encrypted", "1 if new data is encrypted on disk.", encryption?.isSealing ?? false ? 1 : 0)

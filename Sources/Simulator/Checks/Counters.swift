@@ -28,8 +28,8 @@ enum InterestingState: Int, CaseIterable {
   case followerRead, replyReplayed, doubtResolved, redirected
   case snapshotRead, snapshotTooOld, pinnedRead, pinnedReleased
   case segmentAllocationFailed, growthFailed, writesRejected
-  case rotFound, rotRewritten, stateLost, stateRestored, logLost, logDamageReported
-  case snapshotMade, snapshotGivenUp, snapshotInstalled, crashDuringSnapshot, startWithSnapshot
+  case rotFound, rotRewritten, replicaCorrupt, replicaRestored, logLost, logDamageReported
+  case snapshotMade, snapshotAbandoned, snapshotInstalled, crashDuringSnapshot, startWithSnapshot
   case groupQuiescent, quiescentLeaderDied
   case jointAppended, learnerAppended, leaderLeft, removalLearned, diskReplaced, onlyVoter
   case shardSplit, shardsMerged, shardMoved, splitOrMergeAborted, jobResumed, rowsVacated, staleRoute, splitMissed
@@ -81,12 +81,12 @@ enum InterestingState: Int, CaseIterable {
     case .writesRejected: "writes rejected for lack of space"
     case .rotFound: "corruption found by scrubbing"
     case .rotRewritten: "corrupt page rewritten from memory"
-    case .stateLost: "replica corrupted by a bad page"
-    case .stateRestored: "corrupt replica rebuilt"
+    case .replicaCorrupt: "replica corrupted by a bad page"
+    case .replicaRestored: "corrupt replica rebuilt"
     case .logLost: "start with part of the log lost"
     case .logDamageReported: "start rejected because of a damaged log"
     case .snapshotMade: "snapshot sent to a lagging node"
-    case .snapshotGivenUp: "snapshot transfer aborted"
+    case .snapshotAbandoned: "snapshot transfer aborted"
     case .snapshotInstalled: "snapshot installed"
     case .crashDuringSnapshot: "crash before a received snapshot is installed"
     case .startWithSnapshot: "received snapshot installed at startup"

@@ -85,7 +85,7 @@ extension Simulation {
         let configuration = view.raft.configuration
         let goal = configuration.isSettled ? "" : " to \((configuration.goal + configuration.outgoing).map(\.node))"
         return "\(shard) \(view.raft.role) \(view.raft.term) applied \(view.appliedIndex) of \(view.raft.lastIndex)"
-          + " by \(configuration.voters.map(\.node))\(goal)\(view.isVacant ? " placeholder" : "")"
+          + " by \(configuration.voters.map(\.node))\(goal)\(view.isPlaceholder ? " placeholder" : "")"
       }
       return "\(machine.id): \(shards?.joined(separator: "; ") ?? "down")"
     }
@@ -109,7 +109,7 @@ extension Simulation {
       settled[shard] = first.raft.configuration
       checkReplicas(of: shard, holders)
     }
-    return nodes.allSatisfy { $0.lostStates + $0.lostLogs == 0 }
+    return nodes.allSatisfy { $0.corruptReplicas + $0.lostLogs == 0 }
       && first.shards.allSatisfy { settled[$0] == first.raft.configuration }
   }
 
@@ -127,7 +127,7 @@ extension Simulation {
       guard configuration.contains(member(machine)) else { return view.totals.rows == 0 }
       return view.raft.configuration == configuration && view.appliedIndex == leader.appliedIndex
         && view.raft.lastIndex == leader.raft.lastIndex
-        && view.isBetweenEntries && !view.isVacant && view.span == span
+        && view.isBetweenEntries && !view.isPlaceholder && view.span == span
     }
     return isEven && holders.count == wanted && configuration.voters.count == wanted ? holders : nil
   }
@@ -172,7 +172,7 @@ extension Simulation {
     guard let statistics = machine.node?.statistics else { return }
     counters.pageMisses += statistics.pageMisses
     counters.states[InterestingState.staleRoute.rawValue] += statistics.staleRoutes
-    counters.states[InterestingState.heldBack.rawValue] += statistics.writesHeldBack
+    counters.states[InterestingState.heldBack.rawValue] += statistics.writesThrottled
     counters.states[InterestingState.batchStaged.rawValue] += statistics.batchesStaged
     counters.forwarded += statistics.forwarded
     counters.readRounds += statistics.readRounds

@@ -206,7 +206,7 @@ extension Simulation {
 
   private func compareState(_ sample: ReplicaSample) {
     let (machine, view) = (sample.machine, sample.view)
-    guard !view.isVacant else { return }
+    guard !view.isPlaceholder else { return }
     if view.isBetweenEntries, view.stateHash != view.totals.stateHash {
       fail("the state hash is that of the applied index", "\(machine.id) \(sample.shard) at \(view.appliedIndex)")
     }

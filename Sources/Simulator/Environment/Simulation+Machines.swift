@@ -73,19 +73,19 @@ extension Simulation {
     switch notice {
     case .shortage(.some): counters.count(.writesRejected)
     case .becameLeader(let shard, _): elected(machine, in: shard)
-    case .handsOver(_, _, .slowDisk): counters.count(.slowLeaderTransferred)
+    case .transferringLeadership(_, _, .slowDisk): counters.count(.slowLeaderTransferred)
     case .scrubDamage(let text, let outcome): damageReported(machine, text, outcome)
-    case .stateLost(_, let text): stateLost(machine, text)
-    case .stateRestored(let shard, _):
+    case .replicaCorrupt(_, let text): replicaCorrupt(machine, text)
+    case .replicaRestored(let shard, _):
       let record = machine.node?.catalog.shard(shard)
       counters.count(
         record?.isFirst == false && record?.initialVoters.contains { $0.node == machine.id } == true
-          ? .splitMissed : .stateRestored)
+          ? .splitMissed : .replicaRestored)
     case .job(let id, _): jobChanged(id, at: machine)
     case .compacted: counters.count(.pageFileCompacted)
-    case .vacated: counters.count(.rowsVacated)
-    case .salvage(_, .fits): counters.count(.stateSalvaged)
-    case .salvage(_, .fitsAfterReplay): counters.count(.stateReplayed)
+    case .becamePlaceholder: counters.count(.rowsVacated)
+    case .salvage(_, .matched): counters.count(.stateSalvaged)
+    case .salvage(_, .matchedAfterReplay): counters.count(.stateReplayed)
     case .scrubFinished: checkRot(machine)
     case .snapshotMade(let shard, _, let bytes):
       counters.count(.snapshotMade)
@@ -93,15 +93,15 @@ extension Simulation {
     case .snapshotOffered: if random.chance(1, outOf: 3) { crashSoonIfEnabled(machine, within: 400) }
     case .snapshotInstalled: if random.chance(1, outOf: 3) { crashSoonIfEnabled(machine, within: 20) }
     case .removed: counters.count(.removalLearned)
-    case .snapshotGivenUp: counters.count(.snapshotGivenUp)
+    case .snapshotAbandoned: counters.count(.snapshotAbandoned)
     case .undecodable: counters.count(.snapshotDamaged)
-    case .keptSnapshotGivenUp(let snapshot, _):
+    case .pinnedSnapshotReleased(let snapshot, _):
       counters.count(.pinnedReleased)
       pinned.removeAll { $0.snapshot == snapshot }
     case .stateDiverged(_, let node, _) where node == badMachine?.id: counters.count(.divergenceFound)
     case .stateDiverged, .statesDiffer:
       fail("equal replicas report no divergence", "\(machine.id) \(notice)")
-    case .snapshotRefused(_, let from, let text):
+    case .snapshotRejected(_, let from, let text):
       fail("an intact snapshot is accepted", "\(machine.id), from \(from): \(text)")
     default: break
     }

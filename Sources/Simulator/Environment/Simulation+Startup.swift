@@ -161,11 +161,11 @@ extension Simulation {
     if traits.startsOnPartOfTheLog {
       (limits.recoveredBytesMax, limits.backlogReadBytes) = (Int(options.seed % 2) << 12, 700)
     }
-    limits.logKeptBytesMax = traits.logBytesMax / 2
+    limits.logRetainedBytesMax = traits.logBytesMax / 2
     // In the other seeds, checkpoints stay as rare as the traits say.
     if options.seed % 5 < 2 { (limits.compaction.interval, limits.compaction.pagesMin) = (.milliseconds(300), 8) }
     if traits.isLogShort {
-      (limits.logKeptBytesMax, limits.snapshotBytesPerSecond) = (0, 200_000 << (options.seed % 6))
+      (limits.logRetainedBytesMax, limits.snapshotBytesPerSecond) = (0, 200_000 << (options.seed % 6))
       if options.seed % 5 < 2 { limits.snapshotPartBytes = 2 << 10 }
     }
     // In most seeds, a checkpoint writes its pages one at a time, paced by log growth and time.

@@ -141,7 +141,7 @@ extension Simulation {
     if machine.node?.hasIncomingSnapshot == true { counters.count(.crashDuringSnapshot) }
     // This is the last chance to check this process.
     machine.node?.checkInvariants()
-    machine.hasCorruptReplicas = machine.node.map { $0.lostStates + $0.lostLogs > 0 } ?? false
+    machine.hasCorruptReplicas = machine.node.map { $0.corruptReplicas + $0.lostLogs > 0 } ?? false
     machine.node = nil
     machine.generation += 1
     machine.forgetProcess()

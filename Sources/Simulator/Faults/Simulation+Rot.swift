@@ -133,7 +133,8 @@ extension Simulation {
 
   func isIntact(_ machine: Machine) -> Bool {
     guard machine.original == nil else { return false }
-    guard machine.node.map({ $0.lostStates + $0.lostLogs == 0 }) ?? !machine.hasCorruptReplicas, machine.logRot == nil
+    guard machine.node.map({ $0.corruptReplicas + $0.lostLogs == 0 }) ?? !machine.hasCorruptReplicas,
+      machine.logRot == nil
     else {
       return false
     }
@@ -162,13 +163,13 @@ extension Simulation {
   }
 
   /// Checks a node's report of a corrupt replica.
-  func stateLost(_ machine: Machine, _ text: String) {
+  func replicaCorrupt(_ machine: Machine, _ text: String) {
     guard machine !== badMachine else { return }
     guard let place = rotted(machine, text) else {
       return fail("only injected corruption makes a replica corrupt", "\(machine.id): \(text)")
     }
     machine.rots[place].isFound = true
-    counters.count(.stateLost)
+    counters.count(.replicaCorrupt)
   }
 
   /// Checks a node's report of damage and its outcome.
@@ -178,9 +179,9 @@ extension Simulation {
     }
     machine.rots[place].isFound = true
     switch outcome {
-    case .mending: counters.count(.rotFound)
+    case .repairing: counters.count(.rotFound)
     case .rewritten: counters.count(.rotRewritten)
-    case .gone, .later, .stateLost: break
+    case .gone, .later, .replicaCorrupt: break
     case .fatal: fail("a page that is in memory is rewritten", "\(machine.id): \(text)")
     }
   }

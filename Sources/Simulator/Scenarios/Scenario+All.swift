@@ -18,7 +18,8 @@ extension Scenario {
       $0.every(2, .crash(.follower, .logWrites(1), restartAfter: .milliseconds(20)))
     },
     Scenario(
-      2, "damaged-pages", shows: [.rotRewritten, .stateRestored], traits: { ($0.keys, $0.readsHistory) = (300, false) }
+      2, "damaged-pages", shows: [.rotRewritten, .replicaRestored],
+      traits: { ($0.keys, $0.readsHistory) = (300, false) }
     ) {
       $0.every(1, .rot(.leader), .rot(.follower))
       $0.every(9, .damage(.leaf, .leader), .damage(.leaf, .follower))
@@ -45,7 +46,7 @@ extension Scenario {
     Scenario(4, "flush-fails-once", shows: [.nodeFailed], outageMax: failover) {
       $0.every(5, .diskError(.leader), .diskError(.follower))
     },
-    Scenario(39, "divergence", shows: [.divergenceFound, .stateRestored], traits: { $0.hasBadMemory = true }) {
+    Scenario(39, "divergence", shows: [.divergenceFound, .replicaRestored], traits: { $0.hasBadMemory = true }) {
       for second: UInt64 in [6, 12, 18, 24, 30] { $0.at(second, .badMemory) }
     },
   ]

@@ -56,7 +56,7 @@ extension Simulation {
       return finish(request.number, request.client, nil, executed: false)
     }
     if isPaused(machine) { return queue.add(.requestArrives(request), at: machine.pausedUntil) }
-    if case .once = request.operation { maybeLoseReply(to: request) }
+    if case .idempotent = request.operation { maybeLoseReply(to: request) }
     let deadline = machine.clock(now) + request.timeout
     outstanding.append((request.number, request.client, request.node, deadline))
     stepNode(

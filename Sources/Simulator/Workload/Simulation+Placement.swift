@@ -19,7 +19,7 @@ extension Simulation {
     let (from, to) = (
       drawn(voters) ?? machine.id, drawn(members.map(\.id).filter { !voters.contains($0) }) ?? machine.id
     )
-    let command: JobOrder =
+    let command: JobRequest =
       switch random.below(20) {
       case 0..<6: .split(shard, at: key)
       case 6..<13: .merge(shard)

@@ -20,9 +20,9 @@ extension Simulation {
   /// Adds an idempotency key to a write. Half of the clients use keys, and half of those use a single slot with
   /// sequence numbers.
   func withKey(_ operation: ClientOperation, of index: Int) -> ClientOperation {
-    guard traits.hasIdempotencyKeys, index % 2 == 1, operation.isWriteOfRows else { return operation }
+    guard traits.hasIdempotencyKeys, index % 2 == 1, operation.isRowWrite else { return operation }
     let (name, sequence) = index % 4 == 1 ? ("\(requestNumber)", 0) : ("slot", requestNumber)
-    let once = ClientOperation.once(
+    let once = ClientOperation.idempotent(
       IdempotencyKey(user: "\(index)", key: Array(name.utf8), sequence: sequence), operation)
     clients[index].keyed = KeyedWrite(operation: once, retryDeadline: now + .seconds(3))
     return once

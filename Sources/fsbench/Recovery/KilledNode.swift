@@ -97,7 +97,7 @@ final class KilledNode {
   private func fill(_ entry: inout EntryBuilder, _ all: Rows, _ commands: RowCommands) throws(BenchError) {
     while rows < all.count, entry.count < KilledNode.rowsOfEntry {
       let command = try commands.put(all.key(rows))
-      guard entry.hasRoom(for: command) else { return }
+      guard entry.canAppend(command) else { return }
       entry.append(command)
       rows += 1
     }

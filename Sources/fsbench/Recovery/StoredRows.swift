@@ -82,7 +82,7 @@ final class StoredRows {
   {
     let record = ReplicaRecord(
       appliedIndex: applied, appliedTerm: applied == .zero ? .zero : LogDriver.term,
-      presentVersion: Self.version(applied), totals: machine.totals, configurationIndex: .zero,
+      latestVersion: Self.version(applied), totals: machine.totals, configurationIndex: .zero,
       configuration: initialVoters,
       hardState: HardState(term: LogDriver.term))
     try preparing { () throws(PrepareFailure) in try store.prepareShard(machine.shard) }

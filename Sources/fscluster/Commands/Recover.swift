@@ -87,12 +87,12 @@ struct RecoveryReport: Codable {
   struct Shard: Codable {
     var id: UInt64
     var table: String?
-    var keptThrough: String
+    var preservedThrough: String
     var uncertainEntries: UInt64
 
     enum CodingKeys: String, CodingKey {
       case id, table
-      case keptThrough = "kept_through"
+      case preservedThrough = "preserved_through"
       case uncertainEntries = "uncertain_entries"
     }
   }
@@ -112,7 +112,7 @@ struct RecoveryReport: Codable {
   var lines: [String] {
     guard !shards.isEmpty else { return ["Nothing to recover: all shards have a quorum."] }
     let rows = shards.map {
-      ["\($0.id)", $0.table ?? ($0.id == 1 ? "(catalog)" : "(new)"), $0.keptThrough, "\($0.uncertainEntries)"]
+      ["\($0.id)", $0.table ?? ($0.id == 1 ? "(catalog)" : "(new)"), $0.preservedThrough, "\($0.uncertainEntries)"]
     }
     return ["survivors: \(survivors.joined(separator: ", ")); lost: \(lost.joined(separator: ", "))", ""]
       + Humane.table([["shard", "table", "kept through", "uncertain entries"]] + rows, right: [0, 2, 3])

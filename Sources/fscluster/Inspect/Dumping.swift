@@ -50,7 +50,7 @@ extension StoppedData {
   private func absentShards(_ report: VerifyReport, _ catalog: Catalog, of table: String?) -> [String] {
     let held = Set(
       report.shards.filter {
-        (try? ReplicaRecord(decoding: $0.metadata)).map { !$0.isVacant && $0.configuration.isKnown } ?? false
+        (try? ReplicaRecord(decoding: $0.metadata)).map { !$0.isPlaceholder && $0.configuration.isKnown } ?? false
       }.map(\.shard))
     return catalog.servingShards.compactMap { shard in
       guard !held.contains(shard.id), let name = catalog.table(shard.table)?.name, Name(name) == Name(table ?? name)

@@ -28,9 +28,10 @@ struct RowSources {
   init(_ shards: [VerifyReport.Shard]) {
     self.init(
       copies: shards.compactMap {
-        guard let record = try? ReplicaRecord(decoding: $0.metadata), !record.isVacant, record.configuration.isKnown
+        guard let record = try? ReplicaRecord(decoding: $0.metadata), !record.isPlaceholder,
+          record.configuration.isKnown
         else { return nil }
-        return Copy(shard: $0.shard, span: record.span, version: record.presentVersion)
+        return Copy(shard: $0.shard, span: record.span, version: record.latestVersion)
       })
   }
 

@@ -57,7 +57,9 @@ struct ChangeWait {
       return change.obstacle ?? "\(Humane.count(Int(change.tablesLeft ?? 0), "shard")) left to move"
     }
     guard let node = request.add else { return "waiting for the other nodes" }
-    if let snapshot = try? members.limits(of: node).first(where: { $0.contains("snapshot comes") }) { return snapshot }
+    if let snapshot = try? members.limits(of: node).first(where: { $0.contains("receiving a snapshot") }) {
+      return snapshot
+    }
     guard let behind = view.entriesBehind(node) else { return "\(node) is not responding" }
     return "\(node) is catching up, \(Humane.count(Int(behind))) log entries behind"
   }

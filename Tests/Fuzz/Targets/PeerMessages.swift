@@ -42,7 +42,7 @@ extension FuzzTarget {
         Node.systemShard, id: 3, remaining: .seconds(1),
         .join(token: "t", .enrol(name: NodeID(4), incarnation: Incarnation(1), address: "h:1", publicKey: "k"))),
       .forward(
-        ShardID(100), id: 2, remaining: .seconds(1), .steer(ShardID(100), .splitOrMerge(.init(.freeze, epoch: 1)))),
+        ShardID(100), id: 2, remaining: .seconds(1), .shardAdmin(ShardID(100), .splitOrMerge(.init(.freeze, epoch: 1)))),
     ] + snapshots.map { .snapshot(Node.systemShard, $0) }
 
   private static let snapshots: [SnapshotMessage] = {

@@ -12,7 +12,7 @@ extension FuzzTarget {
     request.withHead { head in
       switch Router.route(head) {
       case .operation(let operation):
-        if !operation.isAnsweredHere { checkIsForwarded(operation) }
+        if !operation.isServedLocally { checkIsForwarded(operation) }
       case .stream(let query, let rowsMax, let snapshot):
         require(rowsMax != 0, "a stream has rows")
         let scan = Operation.scan(query)

@@ -113,7 +113,7 @@ import Testing
   @Test func aTruncatedForeignOrIncompatiblePageFileIsRejected() throws {
     let image = try RecordedRun(putsPerStart: 16, last: 10).end
     let pages = "/lane-0/pages"
-    try expectStartupError("it holds no page file", image) { try File($0 + pages, .write).resize(0) }
+    try expectStartupError("it contains no page file", image) { try File($0 + pages, .write).resize(0) }
     try expectStartupError("the file is truncated: 20000 bytes, expected 32768", image) {
       try File($0 + pages, .write).resize(20_000)
     }

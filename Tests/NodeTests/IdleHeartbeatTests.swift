@@ -3,20 +3,20 @@ import Testing
 
 @testable import FSNode
 
-/// Nodes to which nothing happens say less, and still miss nobody.
-@Suite struct RestTests {
-  @Test func atRestThereAreFewerPayloadsAndALostLeaderIsReplaced() throws {
+/// Idle nodes send fewer heartbeats and still detect failures.
+@Suite struct IdleHeartbeatTests {
+  @Test func idleNodesSendFewerPayloadsAndReplaceALostLeader() throws {
     let world = try Harness(3)
     let leader = try world.elect()
     world.request(leader, Harness.createTable)
     world.pass(.seconds(8))
     var payloads = 0
-    world.tampers = { _, payload in
+    world.interceptor = { _, payload in
       payloads += 1
       return payload
     }
     world.pass(.seconds(3))
-    // Each to each ten times a second, and reports; it would be 300 and those.
+    // Ten heartbeats per second on each link, plus reports. Active nodes would send 300, plus reports.
     #expect(payloads <= 220)
     #expect(world.machines.contains { $0.node.raft.canServeRead(at: world.now) })
     let (lost, since) = (try world.leader(), world.now)

@@ -1,8 +1,8 @@
 import FSPrimitives
 import HeapModule
 
-/// Which replicas there is something to do about. A lane may have thousands of them; one to which nothing happens costs nothing.
-struct Attention {
+/// The replicas that have work to do. A lane may have thousands of replicas, and an idle one costs nothing per turn.
+struct ReadySet {
   private struct Deadline: Comparable {
     let at: Instant
     let replica: Replica
@@ -10,29 +10,30 @@ struct Attention {
     static func == (a: Deadline, b: Deadline) -> Bool { a.at == b.at }
   }
 
-  /// Something happened to them in this turn; and in the one before.
+  /// The replicas touched in this turn, and in the previous one.
   var touched: [Replica] = []
   var settled: [Replica] = []
-  /// They get or send a snapshot, or did when the last checkpoint ended.
-  var moving: [Replica] = []
-  /// The newest checkpoint may not hold them as they are.
+  /// The replicas that are sending or receiving a snapshot, or were when the last checkpoint finished.
+  var withSnapshotWork: [Replica] = []
+  /// The replicas that may have changed since the newest checkpoint.
   var changed: [Replica] = []
-  /// How many wait for a state in place of a damaged one.
-  var lostStates = 0
-  /// What is in the log of all of them, and not applied.
-  var claims = RoomClaim()
+  /// The number of corrupt replicas that are waiting for repair.
+  var corruptReplicas = 0
+  /// The total space claimed by the unapplied commands of all replicas.
+  var claims = SpaceClaim()
   private var deadlines = Heap<Deadline>()
 
-  /// When the next one is to be looked at though nothing happens.
+  /// The earliest timer of any replica.
   var nextDeadline: Instant { deadlines.min?.at ?? .never }
 
-  /// The turn is over.
+  /// Ends the turn.
   mutating func settle() {
     swap(&touched, &settled)
     touched.removeAll(keepingCapacity: true)
   }
 
-  /// A deadline that moves away is found out when it comes; so each replica mostly stands here once.
+  /// Sets the replica's timer unless an earlier one is set. A postponed deadline is noticed when the old timer fires,
+  /// so a replica is usually in the heap only once.
   mutating func schedule(_ replica: Replica, at due: Instant) {
     guard due < replica.scheduling.scheduledAt else { return }
     replica.scheduling.scheduledAt = due
@@ -42,7 +43,7 @@ struct Attention {
   mutating func takeDue(at now: Instant) -> Replica? {
     while let first = deadlines.min, first.at <= now {
       deadlines.removeMin()
-      // It was looked at since, for an earlier one.
+      // Skip entries that an earlier timer has superseded.
       guard first.replica.scheduling.scheduledAt == first.at, !first.replica.isGone else { continue }
       first.replica.scheduling.scheduledAt = .never
       return first.replica
@@ -51,14 +52,14 @@ struct Attention {
   }
 }
 
-/// What commands that are not applied yet will take of the page file, and entries take of the memory.
-struct RoomClaim: Equatable {
-  /// Of their commands.
+/// The page file space that unapplied commands will need, and the memory that cached entries use.
+struct SpaceClaim: Equatable {
+  /// Bytes of unapplied commands.
   var bytes = 0
-  /// Of those that are not in the log yet.
+  /// The part of `bytes` that is not in the log yet.
   var batchedBytes = 0
-  /// Of entries in memory, those included that are applied.
+  /// Bytes of entries in memory, including applied ones.
   var cachedBytes = 0
-  /// Beside that, for rows that patches find.
+  /// Extra pages for the rows that patches rewrite.
   var patchedPages = 0
 }

@@ -4,8 +4,8 @@ import Testing
 
 @testable import FSNode
 
-/// What a refusal names: the table, the row and the operation that it is about.
-@Suite struct RefusalTests {
+/// An error names the table, the row and the operation that caused it.
+@Suite struct RejectionTests {
   private let world: Harness
   private let node: Harness.Machine
 
@@ -42,13 +42,13 @@ import Testing
     #expect(problem.operation == 1 && problem.table == "t" && problem.key == "a%20b")
   }
 
-  @Test func aBatchNamesATableThatIsNotThere() throws {
+  @Test func aBatchNamesAMissingTable() throws {
     let problem = try batch(put + #",{"op":"delete","table":"none","key":1}"#)
     #expect(problem.code == .tableNotFound && problem.operation == 1)
     #expect(problem.table == "none" && problem.key == nil)
   }
 
-  @Test func whoDeletesARowThatIsNotThereIsNotToldToCreateIt() throws {
+  @Test func onlyAPatchOfAMissingRowSuggestsCreatingIt() throws {
     let path = RowPath(table: "t", key: Array("a".utf8))
     for problem in [
       try batch(#"{"op":"delete","table":"t","key":"a"}"#), try problem(.delete(path, .none)),
@@ -66,8 +66,8 @@ import Testing
   }
 }
 
-@Suite struct TransferRefusalTests {
-  @Test func aTransferThatFailsSpeaksOfTheLeadershipAndOfNoTable() throws {
+@Suite struct TransferRejectionTests {
+  @Test func aFailedTransferMentionsLeadershipAndNotATable() throws {
     let world = try Harness(3)
     let leader = try world.elect()
     let target = try #require(world.machines.first { $0 !== leader }).identity.node

@@ -1,16 +1,16 @@
 import FSPrimitives
 
-/// What nodes say about the starts of their data directories.
-package enum AdmissionMessage: Equatable, Sendable {
-  /// The sender's starts; the last one speaks.
+/// The messages with which nodes detect outdated copies of a data directory (DiskFencing.swift).
+package enum FencingMessage: Equatable, Sendable {
+  /// The sender's boot history. The last entry is the running boot.
   case starts([Boots.Boot])
-  /// They have not come.
+  /// Requests the receiver's boot history, which has not arrived.
   case startsWanted
-  /// The start with this nonce does not continue what the sender remembers of that directory.
+  /// The boot with this nonce does not continue the history that the sender remembers for that directory.
   case outdated(nonce: UInt64)
 }
 
-extension AdmissionMessage {
+extension FencingMessage {
   private enum Kind: UInt8 { case starts = 1, startsWanted, outdated }
 
   func encode(into writer: inout ByteWriter) {
@@ -30,7 +30,7 @@ extension AdmissionMessage {
     case .starts: self = .starts(try Boots.readList(&reader))
     case .startsWanted: self = .startsWanted
     case .outdated: self = .outdated(nonce: try reader.read())
-    case nil: throw .invalid("a message about starts of no kind")
+    case nil: throw .invalid("unknown fencing message")
     }
   }
 }
