@@ -91,6 +91,7 @@ let package = Package(
     target("FSJournal", ["FSPrimitives", "FSRaft", deque], hot),
     target("FSStore", ["FSPrimitives", "FSEncoding"]),
     target("FSTables", ["FSPrimitives", "FSEncoding", "FSSchema", "FSStore"]),
+    target("FSAPI", ["FSPrimitives", "FSEncoding", "FSSchema", "FSRaft", "FSTables"], hot),
     target("FSPlacement", ["FSPrimitives", "FSRaft"]),
     target("FSCheckers", ["FSPrimitives"]),
 
@@ -98,7 +99,8 @@ let package = Package(
     target(
       "FSNode",
       [
-        "FSPrimitives", "FSRaft", "FSJournal", "FSStore", "FSTables", "FSSchema", "FSEncoding", "FSPlacement", deque,
+        "FSAPI", "FSPrimitives", "FSRaft", "FSJournal", "FSStore", "FSTables", "FSSchema", "FSEncoding", "FSPlacement",
+        deque,
         heap,
       ], hot),
 
@@ -111,7 +113,8 @@ let package = Package(
     target(
       "FSServer",
       [
-        "FSPrimitives", "FSNode", "FSPlacement", "FSJournal", "FSStore", "FSTables", "FSSchema", "FSEncoding", "FSRing",
+        "FSPrimitives", "FSNode", "FSAPI", "FSPlacement", "FSJournal", "FSStore", "FSTables", "FSSchema", "FSEncoding",
+        "FSRing",
         "FSTransport", "FSSealing", "FSCZlib", deque,
         yams,
         logging,
@@ -120,7 +123,10 @@ let package = Package(
     target("FileStoreClient", ["FSPrimitives", "FSEncoding", "FSSchema", "FSRing", "FSTransport"]),
     target(
       "FSSimulator",
-      ["FSPrimitives", "FSNode", "FSRaft", "FSJournal", "FSStore", "FSTables", "FSSchema", "FSEncoding", "FSCheckers"],
+      [
+        "FSPrimitives", "FSNode", "FSAPI", "FSRaft", "FSJournal", "FSStore", "FSTables", "FSSchema", "FSEncoding",
+        "FSCheckers",
+      ],
       hot),
 
     // Programs
@@ -128,14 +134,16 @@ let package = Package(
     program(
       "fscluster",
       [
-        "FileStoreClient", "FSNode", "FSJournal", "FSRaft", "FSStore", "FSTables", "FSSchema", "FSEncoding", "FSRing",
+        "FileStoreClient", "FSNode", "FSAPI", "FSJournal", "FSRaft", "FSStore", "FSTables", "FSSchema", "FSEncoding",
+        "FSRing",
         "FSTransport", "FSSealing", "FSPrimitives",
         "FSCLinux", argumentParser, yams,
       ]),
     program(
       "fsbench",
       [
-        "FSServer", "FileStoreClient", "FSNode", "FSRaft", "FSJournal", "FSStore", "FSTables", "FSSchema", "FSEncoding",
+        "FSServer", "FileStoreClient", "FSNode", "FSAPI", "FSRaft", "FSJournal", "FSStore", "FSTables", "FSSchema",
+        "FSEncoding",
         "FSRing", "FSTransport", "FSPrimitives",
         histogram, argumentParser,
       ]),
@@ -151,7 +159,7 @@ let package = Package(
     program(
       "budgets",
       [
-        "FSServer", "FSNode", "FSRaft", "FSJournal", "FSStore", "FSTables", "FSSchema", "FSEncoding", "FSRing",
+        "FSServer", "FSNode", "FSAPI", "FSRaft", "FSJournal", "FSStore", "FSTables", "FSSchema", "FSEncoding", "FSRing",
         "FSTransport", "FSPrimitives", "FSCLinux",
         "BudgetMeter", argumentParser, logging,
       ], path: "Tests/Budgets/Program"),
@@ -161,7 +169,7 @@ let package = Package(
     target(
       "TestNodes",
       [
-        "FSServer", "FileStoreClient", "FSNode", "FSRaft", "FSJournal", "FSStore", "FSRing", "FSTransport",
+        "FSServer", "FileStoreClient", "FSNode", "FSAPI", "FSRaft", "FSJournal", "FSStore", "FSRing", "FSTransport",
         "FSEncoding", "FSPrimitives", logging,
       ],
       path: "Tests/TestNodes"),
@@ -177,7 +185,8 @@ let package = Package(
     tests(
       "NodeTests",
       [
-        "FSNode", "FSRaft", "FSJournal", "FSStore", "FSTables", "FSSchema", "FSEncoding", "FSPlacement", "FSPrimitives",
+        "FSNode", "FSAPI", "FSRaft", "FSJournal", "FSStore", "FSTables", "FSSchema", "FSEncoding", "FSPlacement",
+        "FSPrimitives",
         "TestScale",
       ]),
     tests("RingTests", ["FSRing", "FSPrimitives"]),
@@ -186,7 +195,8 @@ let package = Package(
     tests(
       "ServerTests",
       [
-        "FSServer", "FSNode", "FSJournal", "FSStore", "FSTables", "FSSchema", "FSEncoding", "FSTransport", "FSSealing",
+        "FSServer", "FSNode", "FSAPI", "FSJournal", "FSStore", "FSTables", "FSSchema", "FSEncoding", "FSTransport",
+        "FSSealing",
         "FSPrimitives", "FSRing", "FileStoreClient",
         "TestNodes", "TestScale",
       ]),
@@ -226,7 +236,7 @@ if isFuzzing {
     .executableTarget(
       name: "Fuzz",
       dependencies: [
-        "CFuzzer", "fscluster", "FSServer", "FSNode", "FSJournal", "FSRaft", "FSStore", "FSTables", "FSSchema",
+        "CFuzzer", "fscluster", "FSServer", "FSNode", "FSAPI", "FSJournal", "FSRaft", "FSStore", "FSTables", "FSSchema",
         "FSEncoding", "FSTransport", "FSPrimitives",
       ],
       path: "Tests/Fuzz", exclude: ["CFuzzer", "Regressions", "Seeds", "run"], swiftSettings: strict,

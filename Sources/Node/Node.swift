@@ -61,6 +61,7 @@
 // Transactions cannot span shards.
 
 import DequeModule
+import FSAPI
 import FSJournal
 import FSPrimitives
 import FSRaft
@@ -502,7 +503,7 @@ extension Node: NodeHooks {
 
   func internalCommandsRejected() { tableDropper.forgetClosing() }
 
-  func commandApplied(_ replica: Replica, _ handle: RequestHandle?, _ outcome: FSTables.Reply) {
+  func commandApplied(_ replica: Replica, _ handle: RequestHandle?, _ outcome: CommandResult) {
     guard let handle else { return internalCommandApplied(replica, outcome) }
     if case .jobSet(let id) = outcome { return requestDispatcher.jobApplied(id, handle) }
     writePath.commandApplied(handle, outcome)
@@ -570,7 +571,7 @@ extension Node: NodeHooks {
   }
 
   /// Handles the outcome of an internal command.
-  private func internalCommandApplied(_ replica: Replica, _ outcome: FSTables.Reply) {
+  private func internalCommandApplied(_ replica: Replica, _ outcome: CommandResult) {
     switch outcome {
     case .advanced(let isFinished): historyGC.advanceApplied(replica, isFinished: isFinished)
     case .expired(let isFinished): replica.proposals.expiry.isUnfinished = !isFinished

@@ -1,5 +1,5 @@
-import FSNode
+import FSAPI
 
-// Aliases for Node types whose names are ambiguous here, because Checkers has similar ones.
+// Aliases for API types whose names are ambiguous here, because Checkers has similar ones.
 typealias ClientOperation = Operation
 typealias NodeReply = Reply

@@ -15,7 +15,7 @@
 //     ShardMachine.apply(command, version, store)     stage: find, evaluate, prepare; PageMissing → load, retry
 //       │                                             commit: change the tree; cannot fail
 //       ▼
-//     Reply                                           created(version), conditionFailed(current), …
+//     CommandResult                                   created(version), conditionFailed(current), …
 //
 // Reads are similar: `ReadWriter` encodes a request, and `ShardMachine.read` returns JSON.
 //
@@ -24,7 +24,7 @@
 // - *Catalog*: the tables of a shard. The first shard holds the system tables, and every other shard holds one user
 //   table. (`Catalog/`)
 // - *State key*: kind byte, table id, key. *Stored value*: version, row. (`Catalog/StateKey.swift`)
-// - *Command* and *Reply*: versioned binary formats. (`Commands/`)
+// - *Command* and *command result*: versioned binary formats. (`Commands/`)
 // - *MVCC history*: retained row versions, their garbage collection, and pinned snapshots. (`MVCC/`)
 // - *Span*: the keys that a shard owns. *Job*: the catalog's record of a split, merge or move. (`Shards/`)
 // - *Idempotency record*: the outcome of a write that may be retried. (`Idempotency/`)

@@ -2,6 +2,7 @@ import FSPrimitives
 import FSRaft
 import Testing
 
+@testable import FSAPI
 @testable import FSNode
 
 /// A large backlog is applied within a budget per turn. Entries that recovery leaves on disk are read back on demand.

@@ -2,6 +2,7 @@ import FSPrimitives
 import FSTables
 import Testing
 
+@testable import FSAPI
 @testable import FSNode
 
 /// Response limits of reads, and the window for large forwarded requests.

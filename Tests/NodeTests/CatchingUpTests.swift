@@ -2,6 +2,7 @@ import FSPrimitives
 import FSRaft
 import Testing
 
+@testable import FSAPI
 @testable import FSNode
 
 /// A returning node catches up at a limited rate, and at full speed as soon as a request depends on it.

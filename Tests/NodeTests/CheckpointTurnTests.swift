@@ -2,6 +2,7 @@ import FSPrimitives
 import FSRaft
 import Testing
 
+@testable import FSAPI
 @testable import FSNode
 
 /// Nodes stagger their checkpoints.

@@ -2,6 +2,7 @@ import FSPrimitives
 import FSStore
 import Testing
 
+@testable import FSAPI
 @testable import FSNode
 
 /// An idle node returns disk space.

@@ -1,6 +1,7 @@
 import FSPrimitives
 import Testing
 
+@testable import FSAPI
 @testable import FSNode
 
 /// Startup applies committed log entries up to a limit, and the event loop continues from there.

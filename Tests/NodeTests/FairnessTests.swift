@@ -1,6 +1,7 @@
 import FSPrimitives
 import Testing
 
+@testable import FSAPI
 @testable import FSNode
 
 /// A table that is flooded with writes does not starve other tables.

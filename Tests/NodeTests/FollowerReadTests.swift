@@ -3,6 +3,7 @@ import FSRaft
 import FSStore
 import Testing
 
+@testable import FSAPI
 @testable import FSNode
 
 /// Reads that a follower serves locally, and the staleness that it reports.

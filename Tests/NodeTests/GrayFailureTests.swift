@@ -2,6 +2,7 @@ import FSPrimitives
 import FSStore
 import Testing
 
+@testable import FSAPI
 @testable import FSNode
 
 /// Components that are slow or silent but have not failed, such as a slow disk or a partitioned leader.

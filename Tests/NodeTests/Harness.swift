@@ -9,6 +9,7 @@ import FSStore
 import TestScale
 import Testing
 
+@testable import FSAPI
 @testable import FSNode
 
 /// Disambiguates `Reply`, which Tables also declares.

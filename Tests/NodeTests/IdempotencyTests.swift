@@ -5,6 +5,7 @@ import Testing
 import enum FSTables.Condition
 import struct FSTables.IdempotencyKey
 
+@testable import FSAPI
 @testable import FSNode
 
 /// A write with an idempotency key takes effect once.

@@ -2,6 +2,7 @@ import FSPrimitives
 import FSTables
 import Testing
 
+@testable import FSAPI
 @testable import FSNode
 
 /// The only survivor's table log is ahead of its catalog log, so its shards have executed jobs that its catalog does

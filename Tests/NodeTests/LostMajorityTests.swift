@@ -4,6 +4,7 @@ import Testing
 
 import struct FSTables.NodeRecord
 
+@testable import FSAPI
 @testable import FSNode
 
 /// Recovery from the loss of a majority: the surviving nodes continue when an operator requests it.

@@ -4,6 +4,7 @@ import Testing
 
 import struct Foundation.Data
 
+@testable import FSAPI
 @testable import FSNode
 
 /// A replica whose tree is corrupt fetches the leader's tree. Meanwhile it keeps its log and serves no requests.

@@ -3,6 +3,7 @@ import FSRaft
 import FSTables
 import Testing
 
+@testable import FSAPI
 @testable import FSNode
 
 /// Adding, removing and replacing nodes in a running cluster: first in the node directory, then by a membership change.

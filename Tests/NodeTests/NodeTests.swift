@@ -4,6 +4,7 @@ import FSRaft
 import FSStore
 import Testing
 
+@testable import FSAPI
 @testable import FSNode
 
 @Suite struct NodeTests {

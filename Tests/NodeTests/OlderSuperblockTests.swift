@@ -2,6 +2,7 @@ import FSPrimitives
 import FSStore
 import Testing
 
+@testable import FSAPI
 @testable import FSNode
 
 /// Either superblock is enough for recovery. If the newest one is corrupted after several checkpoints, no acknowledged

@@ -5,6 +5,7 @@ import FSStore
 import FSTables
 import Testing
 
+@testable import FSAPI
 @testable import FSNode
 
 /// Sample messages of every kind. Each field is used in at least one of them.

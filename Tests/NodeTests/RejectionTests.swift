@@ -2,6 +2,7 @@ import FSPrimitives
 import FSTables
 import Testing
 
+@testable import FSAPI
 @testable import FSNode
 
 /// An error names the table, the row and the operation that caused it.

@@ -1,6 +1,7 @@
 import FSPrimitives
 import Testing
 
+@testable import FSAPI
 @testable import FSNode
 
 @Suite struct RequestTableTests {

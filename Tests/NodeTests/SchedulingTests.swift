@@ -4,6 +4,7 @@ import FSRaft
 import FSTables
 import Testing
 
+@testable import FSAPI
 @testable import FSNode
 
 /// Automatic placement: the moves, splits and merges that a cluster starts, and the nodes that it avoids.

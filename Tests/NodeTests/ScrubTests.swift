@@ -2,6 +2,7 @@ import FSPrimitives
 import FSStore
 import Testing
 
+@testable import FSAPI
 @testable import FSNode
 
 /// The scrubber rereads all data within a given period and handles the corruption that it finds.

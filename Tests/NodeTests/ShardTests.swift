@@ -4,6 +4,7 @@ import FSStore
 import FSTables
 import Testing
 
+@testable import FSAPI
 @testable import FSNode
 
 /// Splits, merges and moves of a table with integer keys.

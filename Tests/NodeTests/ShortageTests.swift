@@ -5,6 +5,7 @@ import FSStore
 import TestScale
 import Testing
 
+@testable import FSAPI
 @testable import FSNode
 
 /// Behavior when disks are full or data reaches its size limit, on some nodes or on all.

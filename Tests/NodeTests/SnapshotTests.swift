@@ -5,6 +5,7 @@ import FSTables
 import TestScale
 import Testing
 
+@testable import FSAPI
 @testable import FSNode
 
 /// A node that was absent for too long receives a snapshot while traffic continues, and survives a crash at any point.

@@ -3,6 +3,7 @@ import Testing
 
 import struct FSTables.IdempotencyKey
 
+@testable import FSAPI
 @testable import FSNode
 
 /// A batch that is written to the log in parts is atomic like any other batch.

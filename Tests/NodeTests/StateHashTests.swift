@@ -1,6 +1,7 @@
 import FSPrimitives
 import Testing
 
+@testable import FSAPI
 @testable import FSNode
 
 /// Replicas compare state hashes at run time. A replica that differs from the majority is rebuilt.

@@ -3,6 +3,7 @@ import FSRaft
 import FSTables
 import Testing
 
+@testable import FSAPI
 @testable import FSNode
 
 /// Each table has its own Raft group, which is created and dropped with the table and is quiescent while idle.

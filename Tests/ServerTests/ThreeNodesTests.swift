@@ -7,6 +7,7 @@ import Foundation
 import TestNodes
 import Testing
 
+@testable import FSAPI
 @testable import FSNode
 @testable import FSServer
 

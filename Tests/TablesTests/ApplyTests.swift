@@ -71,7 +71,7 @@ import Testing
         + #"{"name":"n","type":"int64","nullable":true}],"primary_key":["k"]}"#)
     let long = String(repeating: "x", count: 1_000_000)
     for key in 0..<9 { _ = try shard.put(table, "\(key)", "{\"v\":\"\(long)\"}") }
-    func deletes(_ count: Int) throws -> Reply {
+    func deletes(_ count: Int) throws -> CommandResult {
       let operations = (0..<count).map { #"{"op":"delete","table":"t","key":"\#($0)"}"# }
       return try shard.batch("{\"operations\":[\(operations.joined(separator: ","))]}")
     }
@@ -125,7 +125,7 @@ import Testing
         == .batch([.created(v), .patched(v), .checked(v), .created(v), .deleted(v), .checked(nil), .created(v)]))
     guard case .batch(let outcomes) = reply else { return }
     var json: [UInt8] = []
-    Reply.appendResults(Array(outcomes.prefix(6)), to: &json)
+    CommandResult.appendResults(Array(outcomes.prefix(6)), to: &json)
     #expect(
       text(json) == """
         {"results":[{"status":201,"etag":"2"},{"status":200,"etag":"2"},{"status":200,"etag":"2"},\

@@ -134,46 +134,47 @@ import Testing
     let v = Timestamp(0x0102)
     let version = "0201000000000000"
     let none = "0000000000000000"
-    #expect(hex(Reply.row(.created(v)).encoded()) == "0101" + "01" + version)
-    #expect(hex(Reply.row(.replaced(v)).encoded()) == "0101" + "02" + version)
-    #expect(hex(Reply.row(.patched(v)).encoded()) == "0101" + "03" + version)
-    #expect(hex(Reply.row(.deleted(v)).encoded()) == "0101" + "04" + version)
-    #expect(hex(Reply.row(.checked(nil)).encoded()) == "0101" + "05" + none)
-    #expect(hex(Reply.row(.rowNotFound).encoded()) == "0101" + "06")
-    #expect(hex(Reply.row(.conditionFailed(current: v)).encoded()) == "0101" + "07" + version)
-    #expect(hex(Reply.row(.tableNotFound).encoded()) == "0101" + "08")
-    #expect(hex(Reply.row(.schemaChanged).encoded()) == "0101" + "09")
-    #expect(hex(Reply.row(.reserved).encoded()) == "0101" + "0a")
-    #expect(hex(Reply.row(.rowTooLarge(258)).encoded()) == "0101" + "0b" + version)
-    #expect(hex(Reply.row(.malformed).encoded()) == "0101" + "0c")
-    #expect(hex(Reply.batch([.created(v), .checked(nil)]).encoded()) == "0102" + "02" + "01" + version + "05" + none)
-    #expect(hex(Reply.batchFailed(operation: 300, .rowNotFound).encoded()) == "0103" + "ac02" + "06")
-    #expect(hex(Reply.tableExists.encoded()) == "0105")
-    #expect(hex(Reply.tableDropped(TableID(100)).encoded()) == "0106" + "64000000")
-    #expect(hex(Reply.tableNotFound.encoded()) == "0107")
-    #expect(hex(Reply.tooManyTables.encoded()) == "0108")
-    #expect(hex(Reply.tableRemoved(TableID(100)).encoded()) == "0109" + "64000000")
-    #expect(hex(Reply.tableDropping.encoded()) == "0113")
-    #expect(hex(Reply.closed.encoded()) == "0114")
-    #expect(hex(Reply.held.encoded()) == "0115")
-    #expect(hex(Reply.revoked.encoded()) == "010a")
-    #expect(hex(Reply.advanced(isFinished: true).encoded()) == "010c01")
-    #expect(hex(Reply.malformed.encoded()) == "010b")
-    #expect(hex(Reply.nodeSet.encoded()) == "010d")
-    #expect(hex(Reply.tooManyNodes.encoded()) == "010e")
+    #expect(hex(CommandResult.row(.created(v)).encoded()) == "0101" + "01" + version)
+    #expect(hex(CommandResult.row(.replaced(v)).encoded()) == "0101" + "02" + version)
+    #expect(hex(CommandResult.row(.patched(v)).encoded()) == "0101" + "03" + version)
+    #expect(hex(CommandResult.row(.deleted(v)).encoded()) == "0101" + "04" + version)
+    #expect(hex(CommandResult.row(.checked(nil)).encoded()) == "0101" + "05" + none)
+    #expect(hex(CommandResult.row(.rowNotFound).encoded()) == "0101" + "06")
+    #expect(hex(CommandResult.row(.conditionFailed(current: v)).encoded()) == "0101" + "07" + version)
+    #expect(hex(CommandResult.row(.tableNotFound).encoded()) == "0101" + "08")
+    #expect(hex(CommandResult.row(.schemaChanged).encoded()) == "0101" + "09")
+    #expect(hex(CommandResult.row(.reserved).encoded()) == "0101" + "0a")
+    #expect(hex(CommandResult.row(.rowTooLarge(258)).encoded()) == "0101" + "0b" + version)
+    #expect(hex(CommandResult.row(.malformed).encoded()) == "0101" + "0c")
+    #expect(
+      hex(CommandResult.batch([.created(v), .checked(nil)]).encoded()) == "0102" + "02" + "01" + version + "05" + none)
+    #expect(hex(CommandResult.batchFailed(operation: 300, .rowNotFound).encoded()) == "0103" + "ac02" + "06")
+    #expect(hex(CommandResult.tableExists.encoded()) == "0105")
+    #expect(hex(CommandResult.tableDropped(TableID(100)).encoded()) == "0106" + "64000000")
+    #expect(hex(CommandResult.tableNotFound.encoded()) == "0107")
+    #expect(hex(CommandResult.tooManyTables.encoded()) == "0108")
+    #expect(hex(CommandResult.tableRemoved(TableID(100)).encoded()) == "0109" + "64000000")
+    #expect(hex(CommandResult.tableDropping.encoded()) == "0113")
+    #expect(hex(CommandResult.closed.encoded()) == "0114")
+    #expect(hex(CommandResult.held.encoded()) == "0115")
+    #expect(hex(CommandResult.revoked.encoded()) == "010a")
+    #expect(hex(CommandResult.advanced(isFinished: true).encoded()) == "010c01")
+    #expect(hex(CommandResult.malformed.encoded()) == "010b")
+    #expect(hex(CommandResult.nodeSet.encoded()) == "010d")
+    #expect(hex(CommandResult.tooManyNodes.encoded()) == "010e")
     let pin = SnapshotPin(version: v, owner: "a", since: 1, until: 2)
     #expect(
-      hex(Reply.pinned(pin).encoded()) == "010f" + version + "0100000000000000" + "0200000000000000" + "0161")
-    #expect(hex(Reply.released.encoded()) == "0110")
-    #expect(hex(Reply.pinNotFound.encoded()) == "0111")
-    #expect(hex(Reply.tooManyPins.encoded()) == "0112")
-    let created = Reply.tableCreated(try makeTable(simple).description)
+      hex(CommandResult.pinned(pin).encoded()) == "010f" + version + "0100000000000000" + "0200000000000000" + "0161")
+    #expect(hex(CommandResult.released.encoded()) == "0110")
+    #expect(hex(CommandResult.pinNotFound.encoded()) == "0111")
+    #expect(hex(CommandResult.tooManyPins.encoded()) == "0112")
+    let created = CommandResult.tableCreated(try makeTable(simple).description)
     #expect(created.encoded() == [1, 4] + (try makeTable(simple)).description.encoded())
   }
 
   @Test func repliesRoundTrip() throws {
     let v = Timestamp(7)
-    let replies: [Reply] = [
+    let replies: [CommandResult] = [
       .row(.created(v)), .row(.checked(v)), .row(.checked(nil)), .row(.conditionFailed(current: nil)),
       .row(.rowTooLarge(9)), .row(.reserved), .row(.malformed), .row(.batchTooLarge), .batch([]),
       .batch([.deleted(v), .patched(v), .replaced(v)]),
@@ -187,11 +188,11 @@ import Testing
     ]
     for reply in replies {
       let encoded = reply.encoded()
-      let back = try decode(encoded) { (reader) throws(DecodeError) in try Reply(from: &reader) }
+      let back = try decode(encoded) { (reader) throws(DecodeError) in try CommandResult(from: &reader) }
       #expect(back == reply)
       for end in encoded.indices {
         #expect(throws: DecodeError.self) {
-          try decode(Array(encoded[..<end])) { (reader) throws(DecodeError) in try Reply(from: &reader) }
+          try decode(Array(encoded[..<end])) { (reader) throws(DecodeError) in try CommandResult(from: &reader) }
         }
       }
     }
@@ -199,7 +200,7 @@ import Testing
 
   @Test func everyRejectionHasAHint() throws {
     let v = Timestamp(7)
-    let codes: [(Reply, Rejection.Code?)] = [
+    let codes: [(CommandResult, Rejection.Code?)] = [
       (.row(.created(v)), nil), (.row(.replaced(v)), nil), (.row(.patched(v)), nil), (.row(.deleted(v)), nil),
       (.row(.checked(nil)), nil), (.batch([.created(v)]), nil), (.tableDropped(TableID(100)), nil), (.revoked, nil),
       (.tableCreated(try makeTable(simple).description), nil), (.tableRemoved(TableID(100)), nil),
@@ -221,7 +222,7 @@ import Testing
       #expect(rejection == nil || rejection?.table == "t")
       #expect((rejection?.code == .tooLarge) == (rejection?.limit != nil))
     }
-    #expect(Reply.batchFailed(operation: 3, .rowNotFound).rejection(table: nil)?.operation == 3)
+    #expect(CommandResult.batchFailed(operation: 3, .rowNotFound).rejection(table: nil)?.operation == 3)
     for kind in OperationKind.allCases {
       let advice = RowOutcome.rowNotFound.rejection(table: "t", kind: kind)?.detail.contains("create it")
       #expect(advice == (kind == .patch), "only a patch should suggest creating the row")

@@ -53,7 +53,7 @@ private struct Model {
     }
   }
 
-  mutating func apply(_ operations: [Operation], version: UInt64) -> Reply {
+  mutating func apply(_ operations: [Operation], version: UInt64) -> CommandResult {
     let before = rows
     var outcomes: [RowOutcome] = []
     for (index, operation) in operations.enumerated() {

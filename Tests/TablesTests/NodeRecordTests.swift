@@ -13,7 +13,7 @@ import Testing
       node: NodeID(node), incarnation: Incarnation(incarnation), address: address, isRemoved: isRemoved)
   }
 
-  private func set(_ record: NodeRecord, in shard: inout Shard) throws -> Reply {
+  private func set(_ record: NodeRecord, in shard: inout Shard) throws -> CommandResult {
     try shard.apply { (writer) throws(Rejection) in try writer.setNode(record) }
   }
 

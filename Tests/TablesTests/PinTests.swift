@@ -15,9 +15,9 @@ import Testing
     return pin
   }
 
-  private struct NotPinned: Error { var reply: Reply }
+  private struct NotPinned: Error { var reply: CommandResult }
 
-  private func release(_ shard: inout Shard, _ pin: SnapshotPin) throws -> Reply {
+  private func release(_ shard: inout Shard, _ pin: SnapshotPin) throws -> CommandResult {
     try shard.apply { (writer) throws(Rejection) in writer.release(pin.version) }
   }
 
@@ -72,7 +72,7 @@ import Testing
     _ = try pin(&shard, 1000)
     _ = try shard.put(table, "a", "{\"v\":\"2\"}")
     let version = renewed.version
-    func renew() throws -> Reply {
+    func renew() throws -> CommandResult {
       try shard.apply { (writer) throws(Rejection) in try writer.renew(version, milliseconds: 500) }
     }
     settle(&shard, 900)

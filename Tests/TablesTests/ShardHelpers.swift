@@ -29,7 +29,7 @@ struct Shard {
     random = SeededRandom(seed: seed)
   }
 
-  mutating func apply(_ command: [UInt8]) -> Reply {
+  mutating func apply(_ command: [UInt8]) -> CommandResult {
     version += 1
     if random.chance(coolPercent, outOf: 100) { disk.cool() }
     return command.withBytes { raw in
@@ -39,7 +39,7 @@ struct Shard {
     }
   }
 
-  mutating func apply(_ body: (inout CommandWriter) throws(Rejection) -> Void) throws -> Reply {
+  mutating func apply(_ body: (inout CommandWriter) throws(Rejection) -> Void) throws -> CommandResult {
     var writer = CommandWriter()
     try body(&writer)
     return apply(writer.bytes)
@@ -51,7 +51,9 @@ struct Shard {
     return try #require(machine.catalog.table(named: description.name))
   }
 
-  mutating func put(_ table: Table, _ path: String, _ json: String, _ condition: Condition = .none) throws -> Reply {
+  mutating func put(_ table: Table, _ path: String, _ json: String, _ condition: Condition = .none) throws
+    -> CommandResult
+  {
     try apply { (writer) throws(Rejection) in
       try bytes(path).withBytes { (path) throws(Rejection) in
         try bytes(json).withBytes { (json) throws(Rejection) in
@@ -61,7 +63,9 @@ struct Shard {
     }
   }
 
-  mutating func patch(_ table: Table, _ path: String, _ json: String, _ condition: Condition = .none) throws -> Reply {
+  mutating func patch(_ table: Table, _ path: String, _ json: String, _ condition: Condition = .none) throws
+    -> CommandResult
+  {
     try apply { (writer) throws(Rejection) in
       try bytes(path).withBytes { (path) throws(Rejection) in
         try bytes(json).withBytes { (json) throws(Rejection) in
@@ -71,7 +75,7 @@ struct Shard {
     }
   }
 
-  mutating func delete(_ table: Table, _ path: String, _ condition: Condition = .none) throws -> Reply {
+  mutating func delete(_ table: Table, _ path: String, _ condition: Condition = .none) throws -> CommandResult {
     try apply { (writer) throws(Rejection) in
       try bytes(path).withBytes { (path) throws(Rejection) in
         try writer.delete(table, path: path, condition: condition)
@@ -79,7 +83,7 @@ struct Shard {
     }
   }
 
-  mutating func batch(_ json: String) throws -> Reply {
+  mutating func batch(_ json: String) throws -> CommandResult {
     let catalog = machine.catalog
     return try apply { (writer) throws(Rejection) in
       try bytes(json).withBytes { (json) throws(Rejection) in try writer.batch(json: json, catalog: catalog) }

@@ -41,7 +41,7 @@ import Testing
   }
 
   /// Applies the commands of the batch's final entry.
-  private func conclude(_ batch: StagedBatch, on shard: inout Shard) throws -> Reply {
+  private func conclude(_ batch: StagedBatch, on shard: inout Shard) throws -> CommandResult {
     let rows = try shard.scan(table, [:]).json
     for part in 0..<batch.partCount { #expect(try shard.apply { $0.check(part: part, of: batch) } == .partApplied) }
     let reply = try shard.apply { $0.conclude(batch) }
@@ -139,7 +139,7 @@ import Testing
 
   @Test func aStagedBatchWithAnIdempotencyKeyTakesEffectOnce() throws {
     var shard = Shard(of: table)
-    func run(_ operations: [String], partOperations: Int) throws -> Reply {
+    func run(_ operations: [String], partOperations: Int) throws -> CommandResult {
       let batch = try staged(operations, partOperations: partOperations, key: "k")
       try stage(batch, on: &shard)
       return try conclude(batch, on: &shard)

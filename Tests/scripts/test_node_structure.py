@@ -1,4 +1,4 @@
-"""The structure of Sources/Node: components, their layers, and the API folder (Docs/Decisions/0042)."""
+"""The structure of Sources/Node: components and their layers (Docs/Decisions/0042)."""
 
 import pathlib
 import re
@@ -65,13 +65,6 @@ class NodeStructure(unittest.TestCase):
         for name in COMPONENTS:
             if name != "Lane":
                 self.assertEqual(re.findall(r"^  var \w+[^{\n]*$", component(name)[1], re.M), [], name)
-
-    def test_api_names_no_type_of_the_rest_of_node(self):
-        declaration = r"^(?:package |final |indirect )*(?:struct|class|enum|protocol) (\w+)"
-        rest = {name for path, text in FILES.items() if path.parts[0] != "API" for name in re.findall(declaration, text, re.M)}
-        for path, text in FILES.items():
-            if path.parts[0] == "API":
-                self.assertEqual(rest & set(re.findall(r"(?<![.\w])\w+", text)), set(), path)
 
 
 if __name__ == "__main__":

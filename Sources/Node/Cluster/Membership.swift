@@ -1,4 +1,5 @@
 import DequeModule
+import FSAPI
 import FSEncoding
 import FSPrimitives
 import FSRaft

@@ -1,3 +1,4 @@
+import FSAPI
 import FSPrimitives
 import FSRaft
 import FSSchema
@@ -54,7 +55,7 @@ protocol NodeHooks: AnyObject {
   // MARK: From Applier
 
   /// A command that this leader proposed has been applied. `handle` is nil for an internal command.
-  func commandApplied(_ replica: Replica, _ handle: RequestHandle?, _ outcome: FSTables.Reply)
+  func commandApplied(_ replica: Replica, _ handle: RequestHandle?, _ outcome: CommandResult)
   /// An entry without commands has been applied: a configuration, or the first entry of a term.
   func configurationApplied(_ replica: Replica, _ entry: Entry)
   /// The replica has reached an index at which state hashes may be compared.

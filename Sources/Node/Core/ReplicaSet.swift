@@ -1,3 +1,4 @@
+import FSAPI
 import FSJournal
 import FSPrimitives
 import FSRaft

@@ -1,3 +1,4 @@
+import FSAPI
 import FSPlacement
 import FSPrimitives
 import FSTables

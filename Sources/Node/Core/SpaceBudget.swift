@@ -1,3 +1,4 @@
+import FSAPI
 import FSJournal
 import FSPlacement
 import FSPrimitives

@@ -1,4 +1,5 @@
 import DequeModule
+import FSAPI
 import FSPlacement
 import FSPrimitives
 import FSRaft

@@ -1,3 +1,4 @@
+import FSAPI
 import FSEncoding
 import FSPrimitives
 import FSRaft
@@ -93,7 +94,7 @@ final class ReplyRenderer {
 
   // MARK: - Outcomes of commands
 
-  func reply(_ outcome: FSTables.Reply, to operation: Operation) -> Reply {
+  func reply(_ outcome: CommandResult, to operation: Operation) -> Reply {
     if case .idempotent(_, let write) = operation { return reply(outcome, to: write) }
     switch outcome {
     case .replayed(let first):
@@ -110,7 +111,7 @@ final class ReplyRenderer {
     case .row(let row): return reply(row, to: operation)
     case .batch(let rows):
       var reply = Reply(status: 200)
-      FSTables.Reply.appendResults(rows, to: &reply.body)
+      CommandResult.appendResults(rows, to: &reply.body)
       return reply
     case .batchFailed(let position, let row): return reply(row, to: operation, position: position)
     case .tableCreated(let description): return created(description)

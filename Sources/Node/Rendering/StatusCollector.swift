@@ -1,3 +1,4 @@
+import FSAPI
 import FSEncoding
 import FSJournal
 import FSPlacement

@@ -205,7 +205,7 @@ final class Applier {
       let range = try cursor.command(raw)
       let ahead = try lookahead.prefetch(from: cursor.ordinal, shard, store)
       let version = cursor.version
-      let outcome: FSTables.Reply
+      let outcome: CommandResult
       do throws(PrepareFailure) {
         outcome = try machine.apply(
           UnsafeRawBufferPointer(rebasing: raw[range]), version: version, store: store, ahead: ahead)
@@ -236,7 +236,7 @@ final class Applier {
   }
 
   /// Counts an applied command as either internal or a client's.
-  private func count(_ outcome: FSTables.Reply, _ replica: Replica) {
+  private func count(_ outcome: CommandResult, _ replica: Replica) {
     switch outcome {
     case .advanced, .expired, .tableRemoved, .jobSet, .jobRejected, .splitMergeApplied, .splitPending, .partStaged:
       lane.statistics.internalCommandsApplied += 1
@@ -268,7 +268,7 @@ final class Applier {
     }
   }
 
-  private func replyToApplied(_ replica: Replica, _ entry: Entry, _ ordinal: UInt32, _ outcome: FSTables.Reply) {
+  private func replyToApplied(_ replica: Replica, _ entry: Entry, _ ordinal: UInt32, _ outcome: CommandResult) {
     guard let appended = replica.proposals.appended.first, appended.index == entry.index, appended.term == entry.term
     else {
       return

@@ -1,4 +1,5 @@
 import DequeModule
+import FSAPI
 import FSJournal
 import FSPrimitives
 import FSRaft

@@ -1,3 +1,4 @@
+import FSAPI
 import FSPrimitives
 import FSRaft
 import FSSchema
@@ -104,7 +105,7 @@ final class WritePath {
   // MARK: - Replies
 
   /// Continues or finishes a request whose command was applied.
-  func commandApplied(_ handle: RequestHandle, _ outcome: FSTables.Reply) {
+  func commandApplied(_ handle: RequestHandle, _ outcome: CommandResult) {
     guard let request = router.requests[handle] else { return }
     switch outcome {
     case .row(.schemaChanged), .batchFailed(_, .schemaChanged):

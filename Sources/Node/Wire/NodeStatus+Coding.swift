@@ -1,3 +1,4 @@
+import FSAPI
 import FSPrimitives
 
 // The wire format of a node's status (Docs/Formats.md, "Status").

@@ -1,10 +1,9 @@
+import FSAPI
 import FSEncoding
 import FSNode
 import FSPrimitives
 import FSSchema
 import FSTables
-
-import struct FSNode.Reply
 
 /// A gRPC call that waits for the node. Converts the node's reply to the response message.
 struct Call {

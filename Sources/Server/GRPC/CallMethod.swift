@@ -1,3 +1,4 @@
+import FSAPI
 import FSNode
 
 /// The implemented methods of Docs/filestore.proto, by path.

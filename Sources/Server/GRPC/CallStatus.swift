@@ -1,3 +1,4 @@
+import FSAPI
 import FSNode
 
 /// The gRPC status codes that the server returns.

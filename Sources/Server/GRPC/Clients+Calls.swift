@@ -1,11 +1,10 @@
+import FSAPI
 import FSEncoding
 import FSNode
 import FSPrimitives
 import FSSchema
 import FSTables
 import FSTransport
-
-import struct FSNode.Reply
 
 // gRPC support. Each call is translated to the equivalent JSON API request and follows the same path, including
 // headers, limits and forwarding. The reply is translated back to a message (Docs/Decisions/0026).

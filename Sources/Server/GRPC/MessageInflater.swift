@@ -1,3 +1,4 @@
+import FSAPI
 import FSCZlib
 import FSNode
 import FSPrimitives

@@ -1,3 +1,4 @@
+import FSAPI
 import FSNode
 
 /// Server reflection: grpc.reflection.v1 and v1alpha, which have the same messages.

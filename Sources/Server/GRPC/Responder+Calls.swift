@@ -1,10 +1,9 @@
+import FSAPI
 import FSEncoding
 import FSNode
 import FSPrimitives
 import FSTables
 import FSTransport
-
-import struct FSNode.Reply
 
 // gRPC responses: headers, messages, and the status in trailers.
 

@@ -1,3 +1,4 @@
+import FSAPI
 import FSEncoding
 import FSNode
 

@@ -1,3 +1,4 @@
+import FSAPI
 import FSCheckers
 import FSNode
 import FSPrimitives

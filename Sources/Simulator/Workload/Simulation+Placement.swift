@@ -1,6 +1,7 @@
 // The operator and the scheduler split, merge and move shards concurrently with all other faults. At the end, every job
 // must be finished and every key must be in exactly one shard.
 
+import FSAPI
 import FSNode
 import FSPrimitives
 import FSRaft

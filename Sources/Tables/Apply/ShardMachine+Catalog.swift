@@ -7,7 +7,7 @@ import FSStore
 extension ShardMachine {
   func createTable(
     _ reader: inout ByteReader, _ version: Timestamp, _ store: Store
-  ) throws(PrepareFailure) -> Reply {
+  ) throws(PrepareFailure) -> CommandResult {
     guard catalog.isSystemCatalog, let initialVoters = initialVoters(&reader), var description = description(&reader),
       reader.isAtEnd,
       !Name(description.name).isReserved, description.schema == 1
@@ -61,7 +61,7 @@ extension ShardMachine {
   /// (`removeTable`).
   func dropTable(
     _ reader: inout ByteReader, _ version: Timestamp, _ store: Store
-  ) throws(PrepareFailure) -> Reply {
+  ) throws(PrepareFailure) -> CommandResult {
     guard let number = number(&reader, as: UInt32.self), reader.isAtEnd else { return .malformed }
     let id = TableID(number)
     guard let table = catalog.table(id), var placement = catalog.placement(id), !placement.isDropping else {
@@ -76,7 +76,7 @@ extension ShardMachine {
   /// Removes a closed shard of a dropped table. The first shard is removed last, together with the table.
   func removeTable(
     _ reader: inout ByteReader, _ version: Timestamp, _ store: Store
-  ) throws(PrepareFailure) -> Reply {
+  ) throws(PrepareFailure) -> CommandResult {
     guard let number = number(&reader, as: UInt32.self), reader.isAtEnd else { return .malformed }
     let id = TableID(number)
     guard let record = catalog.shard(id.shard), let table = catalog.table(record.table),
@@ -91,7 +91,7 @@ extension ShardMachine {
   }
 
   /// Closes a user shard. Later commands and reads find no table in it.
-  func close(_ reader: ByteReader) -> Reply {
+  func close(_ reader: ByteReader) -> CommandResult {
     guard !catalog.isSystemCatalog, reader.isAtEnd else { return .malformed }
     for table in catalog.allTables { buffers.staging.catalogChanges.append(.removed(table.id)) }
     return .closed
@@ -99,7 +99,7 @@ extension ShardMachine {
 
   func revoke(
     _ reader: inout ByteReader, _ version: Timestamp, _ store: Store
-  ) throws(PrepareFailure) -> Reply {
+  ) throws(PrepareFailure) -> CommandResult {
     guard let (revocation, expires) = revocation(&reader), reader.isAtEnd else { return .malformed }
     try stagePut(
       SystemTables.revoked, [.string(revocation.kind.name), .string(revocation.serial)],
@@ -121,7 +121,7 @@ extension ShardMachine {
 
   func setNode(
     _ reader: inout ByteReader, _ version: Timestamp, _ store: Store
-  ) throws(PrepareFailure) -> Reply {
+  ) throws(PrepareFailure) -> CommandResult {
     guard let record = nodeRecord(&reader), reader.isAtEnd else { return .malformed }
     guard catalog.node(record.node) != nil || catalog.nodes.count < TableLimits.nodesMax else { return .tooManyNodes }
     try stagePut(SystemTables.nodes, record.key, record.row, version, store)

@@ -18,7 +18,7 @@ extension ShardMachine {
   /// can be written in place. Otherwise returns nil and changes nothing.
   func putInPlace(
     _ command: UnsafeRawBufferPointer, _ version: Timestamp, _ store: Store, _ ahead: LeafHint
-  ) throws(PrepareFailure) -> Reply? {
+  ) throws(PrepareFailure) -> CommandResult? {
     guard let view = OperationView(single: command), view.kind == .put, isValid(view) else { return nil }
     let place: LeafPosition?
     do throws(PageMissing) { place = try store.fastPathPosition(shard, view.stateKey, ahead: ahead) } catch {

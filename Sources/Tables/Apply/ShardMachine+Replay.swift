@@ -40,7 +40,7 @@ extension ShardMachine {
   /// Replays an idempotent write whose record belongs to this write or to a later write in the same slot.
   func replayIdempotentWrite(
     _ view: IdempotentWriteView, _ version: Timestamp, recordedAs record: IdempotencyRecord, _ store: Store
-  ) throws(PrepareFailure) -> Reply {
+  ) throws(PrepareFailure) -> CommandResult {
     if record.version == version {
       if case .batchFailed = record.reply { return record.reply }
     } else {

@@ -7,14 +7,14 @@ import FSStore
 extension ShardMachine {
   func operation(
     _ reader: inout ByteReader, _ version: Timestamp, _ store: Store
-  ) throws(PrepareFailure) -> Reply {
+  ) throws(PrepareFailure) -> CommandResult {
     guard let view = operationView(&reader), reader.isAtEnd else { return .malformed }
     return .row(try stage(view, version, store))
   }
 
   func batch(
     _ reader: inout ByteReader, _ version: Timestamp, _ store: Store
-  ) throws(PrepareFailure) -> Reply {
+  ) throws(PrepareFailure) -> CommandResult {
     guard let count = number(&reader, as: UInt16.self) else { return .malformed }
     var outcomes: [RowOutcome] = []
     outcomes.reserveCapacity(Int(count))
@@ -33,7 +33,7 @@ extension ShardMachine {
     span.isPristine || span.holds(view.key) ? try stage(view, version, store) : .otherShard
   }
 
-  private func abandoned(_ reply: Reply) -> Reply {
+  private func abandoned(_ reply: CommandResult) -> CommandResult {
     buffers.staging.abandon(totals.history)
     return reply
   }

@@ -75,7 +75,7 @@ package final class ShardMachine {
   /// the caller retries later.
   package func apply(
     _ command: UnsafeRawBufferPointer, version: Timestamp, store: Store, ahead: LeafHint = .none
-  ) throws(PrepareFailure) -> Reply {
+  ) throws(PrepareFailure) -> CommandResult {
     precondition(version > .zero, "version 0 is reserved for a missing row")
     if !span.isPristine, belongsToAnotherShard(command) { return .wrongShard }
     if !isReplaying, let reply = try putInPlace(command, version, store, ahead) { return reply }
@@ -114,7 +114,7 @@ package final class ShardMachine {
 
   func decide(
     _ command: UnsafeRawBufferPointer, _ version: Timestamp, _ store: Store
-  ) throws(PrepareFailure) -> Reply {
+  ) throws(PrepareFailure) -> CommandResult {
     var reader = ByteReader(command)
     guard let kind = commandKind(&reader) else { return .malformed }
     switch kind {

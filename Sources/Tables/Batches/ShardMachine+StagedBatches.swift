@@ -5,7 +5,9 @@ import FSStore
 // The commands of a staged batch. None of them does more work than a batch that fits in one command.
 
 extension ShardMachine {
-  func stagePart(_ reader: inout ByteReader, _ version: Timestamp, _ store: Store) throws(PrepareFailure) -> Reply {
+  func stagePart(_ reader: inout ByteReader, _ version: Timestamp, _ store: Store) throws(PrepareFailure)
+    -> CommandResult
+  {
     guard let part = number(&reader, as: UInt8.self), let ttl = number(&reader, as: UInt32.self),
       reader.remaining >= 10, let rest = try? reader.readBytes(reader.remaining)
     else { return .malformed }
@@ -19,12 +21,14 @@ extension ShardMachine {
     return .partStaged
   }
 
-  func checkPart(_ reader: inout ByteReader, _ version: Timestamp, _ store: Store) throws(PrepareFailure) -> Reply {
+  func checkPart(_ reader: inout ByteReader, _ version: Timestamp, _ store: Store) throws(PrepareFailure)
+    -> CommandResult
+  {
     guard let part = number(&reader, as: UInt8.self), let parts = number(&reader, as: UInt8.self), part < parts,
       let count = number(&reader, as: UInt16.self), let fingerprint = number(&reader, as: UInt64.self), reader.isAtEnd
     else { return .malformed }
     let (old, concluding) = (try verdict(store), version + UInt64(parts - part))
-    let none = Reply.batch(Array(repeating: .malformed, count: Int(count)))
+    let none = CommandResult.batch(Array(repeating: .malformed, count: Int(count)))
     var verdict = (part > 0 ? old?.verdict : nil) ?? BatchVerdict(version: concluding, reply: none, parts: parts)
     if verdict.awaits(Int(part), version, parts: parts), let staged = try entry(StagedKey.part(part), store),
       staged.value.withBytes({ $0.littleEndian(StagedKey.fingerprintOffset) }) == fingerprint
@@ -40,7 +44,7 @@ extension ShardMachine {
   }
 
   /// Concludes the batch. The command's payload is read only by `IdempotentWriteView` and `belongsToAnotherShard`.
-  func concludeBatch(_ version: Timestamp, _ store: Store) throws(PrepareFailure) -> Reply {
+  func concludeBatch(_ version: Timestamp, _ store: Store) throws(PrepareFailure) -> CommandResult {
     guard let (old, verdict) = try verdict(store), verdict.awaits(Int(verdict.parts), version, parts: verdict.parts)
     else { return .notStaged }
     guard case .batch(let outcomes) = verdict.reply else { return verdict.reply }
@@ -50,7 +54,9 @@ extension ShardMachine {
     return verdict.reply
   }
 
-  func writePart(_ reader: inout ByteReader, _ version: Timestamp, _ store: Store) throws(PrepareFailure) -> Reply {
+  func writePart(_ reader: inout ByteReader, _ version: Timestamp, _ store: Store) throws(PrepareFailure)
+    -> CommandResult
+  {
     guard let part = number(&reader, as: UInt8.self), let parts = number(&reader, as: UInt8.self), part < parts,
       reader.isAtEnd
     else { return .malformed }

@@ -143,7 +143,7 @@ struct BatchVerdict {
   /// The version of the conclude command.
   var version: Timestamp
   /// Either `.batch`, with `.malformed` for operations not yet checked, or the first failure.
-  var reply: Reply
+  var reply: CommandResult
   var parts: UInt8
   /// The number of the entry's commands that have completed. A conclusion that rejects the batch is not counted, so
   /// nothing is written.
@@ -187,7 +187,7 @@ extension BatchVerdict {
       let (version, parts, done) = (
         Timestamp(try reader.read()), try reader.read(UInt8.self), try reader.read(UInt16.self)
       )
-      self.init(version: version, reply: try Reply(from: &reader), parts: parts, done: done)
+      self.init(version: version, reply: try CommandResult(from: &reader), parts: parts, done: done)
     } catch { return nil }
     guard reader.isAtEnd else { return nil }
   }

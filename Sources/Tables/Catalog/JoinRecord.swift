@@ -38,7 +38,7 @@ package struct JoinRecord: Hashable, Sendable {
 
 extension ShardMachine {
   /// Consumes a join token and records its node, atomically.
-  func join(_ reader: inout ByteReader, _ version: Timestamp, _ store: Store) throws(PrepareFailure) -> Reply {
+  func join(_ reader: inout ByteReader, _ version: Timestamp, _ store: Store) throws(PrepareFailure) -> CommandResult {
     guard catalog.isSystemCatalog, let node = try? NodeRecord(command: &reader), !node.isRemoved,
       let token = try? reader.readText(limit: JoinRecord.textBytesMax),
       let publicKey = try? reader.readText(limit: JoinRecord.textBytesMax), reader.isAtEnd,

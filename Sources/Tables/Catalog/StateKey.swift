@@ -1,5 +1,6 @@
 import FSPrimitives
 import FSSchema
+import FSStore
 
 // The key layout of a shard's tree, and the totals maintained over it.
 //
@@ -93,4 +94,9 @@ package struct ShardTotals: Equatable, Sendable {
     rows = try reader.read()
     history = try HistoryTotals(from: &reader)
   }
+}
+
+extension TableLimits {
+  /// Bytes of a state key of any kind.
+  package static let stateKeyBytesMax = StoreLimits.keyCountMax
 }

@@ -58,7 +58,7 @@ struct IdempotencyRecord {
   var version: Timestamp
   var sequence: UInt64
   var fingerprint: UInt64
-  var reply: Reply
+  var reply: CommandResult
 
   var encoded: [UInt8] {
     var writer = ByteWriter(capacity: 48)
@@ -87,7 +87,7 @@ extension IdempotencyRecord {
     do throws(DecodeError) {
       self.init(
         until: try reader.read(), version: Timestamp(try reader.read()), sequence: try reader.read(),
-        fingerprint: try reader.read(), reply: try Reply(from: &reader))
+        fingerprint: try reader.read(), reply: try CommandResult(from: &reader))
     } catch { return nil }
     guard reader.isAtEnd, reply.isRowOutcome else { return nil }
   }
@@ -107,7 +107,7 @@ extension IdempotencyRecord {
   }
 }
 
-extension Reply {
+extension CommandResult {
   /// Whether the reply was determined by the rows. False if the command must be encoded again or its table no longer
   /// exists.
   var isRowOutcome: Bool {

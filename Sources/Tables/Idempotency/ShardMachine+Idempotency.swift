@@ -6,7 +6,9 @@ import FSStore
 // them.
 
 extension ShardMachine {
-  func idempotent(_ view: IdempotentWriteView, _ version: Timestamp, _ store: Store) throws(PrepareFailure) -> Reply {
+  func idempotent(_ view: IdempotentWriteView, _ version: Timestamp, _ store: Store) throws(PrepareFailure)
+    -> CommandResult
+  {
     let (key, fingerprint) = (view.recordKey, stableHash(view.write))
     let old = try record(key, store)
     if isReplaying, let known = old?.record, known.version == version || known.version > version && view.sequence > 0 {
@@ -47,7 +49,7 @@ extension ShardMachine {
   }
 
   /// Advances the idempotency clock and removes a bounded number of expired records.
-  func expire(_ reader: inout ByteReader, _ store: Store) throws(PrepareFailure) -> Reply {
+  func expire(_ reader: inout ByteReader, _ store: Store) throws(PrepareFailure) -> CommandResult {
     guard let elapsed = number(&reader, as: UInt32.self), reader.isAtEnd else { return .malformed }
     let clock = totals.idempotency.clock + UInt64(elapsed)
     buffers.staging.idempotency.clock = clock

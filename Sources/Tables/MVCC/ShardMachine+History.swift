@@ -49,7 +49,7 @@ extension ShardMachine {
 
   func advance(
     _ reader: inout ByteReader, _ version: Timestamp, _ store: Store
-  ) throws(PrepareFailure) -> Reply {
+  ) throws(PrepareFailure) -> CommandResult {
     guard let elapsed = number(&reader, as: UInt32.self), let retention = number(&reader, as: UInt32.self),
       let pinnedElsewhere = number(&reader, as: UInt64.self), reader.isAtEnd
     else { return .malformed }

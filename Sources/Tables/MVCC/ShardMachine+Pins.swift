@@ -11,7 +11,7 @@ import FSStore
 
 extension ShardMachine {
   /// Pins this command's timestamp, and starts retaining versions if necessary.
-  func pin(_ reader: inout ByteReader, _ version: Timestamp, _ store: Store) throws(PrepareFailure) -> Reply {
+  func pin(_ reader: inout ByteReader, _ version: Timestamp, _ store: Store) throws(PrepareFailure) -> CommandResult {
     guard catalog.isSystemCatalog, let ttl = number(&reader, as: UInt32.self), let owner = owner(&reader),
       reader.isAtEnd,
       (1...TableLimits.pinMillisecondsMax).contains(ttl)
@@ -33,7 +33,7 @@ extension ShardMachine {
   }
 
   /// Sets a new expiry time, counted from now. The snapshot's version, owner and age stay the same.
-  func renew(_ reader: inout ByteReader, _ version: Timestamp, _ store: Store) throws(PrepareFailure) -> Reply {
+  func renew(_ reader: inout ByteReader, _ version: Timestamp, _ store: Store) throws(PrepareFailure) -> CommandResult {
     guard let snapshot = number(&reader, as: UInt64.self), let ttl = number(&reader, as: UInt32.self), reader.isAtEnd,
       (1...TableLimits.pinMillisecondsMax).contains(ttl)
     else { return .malformed }
@@ -44,7 +44,8 @@ extension ShardMachine {
     return .renewed
   }
 
-  func release(_ reader: inout ByteReader, _ version: Timestamp, _ store: Store) throws(PrepareFailure) -> Reply {
+  func release(_ reader: inout ByteReader, _ version: Timestamp, _ store: Store) throws(PrepareFailure) -> CommandResult
+  {
     guard let number = number(&reader, as: UInt64.self), reader.isAtEnd else { return .malformed }
     guard let pin = catalog.pin(Timestamp(number)) else { return .pinNotFound }
     try release(pin, version, store)
@@ -56,7 +57,7 @@ extension ShardMachine {
     buffers.staging.catalogChanges.append(.released(pin.version))
   }
 
-  func hold(_ reader: inout ByteReader, _ version: Timestamp) -> Reply {
+  func hold(_ reader: inout ByteReader, _ version: Timestamp) -> CommandResult {
     guard let time = number(&reader, as: UInt32.self), reader.isAtEnd, time <= TableLimits.holdMillisecondsMax else {
       return .malformed
     }

@@ -38,7 +38,7 @@ package enum ReadOutcome: Hashable, Sendable {
   package func rejection(table: String?) -> Rejection? {
     switch self {
     case .row, .rows, .overBudget, .rowTooLong: nil
-    case .wrongShard: Reply.wrongShard.rejection(table: table)
+    case .wrongShard: CommandResult.wrongShard.rejection(table: table)
     case .rowNotFound: Rejection(.rowNotFound, "There is no row with this key.", table: table)
     case .tableNotFound: RowOutcome.tableNotFound.rejection(table: table)
     case .schemaChanged: RowOutcome.schemaChanged.rejection(table: table)

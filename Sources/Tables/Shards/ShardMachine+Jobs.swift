@@ -7,7 +7,8 @@ import FSStore
 
 extension ShardMachine {
   /// Starts a job that has no id. Otherwise updates its state and reason.
-  func setJob(_ reader: inout ByteReader, _ version: Timestamp, _ store: Store) throws(PrepareFailure) -> Reply {
+  func setJob(_ reader: inout ByteReader, _ version: Timestamp, _ store: Store) throws(PrepareFailure) -> CommandResult
+  {
     guard catalog.isSystemCatalog, let id = number(&reader, as: Int64.self),
       let row = try? reader.readSized(limit: 1 << 16),
       reader.isAtEnd, RowView(row, SystemTables.jobs).isValid(),
@@ -24,7 +25,7 @@ extension ShardMachine {
     return try stage(job, version, store)
   }
 
-  private func begin(_ wanted: Job, _ version: Timestamp, _ store: Store) throws(PrepareFailure) -> Reply {
+  private func begin(_ wanted: Job, _ version: Timestamp, _ store: Store) throws(PrepareFailure) -> CommandResult {
     guard catalog.rejection(of: wanted) == nil else { return .jobRejected }
     var job = wanted
     job.id = (catalog.jobs.last?.id ?? 0) + 1
@@ -63,7 +64,7 @@ extension ShardMachine {
     if stays { try stage(right, version, store) } else { try stageRemoval(of: right, version, store) }
   }
 
-  private func stage(_ job: Job, _ version: Timestamp, _ store: Store) throws(PrepareFailure) -> Reply {
+  private func stage(_ job: Job, _ version: Timestamp, _ store: Store) throws(PrepareFailure) -> CommandResult {
     try stagePut(SystemTables.jobs, job.rowKey, job.row, version, store)
     buffers.staging.catalogChanges.append(.jobSet(job))
     return .jobSet(job.id)

@@ -6,7 +6,7 @@ import FSSchema
 import FSStore
 
 extension ShardMachine {
-  func splitOrMerge(_ reader: inout ByteReader, _ store: Store) throws(PrepareFailure) -> Reply {
+  func splitOrMerge(_ reader: inout ByteReader, _ store: Store) throws(PrepareFailure) -> CommandResult {
     guard !catalog.isSystemCatalog, let request = try? SplitMergeCommand(from: &reader), reader.isAtEnd else {
       return .malformed
     }

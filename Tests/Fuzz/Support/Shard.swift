@@ -35,7 +35,7 @@ final class Shard {
 
   /// Applies one command. Returns nil if the store is out of space.
   @discardableResult
-  func apply(_ command: [UInt8]) -> FSTables.Reply? {
+  func apply(_ command: [UInt8]) -> CommandResult? {
     version += 1
     return command.withBytes { raw in
       missingNothing { () throws(PageDamage) in

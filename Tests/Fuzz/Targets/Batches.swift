@@ -17,7 +17,7 @@ extension FuzzTarget {
     switch reply {
     case .batch(let outcomes):
       var json: [UInt8] = []
-      FSTables.Reply.appendResults(outcomes, to: &json)
+      CommandResult.appendResults(outcomes, to: &json)
       checkJSON(json)
     case .batchFailed(_, let outcome):
       require(outcome != .malformed, "a generated batch is well-formed")
@@ -52,9 +52,9 @@ extension FuzzTarget {
     shard.checkInvariants()
   }
 
-  private static func checkReplyIsReadBack(_ reply: FSTables.Reply) {
+  private static func checkReplyIsReadBack(_ reply: CommandResult) {
     do throws(DecodeError) {
-      let again = try decode(reply.encoded()) { reader throws(DecodeError) in try FSTables.Reply(from: &reader) }
+      let again = try decode(reply.encoded()) { reader throws(DecodeError) in try CommandResult(from: &reader) }
       require(again == reply, "a reply survives a round trip")
     } catch { fatalError("cannot decode an encoded reply: \(error.message)") }
   }

@@ -3,6 +3,7 @@ import FSPrimitives
 import FSSchema
 import FSTables
 
+@testable import FSAPI
 @testable import FSNode
 @testable import FSServer
 

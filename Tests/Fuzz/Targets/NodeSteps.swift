@@ -1,5 +1,6 @@
 import FSPrimitives
 
+@testable import FSAPI
 @testable import FSNode
 @testable import FSRaft
 

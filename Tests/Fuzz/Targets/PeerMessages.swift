@@ -2,6 +2,7 @@ import FSPrimitives
 import FSRaft
 import FSTables
 
+@testable import FSAPI
 @testable import FSNode
 
 extension FuzzTarget {

@@ -85,8 +85,8 @@ extension FuzzTarget {
 
   private static func reply(_ bytes: [UInt8]) {
     do throws(DecodeError) {
-      let reply = try decode(bytes) { reader throws(DecodeError) in try FSTables.Reply(from: &reader) }
-      let again = try decode(reply.encoded()) { reader throws(DecodeError) in try FSTables.Reply(from: &reader) }
+      let reply = try decode(bytes) { reader throws(DecodeError) in try CommandResult(from: &reader) }
+      let again = try decode(reply.encoded()) { reader throws(DecodeError) in try CommandResult(from: &reader) }
       require(again == reply, "a reply survives a round trip")
       _ = reply.rejection(table: "t")
     } catch {}
@@ -134,7 +134,7 @@ extension FuzzTarget {
     ] + replies.map { [4] + $0.encoded() } + SystemTables.all.map { [6] + $0.description.encoded() }
   }
 
-  private static let replies: [FSTables.Reply] = [
+  private static let replies: [CommandResult] = [
     .row(.conditionFailed(current: Timestamp(3))), .batch([.created(Timestamp(3)), .checked(nil)]),
     .batchFailed(operation: 2, .rowTooLarge(7)), .tableCreated(SystemTables.revoked.description),
     .tableDropped(TableID(100)), .tableRemoved(TableID(100)), .tableDropping, .closed, .held, .malformed, .nodeSet,

@@ -1,6 +1,7 @@
 import FSPrimitives
 import FSTables
 
+@testable import FSAPI
 @testable import FSNode
 @testable import FSServer
 @testable import FSTransport
@@ -12,7 +13,8 @@ extension FuzzTarget {
     request.withHead { head in
       switch Router.route(head) {
       case .operation(let operation):
-        if !operation.isServedLocally { checkIsForwarded(operation) }
+        // A node serves follower reads and node-level requests itself.
+        if case .follower = operation {} else if !operation.isNodeLevel { checkIsForwarded(operation) }
       case .stream(let query, let rowsMax, let snapshot):
         require(rowsMax != 0, "a stream has rows")
         let scan = Operation.scan(query)

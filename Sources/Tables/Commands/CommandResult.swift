@@ -101,8 +101,8 @@ package enum RowOutcome: Hashable, Sendable {
   }
 }
 
-/// The result of a command. The binary format is in Docs/Formats-tables.md, "Reply".
-package enum Reply: Hashable, Sendable {
+/// The result of a command. The binary format is in Docs/Formats-tables.md.
+package enum CommandResult: Hashable, Sendable {
   case row(RowOutcome)
   /// Every operation succeeded.
   case batch([RowOutcome])
@@ -136,7 +136,7 @@ package enum Reply: Hashable, Sendable {
   /// The hold command was applied.
   case held
   /// The recorded reply to an earlier write with the same idempotency key. Nothing was changed.
-  indirect case replayed(Reply)
+  indirect case replayed(CommandResult)
   /// The key belongs to a different write, a later write has used the slot, or there is no space for the record.
   /// Nothing was changed.
   case keyMismatch, superseded, tooManyKeys

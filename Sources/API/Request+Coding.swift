@@ -5,7 +5,7 @@ import FSTables
 // The wire format of forwarded requests and their replies (Docs/Formats.md, "Operation" and "Reply").
 
 extension Operation {
-  func encode(into writer: inout ByteWriter) {
+  package func encode(into writer: inout ByteWriter) {
     switch self {
     case .get(let path, let columns):
       writer.write(UInt8(1))
@@ -108,7 +108,7 @@ extension Operation {
     }
   }
 
-  init(from reader: inout ByteReader, isInner: Bool = false) throws(DecodeError) {
+  package init(from reader: inout ByteReader, isInner: Bool = false) throws(DecodeError) {
     let kind: UInt8 = try reader.read()
     switch kind {
     case 1: self = .get(try RowPath(from: &reader), columns: try reader.readOptionalBytes())
@@ -178,7 +178,7 @@ extension Operation {
 }
 
 extension NodesChange {
-  func encode(into writer: inout ByteWriter) {
+  package func encode(into writer: inout ByteWriter) {
     switch self {
     case .cancel: writer.write(UInt8(1))
     case .nodes(let add, let remove):
@@ -190,7 +190,7 @@ extension NodesChange {
     }
   }
 
-  init(from reader: inout ByteReader) throws(DecodeError) {
+  package init(from reader: inout ByteReader) throws(DecodeError) {
     switch try reader.read(UInt8.self) {
     case 1: self = .cancel
     case 2:
@@ -212,20 +212,20 @@ extension NodesChange {
 extension ByteReader {
   mutating func readNode() throws(DecodeError) -> NodeID { NodeID(try readNumber()) }
 
-  mutating func readNumber() throws(DecodeError) -> UInt32 {
+  package mutating func readNumber() throws(DecodeError) -> UInt32 {
     guard let number = UInt32(exactly: try readVarint()) else { throw .invalid("number exceeds 32 bits") }
     return number
   }
 }
 
 extension NodeRecord {
-  func encode(into writer: inout ByteWriter) {
+  package func encode(into writer: inout ByteWriter) {
     writer.write(Member(node: node, incarnation: incarnation))
     writer.write(isRemoved)
     writer.writeSized(address)
   }
   /// Decodes the record without validating it. The leader rejects a record that cannot be stored.
-  init(from reader: inout ByteReader) throws(DecodeError) {
+  package init(from reader: inout ByteReader) throws(DecodeError) {
     let member = try reader.readMember()
     let isRemoved = try reader.readFlag()
     self.init(
@@ -235,18 +235,18 @@ extension NodeRecord {
 }
 
 extension RowPath {
-  func encode(into writer: inout ByteWriter) {
+  package func encode(into writer: inout ByteWriter) {
     writer.writeSized(table)
     writer.writeSized(key)
   }
-  init(from reader: inout ByteReader) throws(DecodeError) {
+  package init(from reader: inout ByteReader) throws(DecodeError) {
     table = try reader.readText(limit: PeerLimits.textBytesMax)
     key = try reader.readOwned(limit: PeerLimits.textBytesMax)
   }
 }
 
 extension Condition {
-  func encode(into writer: inout ByteWriter) {
+  package func encode(into writer: inout ByteWriter) {
     switch self {
     case .none: writer.write(UInt8(0))
     case .ifMatch(let version):
@@ -255,7 +255,7 @@ extension Condition {
     case .ifNoneMatch: writer.write(UInt8(2))
     }
   }
-  init(from reader: inout ByteReader) throws(DecodeError) {
+  package init(from reader: inout ByteReader) throws(DecodeError) {
     let kind: UInt8 = try reader.read()
     switch kind {
     case 0: self = .none
@@ -267,13 +267,13 @@ extension Condition {
 }
 
 extension ScanQuery {
-  func encode(into writer: inout ByteWriter) {
+  package func encode(into writer: inout ByteWriter) {
     writer.writeSized(table)
     for part in [start, end, prefix, limit, order, columns, cursor] { writer.writeOptional(part) }
     writer.write(lines)
     writer.write(hasTextBounds)
   }
-  init(from reader: inout ByteReader) throws(DecodeError) {
+  package init(from reader: inout ByteReader) throws(DecodeError) {
     self.init(table: try reader.readText(limit: PeerLimits.textBytesMax))
     start = try reader.readOptionalBytes()
     end = try reader.readOptionalBytes()
@@ -288,7 +288,7 @@ extension ScanQuery {
 }
 
 extension Reply {
-  func encode(into writer: inout ByteWriter) {
+  package func encode(into writer: inout ByteWriter) {
     writer.write(status)
     writer.write(etag?.rawValue ?? 0)
     writer.writeOptional(location)
@@ -300,7 +300,7 @@ extension Reply {
     problem?.encode(into: &writer)
     if let responseBytesNeeded { writer.write(UInt32(clamping: responseBytesNeeded)) }
   }
-  init(from reader: inout ByteReader) throws(DecodeError) {
+  package init(from reader: inout ByteReader) throws(DecodeError) {
     let status: UInt16 = try reader.read()
     let etag: UInt64 = try reader.read()
     self.init(status: status, etag: etag == 0 ? nil : Timestamp(etag))
@@ -318,7 +318,7 @@ extension Reply {
 }
 
 extension Problem {
-  func encode(into writer: inout ByteWriter) {
+  package func encode(into writer: inout ByteWriter) {
     writer.write(code.rawValue)
     writer.write(retry.rawValue)
     writer.writeSized(detail)
@@ -329,7 +329,7 @@ extension Problem {
     writer.write(currentETag?.rawValue ?? 0)
     writer.write(retryAfterSeconds ?? 0)
   }
-  init(from reader: inout ByteReader) throws(DecodeError) {
+  package init(from reader: inout ByteReader) throws(DecodeError) {
     guard let code = ErrorCode(rawValue: try reader.read()), let retry = Retry(rawValue: try reader.read()) else {
       throw .invalid("unknown error code")
     }

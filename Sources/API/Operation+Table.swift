@@ -4,7 +4,7 @@ import FSTables
 extension Revocation {
   /// Creates a revocation with a normalized serial, the form in which serials are stored and looked up. Tools print
   /// serials in upper or lower case, and print a certificate's serial, which is a number, with leading zeros.
-  init(_ kind: Kind, spelled serial: String) {
+  package init(_ kind: Kind, spelled serial: String) {
     let lower = serial.lowercased()
     let digits = lower.drop { $0 == "0" }
     self.init(kind, kind == .certificate && !digits.isEmpty ? String(digits) : lower)
@@ -13,7 +13,7 @@ extension Revocation {
 
 extension Operation {
   /// The name of the table in the operation's path.
-  var table: String? {
+  package var table: String? {
     switch self {
     case .get(let path, _), .put(let path, _, _), .patch(let path, _, _), .delete(let path, _): path.table
     case .scan(let query): query.table
@@ -25,7 +25,7 @@ extension Operation {
   }
 
   /// The name of the table that a `createTable` operation describes.
-  var createdTable: String? {
+  package var createdTable: String? {
     guard case .createTable(let body) = self else { return nil }
     do throws(Rejection) {
       return try body.withBytes { (body) throws(Rejection) in try TableDescription.parse(body).name }
@@ -33,7 +33,7 @@ extension Operation {
   }
 
   /// The kind of a single-row write; nil for other operations.
-  var kind: OperationKind? {
+  package var kind: OperationKind? {
     switch self {
     case .put: .put
     case .patch: .patch
@@ -54,7 +54,7 @@ extension Operation {
 }
 
 /// Calls `body` with pointers to two byte strings. The pointers are valid only during the call.
-func withBytes<T>(
+package func withBytes<T>(
   _ first: [UInt8], _ second: [UInt8],
   _ body: (UnsafeRawBufferPointer, UnsafeRawBufferPointer) throws(Rejection) -> T
 ) throws(Rejection) -> T {
@@ -65,7 +65,7 @@ func withBytes<T>(
 
 extension Catalog {
   /// Returns the table with this name. Another overload takes the name as bytes.
-  func find(_ name: String) throws(Rejection) -> Table {
+  package func find(_ name: String) throws(Rejection) -> Table {
     if let table = table(named: name) { return table }
     return try Array(name.utf8).withBytes { bytes throws(Rejection) in try find(bytes) }
   }
@@ -74,7 +74,7 @@ extension Catalog {
 extension Catalog {
   /// Returns the table whose rows `operation` accesses; for a batch, the table of its first operation. Returns nil if
   /// the table does not exist or the operation accesses no rows.
-  func table(of operation: Operation) -> Table? {
+  package func table(of operation: Operation) -> Table? {
     switch operation {
     case .get(let path, _), .put(let path, _, _), .patch(let path, _, _), .delete(let path, _): table(named: path.table)
     case .scan(let query): table(named: query.table)
@@ -89,7 +89,7 @@ extension Catalog {
 
 extension Table {
   /// Returns the position in the table's key space at which `operation` starts, or nil if it cannot be parsed.
-  func place(of operation: Operation) -> KeyPlace? {
+  package func place(of operation: Operation) -> KeyPlace? {
     switch operation {
     case .get(let path, _), .put(let path, _, _), .patch(let path, _, _), .delete(let path, _): place(path: path.key)
     case .scan(let query): query.withParameters { place(ofScan: $0) }
@@ -102,7 +102,7 @@ extension Table {
 }
 
 extension ScanQuery {
-  func withParameters<T, Failure>(_ body: (ScanParameters) throws(Failure) -> T) throws(Failure) -> T {
+  package func withParameters<T, Failure>(_ body: (ScanParameters) throws(Failure) -> T) throws(Failure) -> T {
     var joined: [UInt8] = []
     let ranges = [start, end, prefix, limit, order, columns, cursor].map { text -> Range<Int>? in
       guard let text else { return nil }

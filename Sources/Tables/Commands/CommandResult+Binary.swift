@@ -53,11 +53,11 @@ extension ByteWriter {
   }
 }
 
-extension Reply {
+extension CommandResult {
   private static let formatVersion: UInt8 = 1
 
   package func encode(into writer: inout ByteWriter) {
-    writer.write(Reply.formatVersion)
+    writer.write(CommandResult.formatVersion)
     switch self {
     case .row(let outcome):
       writer.write(1 as UInt8)
@@ -127,13 +127,13 @@ extension Reply {
 
   package init(from reader: inout ByteReader, isReplayed: Bool = false) throws(DecodeError) {
     let version: UInt8 = try reader.read()
-    guard version == Reply.formatVersion else { throw .invalid("an unsupported reply format") }
+    guard version == CommandResult.formatVersion else { throw .invalid("an unsupported reply format") }
     let tag: UInt8 = try reader.read()
     switch tag {
     case 1: self = .row(try RowOutcome(from: &reader))
-    case 2: self = .batch(try Reply.outcomes(&reader))
+    case 2: self = .batch(try CommandResult.outcomes(&reader))
     case 3:
-      let operation = try Reply.count(&reader)
+      let operation = try CommandResult.count(&reader)
       self = .batchFailed(operation: operation, try RowOutcome(from: &reader))
     case 4: self = .tableCreated(try TableDescription(from: &reader))
     case 5: self = .tableExists
@@ -159,7 +159,7 @@ extension Reply {
     case 19: self = .tableDropping
     case 20: self = .closed
     case 21: self = .held
-    case 22 where !isReplayed: self = .replayed(try Reply(from: &reader, isReplayed: true))
+    case 22 where !isReplayed: self = .replayed(try CommandResult(from: &reader, isReplayed: true))
     case 23: self = .keyMismatch
     case 24: self = .superseded
     case 25: self = .tooManyKeys

@@ -1,7 +1,6 @@
 import FSPrimitives
 import FSRaft
 import FSSchema
-import FSStore
 import FSTables
 
 /// A requested change of the cluster's membership.
@@ -36,7 +35,7 @@ package enum ShardAdminCommand: Equatable, Sendable {
   /// Succeeds once a majority of the shard's voters have its rows in a checkpoint.
   case confirmSaved
 
-  var isWrite: Bool { if case .readChunk = self { false } else { self != .confirmSaved } }
+  package var isWrite: Bool { if case .readChunk = self { false } else { self != .confirmSaved } }
 }
 
 /// An operator's request to start or cancel a job.
@@ -56,7 +55,7 @@ package enum JobQuery: Equatable, Sendable {
 }
 
 extension JoinStep {
-  func encode(into writer: inout ByteWriter) {
+  package func encode(into writer: inout ByteWriter) {
     writer.write(self != .enter)
     guard case .enrol(let name, let incarnation, let address, let publicKey) = self else { return }
     writer.writeVarint(UInt64(name?.rawValue ?? 0))
@@ -65,7 +64,7 @@ extension JoinStep {
     writer.writeSized(publicKey)
   }
 
-  init(from reader: inout ByteReader) throws(DecodeError) {
+  package init(from reader: inout ByteReader) throws(DecodeError) {
     guard try reader.readFlag() else {
       self = .enter
       return
@@ -106,14 +105,14 @@ extension ShardAdminCommand {
     case 6: self = .confirmSaved
     case 3: self = .place(try Configuration(decoding: reader.readOwned(limit: Configuration.encodedBytesMax)).voters)
     case 4: self = .splitOrMerge(try SplitMergeCommand(from: &reader))
-    case 5: self = .readChunk(from: try reader.readOwned(limit: StoreLimits.keyCountMax))
+    case 5: self = .readChunk(from: try reader.readOwned(limit: TableLimits.stateKeyBytesMax))
     default: throw .invalid("unknown shard admin command")
     }
   }
 }
 
 extension JobRequest {
-  func encode(into writer: inout ByteWriter) {
+  package func encode(into writer: inout ByteWriter) {
     switch self {
     case .split(let shard, let key):
       writer.writeVarints(1, shard.rawValue)
@@ -126,7 +125,7 @@ extension JobRequest {
     }
   }
 
-  init(from reader: inout ByteReader) throws(DecodeError) {
+  package init(from reader: inout ByteReader) throws(DecodeError) {
     switch try reader.readVarint() {
     case 1: self = .split(ShardID(try reader.readVarint()), at: try reader.readText(limit: PeerLimits.textBytesMax))
     case 2: self = .merge(ShardID(try reader.readVarint()))
@@ -139,7 +138,7 @@ extension JobRequest {
 }
 
 extension JobQuery {
-  func encode(into writer: inout ByteWriter) {
+  package func encode(into writer: inout ByteWriter) {
     switch self {
     case .running: writer.writeVarints(1)
     case .ended: writer.writeVarints(2)
@@ -147,7 +146,7 @@ extension JobQuery {
     }
   }
 
-  init(from reader: inout ByteReader) throws(DecodeError) {
+  package init(from reader: inout ByteReader) throws(DecodeError) {
     switch try reader.readVarint() {
     case 1: self = .running
     case 2: self = .ended

@@ -3,20 +3,20 @@ import FSSchema
 import FSTables
 
 extension Problem {
-  static let overloaded = Problem(
+  package static let overloaded = Problem(
     .overloaded, "Wait for the time in retry-after, then retry with fewer requests in flight.")
-  static let noQuorum = Problem(
+  package static let noQuorum = Problem(
     .noQuorum,
     "No leader was found before the deadline. Check that a majority of the nodes are running and connected.")
-  static func failed(_ text: String) -> Problem {
+  package static func failed(_ text: String) -> Problem {
     Problem(.notReady, "This node is out of service: \(text). Try another node.")
   }
-  static func draining(leader: String?) -> Problem {
+  package static func draining(leader: String?) -> Problem {
     var problem = Problem(.draining, "This node is shutting down. Try another node.")
     problem.leader = leader
     return problem
   }
-  static func restoring(leader: String?) -> Problem {
+  package static func restoring(leader: String?) -> Problem {
     var problem = Problem(
       .notReady, "This node's replica of the table is corrupt and is being rebuilt. Try another node.")
     problem.leader = leader
@@ -30,14 +30,14 @@ extension Problem {
         retry: .unknown)
       : Problem(.deadlineExceeded, "Nothing was executed. Retry with a longer fs-timeout-ms.")
   }
-  static func outcomeUnknown(_ why: String) -> Problem {
+  package static func outcomeUnknown(_ why: String) -> Problem {
     Problem(.outcomeUnknown, "\(why) Read the row to find out whether it was executed.")
   }
 }
 
 extension Problem {
   /// Converts a rejection from Tables to an API error.
-  init(_ rejection: Rejection, of operation: Operation) {
+  package init(_ rejection: Rejection, of operation: Operation) {
     self.init(ErrorCode(rejection.code), rejection.detail)
     table = rejection.table ?? operation.table
     key = operation.keyText
@@ -46,7 +46,7 @@ extension Problem {
 }
 
 extension ErrorCode {
-  init(_ code: Rejection.Code) {
+  package init(_ code: Rejection.Code) {
     switch code {
     case .invalidJSON: self = .invalidJSON
     case .invalidKey: self = .invalidKey
@@ -72,7 +72,7 @@ extension ErrorCode {
 }
 
 extension Problem {
-  static let snapshotNotPinned = Problem(
+  package static let snapshotNotPinned = Problem(
     .notFound, "The snapshot was released or has expired. GET /v1/snapshots lists the pinned snapshots.")
 }
 
@@ -82,7 +82,7 @@ extension Problem {
 }
 
 extension Problem {
-  static func unrecoverable(_ shard: ShardID) -> Problem {
+  package static func unrecoverable(_ shard: ShardID) -> Problem {
     Problem(
       .notReady,
       "Shard \(shard.rawValue) was lost with the nodes that `recover` removed. "

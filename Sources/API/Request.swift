@@ -1,9 +1,6 @@
 import FSPrimitives
 import FSTables
 
-// Requests and replies, independent of HTTP. The server translates in both directions; the simulator uses these types
-// directly.
-
 /// The server's identifier for a pending request. It is opaque to the node.
 package struct RequestID: Hashable, Sendable {
   package var rawValue: UInt64
@@ -92,7 +89,7 @@ package enum Operation: Equatable, Sendable {
   case recover(lost: [NodeID]?)
 
   /// The largest count of `takeTimestamps`.
-  static let timestampsMax = 1 << 18
+  package static let timestampsMax = 1 << 18
 
   /// Whether the operation changes state. Writes other than `idempotent` are never resent, so their outcome is unknown
   /// after a lost connection.
@@ -114,10 +111,7 @@ package enum Operation: Equatable, Sendable {
     }
   }
 
-  /// Whether the operation is never forwarded to another node.
-  package var isServedLocally: Bool { if case .follower = self { true } else { isNodeLevel } }
-
-  var isRowRead: Bool { !isWrite && !isNodeLevel }
+  package var isRowRead: Bool { !isWrite && !isNodeLevel }
 
   /// Whether the operation can read from a snapshot.
   package var supportsSnapshots: Bool {

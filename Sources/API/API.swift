@@ -1,0 +1,7 @@
+// API: the typed requests and replies of a node.
+//
+// A `Request` carries an `Operation` and a deadline. Its `Reply` has either a result or a `Problem`, which says whether
+// the request may be retried. The server translates HTTP and gRPC to these types, and the simulator uses them directly.
+//
+// This target also has their binary encodings, with which nodes forward requests to each other (Docs/Formats.md). It
+// does not depend on Node.
