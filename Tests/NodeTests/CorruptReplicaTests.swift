@@ -8,7 +8,7 @@ import struct Foundation.Data
 @testable import FSNode
 
 /// A replica whose tree is corrupt fetches the leader's tree. Meanwhile it keeps its log and serves no requests.
-@Suite struct LostStateTests {
+@Suite struct CorruptReplicaTests {
   /// Returns a cluster with a few hundred rows in pages on disk.
   private func makeWorld(
     _ count: Int = 3, checkpointLogBytes: UInt64 = 100_000, scrubEvery: Nanoseconds = .zero
@@ -176,10 +176,10 @@ import struct Foundation.Data
     }
     let first = try leaf(from: [0])
     let second = try leaf(from: try #require(first.end))
-    try RangeAdoption(from: [0], rows: [], before: second.end).carryOut(on: node.rows.machine, node.lane.store)
+    try RangeAdoption(from: [0], rows: [], before: second.end).apply(on: node.rows.machine, node.lane.store)
     #expect((1..<before.rows).contains(node.rows.totals.rows))
     let rows = try #require(first.rows) + #require(second.rows)
-    try RangeAdoption(from: [0], rows: rows, before: second.end).carryOut(on: node.rows.machine, node.lane.store)
+    try RangeAdoption(from: [0], rows: rows, before: second.end).apply(on: node.rows.machine, node.lane.store)
     #expect(node.rows.totals == before)
   }
 

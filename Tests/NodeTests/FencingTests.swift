@@ -5,7 +5,7 @@ import Testing
 @testable import FSNode
 
 /// Disk fencing: peers ignore a node that runs on a stale copy of its data directory, and tell it why.
-@Suite struct AdmissionTests {
+@Suite struct FencingTests {
   private let world: Harness
   private let leader: Harness.Machine
   private let follower: Int

@@ -157,8 +157,9 @@ import Testing
 
   @Test func delayAndClockFaultsAreParsed() {
     #expect(
-      route(.put, "/v1/faults", body: #"{"disk_delay":"100ms"}"#) == .faults(FaultOrder(diskDelay: .milliseconds(100))))
-    #expect(route(.put, "/v1/faults", body: #"{"clock_ahead":"-90s"}"#) == .faults(FaultOrder(clockAhead: -90)))
+      route(.put, "/v1/faults", body: #"{"disk_delay":"100ms"}"#) == .faults(FaultChange(diskDelay: .milliseconds(100)))
+    )
+    #expect(route(.put, "/v1/faults", body: #"{"clock_ahead":"-90s"}"#) == .faults(FaultChange(clockAhead: -90)))
     for body in [
       "{}", #"{"disk_delay":"1s"}"#, #"{"disk_delay":"60001ms"}"#, #"{"disk_delay":"ms"}"#, #"{"clock_ahead":"1h"}"#,
     ] {
@@ -168,8 +169,8 @@ import Testing
   }
 
   @Test func diskAndNetworkFaultsAreParsed() {
-    #expect(route(.put, "/v1/faults", body: #"{"disk_error":"on"}"#) == .faults(FaultOrder(isDiskBroken: true)))
-    let both = FaultOrder(isDiskFull: false, networkDelay: .milliseconds(50))
+    #expect(route(.put, "/v1/faults", body: #"{"disk_error":"on"}"#) == .faults(FaultChange(isDiskBroken: true)))
+    let both = FaultChange(isDiskFull: false, networkDelay: .milliseconds(50))
     #expect(route(.put, "/v1/faults", body: #"{"disk_full":"off","network_delay":"50ms"}"#) == .faults(both))
     for body in [#"{"disk_error":"yes"}"#, #"{"disk_full":""}"#, #"{"network_delay":"60001ms"}"#] {
       #expect(errorCode(.put, "/v1/faults", body: body) == .invalidArgument, "\(body)")
@@ -177,9 +178,9 @@ import Testing
   }
 
   @Test func dropFromTakesNodeNames() {
-    let order = FaultOrder(deafTo: [NodeID(2), NodeID(3)])
+    let order = FaultChange(dropFrom: [NodeID(2), NodeID(3)])
     #expect(route(.put, "/v1/faults", body: #"{"drop_from":"n2,n3"}"#) == .faults(order))
-    #expect(route(.put, "/v1/faults", body: #"{"drop_from":""}"#) == .faults(FaultOrder(deafTo: [])))
+    #expect(route(.put, "/v1/faults", body: #"{"drop_from":""}"#) == .faults(FaultChange(dropFrom: [])))
     #expect(errorCode(.put, "/v1/faults", body: #"{"drop_from":"n2,all"}"#) == .invalidArgument)
   }
 

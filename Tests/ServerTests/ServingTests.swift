@@ -99,7 +99,7 @@ private let table =
     #expect(try alice.send(.get, "/v1/tables").status == 401)
     // A node certificate cannot be used as a client certificate.
     let node = try cluster.client(.certificate(file: cluster.path(1, "node.pem"), key: cluster.path(1, "node.key")))
-    #expect(throws: ClientError.self) { try node.execute(.get, "/v1/tables") }
+    #expect(throws: ClientError.self) { try node.send(.get, "/v1/tables") }
     let failures = try client.metric(#"filestore_handshake_failures_total{cause="wrong-kind-of-certificate"}"#)
     #expect((failures ?? 0) > 0)
   }
