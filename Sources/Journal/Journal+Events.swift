@@ -44,6 +44,7 @@ extension Journal {
     watermark = block.sequence
     segments.setDurableEnd(use: block.use, block.write.offset + UInt64(block.write.count))
     for end in block.ends { effects.add(.persisted(end.shard, end.id)) }
+    redundantOldest = durableOldest
     durableOldest = max(durableOldest, block.namedOldest)
     files.recycle(below: durableOldest)
     if block.kind == .start, phase == .opening {

@@ -124,8 +124,12 @@ extension Journal {
 
   /// Deletes recycled segment files beyond `segmentsReserved`. Call it when the log has been idle for a while: the files
   /// have to be created again when writes resume.
+  ///
+  /// Recovery treats a corrupt last block as a torn write, and then needs the segments that only this block declared
+  /// free. In that case this call only requests another seal, and a later call deletes the files.
   package func removeUnusedSegments(into effects: inout JournalEffects) {
-    guard phase == .open else { return }
+    guard phase == .open, fullSizeSegments > settings.segmentsReserved else { return }
+    guard redundantOldest == durableOldest else { return isUnsealed = true }
     while fullSizeSegments > settings.segmentsReserved, let file = files.takeFree(of: settings.segmentBytes) {
       effects.add(.remove(file: file.file))
     }

@@ -106,6 +106,8 @@ package final class Journal {
   /// The use number that blocks record as the oldest live segment, and the highest such number in a durable block.
   var namedOldest: UInt64
   var durableOldest: UInt64
+  /// The value of `durableOldest` that recovery would find if the last durable block were lost.
+  var redundantOldest: UInt64 = 0
 
   // Pending work.
   var waiting: Deque<PendingRequest> = []

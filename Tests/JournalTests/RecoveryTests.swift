@@ -262,6 +262,25 @@ import Testing
     }
   }
 
+  @Test func removingUnusedSegmentsDoesNotDependOnTheLastBlock() throws {
+    let harness = try opened()
+    for index in 1...60 { harness.append(1, [entry(UInt64(index), 1, 3000)]) }
+    harness.settle()
+    harness.checkpoint(1, 60)
+    harness.hold(1, 60)
+    let files = harness.disk.content.count
+    for _ in 0..<3 {
+      harness.advance(.milliseconds(10))
+      harness.settle()
+      harness.journal.removeUnusedSegments(into: &harness.effects)
+      harness.turn()
+    }
+    #expect(harness.disk.content.count < files)
+    let last = try #require(harness.writeLog.last)
+    harness.disk.flip(last.file, Int(last.offset) + 20, 0x40)
+    #expect(try harness.recover().shards[0].lastIndex == LogIndex(60))
+  }
+
   @Test func everyRestartOfAnIdleNodeStartsInAFreshSegment() throws {
     let harness = try opened()
     // Too large to be carried.
