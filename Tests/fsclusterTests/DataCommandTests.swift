@@ -30,6 +30,9 @@ import Testing
       try run(Snapshots.List.self, here).text.hasPrefix("No pinned snapshots.\n"), "the export's snapshot was released")
     #expect(try lines(out) == rows)
     #expect(!FileManager.default.fileExists(atPath: out + ".partial"))
+    try FileManager.default.setAttributes([.posixPermissions: 0o600], ofItemAtPath: out)
+    #expect(try run(Export.self, ["things", out] + here).error == nil)
+    #expect(try FileManager.default.attributesOfItem(atPath: out)[.posixPermissions] as? Int == 0o600)
 
     let table = cluster.directory + "/out.csv"
     #expect(try run(Export.self, ["things", table, "--json"] + here).text.contains("\"rows\":300"))

@@ -28,6 +28,8 @@ struct ExportFile: Sendable {
         throw .usage("another export is writing \(name)")
       }
       guard ftruncate(file.descriptor, 0) == 0 else { throw file.lastError }
+      // Replacing a private file must not make its contents readable to others.
+      if stat(path, &status) == 0, fchmod(file.descriptor, status.st_mode & 0o777) != 0 { throw file.lastError }
     }
   }
 
