@@ -47,6 +47,21 @@ import Testing
     }
   }
 
+  /// The moved pages would occupy their old places too, for as long as a snapshot is being sent.
+  @Test func noPagesAreMovedWhileATreeIsPinned() throws {
+    let (world, node) = try makeNode()
+    world.request(node, .dropTable("dropped"))
+    let store = node.node.lane.store
+    for _ in 0..<900 where store.usage.free < 400 { world.pass(.milliseconds(100)) }
+    let pinned = try store.pinTree(Harness.rows)
+    let end = UInt32(store.usage.live + 400)
+    world.pass(.seconds(60))
+    #expect(store.hasLivePage(from: end))
+    store.releaseTree(pinned)
+    world.pass(.seconds(60))
+    #expect(!store.hasLivePage(from: end))
+  }
+
   @Test func checkpointsStopWhenNothingIsLeftToReturn() throws {
     let (world, node) = try makeNode()
     world.request(node, .dropTable("dropped"))

@@ -8,6 +8,8 @@ package struct CompactionSettings: Sendable {
   package var interval = Nanoseconds.seconds(5)
   /// A node that writes more bytes of log in one interval is busy: it checkpoints anyway, and reuses its free pages.
   package var busyLogBytes: UInt64 = 4 << 20
+  /// Under light load, the compactor acts only in one of this many intervals, because every write leaves garbage.
+  package var intervalsUnderLoad = 12
   /// Fewer pages of garbage or of free space are not worth a checkpoint.
   package var pagesMin = 256
 
@@ -22,6 +24,8 @@ package struct CompactionSettings: Sendable {
 /// 2. If the free pages exceed a quarter of the live ones, it moves live pages from the end of the file into them.
 /// 3. If the end of the file is free, it requests checkpoints until neither superblock includes it. The store then
 ///    truncates the file.
+///
+/// A pass that moves pages is abandoned when the node becomes busy or starts to send a snapshot.
 final class Compactor {
   private struct Pass {
     /// The trees that are not finished; the last one is the current one.
@@ -47,6 +51,8 @@ final class Compactor {
   /// When `step` has to be called next.
   private(set) var dueAt: Instant
   private var logBytesAtLastCheck: UInt64 = 0
+  private var checkedAt: Instant
+  private var checks = 0
   private var idleIntervals = 0
   private var pass: Pass?
   /// The number of consecutive passes after which live pages remained at the end of the file.
@@ -64,6 +70,7 @@ final class Compactor {
     self.raftDriver = raftDriver
     self.checkpointer = checkpointer
     settings = lane.settings.limits.compaction
+    checkedAt = lane.now
     dueAt = lane.now + settings.interval
   }
 
@@ -72,22 +79,39 @@ final class Compactor {
   /// Does a bounded amount of work.
   func step() {
     spaceBudget.noteChange()
+    if pass == nil || lane.now >= checkedAt + settings.interval {
+      dueAt = lane.now + settings.interval
+      guard !measureLoad() else { return abandonPass() }
+    }
+    if lane.store.hasPinnedTrees { abandonPass() }
     if let current = pass.take() { movePages(current) } else { check() }
   }
 
-  private func check() {
-    dueAt = lane.now + settings.interval
-    let (store, logBytes) = (lane.store, lane.journal.statistics.bytesWritten)
+  /// Ends an interval. Returns true if the node was busy in it.
+  private func measureLoad() -> Bool {
+    let logBytes = lane.journal.statistics.bytesWritten
     let written = logBytes - logBytesAtLastCheck
-    logBytesAtLastCheck = logBytes
+    (logBytesAtLastCheck, checkedAt) = (logBytes, lane.now)
+    checks += 1
     idleIntervals = written <= settings.busyLogBytes / 64 ? idleIntervals + 1 : 0
-    guard written <= settings.busyLogBytes, !store.isCheckpointing, !store.mayHaveDiscarded else { return }
+    return written > settings.busyLogBytes
+  }
+
+  private func abandonPass() {
+    guard let current = pass.take() else { return }
+    passes = 0
+    finish(current)
+  }
+
+  private func check() {
+    let store = lane.store
+    guard idleIntervals > 0 || checks % settings.intervalsUnderLoad == 0 else { return }
+    guard !store.isCheckpointing, !store.mayHaveDiscarded else { return }
     let usage = store.usage
-    // Under light load every changed page leaves garbage, which must not cause a checkpoint in each interval.
-    if usage.garbage >= max(settings.pagesMin, idleIntervals > 0 ? 0 : usage.live / 16) {
+    if usage.garbage >= max(settings.pagesMin, idleIntervals > 0 ? 0 : usage.live / 4) {
       return checkpointer.requestCheckpoints(1)
     }
-    if usage.held == 0, usage.free >= max(settings.pagesMin, usage.live / 4) {
+    if !store.hasPinnedTrees, usage.free >= max(settings.pagesMin, usage.live / 4) {
       let end = UInt32(usage.live + usage.live / 16 + settings.pagesMin / 2)
       guard store.hasLivePage(from: end) else {
         passes = 0
@@ -114,6 +138,10 @@ final class Compactor {
   }
 
   private func movePages(_ pending: Pass) {
+    guard !lane.store.hasManyDirtyPages else {
+      pass = pending
+      return awaitCheckpoint()
+    }
     var current = pending
     dueAt = lane.now + Self.stepInterval
     for _ in 0..<Self.leavesPerStep {
@@ -126,13 +154,17 @@ final class Compactor {
         if case .missing(let page) = error {
           return pageLoader.load(page, for: tree.shard.map(PageUser.shard) ?? .store)
         }
-        // Memory is full of dirty pages.
-        dueAt = lane.now + settings.interval
-        return checkpointer.requestCheckpoints(1)
+        return awaitCheckpoint()
       }
       if tree.isFinished { current.moves += tree.moves } else { current.trees.append(tree) }
     }
     pass = current
+  }
+
+  /// Pauses the pass until a checkpoint has written the dirty pages.
+  private func awaitCheckpoint() {
+    dueAt = lane.now + Nanoseconds(settings.interval.rawValue / 10)
+    if !lane.store.isCheckpointing { checkpointer.requestCheckpoints(1) }
   }
 
   private func finish(_ pass: Pass) {

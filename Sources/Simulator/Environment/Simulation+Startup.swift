@@ -163,7 +163,10 @@ extension Simulation {
     }
     limits.logRetainedBytesMax = traits.logBytesMax / 2
     // In the other seeds, checkpoints stay as rare as the traits say.
-    if options.seed % 5 < 2 { (limits.compaction.interval, limits.compaction.pagesMin) = (.milliseconds(300), 8) }
+    if options.seed % 5 < 2 {
+      (limits.compaction.interval, limits.compaction.pagesMin) = (.milliseconds(300), 8)
+      limits.compaction.intervalsUnderLoad = 1
+    }
     if traits.isLogShort {
       (limits.logRetainedBytesMax, limits.snapshotBytesPerSecond) = (0, 200_000 << (options.seed % 6))
       if options.seed % 5 < 2 { limits.snapshotPartBytes = 2 << 10 }

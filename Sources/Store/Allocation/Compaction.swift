@@ -43,6 +43,12 @@ extension Store {
     return PageFileUsage(live: live, garbage: pendingFree - held, held: held, free: Int(end) - live - pendingFree)
   }
 
+  /// Whether a tree is pinned, for a snapshot that is being sent. A moved page would then occupy its old place too.
+  package var hasPinnedTrees: Bool { space.pointee.pinnedTrees > 0 }
+
+  /// Whether more than half of the allowed dirty pages are in use. The rest is left to clients' writes.
+  package var hasManyDirtyPages: Bool { dirtyCount + frozenCount > dirtyPagesMax / 2 }
+
   /// Returns whether the current trees use a page with the number `start` or higher.
   package func hasLivePage(from start: UInt32) -> Bool { space.pointee.hasLivePage(from: start) }
 

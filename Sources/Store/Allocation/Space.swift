@@ -42,7 +42,7 @@ struct Space {
   private var freedOlder: [FreedPage] = []
   /// Pages that would be free if no tree were pinned (see Store+PinnedTrees.swift). They count as pending free.
   private(set) var held: [UInt32] = []
-  private var pinnedTrees = 0
+  private(set) var pinnedTrees = 0
   /// Only pages born before this epoch can belong to a pinned tree.
   private var pinnedBefore = Epoch(0)
 
