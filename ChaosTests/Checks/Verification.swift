@@ -32,9 +32,9 @@ struct Verification {
 
   private mutating func verifyReplicas(_ view: ClusterView) {
     var last = "no node responded"
-    equalAfter = view.wait(Self.equalWithin) { answer in
-      last = answer.summary
-      return answer.areEqual
+    equalAfter = view.wait(Self.equalWithin) { response in
+      last = response.summary
+      return response.areEqual
     }
     comparisons = view.equality.comparisons
     if equalAfter == nil {

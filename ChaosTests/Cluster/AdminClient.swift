@@ -78,9 +78,9 @@ struct AdminClient {
     do throws(ClientError) { response = try client.send(message) } catch {
       throw ChaosError(message: "\(path): \(error)")
     }
-    guard response.isSuccess, let answer = try? JSONDecoder().decode(T.self, from: Data(response.body)) else {
+    guard response.isSuccess, let decoded = try? JSONDecoder().decode(T.self, from: Data(response.body)) else {
       throw ChaosError(message: "\(path): \(response.status) \(response.problem?.detail ?? "")")
     }
-    return answer
+    return decoded
   }
 }

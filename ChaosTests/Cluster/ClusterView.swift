@@ -100,17 +100,17 @@ final class ClusterView {
     request.timeoutMilliseconds = 3000
     request.attemptMilliseconds = 2000
     guard let response = try? client.send(request), response.isSuccess,
-      let answer = try? JSONDecoder().decode(NodesResponse.self, from: Data(response.body))
+      let nodesResponse = try? JSONDecoder().decode(NodesResponse.self, from: Data(response.body))
     else { return nil }
-    compare(answer)
-    return answer
+    compare(nodesResponse)
+    return nodesResponse
   }
 
   /// Polls until `condition` holds. Returns the elapsed time, or nil after `limit`.
   func wait(_ limit: Nanoseconds, until condition: (NodesResponse) -> Bool) -> Nanoseconds? {
     let begun = Clock.now()
     while Clock.now() - begun < limit {
-      if let answer = poll(), condition(answer) { return Clock.now() - begun }
+      if let nodesResponse = poll(), condition(nodesResponse) { return Clock.now() - begun }
       Clock.sleep(.milliseconds(20))
     }
     return nil
@@ -120,12 +120,12 @@ final class ClusterView {
   func awaitCatchUp(of nodes: [String]) throws(ChaosError) {
     var goal: UInt64?
     var last = "no node responded"
-    let time = wait(.seconds(30)) { answer in
-      last = answer.summary
-      guard let leader = answer.leader else { return false }
+    let time = wait(.seconds(30)) { nodesResponse in
+      last = nodesResponse.summary
+      guard let leader = nodesResponse.leader else { return false }
       let index = goal ?? leader.replica.commitIndex
       goal = index
-      return nodes.allSatisfy { (answer.applied($0) ?? 0) >= index }
+      return nodes.allSatisfy { (nodesResponse.applied($0) ?? 0) >= index }
     }
     guard time != nil else {
       throw ChaosError(message: "\(nodes.joined(separator: ", ")) did not catch up within 30 s: \(last)")
@@ -137,16 +137,16 @@ final class ClusterView {
   /// Returns the shard under load and its leader.
   func leadership() throws(ChaosError) -> (node: String, shard: UInt64) {
     var found: (String, UInt64)?
-    let time = wait(.seconds(15)) { answer in
-      found = answer.leader.map { ($0.node, $0.replica.shard) }
+    let time = wait(.seconds(15)) { nodesResponse in
+      found = nodesResponse.leader.map { ($0.node, $0.replica.shard) }
       return found != nil
     }
     guard time != nil, let found else { throw ChaosError(message: "no leader for 15 s") }
     return found
   }
 
-  private func compare(_ answer: NodesResponse) {
-    for node in answer.nodes where node.state == "up" {
+  private func compare(_ nodesResponse: NodesResponse) {
+    for node in nodesResponse.nodes where node.state == "up" {
       for replica in node.replicas {
         guard let id = NodeID(name: node.id), let hash = replica.stateHash.flatMap({ UInt64($0, radix: 16) }) else {
           continue

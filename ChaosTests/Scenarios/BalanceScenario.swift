@@ -30,7 +30,7 @@ struct BalanceScenario {
     report.add("balance/took", (restingSince - begun).seconds, "s", .atMost(120))
     report.add("balance/jobs", Double(count - before), "jobs")
     report.add("balance/jobs-after-join-ended", Double(count - atJoin), "jobs", .atMost(0))
-    try judge(view.poll())
+    try checkBalance(view.poll())
     try cluster.checkStatus()
     Clock.sleep(.seconds(60 * minutes))
     report.add("balance/jobs-in-\(minutes)-minutes-more", Double(try admin.jobCount() - count), "jobs", .atMost(0))
@@ -62,14 +62,14 @@ struct BalanceScenario {
     report.add("balance/splitting", (Clock.now() - begun).seconds, "s")
   }
 
-  private func judge(_ answer: NodesResponse?) throws(ChaosError) {
-    guard let answer, answer.areEqual else { throw ChaosError(message: "some replicas are missing or differ") }
-    let bytes = Dictionary(answer.nodes.flatMap(\.replicas).map { ($0.shard, $0.bytes ?? 0) }, uniquingKeysWith: max)
+  private func checkBalance(_ response: NodesResponse?) throws(ChaosError) {
+    guard let response, response.areEqual else { throw ChaosError(message: "some replicas are missing or differ") }
+    let bytes = Dictionary(response.nodes.flatMap(\.replicas).map { ($0.shard, $0.bytes ?? 0) }, uniquingKeysWith: max)
     let measures: KeyValuePairs<String, (NodesResponse.Replica) -> UInt64> = [
       "replicas": { _ in 1 }, "leaders": { $0.role == "leader" ? 1 : 0 }, "bytes": { bytes[$0.shard] ?? 0 },
     ]
     for (name, measure) in measures {
-      let sums = answer.nodes.map { $0.replicas.filter { $0.table != nil }.map(measure).reduce(0, +) }
+      let sums = response.nodes.map { $0.replicas.filter { $0.table != nil }.map(measure).reduce(0, +) }
       let mean = Double(sums.reduce(0, +)) / Double(sums.count)
       report.printLine("\(name): \(sums)")
       report.add(

@@ -75,10 +75,10 @@ struct CatchUpScenario {
   /// same state hash as the others.
   private func verify(_ node: String, _ view: ClusterView, rows: UInt64) {
     var found: UInt64 = 0
-    let equalAfter = view.wait(Verification.equalWithin) { answer in
-      let replicas = answer.nodes.filter { $0.id == node }.flatMap(\.replicas)
+    let equalAfter = view.wait(Verification.equalWithin) { response in
+      let replicas = response.nodes.filter { $0.id == node }.flatMap(\.replicas)
       found = replicas.filter { $0.table == ChaosTable.name }.compactMap(\.rows).reduce(0, +)
-      return answer.areEqual
+      return response.areEqual
     }
     report.add("\(Self.name)/replicas-equal-after", equalAfter?.seconds ?? -1, "s", .atLeast(0))
     report.add("\(Self.name)/lost", max(0, Double(rows) - Double(found)), "rows", .atMost(0))
@@ -94,8 +94,8 @@ struct CatchUpScenario {
   }
 
   /// Returns the longest log among the responding nodes, as a fraction of the limit.
-  private func logShare(_ answer: NodesResponse) -> Double? {
-    answer.nodes.flatMap(\.replicas).map { Double($0.logBytes) / Double($0.logBytesMax) }.max()
+  private func logShare(_ response: NodesResponse) -> Double? {
+    response.nodes.flatMap(\.replicas).map { Double($0.logBytes) / Double($0.logBytesMax) }.max()
   }
 
   private func measurePeak() throws(ChaosError) -> Double {
@@ -127,9 +127,9 @@ struct CatchUpScenario {
     let (begun, machine) = (Clock.now(), MachineSample())
     try cluster.start([away])
     let started = Clock.now() - begun
-    try interleave(away, workers, view) { answer in
-      if let share = logShare(answer) { shares.append(share) }
-      return answer.isCurrent(away, within: 100)
+    try interleave(away, workers, view) { response in
+      if let share = logShare(response) { shares.append(share) }
+      return response.isCurrent(away, within: 100)
     }
     let time = Clock.now() - begun
     workers.recordLatencies(in: 0)

@@ -167,8 +167,8 @@ struct MixedScenario {
 
   private func addRequests(_ tally: MixedTally) {
     printLine(tally)
-    let answers = tally.answered.values.reduce(0, +)
-    report.add("\(Self.name)/answered", Double(answers), "requests", .atLeast(Double(minutes * 60)))
+    let responseCount = tally.answered.values.reduce(0, +)
+    report.add("\(Self.name)/answered", Double(responseCount), "requests", .atLeast(Double(minutes * 60)))
     report.add("\(Self.name)/rejected", Double(tally.rejected.values.reduce(0, +) - tally.unanswered), "requests")
     report.add(
       "\(Self.name)/unanswered", Double(tally.sent - tally.ended + tally.unanswered + tally.unknown),

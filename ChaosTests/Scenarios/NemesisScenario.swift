@@ -109,11 +109,12 @@ struct NemesisScenario {
       throw ChaosError(message: "writes did not resume after \"\(fault.text)\" was healed")
     }
     let resumedAfter = Clock.now() - healed
-    let answers = witness.finish().acknowledged.map(\.ended).filter { $0 <= ended }
+    let acknowledgedAt = witness.finish().acknowledged.map(\.ended).filter { $0 <= ended }
     return Injection(
       kind: kind, writes: fault.writes, mark: Mark(at: injectedAt, until: ended, text: fault.text),
       hadEffect: hadEffect,
-      acknowledged: answers.count, gap: zip([begun] + answers, answers + [ended]).map { $1 - $0 }.max() ?? .zero,
+      acknowledged: acknowledgedAt.count,
+      gap: zip([begun] + acknowledgedAt, acknowledgedAt + [ended]).map { $1 - $0 }.max() ?? .zero,
       resumedAfter: resumedAfter)
   }
 

@@ -15,14 +15,14 @@ enum RequestOutcome {
   /// Classifies a result by the `retry` field of the response, as any client could.
   init(_ result: Result<ClientResponse, ClientError>) {
     switch result {
-    case .success(let response): self = Self.judge(response)
+    case .success(let response): self = Self.classify(response)
     case .failure(.unreachable(let reason)): self = .notExecuted(reason)
     case .failure(.unknown(let reason)): self = .unknown(reason)
     case .failure(.configuration(let reason)), .failure(.untrusted(let reason)): self = .unexpected(reason)
     }
   }
 
-  private static func judge(_ response: ClientResponse) -> RequestOutcome {
+  private static func classify(_ response: ClientResponse) -> RequestOutcome {
     guard let problem = response.problem else { return .answered(response) }
     if problem.code == "row-not-found" || problem.code == "condition-failed" { return .answered(response) }
     let text = "\(problem.status) \(problem.code): \(problem.detail)"

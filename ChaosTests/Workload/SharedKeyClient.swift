@@ -107,7 +107,7 @@ struct SharedKeySession {
   }
 
   private mutating func send(
-    _ request: ClientRequest, _ key: String, _ call: Call, _ answer: (ClientResponse) -> Answer?
+    _ request: ClientRequest, _ key: String, _ call: Call, _ answer: (ClientResponse) -> CallResult?
   ) {
     let begun = Clock.now()
     let requestOutcome = RequestOutcome(Result { () throws(ClientError) in try client.send(request) })

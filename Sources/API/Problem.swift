@@ -132,7 +132,7 @@ package enum ErrorCode: UInt8, CaseIterable, Sendable {
   }
 }
 
-/// What a client may do after an error (the field `retry` of every problem).
+/// The way in which a client may retry after an error (the field `retry` of every problem).
 package enum Retry: UInt8, Sendable {
   /// The request is invalid; do not retry it.
   case never

@@ -21,7 +21,7 @@ package enum Call: Hashable, Sendable {
   case delete(Condition = .always)
 }
 
-/// What the reply to a failed condition revealed about the row.
+/// The state of the row, as revealed by the reply to a failed condition.
 package enum Witness: Hashable, Sendable {
   case unreported
   case absent
@@ -29,7 +29,7 @@ package enum Witness: Hashable, Sendable {
 }
 
 /// The database's reply. A nil version means that the reply did not include one.
-package enum Answer: Hashable, Sendable {
+package enum CallResult: Hashable, Sendable {
   case found(value: UInt64, version: Timestamp?)
   case notFound
   case created(version: Timestamp?)
@@ -40,7 +40,7 @@ package enum Answer: Hashable, Sendable {
 
 /// How an operation ended for its client.
 package enum Outcome: Hashable, Sendable {
-  case ok(Answer)
+  case ok(CallResult)
   /// Certainly not executed, now or later.
   case failed
   /// May be executed at any time after the invocation, or never. Caused by a timeout, a lost connection or a client
@@ -120,7 +120,7 @@ extension Call: CustomStringConvertible {
   }
 }
 
-extension Answer: CustomStringConvertible {
+extension CallResult: CustomStringConvertible {
   package var description: String {
     switch self {
     case .found(let value, let version): "\(value)\(at(version))"
@@ -142,7 +142,7 @@ extension Operation: CustomStringConvertible {
   package var description: String {
     let head = "#\(id) client \(client)"
     switch outcome {
-    case .ok(let answer): return "\(head) [\(invoked), \(returned)] \(call) -> \(answer)"
+    case .ok(let reply): return "\(head) [\(invoked), \(returned)] \(call) -> \(reply)"
     case .failed: return "\(head) [\(invoked), \(returned)] \(call) -> not executed"
     case .unknown: return "\(head) [\(invoked), ...] \(call) -> unknown"
     }

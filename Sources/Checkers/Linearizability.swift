@@ -107,7 +107,7 @@ private func explain(
 private func repeatedVersion(_ operations: [Operation]) -> (Operation, Operation)? {
   var writers: [Timestamp: Operation] = [:]
   for operation in operations {
-    guard case .ok(let answer) = operation.outcome, let version = answer.assignedVersion else { continue }
+    guard case .ok(let reply) = operation.outcome, let version = reply.assignedVersion else { continue }
     if let other = writers.updateValue(operation, forKey: version) { return (other, operation) }
   }
   return nil

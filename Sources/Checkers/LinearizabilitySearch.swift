@@ -127,7 +127,7 @@ struct LinearizabilitySearch {
   private func follow(_ state: RegisterState, by operation: Int) -> RegisterState? {
     let candidate = known[operation]
     if looksAhead, candidate.reported != .zero, candidate.reported != reportedVersions[takenWithVersion] { return nil }
-    guard let next = state.after(candidate.operation.call, answered: candidate.answer) else { return nil }
+    guard let next = state.after(candidate.operation.call, returning: candidate.reply) else { return nil }
     return isDeadEnd(next, from: state) ? nil : next
   }
 
@@ -142,7 +142,7 @@ struct LinearizabilitySearch {
   }
 
   private mutating func countRead(_ operation: Int, _ change: Int) {
-    guard case .found(let value, _) = known[operation].answer, let left = readsLeft[value] else { return }
+    guard case .found(let value, _) = known[operation].reply, let left = readsLeft[value] else { return }
     readsLeft[value] = left + change
   }
 }
@@ -250,15 +250,15 @@ extension LinearizabilitySearch {
 /// An operation that received a reply.
 private struct Known {
   let operation: Operation
-  let answer: Answer
+  let reply: CallResult
   /// The version in the reply, or zero if there is none.
   let reported: Timestamp
 
   init?(_ operation: Operation) {
-    guard case .ok(let answer) = operation.outcome else { return nil }
+    guard case .ok(let reply) = operation.outcome else { return nil }
     self.operation = operation
-    self.answer = answer
-    reported = answer.reportedVersion
+    self.reply = reply
+    reported = reply.reportedVersion
   }
 }
 

@@ -16,8 +16,8 @@ struct RegisterState: Hashable, Sendable {
   var floor = Timestamp.zero
 
   /// Returns the state after `call` received the given reply, or nil if that reply is impossible.
-  func after(_ call: Call, answered answer: Answer) -> RegisterState? {
-    switch (call, answer) {
+  func after(_ call: Call, returning reply: CallResult) -> RegisterState? {
+    switch (call, reply) {
     case (.get, .found(let value, let version)):
       return isPresent && self.value == value ? bound(to: version) : nil
     case (.get, .notFound), (.delete(.always), .notFound), (.delete(.ifPresent), .notFound),
@@ -109,7 +109,7 @@ extension RegisterState: CustomStringConvertible {
   }
 }
 
-extension Answer {
+extension CallResult {
   /// The version that the register had or was assigned when this operation took effect, or zero if the reply has none.
   /// These versions never decrease along a valid order.
   var reportedVersion: Timestamp {

@@ -15,9 +15,9 @@ import FSRaft
 //   32 u16 lane                                          28 u64 term
 //   34 u16 zero                                          36 payload
 //   36 u32 checksum of the previous block
-//   40 u64 segment use number                           Payload of a hard state: nothing (no vote) or 12 bytes:
-//   48 u64 block sequence                                 0 u32 node   4 u64 incarnation
-//   56 u64 watermark
+//   40 u64 segment use number                           Payload of a hard state, two optional parts in this order:
+//   48 u64 block sequence                                 vote, 12 bytes: u32 node, u64 incarnation
+//   56 u64 watermark                                      promise, 16 bytes: u64 index, u64 term
 //   64 u64 use number of the oldest live segment        Payload of a start block, 24 bytes:
 //   72 u64 offset in the file                             0 u64 sequence of the last block accepted
 //   80 u32 bytes of the summaries                         8 u32 its checksum   12 u32 zero
@@ -81,7 +81,7 @@ package enum RecordKind: UInt8, Sendable {
   /// An entry, or a fragment of one, that was copied forward so that an older segment can be freed. Carried entries
   /// form a *run*, which is a shard's whole log from some entry on. A run takes effect only when complete.
   case carry = 2
-  /// A shard's term and vote. The latest record wins.
+  /// A shard's term, vote and promise (Docs/Decisions/0022). The latest record wins.
   case hardState = 3
   /// The shard's log restarts after this index and term, and all of its earlier records are void. Every recoverable
   /// checkpoint holds a snapshot through that position.

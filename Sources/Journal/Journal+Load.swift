@@ -128,7 +128,7 @@ extension Journal {
     precondition(bytes.count == run.count, "a read must return all requested bytes")
     if let offset = collect(run, bytes, into: &load.collector) {
       let fault = JournalFault(kind: .damage, file: run.file, offset: offset, errno: 0)
-      answer(load, isUnchanged(load) ? .loadFailed(load.request, .fault(fault)) : nil, into: &effects)
+      finishLoad(load, isUnchanged(load) ? .loadFailed(load.request, .fault(fault)) : nil, into: &effects)
       return
     }
     load.nextRun += 1
@@ -157,22 +157,22 @@ extension Journal {
   }
 
   private func finish(_ load: LoadInProgress, into effects: inout JournalEffects) {
-    guard isUnchanged(load) else { return answer(load, nil, into: &effects) }
+    guard isUnchanged(load) else { return finishLoad(load, nil, into: &effects) }
     guard let entries = load.collector.complete else {
       let run = load.runs[0]
       let fault = JournalFault(kind: .damage, file: run.file, offset: run.offset, errno: 0)
-      return answer(load, .loadFailed(load.request, .fault(fault)), into: &effects)
+      return finishLoad(load, .loadFailed(load.request, .fault(fault)), into: &effects)
     }
-    answer(load, .loaded(load.request, entries), into: &effects)
+    finishLoad(load, .loaded(load.request, entries), into: &effects)
   }
 
   /// Delivers the result of a load; nil means that the entries are gone. A fault is reported to the group even if the
   /// load was for a carry.
-  private func answer(_ load: LoadInProgress, _ answer: JournalEffect?, into effects: inout JournalEffects) {
+  private func finishLoad(_ load: LoadInProgress, _ result: JournalEffect?, into effects: inout JournalEffects) {
     if load.isForCarry {
-      takeCarried(answer, into: &effects)
+      takeCarried(result, into: &effects)
     } else {
-      effects.add(answer ?? .loadFailed(load.request, .notHere))
+      effects.add(result ?? .loadFailed(load.request, .notHere))
     }
     if carry.stage == .written { maybeFinishCarry() }
   }
@@ -192,7 +192,7 @@ extension Journal {
     let load = loads.remove(at: position)
     let run = load.runs[load.nextRun]
     let fault = JournalFault(kind: .read, file: run.file, offset: run.offset, errno: errno)
-    answer(load, isUnchanged(load) ? .loadFailed(load.request, .fault(fault)) : nil, into: &effects)
+    finishLoad(load, isUnchanged(load) ? .loadFailed(load.request, .fault(fault)) : nil, into: &effects)
   }
 }
 

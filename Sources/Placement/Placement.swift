@@ -26,9 +26,9 @@ import FSRaft
 package struct PlacementSettings: Sendable {
   /// Whether to split, merge and rebalance shards. If false, only repairs are made.
   package var balances = true
-  /// How long a node must be silent before its replicas are re-replicated elsewhere.
+  /// How long a node must be down before its replicas are re-replicated elsewhere.
   package var deadAfter = Nanoseconds.seconds(300)
-  /// A node that goes silent again within this time of returning is suspect until it has been responsive for this long.
+  /// A node that goes down again within this time of returning is suspect until it has been responsive for this long.
   package var suspectFor = Nanoseconds.seconds(30)
   /// The row bytes and the requests per second at which a shard is split.
   package var splitBytes: UInt64 = 64 << 20
@@ -113,7 +113,7 @@ package struct DiskUse: Equatable, Sendable {
 package struct NodeView: Equatable, Sendable {
   package enum State: Comparable, Sendable {
     case up
-    /// The node responds but was recently silent more than once. It receives replicas for repair but not for balancing.
+    /// The node responds but was recently down more than once. It receives replicas for repair but not for balancing.
     case suspect
     /// The node responds but receives nothing new. It is either degraded (low on space, slow or stopping) or drained.
     case degraded, drained

@@ -164,7 +164,7 @@ package struct Scheduler {
     else { return }
     var reasons = lost.map {
       share($0) == nil
-        ? "\($0) has left the cluster" : "\($0) has been silent for \(settings.deadAfter.wholeMilliseconds / 1000) s"
+        ? "\($0) has left the cluster" : "\($0) has been down for \(settings.deadAfter.wholeMilliseconds / 1000) s"
     }
     if shard.voters.count != wanted {
       reasons.append("it has \(shard.voters.count) replicas and should have \(wanted)")

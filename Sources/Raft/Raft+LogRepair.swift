@@ -238,11 +238,11 @@ extension RaftGroup {
   }
 
   func handleRepairReply(
-    _ found: Append, through asked: LogPosition, by other: Member, into effects: inout RaftEffects
+    _ found: Append, through requested: LogPosition, by other: Member, into effects: inout RaftEffects
   ) {
     guard isRepairPeer(other), leader == nil, let missing = missingEntries, capacity.takesEntries,
       found.isWellFormed(in: term),
-      isPromised(asked)
+      isPromised(requested)
     else { return }
     let place = salvagedPosition(missing.from)
     let end = place < salvagedEntries.count ? salvagedEntries[place].index : missing.through.index.next

@@ -78,7 +78,8 @@ extension RaftGroup {
     case .removed(let index, let configuration): handleRemoved(at: index, by: configuration, into: &effects)
     case .wanted(let index, let position):
       handleRepairRequest(from: index, through: position, by: message.from, into: &effects)
-    case .found(let found, let asked): handleRepairReply(found, through: asked, by: message.from, into: &effects)
+    case .found(let found, let requested):
+      handleRepairReply(found, through: requested, by: message.from, into: &effects)
     case .preVoteReply, .voteReply, .appendReply: handleReply(message, into: &effects)
     }
   }

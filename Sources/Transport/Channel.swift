@@ -21,7 +21,7 @@ package final class Channel {
     case failed(TLSFailure)
   }
 
-  /// What a client requires of the server's certificate, in addition to a trusted CA.
+  /// A client's requirements for the server's certificate, in addition to a trusted CA.
   package enum Expectation: Equatable, Sendable {
     case anyNode
     /// The subject alternative names must include this host name or IP address.

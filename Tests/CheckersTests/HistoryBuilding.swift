@@ -10,9 +10,9 @@ struct Script {
   var operations: [Operation] = []
 
   mutating func op(
-    _ client: UInt32, _ invoked: UInt64, _ returned: UInt64, _ call: Call, _ answer: Answer, key: String = "a"
+    _ client: UInt32, _ invoked: UInt64, _ returned: UInt64, _ call: Call, _ reply: CallResult, key: String = "a"
   ) {
-    add(client, invoked, returned, call, .ok(answer), key: key)
+    add(client, invoked, returned, call, .ok(reply), key: key)
   }
 
   mutating func unknown(_ client: UInt32, _ invoked: UInt64, _ call: Call, key: String = "a") {
@@ -105,7 +105,7 @@ struct RegisterWorld {
     }
   }
 
-  private mutating func execute(_ call: Call) -> Answer {
+  private mutating func execute(_ call: Call) -> CallResult {
     counter += 1 + random.below(3)
     switch call {
     case .get: return value.map { .found(value: $0, version: reported(current)) } ?? .notFound
@@ -122,7 +122,7 @@ struct RegisterWorld {
     }
   }
 
-  private func failure(_ condition: Condition) -> Answer? {
+  private func failure(_ condition: Condition) -> CallResult? {
     let holds =
       switch condition {
       case .always: true

@@ -62,8 +62,8 @@ import Testing
   private func mutate(_ operations: inout [Operation], _ random: inout SeededRandom) -> Bool {
     for _ in 0..<20 {
       let slot = Int(random.below(UInt64(operations.count)))
-      guard case .ok(let answer) = operations[slot].outcome else { continue }
-      switch answer {
+      guard case .ok(let reply) = operations[slot].outcome else { continue }
+      switch reply {
       case .found: operations[slot].outcome = .ok(.notFound)
       case .created(let version): operations[slot].outcome = .ok(.replaced(version: version))
       case .replaced(let version):
@@ -120,12 +120,12 @@ private struct NaiveSearch {
 
   /// Returns the rows that `operation` can produce, each with the last assigned version.
   private func outcomes(_ operation: Operation, _ row: Row?, _ last: UInt64) -> [(Row?, UInt64)] {
-    guard case .ok(let answer) = operation.outcome else {
+    guard case .ok(let reply) = operation.outcome else {
       guard holds(operation.call, row) else { return [] }
       guard case .put(let value, _) = operation.call else { return row == nil ? [] : [(nil, last)] }
       return last >= greatest ? [] : ((last + 1)...greatest).map { (Row(value: value, version: $0), $0) }
     }
-    switch answer {
+    switch reply {
     case .found(let value, let reported):
       return operation.call == .get && row == Row(value: value, version: doubled(reported)) ? [(row, last)] : []
     case .notFound:
@@ -135,8 +135,8 @@ private struct NaiveSearch {
       guard case .put(let value, _) = operation.call, holds(operation.call, row), doubled(reported) > last else {
         return []
       }
-      if case .created = answer, row != nil { return [] }
-      if case .replaced = answer, row == nil { return [] }
+      if case .created = reply, row != nil { return [] }
+      if case .replaced = reply, row == nil { return [] }
       return [(Row(value: value, version: doubled(reported)), doubled(reported))]
     case .deleted:
       guard case .delete = operation.call, row != nil, holds(operation.call, row) else { return [] }

@@ -131,10 +131,10 @@ import Testing
 
 @Suite struct UnknownOutcomeTests {
   @Test func anUnknownWriteMayOrMayNotHappen() {
-    for answer in [Answer.notFound, .found(value: 1, version: version(4))] {
+    for reply in [CallResult.notFound, .found(value: 1, version: version(4))] {
       var script = Script()
       script.unknown(1, 1, .put(value: 1))
-      script.op(2, 2, 3, .get, answer)
+      script.op(2, 2, 3, .get, reply)
       #expect(script.verdict == .linearizable)
     }
   }

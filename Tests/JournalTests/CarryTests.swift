@@ -249,12 +249,12 @@ import Testing
     let harness = try Harness.carrying(idle)
     let carried = harness.reads.removeFirst()
     load(harness, 1, 3)
-    let asked = harness.reads
+    let pendingReads = harness.reads
     harness.reads = [carried]
     harness.completeReads()
     while let first = harness.disk.pending.first { harness.completeWrite(first.write.id) }
     #expect(harness.journal.carry.stage == .written && harness.journal.segments.oldest?.use == 1)
-    harness.reads = asked
+    harness.reads = pendingReads
     harness.completeReads()
     #expect(harness.journal.carry.stage == .idle && harness.journal.segments.oldest?.use != 1)
     #expect(harness.loadFailures.isEmpty && harness.loaded.map(\.1) == [idle])

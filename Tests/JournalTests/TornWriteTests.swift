@@ -101,7 +101,7 @@ import Testing
         for mask in scaled([UInt8(0x01)], long: [0x01, 0x80]) {
           let disk = harness.disk.copy()
           disk.flip(block.file, Int(block.offset) + offset, mask)
-          judge(harness, disk, block, isLast: position == blocks.count - 1, &rejected, &cut)
+          checkRecovery(harness, disk, block, isLast: position == blocks.count - 1, &rejected, &cut)
         }
       }
     }
@@ -134,7 +134,7 @@ import Testing
     Array(stride(from: 0, to: 600, by: scaled(3, long: 1))) + stride(from: 600, to: block.count, by: 128)
   }
 
-  private func judge(
+  private func checkRecovery(
     _ harness: Harness, _ disk: VirtualDisk, _ block: JournalWrite, isLast: Bool, _ rejected: inout Int,
     _ cut: inout Int
   ) {

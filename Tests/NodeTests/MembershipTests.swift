@@ -274,12 +274,12 @@ import Testing
   @Test func aFollowerForwardsAChange() throws {
     let world = try makeWorld(3)
     let leader = try world.leader()
-    let asked = try #require(world.machines.first { $0 !== leader })
-    let other = try #require(world.machines.first { $0 !== leader && $0 !== asked })
-    let id = world.request(asked, .changeMembers(.nodes(add: [], remove: [other.identity.node])))
+    let contacted = try #require(world.machines.first { $0 !== leader })
+    let other = try #require(world.machines.first { $0 !== leader && $0 !== contacted })
+    let id = world.request(contacted, .changeMembers(.nodes(add: [], remove: [other.identity.node])))
     #expect(world.reply(id)?.status == 202)
-    #expect(world.reply(world.request(asked, .changeMembers(.cancel)))?.status == 409)
-    let nobody = world.request(asked, .changeMembers(.nodes(add: [], remove: [NodeID(9)])))
+    #expect(world.reply(world.request(contacted, .changeMembers(.cancel)))?.status == 409)
+    let nobody = world.request(contacted, .changeMembers(.nodes(add: [], remove: [NodeID(9)])))
     #expect(world.reply(nobody)?.problem?.code == .nodeNotFound)
   }
 

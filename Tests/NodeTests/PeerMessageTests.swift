@@ -85,7 +85,7 @@ enum PeerSamples {
     problem.operation = 0
     problem.currentETag = Timestamp(7)
     return [
-      .answered(full), .answered(Reply(problem)), .answered(Reply(.overloaded)), .notLeader(nil),
+      .replied(full), .replied(Reply(problem)), .replied(Reply(.overloaded)), .notLeader(nil),
       .notLeader(NodeID(2)),
     ]
   }
@@ -119,7 +119,7 @@ enum PeerSamples {
   static var all: [PeerMessage] {
     raftBodies.map(raft)
       + operations.map { .forward(ShardID(3), id: 42, remaining: .milliseconds(5), $0) }
-      + (replies + [.answered(Reply(responseBytesNeeded: 5000))]).map { .forwardReply(id: 42, $0) }
+      + (replies + [.replied(Reply(responseBytesNeeded: 5000))]).map { .forwardReply(id: 42, $0) }
       + [
         .statusRequest(id: 1), .statusReply(id: 1, status),
         .stateHash(ShardID(1), StateHash(index: LogIndex(512), hash: 0xABCD)), .checkpointing(.seconds(5)), .alive,
@@ -219,7 +219,7 @@ private func encoded(_ messages: [PeerMessage]) -> [UInt8] {
         ].withLength())
   }
 
-  @Test func aForwardAndItsAnswerHaveTheirGoldenBytes() {
+  @Test func aForwardAndItsReplyHaveTheirGoldenBytes() {
     let put = Operation.put(PeerSamples.path, body: Array("{}".utf8), .ifMatch(Timestamp(5)))
     #expect(
       encoded([.forward(ShardID(3), id: 42, remaining: Nanoseconds(1000), responseBytesMax: 4096, put)])
@@ -229,7 +229,7 @@ private func encoded(_ messages: [PeerMessage]) -> [UInt8] {
           2, 1, 0x74, 5, 0x61, 0x25, 0x32, 0x46, 0x62, 2, 0x7B, 0x7D, 1, 5, 0, 0, 0, 0, 0, 0, 0,
         ].withLength())
     #expect(
-      encoded([.forwardReply(id: 42, .answered(Reply(status: 204)))])
+      encoded([.forwardReply(id: 42, .replied(Reply(status: 204)))])
         == [
           3, 0, 0, 0, 0,
           42, 0, 0, 0, 0, 0, 0, 0, 1, 0xCC, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0,

@@ -182,19 +182,20 @@ import Testing
     let world = try World(nodes: 5, replicas: 1)
     let holder = world.harness.machines[0].node.rows.members.voters[0].node
     let others = (1...5).map(NodeID.init).filter { $0 != holder }
-    let (asked, target) = (Int(others[0].rawValue) - 1, others[1])
+    let (contacted, target) = (Int(others[0].rawValue) - 1, others[1])
     try world.execute(.transferLeadership(Node.systemShard, to: others[0]))
     world.harness.pass(.seconds(1))
     world.harness.isolated = [holder.rawValue, target.rawValue]
-    #expect(try world.execute(.job(.move(Harness.rows, from: holder, to: target)), at: asked).problem == nil)
+    #expect(try world.execute(.job(.move(Harness.rows, from: holder, to: target)), at: contacted).problem == nil)
     world.harness.pass(.seconds(1))
-    #expect(try world.execute(.changeMembers(.nodes(add: [], remove: [target])), at: asked).problem == nil)
+    #expect(try world.execute(.changeMembers(.nodes(add: [], remove: [target])), at: contacted).problem == nil)
     world.harness.pass(.seconds(1))
     #expect(
-      try world.execute(.removeNode(target), at: asked).problem?.detail.contains("may have moved shard 100") == true)
+      try world.execute(.removeNode(target), at: contacted).problem?.detail.contains("may have moved shard 100") == true
+    )
     world.harness.isolated = [target.rawValue]
     world.harness.pass(.seconds(3))
-    #expect(try world.execute(.removeNode(target), at: asked).problem == nil)
+    #expect(try world.execute(.removeNode(target), at: contacted).problem == nil)
   }
 
   @Test func aDeadNodesReplicasAreRebuiltOnlyAfterTheTimeout() throws {
@@ -208,7 +209,7 @@ import Testing
     four.world.harness.pass(.seconds(6))
     #expect(four.voters == [four.holders[0], four.holders[1], four.spare])
     #expect(four.machine(four.spare).node.rows.totals.rows == 30)
-    #expect(four.world.catalog.jobs.contains { $0.reason.contains("has been silent for 10 s") })
+    #expect(four.world.catalog.jobs.contains { $0.reason.contains("has been down for 10 s") })
     #expect(try !four.text(.clusterStatus).contains("will be rebuilt"))
   }
 

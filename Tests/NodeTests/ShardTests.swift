@@ -37,8 +37,8 @@ import Testing
     }
 
     @discardableResult
-    func run(_ order: JobRequest) throws -> Job.State? {
-      #expect(try execute(.job(order)).problem == nil)
+    func run(_ request: JobRequest) throws -> Job.State? {
+      #expect(try execute(.job(request)).problem == nil)
       for _ in 0..<200 where catalog.jobs.contains(where: { !$0.isOver }) { harness.pass(.milliseconds(50)) }
       return catalog.jobs.last?.state
     }
@@ -216,20 +216,20 @@ import Testing
     let world = try World(nodes: 4)
     let voters = world.harness.machines[0].node.rows.members.voters.map(\.node)
     let spare = try #require(world.harness.machines.first { !voters.contains($0.identity.node) }).identity.node
-    let asked = Int(voters[0].rawValue) - 1
+    let contacted = Int(voters[0].rawValue) - 1
     try world.execute(.transferLeadership(Node.systemShard, to: voters[0]))
     world.harness.pass(.seconds(1))
     world.harness.isolated = [spare.rawValue]
-    #expect(try world.execute(.job(.move(Harness.rows, from: voters[1], to: spare)), at: asked).status == 202)
+    #expect(try world.execute(.job(.move(Harness.rows, from: voters[1], to: spare)), at: contacted).status == 202)
     world.harness.pass(.seconds(2))
     #expect(
-      String(decoding: try world.execute(.listJobs(.one(1)), at: asked).body, as: UTF8.self).contains(
+      String(decoding: try world.execute(.listJobs(.one(1)), at: contacted).body, as: UTF8.self).contains(
         "\(spare) (down) to catch up"))
-    #expect(try world.execute(.job(.split(Harness.rows, at: "1")), at: asked).problem?.code == .conflict)
-    try world.execute(.job(.cancel(job: 1)), at: asked)
+    #expect(try world.execute(.job(.split(Harness.rows, at: "1")), at: contacted).problem?.code == .conflict)
+    try world.execute(.job(.cancel(job: 1)), at: contacted)
     world.harness.pass(.seconds(3))
     #expect(world.catalog.job(1)?.state == .cancelled)
-    #expect(world.harness.machines[asked].node.rows.raft.configuration.members.map(\.node) == voters)
+    #expect(world.harness.machines[contacted].node.rows.raft.configuration.members.map(\.node) == voters)
   }
 
   @Test func aShardWithNoSurvivingReplicaIsUnrecoverableAndCanBeDropped() throws {
@@ -237,18 +237,18 @@ import Testing
     try world.fill(30)
     try world.split(at: 10)
     let lost = world.harness.machines[0].node.rows.members.voters[0].node
-    let asked = Int(lost.rawValue) % 3
+    let contacted = Int(lost.rawValue) % 3
     world.harness.isolated = [lost.rawValue]
     world.harness.pass(.seconds(3))
     #expect(
-      try world.execute(.changeMembers(.nodes(add: [], remove: [lost])), at: asked).problem?.detail.contains(
+      try world.execute(.changeMembers(.nodes(add: [], remove: [lost])), at: contacted).problem?.detail.contains(
         "[100, 101]")
         == true)
-    #expect(try world.execute(.recover(lost: [lost]), at: asked).problem == nil)
+    #expect(try world.execute(.recover(lost: [lost]), at: contacted).problem == nil)
     world.harness.pass(.seconds(5))
-    #expect(try world.execute(.get(path(20), columns: nil), at: asked).problem == .unrecoverable(ShardID(101)))
-    #expect(try world.execute(.scan(ScanQuery(table: "t")), at: asked).problem == .unrecoverable(Harness.rows))
-    #expect(try world.execute(.dropTable("t"), at: asked).status == 204)
+    #expect(try world.execute(.get(path(20), columns: nil), at: contacted).problem == .unrecoverable(ShardID(101)))
+    #expect(try world.execute(.scan(ScanQuery(table: "t")), at: contacted).problem == .unrecoverable(Harness.rows))
+    #expect(try world.execute(.dropTable("t"), at: contacted).status == 204)
   }
 
   @Test func sequentialKeysAreSpreadByHashPartitioning() throws {
@@ -287,10 +287,10 @@ import Testing
       shard: shard, term: Term(2), configuration: members, configurationIndex: LogIndex(3), isCommitted: true, bytes: 4,
       load: 5, retainedBytes: 8, epoch: 6, hasHotKey: true, splitKey: [7])
     let steps: [SplitMergeCommand.Step] = [.fence, .freeze, .split(at: [1], into: shard), .absorb([2])]
-    let orders: [ShardAdminCommand] = [
+    let commands: [ShardAdminCommand] = [
       .hold(milliseconds: 1, epoch: 2), .close, .place(members.voters), .readChunk(from: [3]), .confirmSaved,
     ]
-    var operations = (orders + steps.map { .splitOrMerge(SplitMergeCommand($0, epoch: 9)) }).map {
+    var operations = (commands + steps.map { .splitOrMerge(SplitMergeCommand($0, epoch: 9)) }).map {
       Operation.shardAdmin(shard, $0)
     }
     operations += [
@@ -315,15 +315,17 @@ import Testing
   @Test func invalidJobsAreRejected() throws {
     let world = try World()
     try world.split(at: 10)
-    let orders: [(JobRequest, ErrorCode)] = [
+    let commands: [(JobRequest, ErrorCode)] = [
       (.split(Harness.rows, at: "10"), .invalidArgument), (.split(ShardID(101), at: "10"), .invalidArgument),
       (.split(Harness.rows, at: "ten"), .invalidKey), (.split(Node.systemShard, at: "1"), .notFound),
       (.merge(ShardID(101)), .invalidArgument),
       (.move(Harness.rows, from: NodeID(1), to: NodeID(2)), .invalidArgument), (.drain(NodeID(9)), .nodeNotFound),
       (.cancel(job: 1), .invalidArgument), (.cancel(job: 2), .jobNotFound),
     ]
-    for (order, code) in orders {
-      for node in 0..<2 { #expect(try world.execute(.job(order), at: node).problem?.code == code, "\(order)") }
+    for (jobRequest, code) in commands {
+      for node in 0..<2 {
+        #expect(try world.execute(.job(jobRequest), at: node).problem?.code == code, "\(jobRequest)")
+      }
     }
     #expect(world.catalog.jobs.count == 1)
   }

@@ -56,16 +56,16 @@ import Testing
     create("t")
     let dropped = world.request(world.machines[0], .dropTable("t"))
     for _ in 0..<20 where world.reply(dropped) == nil { world.pass(.milliseconds(5)) }
-    let asked = world.machines.map { world.request($0, Harness.put(1)) }
+    let requests = world.machines.map { world.request($0, Harness.put(1)) }
     world.pass(.milliseconds(500))
-    #expect(asked.allSatisfy { world.reply($0)?.problem?.code == .tableNotFound })
+    #expect(requests.allSatisfy { world.reply($0)?.problem?.code == .tableNotFound })
   }
 
   @Test func aHundredTablesAreCreatedAtOnceAndDroppedAtOnce() {
     func all(_ operation: (String) -> Operation) -> [UInt16?] {
-      let asked = (0..<100).map { world.begin(world.machines[$0 % 3], operation("t\($0)")) }
+      let requests = (0..<100).map { world.begin(world.machines[$0 % 3], operation("t\($0)")) }
       world.pass(.seconds(1))
-      return asked.map { world.reply($0)?.status }
+      return requests.map { world.reply($0)?.status }
     }
     #expect(all(creation).allSatisfy { $0 == 201 })
     #expect(world.machines.allSatisfy { $0.node.shards.count == 101 })

@@ -169,7 +169,7 @@ private struct World {
     world.nodes[2].state = .dead
     #expect(
       world.decisions == [
-        Decision(shard: ShardID(0), action: .move(voters: members(1, 2, 4)), reason: "n3 has been silent for 300 s")
+        Decision(shard: ShardID(0), action: .move(voters: members(1, 2, 4)), reason: "n3 has been down for 300 s")
       ])
     world.nodes[3].state = .down
     #expect(world.decisions.isEmpty)

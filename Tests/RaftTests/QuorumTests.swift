@@ -31,9 +31,9 @@ import Testing
     let voters = (1...3).map(member)
     let configuration = Configuration(voters: voters)
     for code in 0..<27 {
-      let answers = [code % 3, code / 3 % 3, code / 9]
-      let granted = voters.indices.filter { answers[$0] == 1 }.map { voters[$0] }
-      let rejected = voters.indices.filter { answers[$0] == 2 }.map { voters[$0] }
+      let votes = [code % 3, code / 3 % 3, code / 9]
+      let granted = voters.indices.filter { votes[$0] == 1 }.map { voters[$0] }
+      let rejected = voters.indices.filter { votes[$0] == 2 }.map { voters[$0] }
       let expected: VoteOutcome = granted.count >= 2 ? .won : rejected.count >= 2 ? .lost : .pending
       #expect(configuration.outcome(granted: granted, rejected: rejected) == expected)
     }

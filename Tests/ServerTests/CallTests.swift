@@ -91,7 +91,7 @@ private func code<T>(_ bytes: [UInt8], _ read: (UnsafeRawBufferPointer) throws -
 
 /// A node and a gRPC connection to it.
 private final class Caller {
-  typealias Answer = (error: String?, body: [UInt8])
+  typealias CallResponse = (error: String?, body: [UInt8])
   var token: String
   private let cluster: TestCluster
   private let socket: Int32
@@ -112,11 +112,11 @@ private final class Caller {
     cluster.destroy()
   }
 
-  func call(_ method: CallMethod, _ fields: [UInt8]..., timeout: String = "50S") throws -> Answer {
+  func call(_ method: CallMethod, _ fields: [UInt8]..., timeout: String = "50S") throws -> CallResponse {
     try call(path: method.rawValue, framed(fields.flatMap { $0 }), timeout: timeout)
   }
 
-  func call(path: String, _ body: [UInt8], timeout: String = "50S") throws -> Answer {
+  func call(path: String, _ body: [UInt8], timeout: String = "50S") throws -> CallResponse {
     let head = HeaderBlock()
     head.request(.post, scheme: "http", authority: "node", path: path)
     head.add("content-type", "application/grpc")
@@ -198,10 +198,10 @@ private final class Caller {
     let file = framed(field(3, "filestore.proto"))
     #expect(try node.call(path: path, file).body.contains(ProtoFile.all[0].descriptor))
     // Together these exceed a frame and the size of one receive.
-    let question = framed(field(4, String(repeating: "x", count: 201)))
-    let response = try node.call(path: path, question).body
+    let encodedRequest = framed(field(4, String(repeating: "x", count: 201)))
+    let response = try node.call(path: path, encodedRequest).body
     func repeated(_ bytes: [UInt8]) -> [UInt8] { Array(repeatElement(bytes, count: 300).joined()) }
-    #expect(try node.call(path: path, repeated(question)).body == repeated(response))
+    #expect(try node.call(path: path, repeated(encodedRequest)).body == repeated(response))
     #expect(try node.call(path: path, file + [0]).error == "invalid-argument")
     #expect(try node.call(path: path, repeated(file)).error == "overloaded")
   }

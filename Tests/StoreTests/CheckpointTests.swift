@@ -46,21 +46,21 @@ import Testing
     let harness = try Harness()
     try harness.create()
     for i in 0..<1_000 { try harness.put(numbered(i), filled(1_000, i)) }
-    var orders: [CheckpointEffect] = []
-    harness.store.beginCheckpoint(writesMax: 3, into: &orders)
+    var pendingEffects: [CheckpointEffect] = []
+    harness.store.beginCheckpoint(writesMax: 3, into: &pendingEffects)
     let pages = try #require(harness.store.checkpointPages)
     #expect(pages > 60)
-    var written = try harness.run(orders).count - 1
+    var written = try harness.run(pendingEffects).count - 1
     #expect(written == 3)
     for (allowed, now) in [(2, 3), (4, 4), (4, 4), (50, 50), (pages - 1, pages - 1)] {
-      orders.removeAll()
-      harness.store.allowWrites(allowed, into: &orders)
-      written += try harness.run(orders).count
+      pendingEffects.removeAll()
+      harness.store.allowWrites(allowed, into: &pendingEffects)
+      written += try harness.run(pendingEffects).count
       #expect(written == now && harness.store.isCheckpointing)
     }
-    orders.removeAll()
-    harness.store.allowWrites(.max, into: &orders)
-    #expect(try harness.run(orders).map(\.step) == [.write, .sync, .log, .superblock, nil])
+    pendingEffects.removeAll()
+    harness.store.allowWrites(.max, into: &pendingEffects)
+    #expect(try harness.run(pendingEffects).map(\.step) == [.write, .sync, .log, .superblock, nil])
     #expect(harness.store.checkpointPages == nil)
     #expect(harness.verify().findings == [])
   }
@@ -192,9 +192,9 @@ import Testing
     for i in 0..<200 { try harness.put(numbered(5_000 + i), filled(300, i)) }
     let new = try harness.rows()
     let start = harness.disk
-    let orders = try harness.checkpoint().count
+    let effectCount = try harness.checkpoint().count
     var outcomes = (old: 0, new: 0)
-    for stop in 0...orders {
+    for stop in 0...effectCount {
       for seed in 0..<scaled(1, long: 3) {
         let rows = try rowsAfterCrash(start, harness, stop: stop, seed: UInt64(stop * 10 + seed))
         #expect(rows == old || rows == new)

@@ -109,7 +109,7 @@ import Testing
     try stage(batch, on: &shard)
     try stage(other, parts: 1..<2, on: &shard)
     #expect(try conclude(batch, on: &shard) == .notStaged && shard.machine.totals.rows == 0)
-    // That outcome was not recorded under the idempotency key either.
+    // The `.notStaged` outcome was not recorded under the idempotency key either.
     try stage(batch, on: &shard)
     #expect(try conclude(batch, on: &shard).rejection(table: nil) == nil && shard.machine.totals.rows == 2)
   }

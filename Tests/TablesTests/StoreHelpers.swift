@@ -41,11 +41,11 @@ final class TestStore {
 
   func load(_ missing: PageMissing) {
     loads += 1
-    let order = store.pageRead(for: missing)
+    let request = store.pageRead(for: missing)
     file.withUnsafeBytes { file in
-      let start = Int(order.fileOffset)
+      let start = Int(request.fileOffset)
       do throws(PageDamage) {
-        try store.pageLoaded(order, UnsafeRawBufferPointer(rebasing: file[start..<start + order.count]))
+        try store.pageLoaded(request, UnsafeRawBufferPointer(rebasing: file[start..<start + request.count]))
       } catch { preconditionFailure("a page failed to load: \(error)") }
     }
   }

@@ -145,10 +145,10 @@ import Testing
       return
     }
     #expect(failure.cause == .notTLS)
-    let answer = text(server.takeOutput()) ?? ""
+    let output = text(server.takeOutput()) ?? ""
     #expect(
-      answer.hasPrefix("HTTP/1.1 400 Bad Request\r\n")
-        && answer.hasSuffix("\r\n\r\nThis port speaks TLS: use https://\n"))
+      output.hasPrefix("HTTP/1.1 400 Bad Request\r\n")
+        && output.hasSuffix("\r\n\r\nThis port speaks TLS: use https://\n"))
   }
 
   @Test func invalidFilesAreRejectedWithTheirName() throws {

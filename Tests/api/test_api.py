@@ -108,8 +108,8 @@ class A1_Tables(Case):
             etags.append(int(response.headers["etag"].strip('"')))
         self.assertEqual(etags, sorted(set(etags)))
         both = [{"op": "put", "table": name, "key": "b", "row": {"v": 1}} for name in ("one", "two")]
-        refused = self.expect(409, "cross-shard", "POST", "/v1/batch", {"operations": both})
-        self.assertEqual((refused.json["operation"], refused.json["table"]), (1, "two"))
+        rejected = self.expect(409, "cross-shard", "POST", "/v1/batch", {"operations": both})
+        self.assertEqual((rejected.json["operation"], rejected.json["table"]), (1, "two"))
         self.expect(404, "row-not-found", "GET", "/v1/tables/one/rows/b")
         for name in ("one", "two"):
             self.assertEqual(self.call("DELETE", f"/v1/tables/{name}?confirm={name}").status, 204)
@@ -249,9 +249,9 @@ class A1_Tables(Case):
         for method, body in (("PUT", row), ("PATCH", {"schema": 7}), ("DELETE", None)):
             for node in (1, 2, 3):
                 self.expect(403, "forbidden", method, path, body, node=node)
-        refused = self.expect(403, "forbidden", "POST", "/v1/batch", {"operations": [
+        rejected = self.expect(403, "forbidden", "POST", "/v1/batch", {"operations": [
             {"op": "put", "table": "t", "key": "beside", "row": {"r": 1}}, {"op": "delete", "table": "fs_tables", "key": "t"}]})
-        self.assertEqual((refused.json["operation"], refused.json["table"], refused.json["retry"]), (1, "fs_tables", "never"))
+        self.assertEqual((rejected.json["operation"], rejected.json["table"], rejected.json["retry"]), (1, "fs_tables", "never"))
         self.expect(403, "forbidden", "DELETE", "/v1/tables/fs_tables?confirm=fs_tables")
         self.assertEqual(self.call("GET", path).json, row)
         self.expect(404, "row-not-found", "GET", "/v1/tables/t/rows/beside")
@@ -277,8 +277,8 @@ class A2_Rows(Case):
         for node in (1, 2, 3):
             again = self.call("PUT", path, {"r": 1}, keyed, node=node)
             self.assertEqual((again.status, again.headers["etag"], again.headers["fs-replayed"]), (201, first.headers["etag"], "true"))
-            refused = self.expect(412, "condition-failed", "PUT", path, {"r": 1}, keyed, node=node, token=other)
-            self.assertEqual(refused.headers["fs-replayed"], "true")
+            rejected = self.expect(412, "condition-failed", "PUT", path, {"r": 1}, keyed, node=node, token=other)
+            self.assertEqual(rejected.headers["fs-replayed"], "true")
         self.expect(422, "idempotency-mismatch", "PUT", path, {"r": 2}, keyed)
         self.expect(404, "row-not-found", "GET", path)
 
@@ -462,8 +462,8 @@ class A3_BadInput(Case):
     def test_paths_methods_and_content_types(self):
         for path in ("/", "/v1", "/v1/nothing", "/v2/tables", "/v1/tables/t/rows/a/b", "/../etc/passwd", "/v1/tables/t/columns"):
             self.expect(404, "not-found", "GET", path)
-        refused = self.expect(405, "method-not-allowed", "POST", "/v1/tables/t/rows/a", {})
-        self.assertEqual(refused.headers["allow"], "GET, HEAD, PUT, PATCH, DELETE")
+        rejected = self.expect(405, "method-not-allowed", "POST", "/v1/tables/t/rows/a", {})
+        self.assertEqual(rejected.headers["allow"], "GET, HEAD, PUT, PATCH, DELETE")
         self.expect(405, "method-not-allowed", "PUT", "/v1/tables", {})
         self.expect(405, "method-not-allowed", "GET", "/v1/batch")
         self.expect(405, "method-not-allowed", "TRACE", "/v1/cluster")
@@ -612,21 +612,21 @@ class A4_Connections(Case):
 
 
 class A5_Identity(Case):
-    def refused(self, token, **named):
+    def rejected(self, token, **named):
         self.expect(401, "unauthenticated", "GET", "/v1/tables", token=token, **named)
 
     def test_tokens(self):
-        self.refused(None)
-        self.refused("send_garbage")
-        self.refused("fst1.e30.e30")
-        self.refused(cluster.make_token("me", seconds=-5))
-        self.refused(cluster.make_token("me", cluster="00" * 16))
-        self.refused(cluster.make_token("me", key=cluster.make_key("stranger.key")))
-        self.refused(cluster.make_token("me", claims="{}"))
-        self.refused("x" * 5000)
+        self.rejected(None)
+        self.rejected("send_garbage")
+        self.rejected("fst1.e30.e30")
+        self.rejected(cluster.make_token("me", seconds=-5))
+        self.rejected(cluster.make_token("me", cluster="00" * 16))
+        self.rejected(cluster.make_token("me", key=cluster.make_key("stranger.key")))
+        self.rejected(cluster.make_token("me", claims="{}"))
+        self.rejected("x" * 5000)
         good = cluster.make_token("me")
         payload = good.split(".")
-        self.refused(".".join([payload[0], payload[1][:-2] + "AA", payload[2]]))
+        self.rejected(".".join([payload[0], payload[1][:-2] + "AA", payload[2]]))
         for node in (1, 2, 3):
             self.assertEqual(self.call("GET", "/v1/tables", token=good, node=node).status, 200)
         self.expect(401, "unauthenticated", "GET", "/v1/tables", token=None, headers={"authorization": "Basic eDp5"})
@@ -881,27 +881,27 @@ class A7_Members(Case):
         gone, node = cluster.follower(), cluster.prepare()
         cluster.start(node)
         cluster.kill(gone)
-        asked = next(one for one in (1, 2, 3) if one != gone)
-        other = next(one for one in (1, 2, 3) if one not in (gone, asked))
+        contacted = next(one for one in (1, 2, 3) if one != gone)
+        other = next(one for one in (1, 2, 3) if one not in (gone, contacted))
         try:
-            cluster.wait(lambda: self.call("GET", "/v1/cluster", node=viaed).json["failures_tolerated"] == 0, "one node is down")
+            cluster.wait(lambda: self.call("GET", "/v1/cluster", node=contacted).json["failures_tolerated"] == 0, "one node is down")
             time.sleep(1)
-            refused = self.expect(409, "conflict", "POST", "/v1/members", {"remove": f"n{other}"}, node=viaed)
-            self.assertIn("are reachable", refused.json["detail"])
-            self.change(node=viaed, add=f"n{node}", remove=f"n{gone}")
-            cluster.wait(lambda: cluster.member(node, via=asked) == "voter" and cluster.member(gone, via=asked) is None,
+            rejected = self.expect(409, "conflict", "POST", "/v1/members", {"remove": f"n{other}"}, node=contacted)
+            self.assertIn("are reachable", rejected.json["detail"])
+            self.change(node=contacted, add=f"n{node}", remove=f"n{gone}")
+            cluster.wait(lambda: cluster.member(node, via=contacted) == "voter" and cluster.member(gone, via=contacted) is None,
                          "the node has replaced the other")
         finally:
             cluster.start(gone)
         # A former member can rejoin with its existing data.
-        cluster.wait_settled(via=asked)
-        self.change(node=viaed, add=f"n{gone}", remove=f"n{node}")
-        cluster.wait(lambda: cluster.member(gone, via=asked) == "voter" and cluster.member(node, via=asked) is None, "the node has rejoined")
-        cluster.wait_settled(via=asked)
-        self.assertEqual(self.call("DELETE", f"/v1/nodes/n{node}", node=viaed).status, 204)
+        cluster.wait_settled(via=contacted)
+        self.change(node=contacted, add=f"n{gone}", remove=f"n{node}")
+        cluster.wait(lambda: cluster.member(gone, via=contacted) == "voter" and cluster.member(node, via=contacted) is None, "the node has rejoined")
+        cluster.wait_settled(via=contacted)
+        self.assertEqual(self.call("DELETE", f"/v1/nodes/n{node}", node=contacted).status, 204)
         cluster.stop(node)
         cluster.wait_ready()
-        cluster.wait_equal(asked)
+        cluster.wait_equal(contacted)
 
 
 def corrupt_log(directory):
@@ -1026,8 +1026,8 @@ class B1_Failures(Case):
             cluster.wait(lambda: cluster.http1(leader, "/readyz")[0] == 503, "the node is not ready")
             self.expect(503, "not-ready", "GET", "/readyz", node=leader, token=None)
             self.assertEqual(cluster.http1(leader, "/healthz")[0], 200)
-            refused = self.expect(503, "no-quorum", "PUT", "/v1/tables/t/rows/a", {"r": 1}, {"fs-timeout-ms": "500"}, node=leader)
-            self.assertEqual(refused.json["retry"], "later")
+            rejected = self.expect(503, "no-quorum", "PUT", "/v1/tables/t/rows/a", {"r": 1}, {"fs-timeout-ms": "500"}, node=leader)
+            self.assertEqual(rejected.json["retry"], "later")
             self.expect(503, "no-quorum", "GET", "/v1/tables/t/rows/a", headers={"fs-timeout-ms": "500"}, node=leader)
             status = self.call("GET", "/v1/cluster", node=leader).json
             self.assertEqual((status["health"], status["failures_tolerated"]), ("down", 0))
@@ -1063,8 +1063,8 @@ class B1_Failures(Case):
         node = cluster.follower()
         cluster.kill(node)
         try:
-            refused = self.expect(409, "conflict", "POST", "/v1/shards/1/leader", {"to": f"n{node}"}, node=leader)
-            self.assertNotIn("table", refused.json["title"])
+            rejected = self.expect(409, "conflict", "POST", "/v1/shards/1/leader", {"to": f"n{node}"}, node=leader)
+            self.assertNotIn("table", rejected.json["title"])
         finally:
             cluster.start(node)
 
@@ -1121,17 +1121,17 @@ class B1_Failures(Case):
 class B2_Full(Case):
     def test_a_node_behind_the_truncated_log_catches_up_from_a_snapshot(self):
         node = cluster.follower()
-        asked = next(one for one in (1, 2, 3) if one != node)
+        contacted = next(one for one in (1, 2, 3) if one != node)
         cluster.kill(node)
         row = {"r": 1, "s": "x" * 1_000_000}
         for number in range(1500):
-            response = self.call("PUT", f"/v1/tables/t/rows/full{number % 10}", row, node=viaed)
+            response = self.call("PUT", f"/v1/tables/t/rows/full{number % 10}", row, node=contacted)
             self.assertIn(response.status, (200, 201), f"write {number}: {response.body[:300]}")
-        for status in self.call("GET", "/v1/nodes", node=viaed).json["nodes"]:
+        for status in self.call("GET", "/v1/nodes", node=contacted).json["nodes"]:
             for replica in status["replicas"]:
                 self.assertLess(replica["log_bytes"], replica["log_bytes_max"])
         cluster.start(node)
-        cluster.wait_equal(asked, 120)
+        cluster.wait_equal(contacted, 120)
         self.assertGreater(cluster.metric(node, "filestore_snapshots_installed_total"), 0)
 
 

@@ -56,9 +56,9 @@ class Full:
 
     def check_rejects_and_recovers(self, cluster, ledger, full, megabytes, words):
         """Fills a majority of the nodes under load."""
-        taken, refused = self.fill(cluster, megabytes)
-        self.assertIsNotNone(refused, f"{megabytes} MB were accepted")
-        self.assertEqual((refused.status, refused.code, refused.json["retry"]), (503, "disk-full", "later"))
+        taken, rejected = self.fill(cluster, megabytes)
+        self.assertIsNotNone(rejected, f"{megabytes} MB were accepted")
+        self.assertEqual((rejected.status, rejected.code, rejected.json["retry"]), (503, "disk-full", "later"))
         limits = " ".join(cluster.call("GET", "/v1/cluster").json["limits"])
         self.assertTrue(any(f"n{node}: {words}" in limits for node in full), limits)
         self.assertTrue(any(cluster.metric(node, "filestore_log_full") == 1 for node in full))
@@ -79,8 +79,8 @@ class Full:
             self.assertEqual(response.status, 200, response.body)
         before = len(ledger.acknowledged)
         cluster.wait(lambda: len(ledger.acknowledged) >= before + 20, "writes resume")
-        again, refused = self.fill(cluster, 5)
-        self.assertIsNone(refused, refused and refused.body)
+        again, rejected = self.fill(cluster, 5)
+        self.assertIsNone(rejected, rejected and rejected.body)
 
 
 class B3_Disks(Full, unittest.TestCase):
@@ -116,8 +116,8 @@ class B3_Disks(Full, unittest.TestCase):
         limits = " ".join(cluster.call("GET", "/v1/cluster", node=node).json["limits"])
         self.assertIn(f"n{node} is out of service", limits)
         self.assertIn(reason, limits)
-        refused = cluster.call("PUT", "/v1/tables/t/rows/refused", {"r": 1}, node=node)
-        self.assertEqual((refused.status, refused.code), (503, "not-ready"))
+        rejected = cluster.call("PUT", "/v1/tables/t/rows/refused", {"r": 1}, node=node)
+        self.assertEqual((rejected.status, rejected.code), (503, "not-ready"))
         with open(f"{cluster.path}/n{node}/out") as log:
             lines = [line for line in log if "the node has failed and stopped serving" in line]
         self.assertEqual(len(lines), 1)

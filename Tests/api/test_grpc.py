@@ -137,9 +137,9 @@ class G1_Rows(Case):
 
     def test_json_sees_the_same_row(self):
         etag = self.rows.Put(write("a/b", bytes=b"\xff\xfe", timestamp=-1, int64=-5)).etag
-        answer = cluster.call("GET", "/v1/tables/t/rows/a%2Fb?columns=bytes,timestamp,int64")
-        self.assertEqual(answer.json, {"bytes": "//4=", "timestamp": "1969-12-31T23:59:59.999999Z", "int64": -5})
-        self.assertEqual(answer.headers["etag"], f'"{etag}"')
+        response = cluster.call("GET", "/v1/tables/t/rows/a%2Fb?columns=bytes,timestamp,int64")
+        self.assertEqual(response.json, {"bytes": "//4=", "timestamp": "1969-12-31T23:59:59.999999Z", "int64": -5})
+        self.assertEqual(response.headers["etag"], f'"{etag}"')
 
     def test_keys_of_every_type(self):
         kinds = [kind for kind in VALUES if kind not in ("float64", "json")]
@@ -422,9 +422,9 @@ class G6_WithoutQuorum(Case):
         # Use curl, which has no deadline of its own that could expire first.
         message = get("x").SerializeToString()
         began = time.monotonic()
-        answer = cluster.call("POST", "/filestore.v1.Rows/Get", len(message).to_bytes(5, "big") + message,
+        response = cluster.call("POST", "/filestore.v1.Rows/Get", len(message).to_bytes(5, "big") + message,
                              {"content-type": "application/grpc", "grpc-timeout": "500m"})
         self.assertTrue(0.4 < time.monotonic() - began < 10, "grpc-timeout counts, not the default of 10 s")
-        self.assertEqual((answer.headers["grpc-status"], answer.headers["fs-error"]), ("14", "no-quorum"))
+        self.assertEqual((response.headers["grpc-status"], response.headers["fs-error"]), ("14", "no-quorum"))
         error = self.fails("UNAVAILABLE", "no-quorum", self.rows.Put, write("x"), "later", metadata=[("fs-timeout-ms", "100")], timeout=60)
         self.assertEqual(error.retry_after_seconds, 1)

@@ -39,12 +39,12 @@ def setUpModule():
 
 def create_table(name, rows=0, text=PADDING):
     columns = [{"name": "k", "type": "int64"}, {"name": "v", "type": "text"}]
-    answer = cluster.call("POST", "/v1/tables", {"name": name, "columns": columns, "primary_key": ["k"]})
-    assert answer.status == 201, answer.body
+    response = cluster.call("POST", "/v1/tables", {"name": name, "columns": columns, "primary_key": ["k"]})
+    assert response.status == 201, response.body
     for first in range(0, rows, 500):
         operations = [{"op": "put", "table": name, "key": k, "row": {"v": text}} for k in range(first, first + 500)]
-        answer = cluster.call("POST", "/v1/batch", {"operations": operations}, {"fs-timeout-ms": "50000"})
-        assert answer.status == 200, answer.body
+        response = cluster.call("POST", "/v1/batch", {"operations": operations}, {"fs-timeout-ms": "50000"})
+        assert response.status == 200, response.body
 
 
 def authority():

@@ -141,12 +141,12 @@ class S1_Shards(unittest.TestCase):
         size = ["--shapes", "1x2", "--seconds", "0.1", "--rounds", "1", "--moves", "1"]
         before = self.cluster.leader_of("t")
         lines = subprocess.check_output([os.environ["FSBENCH"], "api", "--direct", "--json", "--row", f"{PATH}/4", *place, *size], timeout=90)
-        figures = {figure["name"]: figure for figure in map(json.loads, lines.splitlines())}
+        measurements = {measurement["name"]: measurement for measurement in map(json.loads, lines.splitlines())}
         names = [f"direct/{kind}/1x2{part}" for kind in ("read", "write") for part in ("", "/cpu", "/cpu/leader", "/cpu/client")]
-        self.assertEqual(list(figures), [*names, "direct/first-try"])
-        self.assertTrue(all(figure["value"] > 0 and figure["ratio"] > 0 for figure in figures.values()), figures)
-        self.assertLess(figures["direct/write/1x2/cpu/leader"]["value"], figures["direct/write/1x2/cpu"]["value"])
-        self.assertLess(figures["direct/first-try"]["ratio"], 1, "the move caused some retries")
+        self.assertEqual(list(measurements), [*names, "direct/first-try"])
+        self.assertTrue(all(measurement["value"] > 0 and measurement["ratio"] > 0 for measurement in measurements.values()), measurements)
+        self.assertLess(measurements["direct/write/1x2/cpu/leader"]["value"], measurements["direct/write/1x2/cpu"]["value"])
+        self.assertLess(measurements["direct/first-try"]["ratio"], 1, "the move caused some retries")
         self.assertNotEqual(self.cluster.leader_of("t"), before)
         self.assertEqual(self.get(f"{PATH}/4"), ROWS[1])
 

@@ -9,9 +9,9 @@ import Testing
 @Suite struct CallTests {
   /// Sends one request for an item. Returns what the server received and why the response was rejected, if it was.
   private func one(
-    _ item: UInt64 = 17, answer: FakeServer.Answer, _ call: (Endpoint) -> any Call
+    _ item: UInt64 = 17, response: FakeServer.Response, _ call: (Endpoint) -> any Call
   ) throws -> (request: FakeServer.Request, fault: String?) {
-    let server = try FakeServer { _ in answer }
+    let server = try FakeServer { _ in response }
     defer { server.stop() }
     let endpoint = Endpoint(isSecure: false, host: "127.0.0.1", port: server.port)
     let fault = failure {
@@ -31,7 +31,7 @@ import Testing
 
   @Test(arguments: [200, 201])
   func aRowIsPut(status: Int) throws {
-    let (request, fault) = try one(answer: .whole(status: status)) { FileStorePut(place($0)) }
+    let (request, fault) = try one(response: .whole(status: status)) { FileStorePut(place($0)) }
     #expect(fault == nil)
     #expect(request.path == "/v1/tables/t/rows/key-000000000017")
     #expect(request.authorization == "Bearer fst1.x")
@@ -40,12 +40,12 @@ import Testing
 
   @Test(arguments: [204, 404, 429, 503])
   func aPutWithAnotherStatusFails(status: Int) throws {
-    let (_, fault) = try one(answer: .whole(status: status, Array("why".utf8))) { FileStorePut(place($0)) }
+    let (_, fault) = try one(response: .whole(status: status, Array("why".utf8))) { FileStorePut(place($0)) }
     #expect(fault?.contains("status \(status)") == true)
   }
 
   @Test func aRowIsRead() throws {
-    let (request, fault) = try one(answer: .whole(Array(row.utf8))) { FileStoreGet(place($0)) }
+    let (request, fault) = try one(response: .whole(Array(row.utf8))) { FileStoreGet(place($0)) }
     #expect(fault == nil)
     #expect(request.path == "/v1/tables/t/rows/key-000000000017")
     #expect(request.authorization == "Bearer fst1.x")
@@ -53,16 +53,16 @@ import Testing
 
   @Test func aWrongRowIsAnError() throws {
     for body in [row + " ", row.replacing("17", with: "18"), row.dropLast(3) + "w\"}", String(row.dropLast(9)), ""] {
-      let (_, fault) = try one(answer: .whole(Array(body.utf8))) { FileStoreGet(place($0)) }
+      let (_, fault) = try one(response: .whole(Array(body.utf8))) { FileStoreGet(place($0)) }
       #expect(fault?.contains("wrong row") == true)
     }
-    let (_, fault) = try one(answer: .whole(status: 404)) { FileStoreGet(place($0)) }
+    let (_, fault) = try one(response: .whole(status: 404)) { FileStoreGet(place($0)) }
     #expect(fault?.contains("status 404") == true)
   }
 
   @Test func aBatchHoldsItsGroup() throws {
     let groups = KeyGroups(keys: 5, size: 3)
-    let (request, fault) = try one(1, answer: .whole()) { FileStoreBatch(place($0), groups) }
+    let (request, fault) = try one(1, response: .whole()) { FileStoreBatch(place($0), groups) }
     #expect(fault == nil)
     #expect(request.path == "/v1/batch")
     func operation(_ key: String) -> String {
@@ -70,15 +70,15 @@ import Testing
     }
     let expected = #"{"operations":["# + operation(Key.text(3)) + "," + operation(Key.text(4)) + "]}"
     #expect(String(decoding: request.body, as: UTF8.self) == expected)
-    #expect(try one(1, answer: .whole(status: 413)) { FileStoreBatch(place($0), groups) }.fault != nil)
+    #expect(try one(1, response: .whole(status: 413)) { FileStoreBatch(place($0), groups) }.fault != nil)
   }
 
   // MARK: etcd
 
-  private func grpc(_ hex: String) -> FakeServer.Answer { .grpc([GRPC.frame(Golden.bytes(hex))]) }
+  private func grpc(_ hex: String) -> FakeServer.Response { .grpc([GRPC.frame(Golden.bytes(hex))]) }
 
   @Test func aKeyIsPut() throws {
-    let (request, fault) = try one(answer: grpc(Golden.putAnswer)) { EtcdPut(EtcdTarget(endpoint: $0)) }
+    let (request, fault) = try one(response: grpc(Golden.putResponse)) { EtcdPut(EtcdTarget(endpoint: $0)) }
     #expect(fault == nil)
     #expect(request.path == "/etcdserverpb.KV/Put")
     #expect(request.contentType == "application/grpc")
@@ -86,18 +86,18 @@ import Testing
   }
 
   @Test func aResponseMayArriveInAnyChunks() throws {
-    let body = GRPC.frame(Golden.bytes(Golden.rangeAnswer))
+    let body = GRPC.frame(Golden.bytes(Golden.rangeResponse))
     for cut in stride(from: 1, to: body.count, by: 13) {
       let chunks = [Array(body[..<cut]), Array(body[cut...])]
-      #expect(try one(answer: .grpc(chunks)) { EtcdRange(EtcdTarget(endpoint: $0)) }.fault == nil)
+      #expect(try one(response: .grpc(chunks)) { EtcdRange(EtcdTarget(endpoint: $0)) }.fault == nil)
     }
-    #expect(try one(answer: .grpc(body.map { [$0] })) { EtcdRange(EtcdTarget(endpoint: $0)) }.fault == nil)
+    #expect(try one(response: .grpc(body.map { [$0] })) { EtcdRange(EtcdTarget(endpoint: $0)) }.fault == nil)
   }
 
   @Test func anyStatusButZeroIsAnError() throws {
-    let body = GRPC.frame(Golden.bytes(Golden.putAnswer))
-    func fault(_ answer: FakeServer.Answer) throws -> String {
-      try #require(try one(answer: answer) { EtcdPut(EtcdTarget(endpoint: $0)) }.fault)
+    let body = GRPC.frame(Golden.bytes(Golden.putResponse))
+    func fault(_ response: FakeServer.Response) throws -> String {
+      try #require(try one(response: response) { EtcdPut(EtcdTarget(endpoint: $0)) }.fault)
     }
     #expect(
       try fault(.grpc([body], status: "8", message: "etcdserver: mvcc: database space exceeded"))
@@ -111,9 +111,9 @@ import Testing
   }
 
   @Test func aMalformedMessageIsAnError() throws {
-    let message = Golden.bytes(Golden.putAnswer)
+    let message = Golden.bytes(Golden.putResponse)
     func fault(_ body: [UInt8]) throws -> String? {
-      try one(answer: .grpc([body])) { EtcdPut(EtcdTarget(endpoint: $0)) }.fault
+      try one(response: .grpc([body])) { EtcdPut(EtcdTarget(endpoint: $0)) }.fault
     }
     #expect(try fault([])?.contains("cut off") == true)
     #expect(try fault(GRPC.frame(message).dropLast())?.contains("cut off") == true)
@@ -123,12 +123,12 @@ import Testing
 
   @Test func aReadMustReturnTheKeyAndItsValue() throws {
     func fault(_ item: UInt64, _ message: [UInt8]) throws -> String? {
-      try one(item, answer: .grpc([GRPC.frame(message)])) { EtcdRange(EtcdTarget(endpoint: $0)) }.fault
+      try one(item, response: .grpc([GRPC.frame(message)])) { EtcdRange(EtcdTarget(endpoint: $0)) }.fault
     }
-    let right = Golden.bytes(Golden.rangeAnswer)
+    let right = Golden.bytes(Golden.rangeResponse)
     #expect(try fault(17, right) == nil)
     #expect(try fault(18, right)?.contains("wrong key or value for key-000000000018") == true)
-    #expect(try fault(17, Golden.bytes(Golden.putAnswer))?.contains("0 values") == true)
+    #expect(try fault(17, Golden.bytes(Golden.putResponse))?.contains("0 values") == true)
     #expect(try fault(17, right + right)?.contains("2 values") == true)
     var corrupted = right
     corrupted[corrupted.count - 3] ^= 1  // the last byte of the value
@@ -137,7 +137,7 @@ import Testing
 
   @Test func aTransactionHoldsItsGroup() throws {
     let groups = KeyGroups(keys: 40, size: 2)
-    let (request, fault) = try one(9, answer: grpc(Golden.transactionAnswer)) {
+    let (request, fault) = try one(9, response: grpc(Golden.transactionResponse)) {
       EtcdTxn(EtcdTarget(endpoint: $0), groups)
     }
     #expect(fault == nil)
@@ -146,13 +146,13 @@ import Testing
     #expect(request.body == GRPC.frame(operations))
     let three = KeyGroups(keys: 40, size: 3)
     #expect(
-      try one(9, answer: grpc(Golden.transactionAnswer)) { EtcdTxn(EtcdTarget(endpoint: $0), three) }.fault?
+      try one(9, response: grpc(Golden.transactionResponse)) { EtcdTxn(EtcdTarget(endpoint: $0), three) }.fault?
         .contains("a transaction of 3 puts made 2") == true)
   }
 
   @Test func keysAreCounted() throws {
     func fault(_ least: UInt64) throws -> String? {
-      let (request, fault) = try one(answer: grpc("2080897a")) { EtcdCount(EtcdTarget(endpoint: $0), atLeast: least) }
+      let (request, fault) = try one(response: grpc("2080897a")) { EtcdCount(EtcdTarget(endpoint: $0), atLeast: least) }
       #expect(request.body == GRPC.frame(Golden.bytes(Golden.count)))
       return fault
     }

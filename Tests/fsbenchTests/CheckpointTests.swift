@@ -14,19 +14,19 @@ private func at(_ milliseconds: UInt64) -> Instant { .zero + .milliseconds(milli
 
   private func waits(_ all: [(UInt64, UInt64)]) -> Waits {
     var waits = Waits(start: at(1000))
-    for (arrived, answered) in all { waits.add(.init(arrived: at(arrived), answered: at(answered))) }
+    for (arrived, respondedAt) in all { waits.add(.init(arrived: at(arrived), respondedAt: at(respondedAt))) }
     return waits
   }
 
   @Test func aWaitThatOverlapsACheckpointCountsAsDuringIt() {
     let span = Span(begun: at(2000), finished: at(2100))
-    for (arrived, answered) in [(1990, 2001), (2050, 2060), (2099, 2200), (1900, 2300)] as [(UInt64, UInt64)] {
-      let found = waits([(arrived, answered)]).compared([span])
-      #expect(found.during.maximum == Double(answered - arrived) / 1e3 && found.outside.count == 0)
+    for (arrived, respondedAt) in [(1990, 2001), (2050, 2060), (2099, 2200), (1900, 2300)] as [(UInt64, UInt64)] {
+      let found = waits([(arrived, respondedAt)]).compared([span])
+      #expect(found.during.maximum == Double(respondedAt - arrived) / 1e3 && found.outside.count == 0)
     }
-    for (arrived, answered) in [(1990, 1999), (2101, 2200)] as [(UInt64, UInt64)] {
-      let found = waits([(arrived, answered)]).compared([span])
-      #expect(found.during.count == 0 && found.outside.maximum == Double(answered - arrived) / 1e3)
+    for (arrived, respondedAt) in [(1990, 1999), (2101, 2200)] as [(UInt64, UInt64)] {
+      let found = waits([(arrived, respondedAt)]).compared([span])
+      #expect(found.during.count == 0 && found.outside.maximum == Double(respondedAt - arrived) / 1e3)
     }
   }
 
@@ -55,11 +55,11 @@ private func at(_ milliseconds: UInt64) -> Instant { .zero + .milliseconds(milli
   /// The node was started at 100 s of our clock.
   @Test func checkpointTimesAreConvertedToTheLocalClock() {
     var timeline = CheckpointTimeline()
-    timeline.add(page(up: 1, begun: 0, finished: 0), requestedAt: at(100_990), answered: at(101_010))
+    timeline.add(page(up: 1, begun: 0, finished: 0), requestedAt: at(100_990), respondedAt: at(101_010))
     #expect(timeline.spans == [])
-    timeline.add(page(up: 2, begun: 1.5, finished: 0), requestedAt: at(101_999), answered: at(102_001))
+    timeline.add(page(up: 2, begun: 1.5, finished: 0), requestedAt: at(101_999), respondedAt: at(102_001))
     #expect(timeline.spans == [.init(begun: at(101_500), finished: .never)])
-    timeline.add(page(up: 3, begun: 1.5, finished: 2.25), requestedAt: at(102_990), answered: at(103_010))
+    timeline.add(page(up: 3, begun: 1.5, finished: 2.25), requestedAt: at(102_990), respondedAt: at(103_010))
     #expect(timeline.spans == [.init(begun: at(101_500), finished: at(102_250))])
     #expect(abs(timeline.uncertainty - 0.002) < 1e-9)
   }
@@ -71,7 +71,7 @@ private func at(_ milliseconds: UInt64) -> Instant { .zero + .milliseconds(milli
       for slow in order {
         let begun = at(slow == 1 ? 101_200 : 101_999)
         timeline.add(
-          page(up: 2, begun: 1, finished: 1.5), requestedAt: begun, answered: at(slow == 1 ? 102_000 : 102_001))
+          page(up: 2, begun: 1, finished: 1.5), requestedAt: begun, respondedAt: at(slow == 1 ? 102_000 : 102_001))
       }
       #expect(timeline.spans == [.init(begun: at(101_000), finished: at(101_500))])
     }
@@ -79,8 +79,8 @@ private func at(_ milliseconds: UInt64) -> Instant { .zero + .milliseconds(milli
 
   @Test func aCheckpointThatEndsBetweenSamplesEndsBeforeTheNextBegins() {
     var timeline = CheckpointTimeline()
-    timeline.add(page(up: 1, begun: 0.5, finished: 0), requestedAt: at(101_000), answered: at(101_000))
-    timeline.add(page(up: 2, begun: 1.25, finished: 1), requestedAt: at(102_000), answered: at(102_000))
+    timeline.add(page(up: 1, begun: 0.5, finished: 0), requestedAt: at(101_000), respondedAt: at(101_000))
+    timeline.add(page(up: 2, begun: 1.25, finished: 1), requestedAt: at(102_000), respondedAt: at(102_000))
     #expect(
       timeline.spans == [
         .init(begun: at(100_500), finished: at(101_000)), .init(begun: at(101_250), finished: .never),
@@ -103,15 +103,15 @@ private func at(_ milliseconds: UInt64) -> Instant { .zero + .milliseconds(milli
   private func result(_ checkpoints: Int, _ waits: [(UInt64, UInt64)]) throws(BenchError) -> CheckpointResult {
     var timeline = CheckpointTimeline()
     let page = "filestore_checkpoint_begun_uptime_seconds 2\nfilestore_checkpoint_finished_uptime_seconds 3"
-    timeline.add(MetricsPage(page), requestedAt: at(0), answered: at(0))
+    timeline.add(MetricsPage(page), requestedAt: at(0), respondedAt: at(0))
     var measured = CheckpointMeasurement(
       load: LoadResult(), waits: Waits(start: at(0)),
       before: counters(3, pages: 10, log: 5_000, beginning: 0.5),
       after: counters(3 + checkpoints, pages: 20, log: 57_960, beginning: 0.5 + 0.003 * Double(checkpoints)))
     measured.load.seconds = 0.5
-    for (arrived, answered) in waits {
-      measured.load.add(at(answered) - at(arrived))
-      measured.waits.add(.init(arrived: at(arrived), answered: at(answered)))
+    for (arrived, respondedAt) in waits {
+      measured.load.add(at(respondedAt) - at(arrived))
+      measured.waits.add(.init(arrived: at(arrived), respondedAt: at(respondedAt)))
     }
     return try CheckpointResult(measured, timeline)
   }

@@ -65,7 +65,7 @@ import Testing
   }
 
   @Test func theBodyFollowsTheHeaders() {
-    func body(_ answer: String) -> String? { PlainHTTP.body(of: Array(answer.utf8)) }
+    func body(_ response: String) -> String? { PlainHTTP.body(of: Array(response.utf8)) }
     #expect(body("HTTP/1.0 200 OK\r\ncontent-type: text/plain\r\n\r\na 1\n\r\n\r\nb") == "a 1\n\r\n\r\nb")
     #expect(body("HTTP/1.1 404 Not Found\r\n\r\n200") == nil)
     #expect(body("HTTP/1.0 200 OK\r\n") == nil)

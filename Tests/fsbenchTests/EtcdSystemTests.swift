@@ -23,8 +23,8 @@ private final class MetricsServer: Sendable {
         guard socket >= 0 else { return }
         var buffer = [UInt8](repeating: 0, count: 1000)
         guard recv(socket, &buffer, buffer.count, 0) > 0 else { continue }
-        let answer = "HTTP/1.0 200 OK\r\n\r\n" + self.page.withLock { $0 }
-        send(socket, answer, answer.utf8.count, Int32(MSG_NOSIGNAL))
+        let response = "HTTP/1.0 200 OK\r\n\r\n" + self.page.withLock { $0 }
+        send(socket, response, response.utf8.count, Int32(MSG_NOSIGNAL))
         close(socket)
       }
     }.start()

@@ -30,28 +30,28 @@ final class FakeServer: Sendable {
     var contentType: String
   }
 
-  enum Answer: Sendable {
+  enum Response: Sendable {
     case whole(status: Int = 200, [UInt8] = [])
     /// A gRPC response: each body chunk in its own frame, then the status in the trailers.
     case grpc([[UInt8]], status: String? = "0", message: String? = nil)
     /// A trailers-only gRPC response, with the status in the headers.
     case grpcTrailersOnly(status: String)
     /// A response delayed by the given milliseconds. The delay blocks the whole connection.
-    indirect case late(UInt32, Answer)
+    indirect case late(UInt32, Response)
     case never
     case cut
   }
 
   let port: UInt16
   private let listener: Int32
-  private let answer: @Sendable (Request) -> Answer
+  private let response: @Sendable (Request) -> Response
   private let seen = Mutex<[Request]>([])
 
-  init(_ answer: @escaping @Sendable (Request) -> Answer) throws {
+  init(_ response: @escaping @Sendable (Request) -> Response) throws {
     let socket = try FakeListener()
     listener = socket.descriptor
     port = socket.port
-    self.answer = answer
+    self.response = response
     Thread { [self] in acceptAll() }.start()
   }
 
@@ -85,7 +85,7 @@ final class FakeServer: Sendable {
           let request = session.request(handle).map(Request.init)
         else { continue }
         seen.withLock { $0.append(request) }
-        guard respond(answer(request), to: handle, session, flush: { flush(connection, socket) }) else { return }
+        guard respond(response(request), to: handle, session, flush: { flush(connection, socket) }) else { return }
       }
       flush(connection, socket)
     }
@@ -101,10 +101,10 @@ final class FakeServer: Sendable {
 
   /// Sends the response. Returns false to close the connection.
   private func respond(
-    _ answer: Answer, to handle: StreamHandle, _ session: ServerSession, flush: () -> Void
+    _ response: Response, to handle: StreamHandle, _ session: ServerSession, flush: () -> Void
   ) -> Bool {
     let head = HeaderBlock()
-    switch answer {
+    switch response {
     case .whole(let status, let body):
       head.beginResponse(status)
       body.withUnsafeBytes { _ = session.respond(handle, head, body: $0) }
@@ -124,9 +124,9 @@ final class FakeServer: Sendable {
       head.beginResponse(200)
       head.add("grpc-status", status)
       session.respond(handle, head)
-    case .late(let milliseconds, let answer):
+    case .late(let milliseconds, let response):
       usleep(milliseconds * 1000)
-      return respond(answer, to: handle, session, flush: flush)
+      return respond(response, to: handle, session, flush: flush)
     case .never: break
     case .cut: return false
     }

@@ -15,8 +15,10 @@ private final class Echo: Call {
     return UnsafeRawBufferPointer(start: nil, count: 0)
   }
 
-  func check(_ answer: ResponseView, to item: UInt64) throws(UnexpectedResponse) {
-    guard String(decoding: answer.body, as: UTF8.self) == "/\(item)" else { throw UnexpectedResponse("another number") }
+  func check(_ response: ResponseView, to item: UInt64) throws(UnexpectedResponse) {
+    guard String(decoding: response.body, as: UTF8.self) == "/\(item)" else {
+      throw UnexpectedResponse("another number")
+    }
   }
 }
 
@@ -33,7 +35,7 @@ func failure(_ body: () throws -> Void) -> String? {
     return try Load(endpoint, tls: nil, plan: plan).run(Echo(), .sequence(0))
   }
 
-  private let echo: @Sendable (FakeServer.Request) -> FakeServer.Answer = { .whole(Array($0.path.utf8)) }
+  private let echo: @Sendable (FakeServer.Request) -> FakeServer.Response = { .whole(Array($0.path.utf8)) }
 
   @Test(arguments: ["1x1", "3x5", "16x16"])
   func eachItemIsRequestedOnce(shape: String) throws {
@@ -71,9 +73,9 @@ func failure(_ body: () throws -> Void) -> String? {
   /// The first response takes 0.3 s and blocks all others. In a closed loop, that is one slow request out of thirty. At
   /// 100 requests per second, all thirty arrive during the stall and wait 0.15 s on average.
   @Test func atAFixedRateAStallDelaysAllRequestsThatArriveDuringIt() throws {
-    let standstill: @Sendable (FakeServer.Request) -> FakeServer.Answer = { request in
-      let answer = FakeServer.Answer.whole(Array(request.path.utf8))
-      return request.path == "/0" ? .late(300, answer) : answer
+    let standstill: @Sendable (FakeServer.Request) -> FakeServer.Response = { request in
+      let response = FakeServer.Response.whole(Array(request.path.utf8))
+      return request.path == "/0" ? .late(300, response) : response
     }
     let closed = try load(try FakeServer(standstill), LoadPlan(shape: .single, amount: .requests(30)))
     #expect(closed.latencies.maximum >= 0.3 && closed.latencies.percentile(0.5) < 0.05)

@@ -20,15 +20,15 @@ enum Golden {
     7676767676767676767676767676767676767676767676767676767676767676767676767676767676767676767676767676767676767676
     767676767676767676767676767676767676767676767676
     """
-  static let putAnswer = "0a1c08b298eaf1948386fccd0110cdd2918bd2b881cf8e011881897a2002"
+  static let putResponse = "0a1c08b298eaf1948386fccd0110cdd2918bd2b881cf8e011881897a2002"
   /// The response for key 17, with its value and a count of 1.
-  static let rangeAnswer = """
+  static let rangeResponse = """
     0a1c08b298eaf1948386fccd0110cdd2918bd2b881cf8e011881897a2002127f0a106b65792d303030303030303030303137100518ac0220
     022a646b65792d30303030303030303030313776767676767676767676767676767676767676767676767676767676767676767676767676
     76767676767676767676767676767676767676767676767676767676767676767676767676767676767676767676762001
     """
   /// Succeeded, with two responses.
-  static let transactionAnswer = """
+  static let transactionResponse = """
     0a1c08b298eaf1948386fccd0110cdd2918bd2b881cf8e011881897a200210011a0612040a0218071a0612040a021807
     """
 
@@ -87,7 +87,7 @@ enum Golden {
   }
 
   @Test func aReferenceResponseIsDecoded() throws {
-    let fields = try read(Golden.bytes(Golden.rangeAnswer))
+    let fields = try read(Golden.bytes(Golden.rangeResponse))
     #expect(fields.map(\.number) == [1, 2, 4])
     #expect(fields[2].integer == 1)
     let header = try read(try #require(fields[0].bytes))
@@ -105,7 +105,7 @@ enum Golden {
 
   /// Truncates the message at every position except field boundaries.
   @Test func aMessageThatIsCutOffIsMalformed() throws {
-    let message = Golden.bytes(Golden.rangeAnswer)
+    let message = Golden.bytes(Golden.rangeResponse)
     let between = [0, 30, 159, 161]
     #expect(message.count == 161)
     for end in message.indices where !between.contains(end) {

@@ -45,9 +45,9 @@ import Testing
     }
     let other = cluster.directory + "/elsewhere"
     try FileManager.default.copyItem(atPath: copy, toPath: other)
-    let refused = try run(Inspect.self, "--data", other)
-    #expect(refused.error?.message.contains("is encrypted") == true && refused.error?.outcome == .usage)
-    #expect(refused.text == "")
+    let rejected = try run(Inspect.self, "--data", other)
+    #expect(rejected.error?.message.contains("is encrypted") == true && rejected.error?.outcome == .usage)
+    #expect(rejected.text == "")
     let wrong = try cluster.file("wrong.key", line(2))
     chmod(wrong, 0o600)
     let mistaken = try run(Inspect.self, "--data", other, "--encryption-key-file", wrong)

@@ -87,14 +87,14 @@ import Testing
 
 @Suite struct OutputTests {
   @Test func numbersAreReadable() {
-    #expect(Humane.count(1_234_567) == "1 234 567")
-    #expect(Humane.count(12) == "12")
-    #expect(Humane.bytes(1536) == "1.5 KiB")
-    #expect(Humane.seconds(75) == "1 min 15 s")
+    #expect(Pretty.count(1_234_567) == "1 234 567")
+    #expect(Pretty.count(12) == "12")
+    #expect(Pretty.bytes(1536) == "1.5 KiB")
+    #expect(Pretty.seconds(75) == "1 min 15 s")
   }
 
   @Test func tablesAreAligned() {
-    #expect(Humane.table([["a", "bb"], ["ccc", "1"]], right: [1]) == ["a    bb", "ccc   1"])
+    #expect(Pretty.table([["a", "bb"], ["ccc", "1"]], right: [1]) == ["a    bb", "ccc   1"])
   }
 
   @Test func progressShowsABarOnATerminalOnly() {

@@ -32,8 +32,8 @@ import Testing
     let cluster = try LocalCluster()
     defer { cluster.destroy() }
     try FileManager.default.removeItem(atPath: cluster.directory + "/n1/data/lane-0/pages")
-    let refused = try run(Start.self, "n1", "--directory", cluster.directory)
-    #expect(refused.error?.message == "n1 exited during startup")
-    #expect(refused.error?.next?.contains("is not a FileStore data directory") == true)
+    let rejected = try run(Start.self, "n1", "--directory", cluster.directory)
+    #expect(rejected.error?.message == "n1 exited during startup")
+    #expect(rejected.error?.next?.contains("is not a FileStore data directory") == true)
   }
 }

@@ -20,7 +20,7 @@ sys.path.insert(0, str(ROOT / "Cluster" / "lib"))
 
 from compare import etcd, h2load, keys, machine, metrics, runs  # noqa: E402
 from compare.failures import Failed, Missing  # noqa: E402
-from compare.figures import Figure, Figures, number  # noqa: E402
+from compare.measurements import Measurement, Measurements, number  # noqa: E402
 from compare.request import Request  # noqa: E402
 
 SCRIPT = ROOT / "Cluster" / "compare-etcd"
@@ -87,46 +87,46 @@ class Numbers(unittest.TestCase):
 
 
 class OneFigure(unittest.TestCase):
-    def figure(self, ours, theirs, unit="1/s"):
-        figure = Figure("write/1x1", unit, "etcd")
+    def measurement(self, ours, theirs, unit="1/s"):
+        measurement = Measurement("write/1x1", unit, "etcd")
         for pair in zip(ours, theirs):
-            figure.add(*pair)
-        return figure
+            measurement.add(*pair)
+        return measurement
 
     def test_the_ratio_is_that_of_medians(self):
         # Not the median of ratios, which is 3 here.
-        figure = self.figure([10, 40, 90], [40, 10, 30])
-        self.assertEqual((figure.value, figure.reference_value), (40, 30))
-        self.assertAlmostEqual(figure.ratio, 4 / 3)
+        measurement = self.measurement([10, 40, 90], [40, 10, 30])
+        self.assertEqual((measurement.value, measurement.reference_value), (40, 30))
+        self.assertAlmostEqual(measurement.ratio, 4 / 3)
 
     def test_the_median_of_two_rounds_is_their_mean(self):
-        self.assertEqual(self.figure([10, 20], [1, 3]).ratio, 7.5)
+        self.assertEqual(self.measurement([10, 20], [1, 3]).ratio, 7.5)
 
     def test_nothing_measured_has_no_ratio(self):
-        self.assertTrue(math.isnan(self.figure([1], [0]).ratio))
+        self.assertTrue(math.isnan(self.measurement([1], [0]).ratio))
 
     def test_a_line_of_json(self):
         self.assertEqual(
-            self.figure([1234.5678], [1000.0]).json(),
+            self.measurement([1234.5678], [1000.0]).json(),
             '{"name":"write/1x1","value":1235,"unit":"1/s","reference":"etcd","reference_value":1000,"ratio":1.235}')
 
     def test_table_values_are_scaled(self):
-        figure = self.figure([1], [1], unit="s")
-        self.assertEqual([figure.readable(value) for value in (2.5, 0.0123, 44.1e-6, 1e-9)],
+        measurement = self.measurement([1], [1], unit="s")
+        self.assertEqual([measurement.readable(value) for value in (2.5, 0.0123, 44.1e-6, 1e-9)],
                          ["2.5 s", "12.3 ms", "44.1 µs", "0.001 µs"])
-        figure = self.figure([1], [1])
-        self.assertEqual([figure.readable(value) for value in (999, 12345)], ["999 /s", "12.3 K/s"])
+        measurement = self.measurement([1], [1])
+        self.assertEqual([measurement.readable(value) for value in (999, 12345)], ["999 /s", "12.3 K/s"])
 
 
 class Thresholds(unittest.TestCase):
-    def missed(self, bars, prefixes=("write/", "read/", "tls/", "forwarded/"), **measured):
-        figures = Figures()
+    def missed(self, thresholds, prefixes=("write/", "read/", "tls/", "forwarded/"), **measured):
+        measurements = Measurements()
         for name, ratio in measured.items():
-            figures.add(name.replace("_", "/"), "1/s", "etcd", ratio, 1.0)
+            measurements.add(name.replace("_", "/"), "1/s", "etcd", ratio, 1.0)
         with tempfile.NamedTemporaryFile("w", suffix=".json") as file:
-            json.dump(bars, file)
+            json.dump(thresholds, file)
             file.flush()
-            return figures.missed(file.name, prefixes)
+            return measurements.missed(file.name, prefixes)
 
     def test_a_met_threshold_is_not_reported(self):
         self.assertEqual(self.missed({"write/1x1": {"ratio_min": 4}, "read/1x1": {"ratio_max": 0.5}},
@@ -137,16 +137,16 @@ class Thresholds(unittest.TestCase):
         self.assertEqual(self.missed({"read/1x1": {"ratio_max": 0.5}}, read_1x1=0.51), ["read/1x1: 0.51, at most 0.5"])
 
     def test_an_undefined_ratio_misses_the_threshold(self):
-        for bar in ({"ratio_min": 4}, {"ratio_max": 4}):
-            self.assertEqual(len(self.missed({"write/1x1": bar}, write_1x1=math.nan)), 1)
+        for threshold in ({"ratio_min": 4}, {"ratio_max": 4}):
+            self.assertEqual(len(self.missed({"write/1x1": threshold}, write_1x1=math.nan)), 1)
 
     def test_a_missing_measurement_misses_the_threshold(self):
-        bars = {"write/1x1": {"ratio_min": 4}, "keys/write/16x16": {"ratio_min": 4}, "log/append-64": {"ratio_min": 2}}
-        self.assertEqual(self.missed(bars), ["write/1x1: not measured"])
-        self.assertEqual(self.missed(bars, prefixes=["keys/"]), ["keys/write/16x16: not measured"])
+        thresholds = {"write/1x1": {"ratio_min": 4}, "keys/write/16x16": {"ratio_min": 4}, "log/append-64": {"ratio_min": 2}}
+        self.assertEqual(self.missed(thresholds), ["write/1x1: not measured"])
+        self.assertEqual(self.missed(thresholds, prefixes=["keys/"]), ["keys/write/16x16: not measured"])
 
     def test_the_thresholds_of_the_repository_can_be_read(self):
-        sentences = Figures().missed(ROOT / "Docs" / "Thresholds.json", ["write/", "read/", "tls/", "forwarded/", "keys/"])
+        sentences = Measurements().missed(ROOT / "Docs" / "Thresholds.json", ["write/", "read/", "tls/", "forwarded/", "keys/"])
         self.assertIn("write/16x16: not measured", sentences)
 
 
@@ -278,9 +278,9 @@ class EtcdBinary(unittest.TestCase):
 
     def check(self, version, thresholds):
         comparison = script.Comparison.__new__(script.Comparison)
-        comparison.figures, comparison.etcd_version, comparison.parts = Figures(), version, lambda: ["read/"]
-        comparison.figures.add("read/16x16", "1/s", "etcd", 4.0, 1.0)
-        comparison.figures.add("read/16x16/nghttpd", "1/s", "nghttpd", 0.5, 1.0)
+        comparison.measurements, comparison.etcd_version, comparison.parts = Measurements(), version, lambda: ["read/"]
+        comparison.measurements.add("read/16x16", "1/s", "etcd", 4.0, 1.0)
+        comparison.measurements.add("read/16x16/nghttpd", "1/s", "nghttpd", 0.5, 1.0)
         with tempfile.NamedTemporaryFile("w", suffix=".json") as file, mock.patch.object(script, "say"):
             json.dump(thresholds, file)
             file.flush()
@@ -311,10 +311,10 @@ class Keys(unittest.TestCase):
             '"ratio":10.00}\n')
 
     def test_measurements_are_parsed(self):
-        self.assertEqual([figure["value"] for figure in keys.parse(self.LINE * 2)], [60000, 60000])
+        self.assertEqual([measurement["value"] for measurement in keys.parse(self.LINE * 2)], [60000, 60000])
 
     def test_other_output_is_rejected(self):
-        for output in ("", "no figures\n", self.LINE + "{", '{"name":"keys/write/16x16","value":1,"unit":"1/s"}\n'):
+        for output in ("", "no measurements\n", self.LINE + "{", '{"name":"keys/write/16x16","value":1,"unit":"1/s"}\n'):
             self.assertRaises(Failed, keys.parse, output)
 
     def test_fsbench_gets_leaders_and_processes(self):

@@ -41,12 +41,12 @@ def measuring(store, other, options):
 def parse(output):
     """Parses fsbench's measurements: one JSON object per line, each with etcd as its reference."""
     try:
-        figures = [json.loads(line) for line in output.splitlines()]
+        measurements = [json.loads(line) for line in output.splitlines()]
     except ValueError as error:
         raise Failed(f"cannot parse fsbench's output: {error}\n{output}") from error
-    if not figures or any(figure.get("reference") != "etcd" for figure in figures):
+    if not measurements or any(measurement.get("reference") != "etcd" for measurement in measurements):
         raise Failed(f"fsbench printed no comparison with etcd:\n{output}")
-    return figures
+    return measurements
 
 
 def call(arguments):

@@ -5,8 +5,8 @@ import urllib.request
 
 def fetch(url, context=None):
     try:
-        with urllib.request.urlopen(url, timeout=5, context=context) as answer:
-            return parse(answer.read().decode())
+        with urllib.request.urlopen(url, timeout=5, context=context) as response:
+            return parse(response.read().decode())
     except OSError as error:
         raise OSError(f"{url}: {error}") from error
 

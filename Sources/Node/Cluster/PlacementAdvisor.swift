@@ -43,7 +43,7 @@ final class PlacementAdvisor {
     (leadingSince, silences, verdict, tablesPlaced, hasPendingPlacement) = (lane.now, FlapDetector(), nil, 0, false)
   }
 
-  /// Records which nodes are silent, to recognize nodes that fail repeatedly.
+  /// Records which nodes are down, to recognize nodes that fail repeatedly.
   func observe(_ nodes: [NodeView]) {
     silences.observe(nodes, at: lane.now, period: lane.settings.placement.suspectFor)
   }

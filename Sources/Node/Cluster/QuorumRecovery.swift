@@ -12,7 +12,7 @@ import FSTables
 // Nodes of different generations exchange only their status. Their logs have different committed entries at the same
 // indexes, and their catalogs have different tables under the same IDs.
 
-/// What this process knows about the recovery that started the node's generation.
+/// This process's record of the recovery that started the node's generation.
 struct Recovery {
   var survivors: [Member] = []
   var hasPendingShards = false

@@ -93,7 +93,7 @@ struct ReplicaHistory {
   var clockAt: Instant?
 }
 
-/// What `SpaceManager` and `RaftDriver` have passed to the journal for one replica.
+/// The values that `SpaceManager` and `RaftDriver` have passed to the journal for one replica.
 struct ReplicaLog {
   /// The indexes last reported to the journal as held by every voter, and as committed.
   var reportedHeld = LogIndex.zero

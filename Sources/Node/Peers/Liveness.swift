@@ -5,8 +5,8 @@ import FSRaft
 // nodes share.
 //
 // A node sends a heartbeat to each peer to which it has sent nothing for a heartbeat interval. The groups treat a peer
-// as down if it has been silent for an election timeout or its link has closed. A failed or closing node sends no
-// heartbeats.
+// as down (*silent*) if nothing has arrived from it for an election timeout or its link has closed. A failed or closing
+// node sends no heartbeats.
 //
 // A node is *idle* when it has replied to nothing and applied nothing for a second. Node heartbeats and the system
 // shard's heartbeats are then less frequent and share one turn, because they are the main cost of an idle node.

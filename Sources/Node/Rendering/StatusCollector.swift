@@ -263,7 +263,7 @@ final class StatusCollector {
 
   func checkInvariants() {
     precondition(zip(statusRounds, statusRounds.dropFirst()).allSatisfy { $0.id < $1.id }, "status rounds are in order")
-    precondition(statusRounds.allSatisfy { !$0.waiting.isEmpty }, "a complete status round has been answered")
+    precondition(statusRounds.allSatisfy { !$0.waiting.isEmpty }, "a complete status round must have been removed")
   }
 }
 

@@ -34,7 +34,7 @@ struct IncomingSnapshot {
   var position: LogPosition { LogPosition(index: offer.record.appliedIndex, term: offer.record.appliedTerm) }
 }
 
-/// What blocks storing, installing or clearing a snapshot.
+/// The condition that blocks storing, installing or clearing a snapshot.
 enum SnapshotStall: Equatable {
   case page(PageID)
   /// There is not enough disk space, or not enough memory, which a checkpoint frees. The value is the time to retry.

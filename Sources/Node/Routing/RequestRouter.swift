@@ -222,7 +222,7 @@ final class RequestRouter {
     replyBytes += reply.body.count
     switch origin {
     case .client(let id): lane.effects.replies.append((id, reply))
-    case .peer(_, let id): send(.forwardReply(id: id, .answered(reply.limitedForForwarding)), to: origin)
+    case .peer(_, let id): send(.forwardReply(id: id, .replied(reply.limitedForForwarding)), to: origin)
     case .part(let handle, let number): gathered(handle, number, reply)
     case .freshness, .timestamps, .closing, .job, .whole: lane.hooks.internalReply(origin, reply)
     }
@@ -263,7 +263,7 @@ final class RequestRouter {
     let handle = RequestHandle(id)
     guard let request = requests[handle], case .forwarded(let target) = request.stage else { return }
     switch outcome {
-    case .answered(let reply):
+    case .replied(let reply):
       // A rerouted read may also accept the reply of its earlier target.
       if target == node || !request.operation.isWrite { finish(handle, reply) }
     case .notLeader:

@@ -6,7 +6,7 @@ import FSStore
 // The pages of discarded trees are freed a few per turn, alongside other work. This is local to each node: other
 // replicas free theirs independently, and checkpoints record the progress.
 
-/// What a shard's leader knows about the free space of its voters.
+/// The free space of a shard's voters, as known to its leader.
 struct VoterSpace {
   /// The time of the next check. Checks are periodic, or immediate when a voter reports a shortage.
   var nextCheckAt = Instant.zero
@@ -20,7 +20,7 @@ struct VoterSpace {
   var nextTransferAt = Instant.zero
 }
 
-/// What freeing discarded pages is waiting for.
+/// The condition that blocks the freeing of discarded pages.
 enum ReclaimState {
   case ready
   case awaitsPage(PageID)

@@ -14,7 +14,7 @@ private enum Kind: UInt8 {
 extension ForwardOutcome {
   func encode(into writer: inout ByteWriter) {
     switch self {
-    case .answered(let reply):
+    case .replied(let reply):
       writer.write(UInt8(1))
       reply.encode(into: &writer)
     case .notLeader(let leader):
@@ -25,7 +25,7 @@ extension ForwardOutcome {
   init(from reader: inout ByteReader) throws(DecodeError) {
     let kind: UInt8 = try reader.read()
     switch kind {
-    case 1: self = .answered(try Reply(from: &reader))
+    case 1: self = .replied(try Reply(from: &reader))
     case 2:
       let node = try reader.readVarint()
       guard node <= UInt64(UInt32.max) else { throw .invalid("node ID exceeds 32 bits") }

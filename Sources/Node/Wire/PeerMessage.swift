@@ -46,7 +46,7 @@ extension RaftMessage {
 }
 
 package enum ForwardOutcome: Equatable, Sendable {
-  case answered(Reply)
+  case replied(Reply)
   /// The request was not executed. The value is the leader as far as the receiver knows it.
   case notLeader(NodeID?)
 }

@@ -21,7 +21,7 @@ import FSPrimitives
 /// `close` drops it. A small read never waits for a large one. Only the connections that use more than their share of
 /// a limit are rejected before the limit is exhausted.
 final class AdmissionController {
-  /// What one connection uses.
+  /// The resources that one connection uses.
   private struct Account {
     /// Incremented when the connection closes, because the slot is reused.
     var generation = 0
@@ -32,7 +32,7 @@ final class AdmissionController {
     var isSocketFull = false
   }
 
-  /// What one request holds. It has no references, so that it is cheap to copy.
+  /// The resources that one request holds. The type has no references, so that it is cheap to copy.
   private struct Ticket {
     enum State { case queued, running, runningScan, runningLargeRead }
 

@@ -64,7 +64,7 @@ final class Machine {
   var linksUp: [Bool]
   /// The last observed state of each shard.
   var seen = ShardMap<LastSeen>()
-  /// What this process found in its log, by shard.
+  /// The state that this process recovered from its log, by shard.
   var found: [ShardID: RecoveredShard] = [:]
   /// The number of turns since the node's whole log was checked.
   var turnsSinceWalk: UInt64 = 0

@@ -136,7 +136,7 @@ extension Simulation {
     }
   }
 
-  private func readResult(_ reply: NodeReply) -> Answer {
+  private func readResult(_ reply: NodeReply) -> CallResult {
     guard let value = Workload.value(in: reply.body[...]) else {
       fail("rows read as written", String(decoding: reply.body.prefix(200), as: UTF8.self))
       return .notFound
@@ -144,7 +144,7 @@ extension Simulation {
     return .found(value: value, version: reply.etag)
   }
 
-  private func scanResult(_ key: Int, _ reply: NodeReply) -> Answer {
+  private func scanResult(_ key: Int, _ reply: NodeReply) -> CallResult {
     let mark = Array("\"k\":\"\(Workload.keyName(key))\"".utf8)
     guard let at = Workload.firstRange(of: mark, in: reply.body[...]),
       let value = Workload.value(in: reply.body[at...])
@@ -153,7 +153,7 @@ extension Simulation {
   }
 
   /// `{"results":[{"status":201,"etag":"…"},…]}`.
-  private func batchResult(_ position: Int, _ reply: NodeReply) -> Answer {
+  private func batchResult(_ position: Int, _ reply: NodeReply) -> CallResult {
     let mark = Array("\"status\":".utf8)
     var rest = reply.body[...]
     for _ in 0...position {

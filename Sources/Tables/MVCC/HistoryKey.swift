@@ -76,9 +76,9 @@ struct HistoryChunk: Equatable {
   var clock: UInt64
   /// The number of retained versions.
   var records: UInt64
-  /// The total size of their keys and values.
+  /// The total size of the retained versions' keys and values.
   var bytes: UInt64
-  /// Their contribution to the state hash.
+  /// The contribution of the retained versions to the state hash.
   var hash: UInt64
 
   static let encodedBytes = 32
@@ -126,7 +126,7 @@ package struct HistoryTotals: Equatable, Sendable {
   package var heldUntil: UInt64 = 0
   /// The number of retained versions, including those in the open chunk.
   package var records: UInt64 = 0
-  /// The total size of their keys and values.
+  /// The total size of the retained versions' keys and values.
   package var bytes: UInt64 = 0
   var open = Open()
 

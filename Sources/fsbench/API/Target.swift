@@ -43,9 +43,9 @@ struct Target {
       }
       table = String(parts[2])
       place = try client.findLeader(of: table)
-      let answer = try client.send(ClientRequest(.get, options.row))
-      row = answer.body
-      guard answer.status == 200 else { throw .unknown("\(options.row): status \(answer.status)") }
+      let response = try client.send(ClientRequest(.get, options.row))
+      row = response.body
+      guard response.status == 200 else { throw .unknown("\(options.row): status \(response.status)") }
     } catch { throw .usage("\(error)") }
   }
 

@@ -44,7 +44,7 @@ struct CheckpointRun {
     let load = try Load(system.endpoint, tls: tls, plan: plan)
     let (counters, before) = (try system.counters(.write), CheckpointCounters(try system.metrics()))
     var waits = Waits(start: load.now)
-    load.observe = { arrived, answered in waits.add(.init(arrived: arrived, answered: answered)) }
+    load.observe = { arrived, respondedAt in waits.add(.init(arrived: arrived, respondedAt: respondedAt)) }
     let items = Items.random(SeededRandom(seed: settings.seed), count: settings.rows)
     let result = try load.run(system.call(.write), items)
     if let fault = Counter.fault(counters, try system.counters(.write), requests: result.requests) {

@@ -18,8 +18,8 @@ struct CheckpointTimeline {
   private var origin = 0.0
   private var shortestRoundTrip = Double.infinity
 
-  mutating func add(_ page: MetricsPage, requestedAt: Instant, answered: Instant) {
-    let (from, to) = (Double(requestedAt.nanoseconds) / 1e9, Double(answered.nanoseconds) / 1e9)
+  mutating func add(_ page: MetricsPage, requestedAt: Instant, respondedAt: Instant) {
+    let (from, to) = (Double(requestedAt.nanoseconds) / 1e9, Double(respondedAt.nanoseconds) / 1e9)
     if to - from < shortestRoundTrip {
       shortestRoundTrip = to - from
       origin = (from + to) / 2 - page.total("filestore_uptime_seconds")

@@ -34,8 +34,8 @@ final class CheckpointWatch: Sendable {
       let isLast = state.withLock { $0.isStopping }
       let requestedAt = bootTime()
       let page = try system.metrics()
-      let answered = bootTime()
-      state.withLock { $0.timeline.add(page, requestedAt: requestedAt, answered: answered) }
+      let respondedAt = bootTime()
+      state.withLock { $0.timeline.add(page, requestedAt: requestedAt, respondedAt: respondedAt) }
       hasBegun.signal()
       if isLast { return }
       usleep(Self.pauseMicroseconds)

@@ -4,8 +4,8 @@ import FSPrimitives
 struct Waits {
   struct Wait: Equatable {
     var arrived: Instant
-    var answered: Instant
-    var length: Nanoseconds { answered - arrived }
+    var respondedAt: Instant
+    var length: Nanoseconds { respondedAt - arrived }
   }
 
   private static let slot: UInt64 = 1_000_000
@@ -26,7 +26,7 @@ struct Waits {
   func compared(_ checkpoints: [CheckpointTimeline.Span]) -> (during: Latencies, outside: Latencies) {
     var result = (during: Latencies(), outside: Latencies())
     for case let wait? in longest {
-      if checkpoints.contains(where: { wait.arrived <= $0.finished && wait.answered >= $0.begun }) {
+      if checkpoints.contains(where: { wait.arrived <= $0.finished && wait.respondedAt >= $0.begun }) {
         result.during.add(wait.length.rawValue)
       } else {
         result.outside.add(wait.length.rawValue)

@@ -49,7 +49,7 @@ final class PagedReads {
   private var random = SeededRandom(seed: 32)
 
   /// The operations waiting for each page. The first one issues the read.
-  private var waiting: [PageID: (order: PageRead, operations: [Int])] = [:]
+  private var waiting: [PageID: (request: PageRead, operations: [Int])] = [:]
   /// Pages that have been read but not yet processed.
   private var arrived: [PageID] = []
   private var ready: [Int] = []
@@ -176,10 +176,10 @@ final class PagedReads {
       waiting[missing.page]?.operations.append(operation)
       return
     }
-    let order = target.store.pageRead(for: missing)
-    waiting[missing.page] = (order, [operation])
+    let request = target.store.pageRead(for: missing)
+    waiting[missing.page] = (request, [operation])
     let token = UInt64(missing.page.rawValue)
-    ring.read(target.file.descriptor, into: frames[operation].bytes, at: order.fileOffset, token: token)
+    ring.read(target.file.descriptor, into: frames[operation].bytes, at: request.fileOffset, token: token)
   }
 
   /// Submits pending reads and records which pages have arrived.
@@ -196,11 +196,11 @@ final class PagedReads {
 
   /// Installs a loaded page and resumes the operations that waited for it.
   private func take(_ page: PageID) throws(BenchError) {
-    guard let (order, waited) = waiting.removeValue(forKey: page) else {
+    guard let (request, waited) = waiting.removeValue(forKey: page) else {
       preconditionFailure("a page arrived that no operation was waiting for")
     }
     pageReads += 1
-    try target.take(order, in: &frames[waited[0]])
+    try target.take(request, in: &frames[waited[0]])
     ready += waited
   }
 }

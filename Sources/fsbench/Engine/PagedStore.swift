@@ -118,9 +118,9 @@ private struct PageWriter {
   }
 
   private mutating func performAll() throws(BenchError) {
-    let orders = effects
+    let pendingEffects = effects
     effects.removeAll()
-    for order in orders { try perform(order) }
+    for effect in pendingEffects { try perform(effect) }
   }
 
   private mutating func perform(_ effect: CheckpointEffect) throws(BenchError) {

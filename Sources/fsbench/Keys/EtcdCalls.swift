@@ -41,9 +41,9 @@ final class EtcdPut: Call {
     return body.bytes(for: item)
   }
 
-  func check(_ answer: ResponseView, to item: UInt64) throws(UnexpectedResponse) {
+  func check(_ response: ResponseView, to item: UInt64) throws(UnexpectedResponse) {
     var revision: UInt64 = 0
-    try fields(try GRPC.message(of: answer)) { field throws(UnexpectedResponse) in
+    try fields(try GRPC.message(of: response)) { field throws(UnexpectedResponse) in
       guard field.number == 1, let header = field.bytes else { return }
       try fields(header) { if $0.number == 3 { revision = $0.integer ?? 0 } }
     }
@@ -66,9 +66,9 @@ final class EtcdRange: Call {
     return body.bytes(for: item)
   }
 
-  func check(_ answer: ResponseView, to item: UInt64) throws(UnexpectedResponse) {
+  func check(_ response: ResponseView, to item: UInt64) throws(UnexpectedResponse) {
     var found = 0
-    try fields(try GRPC.message(of: answer)) { field throws(UnexpectedResponse) in
+    try fields(try GRPC.message(of: response)) { field throws(UnexpectedResponse) in
       guard field.number == 2, let keyValue = field.bytes else { return }
       found += 1
       var right = 0
@@ -106,9 +106,9 @@ final class EtcdTxn: Call {
     return body.bytes
   }
 
-  func check(_ answer: ResponseView, to item: UInt64) throws(UnexpectedResponse) {
+  func check(_ response: ResponseView, to item: UInt64) throws(UnexpectedResponse) {
     var (succeeded, puts) = (false, 0)
-    try fields(try GRPC.message(of: answer)) { field in
+    try fields(try GRPC.message(of: response)) { field in
       if field.number == 2 { succeeded = field.integer == 1 }
       if field.number == 3 { puts += 1 }
     }
@@ -135,9 +135,9 @@ final class EtcdCount: Call {
     return body.bytes
   }
 
-  func check(_ answer: ResponseView, to item: UInt64) throws(UnexpectedResponse) {
+  func check(_ response: ResponseView, to item: UInt64) throws(UnexpectedResponse) {
     var count: UInt64 = 0
-    try fields(try GRPC.message(of: answer)) { if $0.number == 4 { count = $0.integer ?? 0 } }
+    try fields(try GRPC.message(of: response)) { if $0.number == 4 { count = $0.integer ?? 0 } }
     guard count >= least else { throw UnexpectedResponse("etcd holds \(count) of \(least) keys") }
   }
 }

@@ -41,10 +41,10 @@ final class EtcdSystem: LoadedSystem {
     let page = MetricsPage(try PlainHTTP.get(metricsEndpoint, "/metrics"))
     guard page.total("etcd_server_is_leader") == 1 else { throw .failed("\(endpoint) is not etcd's leader") }
     let method = task == .write ? "Put" : "Range"
-    let answers = Counter(
+    let responses = Counter(
       name: "OK responses to \(method)",
       value: page.total("grpc_server_handled_total", "grpc_method=\"\(method)\"", #"grpc_code="OK""#))
     let revision = Counter(name: "the revision", value: page.total("etcd_debugging_mvcc_current_revision"))
-    return task == .write ? [answers, revision] : [answers]
+    return task == .write ? [responses, revision] : [responses]
   }
 }

@@ -47,8 +47,8 @@ final class FileStorePut: Call {
     return body.bytes(for: item)
   }
 
-  func check(_ answer: ResponseView, to item: UInt64) throws(UnexpectedResponse) {
-    guard answer.status == 200 || answer.status == 201 else { throw answer.fault() }
+  func check(_ response: ResponseView, to item: UInt64) throws(UnexpectedResponse) {
+    guard response.status == 200 || response.status == 201 else { throw response.fault() }
   }
 }
 
@@ -68,10 +68,10 @@ final class FileStoreGet: Call {
     return UnsafeRawBufferPointer(start: nil, count: 0)
   }
 
-  func check(_ answer: ResponseView, to item: UInt64) throws(UnexpectedResponse) {
-    guard answer.status == 200 else { throw answer.fault() }
-    guard sameBytes(answer.body, row.bytes(for: item)) else {
-      throw UnexpectedResponse("wrong row: \(String(decoding: answer.body.prefix(300), as: UTF8.self))")
+  func check(_ response: ResponseView, to item: UInt64) throws(UnexpectedResponse) {
+    guard response.status == 200 else { throw response.fault() }
+    guard sameBytes(response.body, row.bytes(for: item)) else {
+      throw UnexpectedResponse("wrong row: \(String(decoding: response.body.prefix(300), as: UTF8.self))")
     }
   }
 }
@@ -107,7 +107,7 @@ final class FileStoreBatch: Call {
     return body.bytes
   }
 
-  func check(_ answer: ResponseView, to item: UInt64) throws(UnexpectedResponse) {
-    guard answer.status == 200 else { throw answer.fault() }
+  func check(_ response: ResponseView, to item: UInt64) throws(UnexpectedResponse) {
+    guard response.status == 200 else { throw response.fault() }
   }
 }

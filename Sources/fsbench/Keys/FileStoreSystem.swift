@@ -30,8 +30,8 @@ final class FileStoreSystem: LoadedSystem {
   private static func makeTable(_ table: String, _ client: Client) throws(ClientError) {
     let columns = #"[{"name":"key","type":"text"},{"name":"value","type":"text"}]"#
     let description = #"{"name":"\#(table)","columns":\#(columns),"primary_key":["key"]}"#
-    let answer = try client.send(ClientRequest(.post, "/v1/tables", body: Array(description.utf8)))
-    if let problem = answer.problem, problem.code != "table-exists" {
+    let response = try client.send(ClientRequest(.post, "/v1/tables", body: Array(description.utf8)))
+    if let problem = response.problem, problem.code != "table-exists" {
       throw .configuration("could not create table \(table): \(problem.detail)")
     }
   }
@@ -49,9 +49,9 @@ final class FileStoreSystem: LoadedSystem {
       return try ([endpoint] + followers).map { (node) throws(ClientError) in
         var configuration = client.configuration
         configuration.endpoints = [node]
-        let answer = try Client(configuration).send(ClientRequest(.get, "/metrics"))
-        guard answer.status == 200 else { throw .configuration("\(node): status \(answer.status)") }
-        return MetricsPage(String(decoding: answer.body, as: UTF8.self))
+        let response = try Client(configuration).send(ClientRequest(.get, "/metrics"))
+        guard response.status == 200 else { throw .configuration("\(node): status \(response.status)") }
+        return MetricsPage(String(decoding: response.body, as: UTF8.self))
       }
     } catch { throw .failed("metrics: \(error)") }
   }

@@ -38,16 +38,16 @@ enum GRPC {
   }
 
   /// Returns the message of a successful response: HTTP status 200 and gRPC status 0 in the trailers.
-  static func message(of answer: ResponseView) throws(UnexpectedResponse) -> UnsafeRawBufferPointer {
-    guard answer.status == 200 else { throw UnexpectedResponse("HTTP status \(answer.status)") }
-    guard let status = answer.trailer("grpc-status") else {
+  static func message(of response: ResponseView) throws(UnexpectedResponse) -> UnsafeRawBufferPointer {
+    guard response.status == 200 else { throw UnexpectedResponse("HTTP status \(response.status)") }
+    guard let status = response.trailer("grpc-status") else {
       // A trailers-only response carries its status in the headers.
-      throw UnexpectedResponse(describe(answer.header("grpc-status"), answer.header("grpc-message")))
+      throw UnexpectedResponse(describe(response.header("grpc-status"), response.header("grpc-message")))
     }
     guard status.count == 1, status[0] == 48 else {
-      throw UnexpectedResponse(describe(status, answer.trailer("grpc-message")))
+      throw UnexpectedResponse(describe(status, response.trailer("grpc-message")))
     }
-    do throws(Malformed) { return try message(in: answer.body) } catch { throw UnexpectedResponse("\(error)") }
+    do throws(Malformed) { return try message(in: response.body) } catch { throw UnexpectedResponse("\(error)") }
   }
 
   private static func describe(_ status: UnsafeRawBufferPointer?, _ message: UnsafeRawBufferPointer?) -> String {

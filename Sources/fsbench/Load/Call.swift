@@ -7,7 +7,7 @@ protocol Call: AnyObject {
   /// Fills `head` for an item and returns the body, which is valid until the next call.
   func make(_ item: UInt64, into head: HeaderBlock) -> UnsafeRawBufferPointer
   /// Throws unless the response is correct for the item.
-  func check(_ answer: ResponseView, to item: UInt64) throws(UnexpectedResponse)
+  func check(_ response: ResponseView, to item: UInt64) throws(UnexpectedResponse)
 }
 
 /// An incorrect response. The first one ends the run, because runs with errors produce no measurements.

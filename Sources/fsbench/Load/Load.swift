@@ -31,7 +31,7 @@ final class Load {
   /// The first failure. It ends the run after all completions of the current turn have been processed.
   private var failure: String?
   /// Called for each completed request.
-  var observe: ((_ arrived: Instant, _ answered: Instant) -> Void)?
+  var observe: ((_ arrived: Instant, _ respondedAt: Instant) -> Void)?
 
   /// - Parameter tls: Required for an HTTPS endpoint.
   convenience init(_ endpoint: Endpoint, tls: TLSContext?, plan: LoadPlan) throws(BenchError) {
@@ -148,7 +148,7 @@ final class Load {
     while let event = connection.http.nextEvent() {
       switch event {
       case .opened: opened += 1
-      case .http2(.response(let handle)): answered(handle, connection, call)
+      case .http2(.response(let handle)): handleResponse(handle, connection, call)
       case .http2(.failed(_, let reason)): failure = failure ?? reason.description
       case .http2(.draining): failure = failure ?? "the server is stopping"
       case .failed(let reason): failure = failure ?? reason.description
@@ -158,13 +158,15 @@ final class Load {
     }
   }
 
-  private func answered(_ handle: StreamHandle, _ connection: LoadConnection, _ call: any Call) {
-    guard let answer = connection.http.http2.response(handle) else {
+  private func handleResponse(_ handle: StreamHandle, _ connection: LoadConnection, _ call: any Call) {
+    guard let received = connection.http.http2.response(handle) else {
       preconditionFailure("an announced response must be available")
     }
     let request = connection.finish(handle)
     inFlight -= 1
-    do throws(UnexpectedResponse) { try call.check(answer, to: request.item) } catch { failure = failure ?? "\(error)" }
+    do throws(UnexpectedResponse) { try call.check(received, to: request.item) } catch {
+      failure = failure ?? "\(error)"
+    }
     connection.http.http2.release(handle)
     lastResponseAt = ring.now()
     result.add(lastResponseAt - request.arrived)

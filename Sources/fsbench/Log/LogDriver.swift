@@ -117,9 +117,9 @@ final class LogDriver {
 
   private func perform() throws(BenchError) {
     while !effects.list.isEmpty {
-      let orders = effects.list
+      let pendingEffects = effects.list
       effects.removeAll()
-      for order in orders { try perform(order) }
+      for effect in pendingEffects { try perform(effect) }
       journal.flush(at: now, into: &effects)
     }
   }
@@ -127,7 +127,7 @@ final class LogDriver {
   private func perform(_ effect: JournalEffect) throws(BenchError) {
     switch effect {
     case .write(let write): try submit(write)
-    case .prepare(let order): try prepare(order)
+    case .prepare(let work): try prepare(work)
     case .persisted(_, let id): persisted = id
     case .opened: isOpen = true
     case .failed(let fault): throw .failed("the log failed: \(fault)")
@@ -148,14 +148,14 @@ final class LogDriver {
     journal.step(.written(completion.token), at: now, into: &effects)
   }
 
-  private func prepare(_ order: SegmentPreparation) throws(BenchError) {
-    if order.isFresh {
+  private func prepare(_ work: SegmentPreparation) throws(BenchError) {
+    if work.isFresh {
       fresh += 1
-      let path = "\(directory)/\(LogFiles.name(of: order.file))"
-      try BenchError.system { () throws(SystemError) in try LogDriver.makeSegment(path, bytes: order.bytes) }
-      files[order.file] = try OpenFile(path, [.write, .direct, .durable])
+      let path = "\(directory)/\(LogFiles.name(of: work.file))"
+      try BenchError.system { () throws(SystemError) in try LogDriver.makeSegment(path, bytes: work.bytes) }
+      files[work.file] = try OpenFile(path, [.write, .direct, .durable])
     }
-    journal.step(.segmentReady(file: order.file), at: now, into: &effects)
+    journal.step(.segmentReady(file: work.file), at: now, into: &effects)
   }
 
   /// Creates a preallocated, zero-filled segment, as the server does.

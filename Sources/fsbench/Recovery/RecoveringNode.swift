@@ -35,7 +35,7 @@ final class RecoveringNode {
   private var segments: [UInt32: OpenFile] = [:]
   private var inFlight: [UInt64: Operation] = [:]
   private var lastToken: UInt64 = 0
-  private var answers: [(status: UInt16, body: [UInt8])] = []
+  private var receivedReplies: [(status: UInt16, body: [UInt8])] = []
 
   /// Finds the end of the log, reads the whole log and creates the node.
   init(_ killed: KilledNode, skipsWaits: Bool) throws(BenchError) {
@@ -110,8 +110,8 @@ final class RecoveringNode {
       id: RequestID(1), deadline: now + .seconds(60),
       operation: .get(RowPath(table: RowCommands.table, key: key), columns: nil))
     step(.requested(request))
-    try turns { !answers.isEmpty }
-    let (status, body) = answers.removeLast()
+    try turns { !receivedReplies.isEmpty }
+    let (status, body) = receivedReplies.removeLast()
     let text = String(decoding: body, as: UTF8.self)
     guard status == 200, text.contains(String(decoding: key, as: UTF8.self)) else {
       throw .failed("could not read a stored row: \(status) \(text)")
@@ -134,7 +134,7 @@ final class RecoveringNode {
   /// Waits for a completion or the next deadline.
   private func wait() throws(BenchError) {
     let isIdle = inFlight.isEmpty && events.isEmpty && node.nextDeadline > now + .milliseconds(5)
-    if isIdle, let order = unmade.popLast() { return try make(order) }
+    if isIdle, let io = unmade.popLast() { return try make(io) }
     let deadline = events.isEmpty ? node.nextDeadline : .zero
     var rest = deadline - now
     if skipsWaits, inFlight.isEmpty, deadline < .never {
@@ -158,17 +158,17 @@ final class RecoveringNode {
   private func step(_ event: NodeEvent) { node.step(event, at: now, into: &effects) }
 
   private func perform() throws(BenchError) {
-    var orders = NodeEffects()
-    swap(&orders, &effects)
-    if let failure = orders.failed { throw .failed(failure.text) }
-    for order in orders.journal { try perform(order) }
-    for order in orders.checkpoint { try perform(order) }
-    for order in orders.pageReads {
-      let memory = IOMemory(order.count)
-      let token = begin(.pageRead(order, memory))
-      ring.read(pages.file.descriptor, into: memory.buffer.bytes, at: order.fileOffset, token: token)
+    var pendingEffects = NodeEffects()
+    swap(&pendingEffects, &effects)
+    if let failure = pendingEffects.failed { throw .failed(failure.text) }
+    for io in pendingEffects.journal { try perform(io) }
+    for io in pendingEffects.checkpoint { try perform(io) }
+    for io in pendingEffects.pageReads {
+      let memory = IOMemory(io.count)
+      let token = begin(.pageRead(io, memory))
+      ring.read(pages.file.descriptor, into: memory.buffer.bytes, at: io.fileOffset, token: token)
     }
-    answers += orders.replies.map { (status: $0.reply.status, body: $0.reply.body) }
+    receivedReplies += pendingEffects.replies.map { (status: $0.reply.status, body: $0.reply.body) }
   }
 
   private func perform(_ effect: CheckpointEffect) throws(BenchError) {
@@ -183,29 +183,29 @@ final class RecoveringNode {
 
   private func perform(_ effect: JournalEffect) throws(BenchError) {
     switch effect {
-    case .write(let order):
+    case .write(let io):
       hasStarted = true
-      let descriptor = try descriptor(order.file)
-      let token = begin(.logWrite(order.id, order.count))
-      ring.write(descriptor, node.bytes(of: order), at: order.offset, token: token)
-    case .read(let order):
-      let memory = IOMemory(order.count)
-      let descriptor = try descriptor(order.file)
-      let token = begin(.logRead(order.id, memory))
-      ring.read(descriptor, into: memory.buffer.bytes, at: order.offset, token: token)
-    case .prepare(let order): if hasStarted { unmade.append(order) } else { try make(order) }
+      let descriptor = try descriptor(io.file)
+      let token = begin(.logWrite(io.id, io.count))
+      ring.write(descriptor, node.bytes(of: io), at: io.offset, token: token)
+    case .read(let io):
+      let memory = IOMemory(io.count)
+      let descriptor = try descriptor(io.file)
+      let token = begin(.logRead(io.id, memory))
+      ring.read(descriptor, into: memory.buffer.bytes, at: io.offset, token: token)
+    case .prepare(let io): if hasStarted { unmade.append(io) } else { try make(io) }
     case .remove, .persisted, .loaded, .loadFailed, .opened, .closed, .failed:
       preconditionFailure("no segment is freed, and the node consumes the journal's other effects")
     }
   }
 
-  private func make(_ order: SegmentPreparation) throws(BenchError) {
-    if order.isFresh {
+  private func make(_ io: SegmentPreparation) throws(BenchError) {
+    if io.isFresh {
       try BenchError.system { () throws(SystemError) in
-        try LogDriver.makeSegment(path(order.file), bytes: order.bytes)
+        try LogDriver.makeSegment(path(io.file), bytes: io.bytes)
       }
     }
-    events.append(.journal(.segmentReady(file: order.file)))
+    events.append(.journal(.segmentReady(file: io.file)))
   }
 
   private func begin(_ operation: Operation) -> UInt64 {
@@ -225,9 +225,9 @@ final class RecoveringNode {
     case .logRead(let id, let memory):
       try check(completion, memory.buffer.bytes.count)
       node.logRead(id, bytes: memory.buffer.readOnly, at: now, into: &effects)
-    case .pageRead(let order, let memory):
+    case .pageRead(let io, let memory):
       try check(completion, memory.buffer.bytes.count)
-      node.pageLoaded(order, bytes: memory.buffer.readOnly, at: now, into: &effects)
+      node.pageLoaded(io, bytes: memory.buffer.readOnly, at: now, into: &effects)
     }
   }
 

@@ -20,7 +20,7 @@ final class StoredRows {
   private let file: OpenFile
   private let ring: Ring
   private let buffer = AlignedBuffer(count: Store.pageBytes)
-  private var orders: [CheckpointEffect] = []
+  private var pendingEffects: [CheckpointEffect] = []
   private var isCheckpointing = false
   private var writesInFlight = 0
 
@@ -118,11 +118,11 @@ final class StoredRows {
   }
 
   private func load(_ missing: PageMissing) throws(BenchError) {
-    let order = store.pageRead(for: missing)
+    let request = store.pageRead(for: missing)
     _ = try BenchError.system { () throws(SystemError) in
-      try file.file.read(into: buffer.bytes, at: order.fileOffset)
+      try file.file.read(into: buffer.bytes, at: request.fileOffset)
     }
-    do throws(PageDamage) { try store.pageLoaded(order, buffer.readOnly) } catch {
+    do throws(PageDamage) { try store.pageLoaded(request, buffer.readOnly) } catch {
       throw .failed("a page that was just written is damaged: \(error)")
     }
   }
@@ -131,35 +131,35 @@ final class StoredRows {
 
   private func checkpoint() throws(BenchError) {
     isCheckpointing = true
-    store.beginCheckpoint(into: &orders)
+    store.beginCheckpoint(into: &pendingEffects)
     while isCheckpointing {
-      let taken = orders
-      orders.removeAll(keepingCapacity: true)
-      for order in taken { try perform(order) }
-      if orders.isEmpty, isCheckpointing { try takeWrites() }
+      let taken = pendingEffects
+      pendingEffects.removeAll(keepingCapacity: true)
+      for request in taken { try perform(request) }
+      if pendingEffects.isEmpty, isCheckpointing { try takeWrites() }
     }
   }
 
-  private func perform(_ order: CheckpointEffect) throws(BenchError) {
-    switch order {
+  private func perform(_ request: CheckpointEffect) throws(BenchError) {
+    switch request {
     case .grow(let bytes):
       try BenchError.system { () throws(SystemError) in try file.file.preallocate(bytes) }
-      store.step(.grown, into: &orders)
+      store.step(.grown, into: &pendingEffects)
     case .writePage(let page, let offset):
       writesInFlight += 1
       ring.write(file.file.descriptor, store.bytes(of: page), at: offset, token: UInt64(page.rawValue))
     case .sync:
       try BenchError.system { () throws(SystemError) in try file.file.synchronize() }
-      store.step(.synced, into: &orders)
-    case .awaitLog: store.step(.logDurable, into: &orders)
+      store.step(.synced, into: &pendingEffects)
+    case .awaitLog: store.step(.logDurable, into: &pendingEffects)
     case .writeSuperblock(let page, let offset):
       try BenchError.system { () throws(SystemError) in
         try file.file.write(store.bytes(of: page), at: offset)
         try file.file.synchronize()
       }
-      store.step(.superblockWritten, into: &orders)
+      store.step(.superblockWritten, into: &pendingEffects)
     case .finished: isCheckpointing = false
-    case .shrink, .awaitDiskSpace, .failed: throw .failed("not enough disk space for the rows: \(order)")
+    case .shrink, .awaitDiskSpace, .failed: throw .failed("not enough disk space for the rows: \(request)")
     }
   }
 
@@ -170,7 +170,7 @@ final class StoredRows {
       guard completion.result == Int32(Store.pageBytes) else {
         throw .failed("a page cannot be written: \(systemText(completion.code))")
       }
-      store.step(.written(PageID(UInt32(completion.token))), into: &orders)
+      store.step(.written(PageID(UInt32(completion.token))), into: &pendingEffects)
     }
   }
 }

@@ -35,9 +35,9 @@ extension Client {
   /// table may not have a leader yet.
   func findLeader(of table: String) throws(ClientError) -> TableLeader {
     for _ in 0..<100 {
-      let answer = try send(ClientRequest(.get, "/v1/shards?table=\(table)"))
-      guard answer.status == 200 else { throw .configuration("/v1/shards?table=\(table): status \(answer.status)") }
-      let list = try? JSONDecoder().decode(Shards.self, from: Data(answer.body))
+      let response = try send(ClientRequest(.get, "/v1/shards?table=\(table)"))
+      guard response.status == 200 else { throw .configuration("/v1/shards?table=\(table): status \(response.status)") }
+      let list = try? JSONDecoder().decode(Shards.self, from: Data(response.body))
       if let list, let shard = list.shards.first, let leader = shard.leader, let found = endpoint(of: leader, list) {
         let others = shard.replicas.filter { $0.role == "voter" && $0.node != leader }.map(\.node)
         let followers = others.compactMap { node in endpoint(of: node, list).map { (node, $0) } }
@@ -51,9 +51,9 @@ extension Client {
   /// Returns the leader of each table's first shard. Retries like `findLeader`.
   func findLeaders(of tables: [String]) throws(ClientError) -> [Endpoint] {
     for _ in 0..<100 {
-      let answer = try send(ClientRequest(.get, "/v1/shards"))
-      guard answer.status == 200, let list = try? JSONDecoder().decode(Shards.self, from: Data(answer.body)) else {
-        throw .configuration("/v1/shards: status \(answer.status)")
+      let response = try send(ClientRequest(.get, "/v1/shards"))
+      guard response.status == 200, let list = try? JSONDecoder().decode(Shards.self, from: Data(response.body)) else {
+        throw .configuration("/v1/shards: status \(response.status)")
       }
       let shards = Dictionary(list.shards.map { ($0.table, $0) }) { first, _ in first }
       let found = tables.compactMap { shards[$0]?.leader.flatMap { endpoint(of: $0, list) } }

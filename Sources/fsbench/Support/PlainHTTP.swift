@@ -36,8 +36,8 @@ enum PlainHTTP {
   }
 
   /// Returns the body of a response with status 200, or nil.
-  static func body(of answer: [UInt8]) -> String? {
-    let text = String(decoding: answer, as: UTF8.self)
+  static func body(of response: [UInt8]) -> String? {
+    let text = String(decoding: response, as: UTF8.self)
     guard text.prefix(12).hasSuffix(" 200"), let head = text.range(of: "\r\n\r\n") else { return nil }
     return String(text[head.upperBound...])
   }

@@ -42,9 +42,9 @@ final class CreateTable: Call {
     return bodies[item]
   }
 
-  func check(_ answer: ResponseView, to item: UInt64) throws(UnexpectedResponse) {
-    guard answer.status != 201, answer.status != 409 else { return }
-    throw UnexpectedResponse("status \(answer.status): \(String(decoding: answer.body.prefix(300), as: UTF8.self))")
+  func check(_ response: ResponseView, to item: UInt64) throws(UnexpectedResponse) {
+    guard response.status != 201, response.status != 409 else { return }
+    throw UnexpectedResponse("status \(response.status): \(String(decoding: response.body.prefix(300), as: UTF8.self))")
   }
 }
 
@@ -66,8 +66,8 @@ final class PutIntoTable: Call {
     return ("{}" as StaticString).bytes
   }
 
-  func check(_ answer: ResponseView, to item: UInt64) throws(UnexpectedResponse) {
-    guard answer.status != 200, answer.status != 201 else { return }
-    throw UnexpectedResponse("status \(answer.status): \(String(decoding: answer.body.prefix(300), as: UTF8.self))")
+  func check(_ response: ResponseView, to item: UInt64) throws(UnexpectedResponse) {
+    guard response.status != 200, response.status != 201 else { return }
+    throw UnexpectedResponse("status \(response.status): \(String(decoding: response.body.prefix(300), as: UTF8.self))")
   }
 }

@@ -27,10 +27,10 @@ struct Dump: ParsableCommand {
     guard result.damage.isEmpty else {
       for line in result.damage { Console.note(line) }
       throw .failed(
-        "dump is incomplete: \(Humane.count(result.rows, "row")) printed, \(Humane.count(result.damage.count, "error"))",
+        "dump is incomplete: \(Pretty.count(result.rows, "row")) printed, \(Pretty.count(result.damage.count, "error"))",
         next: "See `fscluster verify --data \(stopped.data)`. Other nodes have the missing rows.")
     }
-    Console.note("\(Humane.count(result.rows, "row")) from checkpoint \(result.epoch)")
+    Console.note("\(Pretty.count(result.rows, "row")) from checkpoint \(result.epoch)")
     for line in result.logNotes { Console.note(line) }
   }
 }

@@ -62,7 +62,7 @@ struct Export: ParsableCommand {
     let text =
       json
       ? Console.json(summary)
-      : "\(table): \(Humane.count(summary.rows, "row")) exported in \(Humane.seconds(summary.seconds))"
+      : "\(table): \(Pretty.count(summary.rows, "row")) exported in \(Pretty.seconds(summary.seconds))"
     if output.isStandardOutput { Console.note(text) } else { Console.out(text) }
   }
 

@@ -78,7 +78,7 @@ struct Import: ParsableCommand {
     var target = try fetchTable(cluster)
     if target == nil, create {
       try createTable(cluster, from: source, options: options)
-      // What an earlier run imported is gone with its table.
+      // The rows of an earlier run were dropped with their table, so there is nothing to resume.
       (target, earlier) = (try fetchTable(cluster), nil)
     }
     guard let target else {
@@ -116,7 +116,7 @@ struct Import: ParsableCommand {
 
   private func interrupted(_ error: CommandError, _ summary: ImportSummary, canResume: Bool) -> CommandError {
     var error = error
-    error.message = "after \(Humane.count(summary.acknowledged, "row")): \(error.message)"
+    error.message = "after \(Pretty.count(summary.acknowledged, "row")): \(error.message)"
     if canResume {
       let advice = "Acknowledged rows are kept; continue with --resume."
       error.next = error.next.map { "\($0) \(advice)" } ?? advice
@@ -168,7 +168,7 @@ struct Import: ParsableCommand {
     let keyNames = try ColumnNames(list: key ?? "", option: "--key")
     let (columns, key) = try source.inferSchema(options: options).schema(key: keyNames)
     let rows = columns.map { [$0.name, $0.type.name, $0.isKey ? "key" : "nullable", $0.note.map { "(\($0))" } ?? ""] }
-    Console.note((["Inferred schema of \(table):"] + Humane.table(rows)).joined(separator: "\n  "))
+    Console.note((["Inferred schema of \(table):"] + Pretty.table(rows)).joined(separator: "\n  "))
     let shape = TableShape(
       name: table, columns: columns.map { .init(name: $0.name, type: $0.type.name, nullable: !$0.isKey) },
       primaryKey: key)
@@ -179,7 +179,7 @@ struct Import: ParsableCommand {
     Console.out(json ? Console.json(summary) : summary.line)
     guard summary.rejected > 0 else { return }
     throw .failed(
-      "\(Humane.count(summary.rejected, "row")) rejected",
+      "\(Pretty.count(summary.rejected, "row")) rejected",
       next: rejects.map { "They are in \($0): correct them there and import that file." }
         ?? "Correct them and import the file again; --rejects FILE collects them.")
   }

@@ -19,7 +19,7 @@ struct Inspect: ParsableCommand {
     }
     guard report.damage.isEmpty else {
       throw .failed(
-        "data is damaged at \(Humane.count(report.damage.count, "location"))",
+        "data is damaged at \(Pretty.count(report.damage.count, "location"))",
         next: "Make a copy of the data directory before you try to repair it.")
     }
   }

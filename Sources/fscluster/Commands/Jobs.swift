@@ -18,7 +18,7 @@ struct Jobs: ParsableCommand {
       if json { return Console.out(Console.json(["jobs": jobs])) }
       if jobs.isEmpty { return Console.out(ended ? "No finished jobs." : "No running jobs.") }
       let rows = jobs.map { [String($0.id), $0.kind, $0.state, $0.subject, $0.reason] }
-      for line in Humane.table([["job", "kind", "state", "target", "reason"]] + rows, right: [0]) { Console.out(line) }
+      for line in Pretty.table([["job", "kind", "state", "target", "reason"]] + rows, right: [0]) { Console.out(line) }
     }
   }
 

@@ -57,7 +57,7 @@ struct Join: ParsableCommand {
       let (joined, jobs) = try joiner.join(within: wait.seconds)
       show(joined)
       guard until == .balanced, let jobs else { return }
-      return try joiner.connect().waitForBalance(with: joined.node, asking: jobs, until: deadline)
+      return try joiner.connect().waitForBalance(with: joined.node, polling: jobs, until: deadline)
     }
     let directory = try ClusterDirectory.named(local.directory)
     let joiner = try Joiner(directory, name: name, address: address)
@@ -74,7 +74,7 @@ struct Join: ParsableCommand {
         member: "voter"))
     guard until == .balanced else { return }
     try joiner.members.cluster.waitForBalance(
-      with: entered.node, asking: ClientRequest(.get, "/v1/jobs"), until: deadline)
+      with: entered.node, polling: ClientRequest(.get, "/v1/jobs"), until: deadline)
   }
 
   private func prepared(_ joiner: Joiner) throws(CommandError) -> Joined {

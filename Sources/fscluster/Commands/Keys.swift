@@ -124,6 +124,6 @@ struct NodeKeys: Codable, Equatable {
     guard let last = keys.last else { return "\(node)  not encrypted" }
     let masters = Set(keys.map(\.master)).sorted().joined(separator: ", ")
     let now = plain ? "writing unencrypted" : "writing with data key \(last.id)"
-    return "\(node)  \(now)  (\(Humane.count(keys.count, "data key")), wrapped by master key \(masters))"
+    return "\(node)  \(now)  (\(Pretty.count(keys.count, "data key")), wrapped by master key \(masters))"
   }
 }

@@ -57,10 +57,10 @@ struct MembersCommand: ParsableCommand {
   static func lines(_ view: MembershipView) -> [String] {
     var table = [["node", "address", "state", "member", "entries behind"]]
     for node in view.nodes {
-      let behind = view.entriesBehind(node.id).map { Humane.count(Int($0)) } ?? "-"
+      let behind = view.entriesBehind(node.id).map { Pretty.count(Int($0)) } ?? "-"
       table.append([node.id, node.address, node.state, node.member ?? "-", behind])
     }
-    return Humane.table(table, right: [4]) + ["", describe(view.change)]
+    return Pretty.table(table, right: [4]) + ["", describe(view.change)]
   }
 
   /// Describes a membership change for the operator.
@@ -70,7 +70,7 @@ struct MembersCommand: ParsableCommand {
     let state =
       switch change.state {
       case "joint": "in joint consensus"
-      case "tables": "\(Humane.count(Int(change.tablesLeft ?? 0), "shard")) left to move"
+      case "tables": "\(Pretty.count(Int(change.tablesLeft ?? 0), "shard")) left to move"
       default: "joining nodes are catching up"
       }
     return "A membership change is in progress (new voters: \(voters)): \(state)."

@@ -73,7 +73,7 @@ struct Recover: ParsableCommand {
       if left.shards.isEmpty, left.lost.isEmpty, replicas.allSatisfy({ $0.leader != nil }) { return }
       guard Monotonic.now() < end else {
         throw .failed(
-          "not all shards have a leader after \(Humane.seconds(Self.timeoutSeconds))",
+          "not all shards have a leader after \(Pretty.seconds(Self.timeoutSeconds))",
           next:
             "All survivors must be running and connected (`fscluster status`). Save the report and retry.")
       }
@@ -115,9 +115,9 @@ struct RecoveryReport: Codable {
       ["\($0.id)", $0.table ?? ($0.id == 1 ? "(catalog)" : "(new)"), $0.preservedThrough, "\($0.uncertainEntries)"]
     }
     return ["survivors: \(survivors.joined(separator: ", ")); lost: \(lost.joined(separator: ", "))", ""]
-      + Humane.table([["shard", "table", "kept through", "uncertain entries"]] + rows, right: [0, 2, 3])
+      + Pretty.table([["shard", "table", "preserved through", "uncertain entries"]] + rows, right: [0, 2, 3])
       + [
-        "", "Writes with an etag up to `kept through` survive. Later writes may be lost, even if acknowledged.",
+        "", "Writes with an etag up to `preserved through` survive. Later writes may be lost, even if acknowledged.",
       ]
   }
 }

@@ -62,12 +62,12 @@ struct Remove: ParsableCommand {
     if json { return Console.out(Console.json(plan)) }
     for line in ShardLine.table(shards) + [""] { Console.out(line) }
     Console.out(
-      "\(Humane.count(shards.count, "shard")) with \(Humane.bytes(bytes)) of rows would move off \(node). Nothing was changed."
+      "\(Pretty.count(shards.count, "shard")) with \(Pretty.bytes(bytes)) of rows would move off \(node). Nothing was changed."
     )
     Console.out("Each shard is copied to a member without a replica of it. If there is none, it loses a replica.")
     if !stuck.isEmpty { Console.out("No available member can take shards \(stuck). See `fscluster status`.") }
     Console.out(
-      "Estimated transfer time from one node at the default catch-up-rate: \(Humane.seconds(seconds))."
+      "Estimated transfer time from one node at the default catch-up-rate: \(Pretty.seconds(seconds))."
     )
   }
 }
@@ -111,7 +111,7 @@ struct MemberConnection {
     let voters = try members.fetchView().voters.count
     guard voters < 3 else { return }
     Console.note(
-      "warning: \(Humane.count(voters, "voter")) left, so no node failure is tolerated. Add one with `fscluster join`."
+      "warning: \(Pretty.count(voters, "voter")) left, so no node failure is tolerated. Add one with `fscluster join`."
     )
   }
 }

@@ -94,13 +94,13 @@ struct PinnedSnapshots: Codable, Equatable {
   }
 
   var lines: [String] {
-    let sum = "\(Humane.count(Int(retainedVersions), "old row version")) retained: \(Humane.bytes(retainedBytes))"
+    let sum = "\(Pretty.count(Int(retainedVersions), "old row version")) retained: \(Pretty.bytes(retainedBytes))"
     guard !snapshots.isEmpty else { return ["No pinned snapshots.", sum] }
     var table = [["snapshot", "owner", "age", "expires in"]]
     for one in snapshots {
-      let times = [one.ageSeconds, one.expiresInSeconds].map { Humane.seconds(Double($0)) }
+      let times = [one.ageSeconds, one.expiresInSeconds].map { Pretty.seconds(Double($0)) }
       table.append([one.snapshot, one.owner] + times)
     }
-    return Humane.table(table, right: [0, 2, 3]) + ["", sum]
+    return Pretty.table(table, right: [0, 2, 3]) + ["", sum]
   }
 }

@@ -10,7 +10,7 @@ struct Status: ParsableCommand {
     abstract: "Show problems, health and nodes. Exits with 3 if the cluster is degraded or unavailable.",
     discussion: """
       A node that does not respond to its peers is probed from this machine. It is "stopped" if the connection is \
-      refused or its local process has exited, "unreachable" if its host does not answer, and "unresponsive" if it \
+      refused or its local process has exited, "unreachable" if its host does not respond, and "unresponsive" if it \
       is running.
       """)
 

@@ -23,7 +23,7 @@ struct Verify: ParsableCommand {
     }
     guard result.isSound else {
       throw .failed(
-        "verification found \(Humane.count(result.findings.count, "problem"))",
+        "verification found \(Pretty.count(result.findings.count, "problem"))",
         next: "Make a copy of the data directory before you try to repair it.")
     }
   }

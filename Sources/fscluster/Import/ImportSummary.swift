@@ -28,12 +28,12 @@ struct ImportSummary: Codable, Equatable {
 
   var line: String {
     let rate = seconds > 0 ? Int(Double(acknowledged) / seconds) : 0
-    var text = "\(table): \(Humane.count(acknowledged, "row")) acknowledged in \(Humane.seconds(seconds))"
-    text += " (\(Humane.count(rate)) rows/s)"
-    if acknowledgedBefore > 0 { text += ", \(Humane.count(acknowledgedBefore)) before" }
-    if rejected > 0 { text += ", \(Humane.count(rejected)) of \(Humane.count(read)) rejected" }
-    if replaced > 0 { text += ", \(Humane.count(replaced)) replaced a row with the same key" }
-    if lossyValues > 0 { text += ", \(Humane.count(lossyValues, "value")) converted with loss" }
+    var text = "\(table): \(Pretty.count(acknowledged, "row")) acknowledged in \(Pretty.seconds(seconds))"
+    text += " (\(Pretty.count(rate)) rows/s)"
+    if acknowledgedBefore > 0 { text += ", \(Pretty.count(acknowledgedBefore)) before" }
+    if rejected > 0 { text += ", \(Pretty.count(rejected)) of \(Pretty.count(read)) rejected" }
+    if replaced > 0 { text += ", \(Pretty.count(replaced)) replaced a row with the same key" }
+    if lossyValues > 0 { text += ", \(Pretty.count(lossyValues, "value")) converted with loss" }
     return text
   }
 }

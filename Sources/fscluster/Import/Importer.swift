@@ -4,7 +4,7 @@ import FSTables
 import FileStoreClient
 import Foundation
 
-/// What an import needs from a client. Tests substitute a fake server.
+/// The client interface that an import needs. Tests substitute a fake server.
 protocol ImportClient: AnyObject {
   func submit(_ request: ClientRequest, _ completion: @escaping (Result<ClientResponse, ClientError>) -> Void)
   func turn() throws(ClientError)

@@ -57,7 +57,7 @@ extension StoppedData {
       else {
         return nil
       }
-      return "shard \(shard.id.rawValue) of table \(Humane.printable(name)) is not on this node; dump another node too"
+      return "shard \(shard.id.rawValue) of table \(Pretty.printable(name)) is not on this node; dump another node too"
     }
   }
 

@@ -56,7 +56,7 @@ struct InspectReport: Codable {
     var records: [String]
   }
 
-  /// What recovery would find if the node started now.
+  /// The state that recovery would find if the node started now.
   struct Log: Codable {
     /// Where the last crash tore a write. No acknowledged write was lost there.
     var tornTail: String?
@@ -247,7 +247,7 @@ extension InspectReport {
     let name =
       id.isIncoming ? "snapshot of shard \(shard.shard & ~(1 << 63)), not yet installed" : "shard \(shard.shard)"
     return [
-      "\(name): \(shard.rows) entries, \(Humane.bytes(shard.bytes)), tree of height \(shard.height)",
+      "\(name): \(shard.rows) entries, \(Pretty.bytes(shard.bytes)), tree of height \(shard.height)",
       "  applied index \(shard.appliedIndex ?? 0) of term \(shard.appliedTerm ?? 0), state hash \(shard.stateHash ?? "-")",
       "  at the checkpoint: term \(shard.term ?? 0), vote \(shard.vote ?? "none"), "
         + "voters \((shard.voters ?? []).joined(separator: ", "))",
@@ -256,10 +256,10 @@ extension InspectReport {
 
   private var logLines: [String] {
     guard !segments.isEmpty else { return ["log: no segments"] }
-    var lines = ["log: \(segments.count) segments, \(Humane.bytes(segments.reduce(0) { $0 + $1.bytes }))"]
+    var lines = ["log: \(segments.count) segments, \(Pretty.bytes(segments.reduce(0) { $0 + $1.bytes }))"]
     for segment in segments {
       let range = segment.firstSequence.map { "sequences \($0) to \(segment.lastSequence ?? $0)" } ?? "empty"
-      lines.append("  \(segment.file)  \(Humane.bytes(segment.bytes))  \(segment.blocks) blocks  \(range)")
+      lines.append("  \(segment.file)  \(Pretty.bytes(segment.bytes))  \(segment.blocks) blocks  \(range)")
       for offset in segment.broken { lines.append("    offset \(offset)  incomplete block") }
       for block in segment.list ?? [] {
         lines.append(

@@ -41,9 +41,9 @@ struct Verification: Codable {
     if let identity {
       lines.append("cluster \(identity.cluster)  node \(identity.node)  incarnation \(identity.incarnation)")
     }
-    lines.append("checkpoints \(epochs.map(String.init).joined(separator: ", ")): \(Humane.count(pages, "page")), ")
+    lines.append("checkpoints \(epochs.map(String.init).joined(separator: ", ")): \(Pretty.count(pages, "page")), ")
     lines[lines.count - 1] += "\(entries) entries"
-    lines.append("log: \(Humane.count(segments, "segment")), \(Humane.count(Int(blocks), "block"))")
+    lines.append("log: \(Pretty.count(segments, "segment")), \(Pretty.count(Int(blocks), "block"))")
     if let tornTail { lines.append("torn write from the last crash at \(tornTail); no acknowledged data was lost") }
     return lines + notes + (isSound ? ["No problems found."] : ["Problems:"] + findings.map { "- " + $0.line })
   }

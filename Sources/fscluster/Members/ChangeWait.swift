@@ -35,7 +35,7 @@ struct ChangeWait {
         return
       case .success(let view):
         let seconds = view.change?.tablesLeft.flatMap { forecast.secondsLeft($0, at: Monotonic.now()) }
-        state = describe(view) + (seconds.map { ", about \(Humane.seconds($0)) left" } ?? "")
+        state = describe(view) + (seconds.map { ", about \(Pretty.seconds($0)) left" } ?? "")
       case .failure(let error): state = error.message
       }
       ticker.show(state)
@@ -54,14 +54,14 @@ struct ChangeWait {
     guard let change = view.change else { return "the change has started" }
     if change.state == "joint" { return "in joint consensus" }
     if change.isDecided {
-      return change.obstacle ?? "\(Humane.count(Int(change.tablesLeft ?? 0), "shard")) left to move"
+      return change.obstacle ?? "\(Pretty.count(Int(change.tablesLeft ?? 0), "shard")) left to move"
     }
     guard let node = request.add else { return "waiting for the other nodes" }
     if let snapshot = try? members.limits(of: node).first(where: { $0.contains("receiving a snapshot") }) {
       return snapshot
     }
     guard let behind = view.entriesBehind(node) else { return "\(node) is not responding" }
-    return "\(node) is catching up, \(Humane.count(Int(behind))) log entries behind"
+    return "\(node) is catching up, \(Pretty.count(Int(behind))) log entries behind"
   }
 
   private var cancelledError: CommandError {
@@ -72,7 +72,7 @@ struct ChangeWait {
 
   private func timeoutError(_ state: String) -> CommandError {
     .failed(
-      "the membership change did not finish after \(Humane.seconds(seconds)): \(state)",
+      "the membership change did not finish after \(Pretty.seconds(seconds)): \(state)",
       next: "It continues in the background: see `fscluster status`, or rerun this command to keep waiting. "
         + "`fscluster members --cancel` cancels it, unless only shard moves remain.")
   }

@@ -52,10 +52,10 @@ struct Members {
     let response = try cluster.send(request)
     let list = try Cluster.decode(NodeList.self, response.body, of: request.path)
     let address = cluster.client.configuration.endpoints[response.endpoint].description
-    let asked = list.nodes.first { $0.address == address }
+    let contacted = list.nodes.first { $0.address == address }
     return (
-      MembershipView(nodes: list.nodes, change: list.change, index: asked?.appliedIndex),
-      asked.map { $0.member == nil } ?? false
+      MembershipView(nodes: list.nodes, change: list.change, index: contacted?.appliedIndex),
+      contacted.map { $0.member == nil } ?? false
     )
   }
 

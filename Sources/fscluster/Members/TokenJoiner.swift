@@ -77,8 +77,8 @@ struct TokenJoiner {
     }
     guard free >= Self.diskBytesMin else {
       throw .usage(
-        "\(place) has only \(Humane.bytes(free)) free",
-        next: "A node needs \(Humane.bytes(Self.diskBytesMin)) for its log, in addition to its data.")
+        "\(place) has only \(Pretty.bytes(free)) free",
+        next: "A node needs \(Pretty.bytes(Self.diskBytesMin)) for its log, in addition to its data.")
     }
   }
 
@@ -110,7 +110,7 @@ struct TokenJoiner {
     if heard.member == nil { try enter(joined, cluster, within: seconds) }
     guard try joinStatus(cluster, within: seconds, where: { $0.member == "voter" }) != nil else {
       throw .failed(
-        "\(joined.node) is not a voter after \(Humane.seconds(seconds))",
+        "\(joined.node) is not a voter after \(Pretty.seconds(seconds))",
         next: "The join continues in the background: see `fscluster members`, or rerun this command to wait.")
     }
     let jobs = try? authorizedRequest("/jobs", by: joined.directory)

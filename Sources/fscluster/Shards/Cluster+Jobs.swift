@@ -42,7 +42,7 @@ extension Cluster {
       ticker.show("job \(job.id): \(state)")
       guard Monotonic.now() < deadline else {
         throw .failed(
-          "job \(job.id) did not finish after \(Humane.seconds(seconds)): \(state)",
+          "job \(job.id) did not finish after \(Pretty.seconds(seconds)): \(state)",
           next:
             "It continues in the background. See `fscluster jobs explain \(job.id)` or `fscluster jobs cancel \(job.id)`."
         )
@@ -53,7 +53,7 @@ extension Cluster {
 
   /// Waits until the cluster is balanced and `node` is responsive. `request` must list the running jobs, and `deadline`
   /// is a `Monotonic` time.
-  func waitForBalance(with node: String, asking request: ClientRequest, until deadline: Double) throws(CommandError) {
+  func waitForBalance(with node: String, polling request: ClientRequest, until deadline: Double) throws(CommandError) {
     var (ticker, request) = (Ticker(), request)
     defer { ticker.clear() }
     request.timeoutMilliseconds = 5000

@@ -25,7 +25,7 @@ struct RunningJobs: Codable {
     let moves = jobs.filter { $0.kind == "move" || $0.kind == "leader" }
     guard let oldest = moves.first else { return balanced ? "nothing to move" : "shards are about to move" }
     let obstacle = oldest.waitsFor.map { ", job \(oldest.id) is waiting for \($0)" } ?? ""
-    return "\(Humane.count(moves.count, "move")) in progress\(obstacle)"
+    return "\(Pretty.count(moves.count, "move")) in progress\(obstacle)"
   }
 }
 
@@ -39,7 +39,7 @@ struct JobInfo: Codable {
   var nodes: [String]
   /// Why the job was started and, if it was cancelled, why.
   var reason: String
-  /// What the job is waiting for; nil once it has ended.
+  /// The condition that the job is waiting for; nil once the job has ended.
   var waitsFor: String?
 
   enum CodingKeys: String, CodingKey {

@@ -42,13 +42,13 @@ struct ShardLine: Encodable {
 
   static func table(_ shards: [ShardLine]) -> [String] {
     let head = ["shard", "table", "start", "leader", "replicas", "bytes", "requests/s", "note"]
-    return Humane.table([head] + shards.map(\.cells), right: [0, 5, 6])
+    return Pretty.table([head] + shards.map(\.cells), right: [0, 5, 6])
   }
 
   private var cells: [String] {
     let nodes = replicas?.map { $0.role == "voter" ? $0.node : "(\($0.node))" }.joined(separator: ",") ?? "unknown"
-    let size = bytes.map(Humane.bytes) ?? "-"
-    let load = requestsPerSecond.map { Humane.count(Int(clamping: $0)) } ?? "-"
+    let size = bytes.map(Pretty.bytes) ?? "-"
+    let load = requestsPerSecond.map { Pretty.count(Int(clamping: $0)) } ?? "-"
     return [String(id), table, start ?? "-", leader ?? "-", nodes, size, load, note ?? ""]
   }
 }

@@ -62,7 +62,7 @@ enum Console {
 }
 
 /// Formats numbers, durations and tables for people.
-enum Humane {
+enum Pretty {
   /// Formats `1234567` as `1 234 567`.
   static func count(_ number: Int) -> String {
     let digits = String(number.magnitude)

@@ -40,10 +40,10 @@ struct Progress {
   }
 
   func line(count: Int, share: Double?, now: Double, width: Int) -> String {
-    var facts = "\(Humane.count(count)) \(unit)  \(Humane.count(Int(rate(now, count)))) \(unit)/s"
+    var facts = "\(Pretty.count(count)) \(unit)  \(Pretty.count(Int(rate(now, count)))) \(unit)/s"
     guard let share else { return "\(title)  \(facts)" }
     let elapsed = now - started
-    if share > 0.01, share < 1 { facts += "  \(Humane.seconds(elapsed / share * (1 - share))) left" }
+    if share > 0.01, share < 1 { facts += "  \(Pretty.seconds(elapsed / share * (1 - share))) left" }
     let percent = "\(Int(share * 100)) %"
     let barWidth = min(40, width - title.count - facts.count - percent.count - 10)
     guard isTerminal, barWidth >= 8 else { return "\(title)  \(percent)  \(facts)" }

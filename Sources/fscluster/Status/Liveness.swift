@@ -6,7 +6,7 @@ import Foundation
 enum PortProbe: Equatable {
   case accepted
   case refused
-  /// The attempt timed out, or failed without an answer from the host.
+  /// The attempt timed out, or failed without a response from the host.
   case failed(reason: String)
 
   /// Probes `HOST:PORT` addresses concurrently, and returns one result per address.
@@ -65,13 +65,13 @@ struct Liveness: Encodable, Equatable {
   enum State: String, Encodable {
     /// No process is serving the node's address.
     case stopped
-    /// The node's host does not answer, so the node may or may not be running.
+    /// The node's host does not respond, so the node may or may not be running.
     case unreachable
     /// The node is running, but it is starting, hung or partitioned from its peers.
     case unresponsive
   }
 
-  /// What the node's pid file shows. It is `unknown` without a local pid file.
+  /// The process state according to the node's pid file; `unknown` without a local pid file.
   enum LocalProcess { case unknown, running, exited }
 
   var state: State

@@ -55,19 +55,19 @@ struct StatusReport {
     if all.isEmpty { return ["No problems detected."] }
     let count = verbose ? all.count : min(all.count, Self.problemsMax)
     var result = ["Problems:"]
-    for problem in all.prefix(count) { result.append("- " + Humane.printable(problem)) }
+    for problem in all.prefix(count) { result.append("- " + Pretty.printable(problem)) }
     if count < all.count { result.append(Self.omitted(all.count - count)) }
     return result
   }
 
-  private static func omitted(_ count: Int) -> String { "… and \(Humane.count(count)) more (--verbose shows all)" }
+  private static func omitted(_ count: Int) -> String { "… and \(Pretty.count(count)) more (--verbose shows all)" }
 
   // MARK: Summary
 
   private var health: String {
     if cluster.health == "down" { return "unavailable: no leader has a quorum" }
     if cluster.failuresTolerated < 1 { return "\(cluster.health), cannot tolerate a node failure" }
-    return "\(cluster.health), tolerates \(Humane.count(cluster.failuresTolerated, "node failure"))"
+    return "\(cluster.health), tolerates \(Pretty.count(cluster.failuresTolerated, "node failure"))"
   }
 
   private func overview(verbose: Bool) -> [String] {
@@ -96,9 +96,9 @@ struct StatusReport {
       shards.insert(replica.shard)
       if replica.role == "leader" { led.insert(replica.shard) }
     }
-    let counts = "\(Humane.count(shards.count, "shard")), \(Humane.count(replicas.count, "replica")) online"
+    let counts = "\(Pretty.count(shards.count, "shard")), \(Pretty.count(replicas.count, "replica")) online"
     let leaderless = shards.count - led.count
-    return leaderless == 0 ? counts : "\(counts), \(Humane.count(leaderless, "shard")) without a leader"
+    return leaderless == 0 ? counts : "\(counts), \(Pretty.count(leaderless, "shard")) without a leader"
   }
 
   private func displayState(of node: NodeList.Node) -> String {
@@ -124,14 +124,14 @@ struct StatusReport {
       let log = Self.size(node.replicas.first?.logBytes)
       table.append([node.id, node.address, displayState(of: node), member, leads, data, log])
     }
-    var result = Humane.table(table, right: [5, 6])
+    var result = Pretty.table(table, right: [5, 6])
     if shown.count < nodes.count { result.append(Self.omitted(nodes.count - shown.count)) }
     return result
   }
 
   private static func size(_ bytes: UInt64?) -> String {
     guard let bytes else { return "-" }
-    return Humane.bytes(bytes)
+    return Pretty.bytes(bytes)
   }
 
   // MARK: Details
@@ -143,7 +143,7 @@ struct StatusReport {
       for replica in node.replicas {
         let name: String = replica.table ?? "(system)"
         let hash: String = replica.stateHash ?? "-"
-        let rows: String = replica.rows.map { Humane.count(Int(clamping: $0)) } ?? "-"
+        let rows: String = replica.rows.map { Pretty.count(Int(clamping: $0)) } ?? "-"
         let row: [String] = [
           "\(replica.shard)", name, node.id, replica.role, "\(replica.term)", "\(replica.appliedIndex)", hash, rows,
         ]
@@ -152,38 +152,38 @@ struct StatusReport {
     }
     var table = [["shard", "table", "node", "role", "term", "applied", "state hash", "rows"]]
     for shard in rowsByShard.keys.sorted() { table.append(contentsOf: rowsByShard[shard, default: []]) }
-    return Humane.table(table, right: [0, 4, 5, 7])
+    return Pretty.table(table, right: [0, 4, 5, 7])
   }
 
   private func diskTable() -> [String] {
     var table = [["disk", "data", "garbage", "free", "log", "limit"]]
     for node in nodes {
       guard let disk = node.disk else { continue }
-      let bytes = [disk.data, disk.garbage, disk.free, disk.log].map(Humane.bytes)
-      table.append([node.id] + bytes + [disk.limit.map(Humane.bytes) ?? "none"])
+      let bytes = [disk.data, disk.garbage, disk.free, disk.log].map(Pretty.bytes)
+      table.append([node.id] + bytes + [disk.limit.map(Pretty.bytes) ?? "none"])
     }
-    return table.count > 1 ? Humane.table(table, right: [1, 2, 3, 4, 5]) : []
+    return table.count > 1 ? Pretty.table(table, right: [1, 2, 3, 4, 5]) : []
   }
 
   private func scrubTable() -> [String] {
     var table = [["scrub", "state", "done", "passes", "last finished", "damage found", "rewritten"]]
     for node in nodes {
       guard let scrub = node.scrub else { continue }
-      let last = scrub.finishedSecondsAgo.map { Humane.seconds(Double($0)) + " ago" } ?? "-"
+      let last = scrub.finishedSecondsAgo.map { Pretty.seconds(Double($0)) + " ago" } ?? "-"
       table.append([
         node.id, scrub.state, scrub.percent.map { "\($0) %" } ?? "-", String(scrub.passes), last,
         String(scrub.damageFound), String(scrub.damageRewritten),
       ])
     }
-    return table.count > 1 ? Humane.table(table, right: [2, 3, 4, 5, 6]) : []
+    return table.count > 1 ? Pretty.table(table, right: [2, 3, 4, 5, 6]) : []
   }
 
   private func memoryTable() -> [String] {
     var table = [["memory", "resident", "budget"]]
     for node in nodes {
       guard let memory = node.memory else { continue }
-      table.append([node.id, Humane.bytes(memory.resident), Humane.bytes(memory.budget)])
+      table.append([node.id, Pretty.bytes(memory.resident), Pretty.bytes(memory.budget)])
     }
-    return table.count > 1 ? Humane.table(table, right: [1, 2]) : []
+    return table.count > 1 ? Pretty.table(table, right: [1, 2]) : []
   }
 }

@@ -3,7 +3,7 @@ import FSPrimitives
 import FSTransport
 import Glibc
 
-/// Authenticated GETs over HTTP/2, from socket to socket. Covers the turn that receives and answers the requests, and
+/// Authenticated GETs over HTTP/2, from socket to socket. Covers the turn that receives and serves the requests, and
 /// the turn that sees the send complete.
 final class GetPath: HotPath {
   let units: Int
@@ -90,8 +90,8 @@ final class Client {
     switch event {
     case .opened: isOpen = true
     case .http2(.response(let handle)):
-      let answer = connection.http2.response(handle)
-      expect(answer?.status == 200 && (answer?.body.count ?? 0) > 100, "the answer is the row")
+      let received = connection.http2.response(handle)
+      expect(received?.status == 200 && (received?.body.count ?? 0) > 100, "the response is the row")
       connection.http2.release(handle)
       answered += 1
     default: fatalError("unexpected connection event: \(event)")
@@ -100,7 +100,7 @@ final class Client {
 
   /// Checks that `count` responses have arrived since the last call.
   func expectResponses(_ count: Int) {
-    expect(answered == count, "\(answered) answers of \(count)")
+    expect(answered == count, "\(answered) responses of \(count)")
     answered = 0
   }
 }

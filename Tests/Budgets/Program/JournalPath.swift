@@ -26,9 +26,9 @@ final class JournalPath: HotPath {
   }
 
   func operate(_ count: Meter) {
-    let orders = (0..<units).map { _ in nextOrder() }
+    let requests = (0..<units).map { _ in nextRequest() }
     count {
-      for order in orders { journal.append(shard: JournalPath.shard, request: order) }
+      for request in requests { journal.append(shard: JournalPath.shard, request: request) }
       journal.flush(at: JournalPath.now, into: &effects)
     }
     let completions = takeCompletions()
@@ -40,7 +40,7 @@ final class JournalPath: HotPath {
     effects.removeAll()
   }
 
-  private func nextOrder() -> PersistRequest {
+  private func nextRequest() -> PersistRequest {
     appended += 1
     let payload = [UInt8](repeating: UInt8(truncatingIfNeeded: appended), count: 100)
     let entry = Entry(index: LogIndex(appended), term: Term(1), kind: .command, payload: payload)
@@ -51,7 +51,7 @@ final class JournalPath: HotPath {
     let completions = effects.list.compactMap { effect -> JournalEvent? in
       switch effect {
       case .write(let write): .written(write.id)
-      case .prepare(let order): .segmentReady(file: order.file)
+      case .prepare(let segment): .segmentReady(file: segment.file)
       default: nil
       }
     }

@@ -63,11 +63,11 @@ final class Machine {
 
   /// Returns the completions for the pending journal effects.
   func takeCompletions() -> [NodeEvent] {
-    let completions = effects.journal.map { order -> NodeEvent in
-      switch order {
+    let completions = effects.journal.map { effect -> NodeEvent in
+      switch effect {
       case .write(let write): return .journal(.written(write.id))
-      case .prepare(let order): return .journal(.segmentReady(file: order.file))
-      default: fatalError("unexpected journal effect: \(order)")
+      case .prepare(let effect): return .journal(.segmentReady(file: effect.file))
+      default: fatalError("unexpected journal effect: \(effect)")
       }
     }
     effects.journal.removeAll(keepingCapacity: true)
@@ -77,8 +77,8 @@ final class Machine {
   /// Completes the pending requests to grow the page file.
   private func takeGrowth() -> [NodeEvent] {
     if effects.checkpoint.isEmpty { return [] }
-    let grown = effects.checkpoint.map { order -> NodeEvent in
-      guard case .grow = order else { fatalError("unexpected checkpoint effect: \(order)") }
+    let grown = effects.checkpoint.map { effect -> NodeEvent in
+      guard case .grow = effect else { fatalError("unexpected checkpoint effect: \(effect)") }
       return .checkpoint(.grown)
     }
     effects.checkpoint.removeAll(keepingCapacity: true)

@@ -21,8 +21,8 @@ final class PutPath: HotPath {
     expect(completions.count == 1 && sends.count == 2, "one write, and the entry to each follower")
     counted(leader, completions, count)
     for (to, payload) in sends {
-      for (_, answer) in trio.acknowledge(payload, by: to) {
-        counted(leader, [.received(from: to, payload: answer)], count)
+      for (_, reply) in trio.acknowledge(payload, by: to) {
+        counted(leader, [.received(from: to, payload: reply)], count)
       }
     }
     leader.expectReplies(units, 200)
@@ -55,16 +55,16 @@ final class FollowerPath: HotPath {
       }
       counted(follower, [.received(from: leader.id, payload: payload)], count)
       counted(follower, follower.takeCompletions(), count)
-      let answers = follower.takeSends()
-      expect(!answers.isEmpty, "an acknowledgement")
-      deliver(answers, from: to, to: leader)
+      let replies = follower.takeSends()
+      expect(!replies.isEmpty, "an acknowledgement")
+      deliver(replies, from: to, to: leader)
     }
     trio.settle()
     leader.expectReplies(units, 200)
   }
 
-  private func deliver(_ answers: [(to: NodeID, payload: [UInt8])], from: NodeID, to leader: Machine) {
-    for (_, answer) in answers { leader.turn([.received(from: from, payload: answer)], trio.nextTime()) }
+  private func deliver(_ replies: [(to: NodeID, payload: [UInt8])], from: NodeID, to leader: Machine) {
+    for (_, reply) in replies { leader.turn([.received(from: from, payload: reply)], trio.nextTime()) }
   }
 
   private func counted(_ follower: Machine, _ events: [NodeEvent], _ count: Meter) {

@@ -69,23 +69,23 @@ final class LogWriter {
   private func turn() {
     journal.flush(at: now, into: &effects)
     while !effects.list.isEmpty {
-      let orders = effects.list
+      let pendingEffects = effects.list
       effects.removeAll()
-      for order in orders { perform(order) }
+      for effect in pendingEffects { perform(effect) }
       journal.flush(at: now, into: &effects)
       journal.checkInvariants()
     }
   }
 
-  private func perform(_ order: JournalEffect) {
-    switch order {
+  private func perform(_ work: JournalEffect) {
+    switch work {
     case .write(let write):
       files.content[write.file]?.replaceSubrange(
         Int(write.offset)..<Int(write.offset) + write.count, with: journal.bytes(of: write))
       journal.step(.written(write.id), at: now, into: &effects)
-    case .prepare(let order):
-      if order.isFresh { files.content[order.file] = [UInt8](repeating: 0, count: Int(order.bytes)) }
-      journal.step(.segmentReady(file: order.file), at: now, into: &effects)
+    case .prepare(let work):
+      if work.isFresh { files.content[work.file] = [UInt8](repeating: 0, count: Int(work.bytes)) }
+      journal.step(.segmentReady(file: work.file), at: now, into: &effects)
     case .remove(let file): files.content[file] = nil
     case .persisted(_, let id): persisted = max(persisted, id)
     default: break

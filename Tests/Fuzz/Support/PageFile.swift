@@ -44,9 +44,9 @@ struct PageFile: PageSource {
 
   /// Loads the page that `store` is missing.
   func load(_ missing: PageMissing, into store: Store) throws(PageDamage) {
-    let order = store.pageRead(for: missing)
-    guard Int(order.page.rawValue) < pages.count else { throw PageDamage(page: order.page, reason: .notAPage) }
-    try pages[Int(order.page.rawValue)].withBytes { raw throws(PageDamage) in try store.pageLoaded(order, raw) }
+    let request = store.pageRead(for: missing)
+    guard Int(request.page.rawValue) < pages.count else { throw PageDamage(page: request.page, reason: .notAPage) }
+    try pages[Int(request.page.rawValue)].withBytes { raw throws(PageDamage) in try store.pageLoaded(request, raw) }
   }
 
   /// Retries `body` until no page is missing.
@@ -68,18 +68,20 @@ struct PageFile: PageSource {
 
   /// Runs one complete checkpoint of `store`.
   mutating func checkpoint(_ store: Store) {
-    var orders: [CheckpointEffect] = []
-    store.beginCheckpoint(into: &orders)
-    while !orders.isEmpty {
-      if let event = perform(orders.removeFirst(), bytes: { store.bytes(of: $0) }) { store.step(event, into: &orders) }
+    var pendingEffects: [CheckpointEffect] = []
+    store.beginCheckpoint(into: &pendingEffects)
+    while !pendingEffects.isEmpty {
+      if let event = perform(pendingEffects.removeFirst(), bytes: { store.bytes(of: $0) }) {
+        store.step(event, into: &pendingEffects)
+      }
     }
   }
 
   /// Performs one checkpoint request, and returns the result to report.
   mutating func perform(
-    _ order: CheckpointEffect, bytes: (PageID) -> UnsafeRawBufferPointer
+    _ request: CheckpointEffect, bytes: (PageID) -> UnsafeRawBufferPointer
   ) -> CheckpointEvent? {
-    switch order {
+    switch request {
     case .grow(let count):
       while byteCount < count { pages.append([UInt8](repeating: 0, count: Page.byteCount)) }
       return .grown

@@ -11,7 +11,7 @@ final class SoloNode {
   let files = LaneInMemory()
   let node: Node
   private(set) var now = Instant(nanoseconds: 1_000_000_000)
-  private(set) var answered: [UInt64: Int] = [:]
+  private(set) var replyCounts: [UInt64: Int] = [:]
   private var effects = NodeEffects()
   private var sequence: UInt64 = 0
 
@@ -70,12 +70,12 @@ final class SoloNode {
   private func settle() {
     node.step(.turnEnded, at: now, into: &effects)
     while true {
-      var orders = NodeEffects()
-      swap(&orders, &effects)
-      for (id, _) in orders.replies { answered[id.rawValue, default: 0] += 1 }
-      let events = perform(orders)
+      var pendingEffects = NodeEffects()
+      swap(&pendingEffects, &effects)
+      for (id, _) in pendingEffects.replies { replyCounts[id.rawValue, default: 0] += 1 }
+      let events = perform(pendingEffects)
       node.checkInvariants()
-      if events.isEmpty, orders.pageReads.isEmpty { return }
+      if events.isEmpty, pendingEffects.pageReads.isEmpty { return }
       for event in events { node.step(event, at: now, into: &effects) }
       node.step(.turnEnded, at: now, into: &effects)
     }
@@ -83,27 +83,28 @@ final class SoloNode {
 
   // MARK: Effects
 
-  private func perform(_ orders: NodeEffects) -> [NodeEvent] {
-    var events = orders.journal.compactMap { perform($0) } + orders.checkpoint.compactMap { perform($0) }
-    for read in orders.pageReads {
+  private func perform(_ pendingEffects: NodeEffects) -> [NodeEvent] {
+    var events =
+      pendingEffects.journal.compactMap { perform($0) } + pendingEffects.checkpoint.compactMap { perform($0) }
+    for read in pendingEffects.pageReads {
       files.file.pages[Int(read.page.rawValue)].withUnsafeBytes {
         node.pageLoaded(read, bytes: $0, at: now, into: &effects)
       }
     }
-    for (to, payload) in orders.sends {
+    for (to, payload) in pendingEffects.sends {
       for reply in followerReplies(to: payload, by: to) { events.append(.received(from: to, payload: reply)) }
     }
     return events
   }
 
-  private func perform(_ order: JournalEffect) -> NodeEvent? {
-    switch order {
+  private func perform(_ request: JournalEffect) -> NodeEvent? {
+    switch request {
     case .write(let write):
       files.write(write, node.bytes(of: write))
       return .journal(.written(write.id))
-    case .prepare(let order):
-      files.segments[order.file] = [UInt8](repeating: 0, count: Int(order.bytes))
-      return .journal(.segmentReady(file: order.file))
+    case .prepare(let request):
+      files.segments[request.file] = [UInt8](repeating: 0, count: Int(request.bytes))
+      return .journal(.segmentReady(file: request.file))
     case .remove(let file): files.segments[file] = nil
     case .read(let read):
       let bytes = files.segments[read.file] ?? []
@@ -115,8 +116,8 @@ final class SoloNode {
     return nil
   }
 
-  private func perform(_ order: CheckpointEffect) -> NodeEvent? {
-    files.file.perform(order) { node.bytes(of: $0) }.map { .checkpoint($0) }
+  private func perform(_ request: CheckpointEffect) -> NodeEvent? {
+    files.file.perform(request) { node.bytes(of: $0) }.map { .checkpoint($0) }
   }
 
   // MARK: Peers

@@ -17,7 +17,7 @@ extension FuzzTarget {
     Array(bytes.dropFirst()).withUnsafeBytes { message in
       _ = try? CallFraming.only(in: message)
       _ = try? CallFraming.time(timeout: message)
-      _ = try? Reflection.answer(message)
+      _ = try? Reflection.response(message)
       do throws(Problem) {
         checkTranslated(try JSONRequest(method, ProtoMessage(message, known: method.knownFields), callTypes))
       } catch { require(error.retry == .never, "a rejection is a client error") }

@@ -113,7 +113,7 @@ private struct HostileClient {
     switch event {
     case .request(let handle):
       require(open.insert(handle).inserted, "a request is announced once")
-      answer(handle, session)
+      sendResponse(handle, session)
     case .rejected(let handle, _):
       require(open.insert(handle).inserted, "a request is announced once")
       respond(handle, session, status: 413)
@@ -127,7 +127,7 @@ private struct HostileClient {
     }
   }
 
-  private mutating func answer(_ handle: StreamHandle, _ session: ServerSession) {
+  private mutating func sendResponse(_ handle: StreamHandle, _ session: ServerSession) {
     guard let view = session.request(handle) else { fatalError("an announced request is missing") }
     _ = Router.timeoutMilliseconds(RequestHead(view))
     _ = Router.route(RequestHead(view))

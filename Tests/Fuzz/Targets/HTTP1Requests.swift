@@ -31,7 +31,7 @@ extension FuzzTarget {
   ]
 }
 
-/// What a session makes of its input when every request is answered at once.
+/// The result of parsing an input when every request gets an immediate response.
 private struct Transcript: Equatable {
   /// Each accepted request, serialized with `content-length`.
   var requests: [[UInt8]] = []

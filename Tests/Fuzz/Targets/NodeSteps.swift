@@ -97,9 +97,9 @@ private struct NodeDriver {
 
   /// Checks that every request gets exactly one reply by its deadline.
   func finish() {
-    if solo.answered.count < requests { solo.pass(.seconds(11)) }
+    if solo.replyCounts.count < requests { solo.pass(.seconds(11)) }
     for id in 0..<requests {
-      require(solo.answered[id + 1] == 1, "request \(id + 1) is answered once, not \(solo.answered[id + 1] ?? 0) times")
+      require(solo.replyCounts[id + 1] == 1, "request \(id + 1) gets one reply, not \(solo.replyCounts[id + 1] ?? 0)")
     }
   }
 }

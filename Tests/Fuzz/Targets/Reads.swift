@@ -15,7 +15,7 @@ extension FuzzTarget {
     let shard = Shard()
     switch text(words.first ?? []) {
     case "lookup": lookup(input.rest(), shard)
-    case "bytes": answer(input.rest(), shard)
+    case "bytes": checkRead(input.rest(), shard)
     default:
       guard words.count == 2, let table = shard.table(words[1]) else { return }
       Scan(input.rest(), table).check(shard)
@@ -27,13 +27,13 @@ extension FuzzTarget {
     do throws(Rejection) {
       try json.withBytes { raw throws(Rejection) in try reads.lookup(json: raw, catalog: shard.machine.catalog) }
     } catch { return checkRejection(error) }
-    let (outcome, answer) = shard.read(reads.bytes)
+    let (outcome, output) = shard.read(reads.bytes)
     guard case .rows = outcome else { fatalError("unexpected reply to a lookup: \(outcome)") }
-    checkJSON(answer)
+    checkJSON(output)
   }
 
   /// Checks that an arbitrary read either succeeds or is rejected without any JSON output.
-  private static func answer(_ request: [UInt8], _ shard: Shard) {
+  private static func checkRead(_ request: [UInt8], _ shard: Shard) {
     let (outcome, json) = shard.read(request)
     require(outcome.isSuccess || json.isEmpty, "a rejected read prints nothing")
   }
@@ -96,10 +96,10 @@ private struct Scan {
   /// Returns the lines of all pages, or nil if the scan is rejected.
   private func rows(_ shard: Shard, _ parameters: [String: [UInt8]]) -> [[UInt8]]? {
     var lines: [[UInt8]] = []
-    var asked = parameters
+    var values = parameters
     while true {
       var reads = ReadWriter()
-      do throws(Rejection) { try write(&reads, asked) } catch {
+      do throws(Rejection) { try write(&reads, values) } catch {
         checkRejection(error)
         require(lines.isEmpty, "a cursor returned by a scan is accepted")
         return nil
@@ -111,17 +111,17 @@ private struct Scan {
       lines += json.split(separator: 10).map { Array($0) }
       require(lines.count <= 100, "no row is returned twice")
       guard let cursor else { return lines }
-      asked["cursor"] = cursor
+      values["cursor"] = cursor
     }
   }
 
-  private func write(_ reads: inout ReadWriter, _ asked: [String: [UInt8]]) throws(Rejection) {
+  private func write(_ reads: inout ReadWriter, _ values: [String: [UInt8]]) throws(Rejection) {
     let names = ["start", "end", "prefix", "limit", "order", "columns", "cursor"]
     var joined: [UInt8] = []
     var places: [Range<Int>?] = []
     for name in names {
-      places.append(asked[name].map { joined.count..<joined.count + $0.count })
-      joined += asked[name] ?? []
+      places.append(values[name].map { joined.count..<joined.count + $0.count })
+      joined += values[name] ?? []
     }
     try joined.withBytes { raw throws(Rejection) in
       let parts = places.map { place in place.map { UnsafeRawBufferPointer(rebasing: raw[$0]) } }

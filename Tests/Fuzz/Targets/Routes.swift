@@ -20,7 +20,7 @@ extension FuzzTarget {
         let scan = Operation.scan(query)
         checkIsForwarded(snapshot.map { .snapshot($0, scan) } ?? scan)
       case .openAPI, .probe, .watchShards: break
-      case .faults(let order): require(order.diskDelay ?? .zero <= .seconds(60), "a delay within its limit")
+      case .faults(let change): require(change.diskDelay ?? .zero <= .seconds(60), "a delay within its limit")
       case .rejected(let problem, let allow): checkProblem(problem, allow)
       }
     }

@@ -22,7 +22,7 @@ import Testing
     #expect(Outcome(ImageDisk(run.end), boots: run.end.boots) == right)
     #expect(run.checkpoints >= 2, "the run has checkpointed pages and a log after them")
     var counts = (failed: 0, right: 0)
-    func judge(_ image: DirectoryImage, _ place: String) {
+    func checkStartup(_ image: DirectoryImage, _ place: String) {
       let outcome = Outcome(ImageDisk(image), boots: image.boots)
       if outcome == right {
         counts.right += 1
@@ -36,20 +36,20 @@ import Testing
     for offset in places(run.end.pages, share) {
       var image = run.end
       image.pages[offset] ^= Self.mask(offset)
-      judge(image, "pages at \(offset)")
+      checkStartup(image, "pages at \(offset)")
     }
     for (file, bytes) in run.end.segments.sorted(by: { $0.key < $1.key }) {
       for offset in places(bytes, share) {
         var image = run.end
         image.segments[file]?[offset] ^= Self.mask(offset)
-        judge(image, "log \(file) at \(offset)")
+        checkStartup(image, "log \(file) at \(offset)")
       }
     }
     let boots = run.end.boots ?? []
     for offset in boots.indices where offset % Self.shares == share {
       var image = run.end
       image.boots?[offset] ^= Self.mask(offset)
-      judge(image, "boots at \(offset)")
+      checkStartup(image, "boots at \(offset)")
     }
     #expect(counts.failed > 50 && counts.right > 50, "\(counts)")
   }

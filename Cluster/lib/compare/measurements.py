@@ -13,7 +13,7 @@ def number(value):
     return round(value, digits) if digits else round(value)
 
 
-class Figure:
+class Measurement:
     """A measurement of FileStore and of a reference system. `value` and `reference_value` are medians."""
 
     def __init__(self, name, unit, reference):
@@ -51,18 +51,18 @@ class Figure:
         return f"{self.name:<32}{ours:>12}{theirs:>12}  {self.reference:<8}{self.ratio:>8.2f}"
 
 
-class Figures:
+class Measurements:
     """All measurements of a run, in the order in which they were first measured."""
 
     def __init__(self):
         self.all = {}
 
     def add(self, name, unit, reference, ours, theirs):
-        self.all.setdefault(name, Figure(name, unit, reference)).add(ours, theirs)
+        self.all.setdefault(name, Measurement(name, unit, reference)).add(ours, theirs)
 
     def table(self):
         head = f"{'':<32}{'FileStore':>12}{'reference':>12}  {'':<8}{'ratio':>8}"
-        return "\n".join([head] + [figure.row() for figure in self.all.values()])
+        return "\n".join([head] + [measurement.row() for measurement in self.all.values()])
 
     def missed(self, path, prefixes, skip_etcd=False):
         """Returns a message for each missed threshold whose name starts with one of `prefixes`.
@@ -70,16 +70,16 @@ class Figures:
         With `skip_etcd`, only the thresholds relative to nghttpd are checked.
         """
         with open(path, encoding="utf-8") as file:
-            bars = json.load(file)
+            thresholds = json.load(file)
         sentences = []
-        for name, bar in sorted(bars.items()):
+        for name, threshold in sorted(thresholds.items()):
             if not name.startswith(tuple(prefixes)) or (skip_etcd and not name.endswith("/nghttpd")):
                 continue
-            figure = self.all.get(name)
-            if figure is None:
+            measurement = self.all.get(name)
+            if measurement is None:
                 sentences.append(f"{name}: not measured")
-            elif "ratio_min" in bar and not figure.ratio >= bar["ratio_min"]:
-                sentences.append(f"{name}: {figure.ratio:.3g}, at least {bar['ratio_min']}")
-            elif "ratio_max" in bar and not figure.ratio <= bar["ratio_max"]:
-                sentences.append(f"{name}: {figure.ratio:.3g}, at most {bar['ratio_max']}")
+            elif "ratio_min" in threshold and not measurement.ratio >= threshold["ratio_min"]:
+                sentences.append(f"{name}: {measurement.ratio:.3g}, at least {threshold['ratio_min']}")
+            elif "ratio_max" in threshold and not measurement.ratio <= threshold["ratio_max"]:
+                sentences.append(f"{name}: {measurement.ratio:.3g}, at most {threshold['ratio_max']}")
         return sentences
