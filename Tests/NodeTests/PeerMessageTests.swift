@@ -84,8 +84,11 @@ enum PeerSamples {
     problem.key = "k"
     problem.operation = 0
     problem.currentETag = Timestamp(7)
+    // A literal, so that rewording the real message does not change the golden checksum.
+    let overloaded = Problem(
+      .overloaded, "Wait as long as retry-after says, then repeat, with fewer requests in flight.")
     return [
-      .replied(full), .replied(Reply(problem)), .replied(Reply(.overloaded)), .notLeader(nil),
+      .replied(full), .replied(Reply(problem)), .replied(Reply(overloaded)), .notLeader(nil),
       .notLeader(NodeID(2)),
     ]
   }

@@ -14,7 +14,7 @@ import Testing
     problem.currentETag = Timestamp(12)
     let text = String(decoding: problemBody(problem, requestID: "n1-2-3"), as: UTF8.self)
     #expect(
-      text == #"{"type":"urn:filestore:condition-failed","title":"The condition did not hold","status":412,"#
+      text == #"{"type":"urn:filestore:condition-failed","title":"The condition failed","status":412,"#
         + #""detail":"Read \"it\" again.","code":"condition-failed","retry":"never","table":"packages","#
         + #""key":"g++,\"x\"","operation":3,"current_etag":"12","request_id":"n1-2-3"}"#)
   }

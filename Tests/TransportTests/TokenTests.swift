@@ -41,7 +41,10 @@ import Testing
     golden.expires = 4_102_444_800
     let verifier = try TokenVerifier(authority: .text(Array(authority.utf8)), cluster: "c1")
     #expect(try verifier.verify(signed + signature, now: 1) == golden)
-    #expect(try TokenAuthority(key: cluster.clientCAKey).issue(golden).hasPrefix(signed))
+    // The token above escapes the line feed as \u000a, and newly issued ones as \n.
+    let payload = #"{"sub":"alice \"ä\\\n","aud":"c1","exp":4102444800,"jti":"ab12"}"#
+    let issued = "fst1." + String(decoding: Base64.url.encode(Array(payload.utf8)), as: UTF8.self) + "."
+    #expect(try TokenAuthority(key: cluster.clientCAKey).issue(golden).hasPrefix(issued))
   }
 
   @Test func claimsCanBeReadWithoutVerification() throws {

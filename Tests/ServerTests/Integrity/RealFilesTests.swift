@@ -117,7 +117,7 @@ import Testing
     try expectStartupError("the file is truncated: 20000 bytes, expected 32768", image) {
       try File($0 + pages, .write).resize(20_000)
     }
-    try expectStartupError("bytes of", image) { try File($0 + pages, .write).resize(5 * 16_384) }
+    try expectStartupError("is truncated: 81920 bytes", image) { try File($0 + pages, .write).resize(5 * 16_384) }
     try expectStartupError("not a FileStore page file", image) { data in
       for slot in 0..<2 { try patch(data + pages, slot * Store.pageBytes, Array("SQLite f".utf8)) }
     }
