@@ -48,7 +48,8 @@ extension Journal {
   }
 
   /// Whether a seal fits without using the tail reserve.
-  var hasSpaceForSeal: Bool { plannedSpace() != nil }
+  /// Evaluated in every turn. A spare segment always has space, and checking for one is much cheaper than planning.
+  var hasSpaceForSeal: Bool { segments.count > 0 && readySpare != nil || plannedSpace() != nil }
 
   /// Makes the spare the current segment, with a new use number.
   func moveToSpare() {

@@ -1,6 +1,6 @@
 /// A JSON syntax error and its position. It is a trivial type because hot paths throw it.
-package struct JSONError: Error, Equatable {
-  package enum Kind: UInt8 {
+@usableFromInline package struct JSONError: Error, Equatable {
+  @usableFromInline package enum Kind: UInt8, Sendable {
     case endsEarly
     case unexpected
     case badNumber
@@ -15,11 +15,11 @@ package struct JSONError: Error, Equatable {
     case notArray
   }
 
-  package var kind: Kind
+  @usableFromInline package var kind: Kind
   /// Byte offset in the text.
-  package var offset: Int
+  @usableFromInline package var offset: Int
 
-  package init(kind: Kind, offset: Int) { (self.kind, self.offset) = (kind, offset) }
+  @inlinable package init(kind: Kind, offset: Int) { (self.kind, self.offset) = (kind, offset) }
 
   package var text: String {
     let what =

@@ -2,42 +2,42 @@
 // escapes, surrogate pairs and nesting depth.
 
 /// The location of a string in the text.
-package struct JSONString {
+@usableFromInline package struct JSONString {
   /// The offset after the opening quote. The range excludes both quotes.
-  package var start: Int
-  package var count: Int
-  package var hasEscapes: Bool
+  @usableFromInline package var start: Int
+  @usableFromInline package var count: Int
+  @usableFromInline package var hasEscapes: Bool
 }
 
 /// The location of a number in the text.
-package struct JSONNumber {
-  package var start: Int
-  package var count: Int
+@usableFromInline package struct JSONNumber {
+  @usableFromInline package var start: Int
+  @usableFromInline package var count: Int
   /// Whether the number has neither a fraction nor an exponent.
-  package var isInteger: Bool
+  @usableFromInline package var isInteger: Bool
 }
 
 /// A cursor over JSON text. Use it only inside the `withUnsafeBytes` call that provided its bytes.
-package struct JSONScanner {
-  package let bytes: UnsafeRawBufferPointer
-  package private(set) var offset: Int
-  package let end: Int
+@usableFromInline package struct JSONScanner {
+  @usableFromInline package let bytes: UnsafeRawBufferPointer
+  @usableFromInline package internal(set) var offset: Int
+  @usableFromInline package let end: Int
 
-  package init(_ bytes: UnsafeRawBufferPointer) { self.init(bytes, from: 0, count: bytes.count) }
+  @inlinable package init(_ bytes: UnsafeRawBufferPointer) { self.init(bytes, from: 0, count: bytes.count) }
 
   /// Scans a subrange. Offsets in errors are relative to the start of `bytes`.
-  package init(_ bytes: UnsafeRawBufferPointer, from start: Int, count: Int) {
+  @inlinable package init(_ bytes: UnsafeRawBufferPointer, from start: Int, count: Int) {
     precondition(start >= 0 && count >= 0 && start + count <= bytes.count, "the range must lie within the text")
     self.bytes = bytes
     offset = start
     end = start + count
   }
 
-  package func fault(_ kind: JSONError.Kind) -> JSONError {
+  @inlinable package func fault(_ kind: JSONError.Kind) -> JSONError {
     JSONError(kind: kind == .unexpected && offset == end ? .endsEarly : kind, offset: offset)
   }
 
-  mutating func skipSpace() {
+  @inlinable package mutating func skipSpace() {
     while offset < end {
       switch bytes[offset] {
       case 0x20, 0x0A, 0x0D, 0x09: offset += 1
@@ -47,24 +47,24 @@ package struct JSONScanner {
   }
 
   /// Skips white space and returns the next byte, or 0 at the end. A literal 0 is never valid there.
-  package mutating func peek() -> UInt8 {
+  @inlinable package mutating func peek() -> UInt8 {
     skipSpace()
     return offset < end ? bytes[offset] : 0
   }
 
   /// Skips white space and consumes `byte` if it is next.
-  package mutating func take(_ byte: UInt8) -> Bool {
+  @inlinable package mutating func take(_ byte: UInt8) -> Bool {
     guard peek() == byte, offset < end else { return false }
     offset += 1
     return true
   }
 
-  package mutating func expect(_ byte: UInt8) throws(JSONError) {
+  @inlinable package mutating func expect(_ byte: UInt8) throws(JSONError) {
     guard take(byte) else { throw fault(.unexpected) }
   }
 
   /// Throws unless only white space remains.
-  package mutating func expectEnd() throws(JSONError) {
+  @inlinable package mutating func expectEnd() throws(JSONError) {
     skipSpace()
     guard offset == end else { throw JSONError(kind: .trailingData, offset: offset) }
   }
@@ -194,7 +194,7 @@ package struct JSONScanner {
 
   /// Consumes the `,` before the next member or element, or `close` after the last one. Returns true if another
   /// follows.
-  package mutating func another(first: inout Bool, close: UInt8) throws(JSONError) -> Bool {
+  @inlinable package mutating func another(first: inout Bool, close: UInt8) throws(JSONError) -> Bool {
     if take(close) {
       return false
     }
@@ -241,11 +241,11 @@ package struct JSONScanner {
   }
 
   /// The bytes of a string without escapes.
-  package func slice(_ string: JSONString) -> UnsafeRawBufferPointer {
+  @inlinable package func slice(_ string: JSONString) -> UnsafeRawBufferPointer {
     UnsafeRawBufferPointer(rebasing: bytes[string.start..<string.start + string.count])
   }
 
-  package func slice(_ number: JSONNumber) -> UnsafeRawBufferPointer {
+  @inlinable package func slice(_ number: JSONNumber) -> UnsafeRawBufferPointer {
     UnsafeRawBufferPointer(rebasing: bytes[number.start..<number.start + number.count])
   }
 }

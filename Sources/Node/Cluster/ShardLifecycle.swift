@@ -28,6 +28,8 @@ import FSTables
 /// - The number of reports for shards that are not known yet is bounded.
 final class ShardLifecycle {
   private let lane: Lane
+  private let store: Store
+  private let system: Replica
   private let replicaSet: ReplicaSet
   private let pageLoader: PageLoader
   private let router: RequestRouter
@@ -52,6 +54,8 @@ final class ShardLifecycle {
     repair: ReplicaRepair, jobRunner: JobRunner, logs: [ShardID: RecoveredShard]
   ) {
     self.lane = lane
+    store = lane.store
+    system = lane.system
     self.replicaSet = replicaSet
     self.pageLoader = pageLoader
     self.router = router
@@ -71,7 +75,7 @@ final class ShardLifecycle {
 
     guard replicaSet.catalogSeen != lane.catalog.generation else { return }
     let catalog = lane.catalog
-    for replica in replicaSet.replicas where replica !== lane.system && catalog.shard(replica.shard) == nil {
+    for replica in replicaSet.replicas where replica !== system && catalog.shard(replica.shard) == nil {
       forget(replica)
     }
     var made: [Replica] = []
@@ -95,7 +99,7 @@ final class ShardLifecycle {
   private func begin(_ made: [Replica]) {
     guard !made.isEmpty else { return }
     replicaSet.noteReplicasAdded()
-    if lane.system.isLeader { raftDriver.stepRaft(lane.system, .commitUrgent) }
+    if system.isLeader { raftDriver.stepRaft(system, .commitUrgent) }
     for replica in made {
       if firstLeader(of: replica) == lane.settings.me.node, replica.raft.term == .zero {
         raftDriver.stepRaft(replica, .leaderWanted)
@@ -112,26 +116,26 @@ final class ShardLifecycle {
       $0.isPending ? replicaSet.replica(catalog.shard(of: $0.table, .at($0.span.start))) : nil
     }
     let voters = new.raft.configuration.voters.map(\.node)
-    return voters.first { $0 == (parent ?? lane.system).leader } ?? voters.first
+    return voters.first { $0 == (parent ?? system).leader } ?? voters.first
   }
 
   /// Creates the replica of a shard. Returns nil if the attempt has to be retried.
   private func make(_ shardRecord: ShardRecord, _ table: Table) -> Replica? {
     let shard = shardRecord.id
-    do throws(PrepareFailure) { try lane.store.prepareShard(shard) } catch {
-      lane.store.endWrite()
+    do throws(PrepareFailure) { try store.prepareShard(shard) } catch {
+      store.endWrite()
       if case .missing(let missing) = error { pageLoader.load(missing, for: .store) }
       return nil
     }
-    lane.store.createShard(shard)
-    lane.store.endWrite()
+    store.createShard(shard)
+    store.endWrite()
     let log = logs.removeValue(forKey: shard)
     var record = ReplicaRecord.bootstrap(shardRecord, on: lane.settings.me)
     // The members are usually those of the previous replica, so share the array.
     if let last = replicaSet.replicas.last?.raft.configuration, last == record.configuration {
       record.configuration = last
     }
-    let state = RestoredState(record: record, machine: ShardMachine(table, shard: shard, beside: lane.system.machine))
+    let state = RestoredState(record: record, machine: ShardMachine(table, shard: shard, beside: system.machine))
     let replica = Startup.makeReplica(lane.settings, shard, state, log, checkpointed: nil, lane.now)
     replicaSet.add(replica)
     if let early = early.removeValue(forKey: shard) { take(early.report, of: replica, by: early.leader) }
@@ -157,7 +161,7 @@ final class ShardLifecycle {
       }
     }
     // Requests that arrived after the table's name was removed are waiting on the system shard.
-    router.routeWaiting(lane.system)
+    router.routeWaiting(system)
   }
 
   // MARK: - Placeholder replicas
@@ -209,9 +213,9 @@ final class ShardLifecycle {
   }
 
   private func emptyTree(of replica: Replica) throws(PrepareFailure) {
-    defer { lane.store.endWrite() }
-    try lane.store.prepareReplace(replica.shard)
-    lane.store.discardRows(replica.shard)
+    defer { store.endWrite() }
+    try store.prepareReplace(replica.shard)
+    store.discardRows(replica.shard)
     pageLoader.discard(replica.shard)
   }
 
@@ -245,7 +249,7 @@ final class ShardLifecycle {
       cut.fillsChild = false
     }
     parent.apply.cut = cut
-    guard try cut.step(lane.store) else {
+    guard try cut.step(store) else {
       applier.exhaustBudget()
       return false
     }
@@ -257,7 +261,7 @@ final class ShardLifecycle {
     (record.totals, record.latestVersion, record.isPlaceholder) = (machine.totals, version, false)
     if child.receiving.hasIncoming { child.receiving.abort() }
     child.replaceState(record, machine, keepsLog: true)
-    child.checkpoints.checkpointsToKeep = lane.store.isCheckpointing ? 2 : 1
+    child.checkpoints.checkpointsToKeep = store.isCheckpointing ? 2 : 1
     replicaSet.noteSnapshotWork(child)
     checkpointer.requestCheckpoints(1)
     lane.effects.notices.append(.split(parent.shard, into: child.shard))

@@ -13,6 +13,8 @@ final class Lane {
   let settings: NodeSettings
   /// The boot number of this start.
   let boot: UInt64
+  // Components on the request path copy these three references. Reaching them through the lane costs a retain and a
+  // release for each call.
   let store: Store
   let journal: Journal
   /// The replica of the system shard, which has the catalog.

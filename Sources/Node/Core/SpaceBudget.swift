@@ -49,6 +49,8 @@ struct FullDisk {
 /// - The disk counts as full only during a recorded period of failed allocations.
 final class SpaceBudget {
   private let lane: Lane
+  private let store: Store
+  private let journal: Journal
   private let replicaSet: ReplicaSet
 
   private(set) var state = SpaceState()
@@ -57,6 +59,8 @@ final class SpaceBudget {
 
   init(lane: Lane, replicaSet: ReplicaSet) {
     self.lane = lane
+    store = lane.store
+    journal = lane.journal
     self.replicaSet = replicaSet
   }
 
@@ -66,18 +70,18 @@ final class SpaceBudget {
   func noteFileSystem(freeBytes: UInt64) { fileSystemFreeBytes = freeBytes }
 
   /// The reason why this node rejects client writes, if it does.
-  var shortage: Shortage? { lane.journal.shortage ?? state.pages }
+  var shortage: Shortage? { journal.shortage ?? state.pages }
 
   /// Tracks how long the disk has been full. A brief shortage is ignored, because it would force a snapshot on any
   /// follower that happens to be unreachable.
   func noteFullDisk() {
-    if lane.journal.isDiskFull {
+    if journal.isDiskFull {
       state.fullDisk = FullDisk(since: state.fullDisk?.since ?? lane.now, seenAt: lane.now)
     } else if let disk = state.fullDisk, lane.now - disk.seenAt > FullDisk.endsAfter {
       state.fullDisk = nil
     }
     let hasLasted = state.fullDisk.map { $0.seenAt - $0.since >= lane.settings.limits.logRetentionOnFullDisk } ?? false
-    state.isDiskFull = hasLasted || lane.journal.isDiskFull && !lane.journal.hasSpaceForDeletes
+    state.isDiskFull = hasLasted || journal.isDiskFull && !journal.hasSpaceForDeletes
   }
 
   /// Recomputes the level that Raft reports to leaders. Returns true if it changed.
@@ -100,11 +104,11 @@ final class SpaceBudget {
   }
 
   var capacityLevel: CapacityLevel {
-    !lane.journal.hasSpaceForEntries ? .exhausted : !lane.journal.canAppend ? .busy : shortage == nil ? .ample : .scarce
+    !journal.hasSpaceForEntries ? .exhausted : !journal.canAppend ? .busy : shortage == nil ? .ample : .scarce
   }
 
   private func notePages() {
-    let pages = lane.store.freeSpace
+    let pages = store.freeSpace
     let left = pages.total - pagesUnapplied
     if left < pages.low { state.pages = pages.isLimitedByDisk ? .disk : .pages }
     if left >= pages.high { state.pages = nil }
@@ -120,7 +124,7 @@ final class SpaceBudget {
 
   /// Returns the error for the command in `Lane.commands` if there is no space for it, or nil if it can be proposed.
   func spaceProblem(_ replica: Replica, _ patchedPages: Int) -> Problem? {
-    let pages = lane.store.freeSpace
+    let pages = store.freeSpace
     let claimed = pagesUnapplied
     let wanted = lane.commands.pagesMax(retainingHistory: replica.machine.totals.history.isRetained) + patchedPages
     if lane.commands.addsData {
@@ -130,8 +134,8 @@ final class SpaceBudget {
       if replica.voterSpace.isMajorityShort { return .diskFull(nil, on: replica.voterSpace.short) }
       return left - wanted < pages.lowest ? .batchTooLarge(on: lane.settings.me.node) : nil
     }
-    guard lane.journal.acceptsDeletes else {
-      return .diskFull(lane.journal.shortage ?? .disk, on: [lane.settings.me.node])
+    guard journal.acceptsDeletes else {
+      return .diskFull(journal.shortage ?? .disk, on: [lane.settings.me.node])
     }
     return pages.totalForDeletes - claimed - wanted < pages.lowest ? .batchTooLarge(on: lane.settings.me.node) : nil
   }
@@ -139,30 +143,30 @@ final class SpaceBudget {
   /// Returns the pages that the patches in `Lane.commands` will need. Each patch writes a row as large as the existing
   /// one.
   func patchedPages(_ replica: Replica) -> Int {
-    lane.commands.bytes.withBytes { replica.machine.patchedBytes(of: $0, store: lane.store) } / Store.pageBytes
+    lane.commands.bytes.withBytes { replica.machine.patchedBytes(of: $0, store: store) } / Store.pageBytes
   }
 
   /// Returns whether an internal command fits. Such commands free space in small steps, so they are admitted like
   /// deletes.
   func hasSpaceForInternalCommands(of replica: Replica) -> Bool {
-    let pages = lane.store.freeSpace
-    return lane.journal.acceptsDeletes && replica.apply.applyStall == nil
+    let pages = store.freeSpace
+    return journal.acceptsDeletes && replica.apply.applyStall == nil
       && pages.totalForDeletes >= pages.lowest + CommandWriter.internalCommandPagesMax
   }
 
   /// Returns whether a snapshot of this size would fill the page file without finishing, blocking writes to all tables.
   /// A small snapshot passes, because space may become free.
   func lacksSpace(for bytes: UInt64) -> Bool {
-    let pages = lane.store.freeSpace
+    let pages = store.freeSpace
     return bytes / UInt64(Store.pageBytes) > UInt64(max(pages.high, pages.total - pages.high))
   }
 
   /// The used and free space for pages, as limited by `disk-limit` and by the file system.
   var diskUse: DiskUse {
-    let (pages, size) = (lane.store.statistics, UInt64(Store.pageBytes))
-    let allowed = UInt64(max(0, Int(lane.store.limits.pagesMax) - pages.livePages))
+    let (pages, size) = (store.statistics, UInt64(Store.pageBytes))
+    let allowed = UInt64(max(0, Int(store.limits.pagesMax) - pages.livePages))
     let possible = UInt64(max(0, pages.filePages - pages.livePages)) + fileSystemFreeBytes / size
-    let (free, reserve) = (min(allowed, possible), UInt64(lane.store.freeSpace.high))
+    let (free, reserve) = (min(allowed, possible), UInt64(store.freeSpace.high))
     return DiskUse(used: UInt64(pages.livePages) * size, free: (free - min(free, reserve)) * size)
   }
 

@@ -17,6 +17,7 @@ import FSTables
 /// Invariant: only a leader has an advance command in flight.
 final class HistoryGC {
   private let lane: Lane
+  private let system: Replica
   private let spaceBudget: SpaceBudget
   private let router: RequestRouter
   private let timestamps: TimestampClient
@@ -28,6 +29,7 @@ final class HistoryGC {
     proposer: Proposer
   ) {
     self.lane = lane
+    system = lane.system
     self.spaceBudget = spaceBudget
     self.router = router
     self.timestamps = timestamps
@@ -105,9 +107,9 @@ final class HistoryGC {
       return
     }
     // Garbage collection relies on the local list of pins, which may be stale after a restart or during a partition.
-    guard replica === lane.system || readPath.staleness(of: lane.system) != nil else {
+    guard replica === system || readPath.staleness(of: system) != nil else {
       replica.history.advanceAt = lane.now + .seconds(1)
-      return readPath.requestFreshness(lane.system)
+      return readPath.requestFreshness(system)
     }
     proposeAdvanceNow(replica)
   }
@@ -120,7 +122,7 @@ final class HistoryGC {
     }
     lane.commands.advance(
       elapsed: replica.takeElapsed(lane.now), retention: lane.settings.historyRetention.wholeMilliseconds,
-      pinned: replica === lane.system ? nil : lane.catalog.pins.first?.version)
+      pinned: replica === system ? nil : lane.catalog.pins.first?.version)
     proposer.proposeInternal(replica)
   }
 
@@ -131,7 +133,7 @@ final class HistoryGC {
     let history = replica.machine.totals.history
     let pins = lane.catalog.pins
     return history.records > 0 || history.isRetained != (lane.settings.historyRetention > .zero || !pins.isEmpty)
-      || replica === lane.system && !pins.isEmpty
+      || replica === system && !pins.isEmpty
   }
 
   /// Notes that an advance command was applied. If it left old versions behind, the next one is due at once.
@@ -143,11 +145,11 @@ final class HistoryGC {
   /// Proposes a small command on the system shard when the oracle is low on timestamps. Writes to user tables alone
   /// commit nothing there, so they open no new window.
   func renewTimestamps() {
-    guard let committed = lane.system.raft.committedInTerm, timestamps.isLow(at: committed),
-      !lane.system.history.advanceInFlight,
-      !lane.system.raft.isTransferring, spaceBudget.hasSpaceForInternalCommands(of: lane.system)
+    guard let committed = system.raft.committedInTerm, timestamps.isLow(at: committed),
+      !system.history.advanceInFlight,
+      !system.raft.isTransferring, spaceBudget.hasSpaceForInternalCommands(of: system)
     else { return }
-    proposeAdvanceNow(lane.system)
+    proposeAdvanceNow(system)
   }
 
   func checkInvariants(of replica: Replica) {

@@ -45,6 +45,7 @@ struct TimestampGrant {
 /// - Only flagged user shards wait for timestamps.
 final class TimestampClient {
   private let lane: Lane
+  private let system: Replica
   private let replicaSet: ReplicaSet
   private let router: RequestRouter
 
@@ -55,6 +56,7 @@ final class TimestampClient {
 
   init(lane: Lane, replicaSet: ReplicaSet, router: RequestRouter) {
     self.lane = lane
+    system = lane.system
     self.replicaSet = replicaSet
     self.router = router
   }
@@ -74,13 +76,13 @@ final class TimestampClient {
   /// Returns the first of `count` timestamps from the local oracle for a leading replica, or nil if none are available.
   func takeTimestamps(_ count: Int, for replica: Replica) -> Timestamp? {
     // The system shard needs no lease: if its entry commits, no other node can have led it in the meantime.
-    guard replica === lane.system || lane.system.raft.canServeRead(at: lane.now) else { return nil }
+    guard replica === system || system.raft.canServeRead(at: lane.now) else { return nil }
     return takeTimestamps(count)
   }
 
   private func takeTimestamps(_ count: Int) -> Timestamp? {
-    guard let committed = lane.system.raft.committedInTerm else { return nil }
-    return oracle.take(count, at: committed, in: lane.system.raft.term)
+    guard let committed = system.raft.committedInTerm else { return nil }
+    return oracle.take(count, at: committed, in: system.raft.term)
   }
 
   /// Serves a timestamp request from another node or from this one.
@@ -96,7 +98,7 @@ final class TimestampClient {
   /// Queues the replica's batches for the next timestamp request. The system shard instead gets its timestamps once it
   /// has committed an entry.
   func awaitTimestamps(_ replica: Replica) {
-    guard replica !== lane.system, !replica.proposals.awaitsTimestamps else { return }
+    guard replica !== system, !replica.proposals.awaitsTimestamps else { return }
     replica.proposals.awaitsTimestamps = true
     pending.replicas.append(replica)
   }
@@ -127,7 +129,7 @@ final class TimestampClient {
     (pending.isInFlight, pending.sentAt) = (true, lane.now)
     router.admit(
       PendingRequest(
-        origin: .timestamps, deadline: lane.now + .seconds(2), shard: lane.system.shard,
+        origin: .timestamps, deadline: lane.now + .seconds(2), shard: system.shard,
         operation: .takeTimestamps(UInt32(count)),
         stage: .waitingForLeader))
   }
@@ -136,7 +138,7 @@ final class TimestampClient {
   /// because all were produced after the request was first sent.
   func retryThroughPeer() {
     router.expireDetour()
-    guard pending.isInFlight, !lane.system.isLeader, lane.now - pending.sentAt >= lane.settings.raft.electionTimeoutMin
+    guard pending.isInFlight, !system.isLeader, lane.now - pending.sentAt >= lane.settings.raft.electionTimeoutMin
     else {
       return
     }
@@ -172,7 +174,7 @@ final class TimestampClient {
   func checkInvariants() {
     precondition(pending.isInFlight || pending.inFlightReads.isEmpty, "in-flight reads belong to a request in flight")
     precondition(
-      pending.replicas.allSatisfy { $0.proposals.awaitsTimestamps && $0 !== lane.system },
+      pending.replicas.allSatisfy { $0.proposals.awaitsTimestamps && $0 !== system },
       "only flagged user shards wait for timestamps")
   }
 }

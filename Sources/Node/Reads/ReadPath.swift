@@ -22,6 +22,8 @@ struct PartialRead {
 /// - Timestamps that are waiting to be closed are listed in log order.
 final class ReadPath {
   private let lane: Lane
+  private let store: Store
+  private let system: Replica
   private let replicaSet: ReplicaSet
   private let pageLoader: PageLoader
   private let activity: ShardActivity
@@ -37,6 +39,8 @@ final class ReadPath {
     router: RequestRouter, raftDriver: RaftDriver, timestamps: TimestampClient
   ) {
     self.lane = lane
+    store = lane.store
+    system = lane.system
     self.replicaSet = replicaSet
     self.pageLoader = pageLoader
     self.activity = activity
@@ -73,7 +77,7 @@ final class ReadPath {
     guard replica.isLeader else { return false }
     activity.countLoad(replica, request.operation)
     return request.operation.isRowRead && replica.canRead(at: lane.now) && router.isHere(request)
-      && (replica === lane.system ? !router.isBeingDropped(replica, request) : !replica.machine.isClosed)
+      && (replica === system ? !router.isBeingDropped(replica, request) : !replica.machine.isClosed)
       && !needsTimestampCheck(replica, request) && serveNow(replica, request)
   }
 
@@ -150,9 +154,9 @@ final class ReadPath {
   }
 
   private func waitForPage(_ missing: PageMissing, _ handle: RequestHandle) {
-    let user = PageUser.shard(router.requests[handle]?.shard ?? lane.system.shard)
+    let user = PageUser.shard(router.requests[handle]?.shard ?? system.shard)
     pageLoader.load(missing, for: user)
-    for ahead in lane.store.takeReadAhead() { pageLoader.load(ahead, for: user) }
+    for ahead in store.takeReadAhead() { pageLoader.load(ahead, for: user) }
     router.setStage(.waitingForPage(missing.page), of: handle)
     pageLoader.add(handle, to: missing.page)
   }
@@ -233,7 +237,7 @@ final class ReadPath {
     }
     var reply = Reply(status: 200)
     (reply.body, reply.cursor) = try replica.machine.mergeChunk(
-      from: start, count: lane.settings.limits.mergeEntriesMax, latestVersion: replica.latestVersion, store: lane.store
+      from: start, count: lane.settings.limits.mergeEntriesMax, latestVersion: replica.latestVersion, store: store
     )
     return reply
   }
@@ -261,7 +265,7 @@ final class ReadPath {
     guard budget > 0 else { return rejectOverBudget() }
     let outcome = try reads.bytes.withBytes { raw throws(PageMissing) in
       try replica.machine.read(
-        raw, latestVersion: latest, store: lane.store, progress: &partial.progress,
+        raw, latestVersion: latest, store: store, progress: &partial.progress,
         bytesMax: min(budget, bytesMax, operation.isStreamed ? lane.settings.limits.streamPageBytes : .max),
         rowBytesMax: bytesMax, into: &partial.body)
     }
@@ -299,7 +303,7 @@ final class ReadPath {
 
   func readHere(_ replica: Replica, _ handle: RequestHandle) {
     // Catching up takes seconds, whereas the leader can reply immediately.
-    let isBehind = replica !== lane.system && replica.raft.isCatchingUp && staleness(of: replica) == nil
+    let isBehind = replica !== system && replica.raft.isCatchingUp && staleness(of: replica) == nil
     if !replica.isReadable || isBehind, let request = router.requests[handle],
       case .follower(let read) = request.operation
     {

@@ -28,6 +28,9 @@ enum ApplyStall: Equatable {
 /// - A replica that is flagged as unapplied is in the list, so a later turn continues there.
 final class Applier {
   private let lane: Lane
+  private let store: Store
+  private let journal: Journal
+  private let system: Replica
   private let replicaSet: ReplicaSet
   private let pageLoader: PageLoader
   private let spaceBudget: SpaceBudget
@@ -56,6 +59,9 @@ final class Applier {
     readPath: ReadPath
   ) {
     self.lane = lane
+    store = lane.store
+    journal = lane.journal
+    system = lane.system
     self.replicaSet = replicaSet
     self.pageLoader = pageLoader
     self.spaceBudget = spaceBudget
@@ -109,7 +115,7 @@ final class Applier {
   /// Returns whether the entry has space allocated in the log. A checkpoint waits until its applied entries are
   /// durable, and a full log may wait for the checkpoint, so applying an entry without space could deadlock.
   private func hasLogSpace(_ entry: Entry, _ replica: Replica) -> Bool {
-    lane.journal.hasAllocatedSpaceForPending || entry.index <= replica.raft.durableIndex
+    journal.hasAllocatedSpaceForPending || entry.index <= replica.raft.durableIndex
   }
 
   /// Applies committed entries until a page is missing or the turn's budget is used up. Each command is applied
@@ -200,7 +206,7 @@ final class Applier {
   private func apply(
     _ replica: Replica, _ entry: Entry, _ raw: UnsafeRawBufferPointer, _ cursor: inout EntryCursor
   ) throws(DecodeError) -> Bool {
-    let (machine, lookahead, shard, store) = (replica.machine, lookahead, replica.shard, lane.store)
+    let (machine, lookahead, shard) = (replica.machine, lookahead, replica.shard)
     while !cursor.isAtEnd {
       let range = try cursor.command(raw)
       let ahead = try lookahead.prefetch(from: cursor.ordinal, shard, store)
@@ -259,11 +265,11 @@ final class Applier {
     case .missing(let missing):
       pageLoader.load(missing, for: .shard(replica.shard))
       if replica.apply.cut != nil {
-        for ahead in lane.store.takeReadAhead() { pageLoader.load(ahead, for: .shard(replica.shard)) }
+        for ahead in store.takeReadAhead() { pageLoader.load(ahead, for: .shard(replica.shard)) }
       }
       replica.apply.awaitedPage = missing.page
     // If the store allows a large batch, the next turn retries the command.
-    case .outOfMemory: if !lane.store.allowLargeBatch() { stallForMemory(replica) }
+    case .outOfMemory: if !store.allowLargeBatch() { stallForMemory(replica) }
     case .diskFull: replica.apply.applyStall = .space
     }
   }
@@ -317,7 +323,7 @@ final class Applier {
     cursor.payload.withBytes { payload in
       let bytes = UnsafeRawBufferPointer(rebasing: payload[command])
       guard isWanted(bytes) else { return }
-      for missing in replica.machine.missingPages(for: bytes, store: lane.store) {
+      for missing in replica.machine.missingPages(for: bytes, store: store) {
         pageLoader.load(missing, for: .shard(replica.shard))
       }
     }
@@ -346,16 +352,16 @@ final class Applier {
 
   private func noteApplied(by replica: Replica) {
     if replica.raft.isCatchingUp { noteCatchUpProgress() }
-    if replica.isLeader, replica !== lane.system { leadsUntil = lane.now + .seconds(1) }
+    if replica.isLeader, replica !== system { leadsUntil = lane.now + .seconds(1) }
   }
 
   /// Returns whether applying is rate-limited: the replica is replaying its recovered log, the leader still has much
   /// more to send, and no space depends on the replay.
   func isReplayPaced(_ replica: Replica) -> Bool {
-    guard replica.appliedIndex < replica.apply.recoveredIndex, replica !== lane.system, replica.raft.isCatchingUp else {
+    guard replica.appliedIndex < replica.apply.recoveredIndex, replica !== system, replica.raft.isCatchingUp else {
       return false
     }
-    return !lane.journal.isLong && spaceBudget.state.pages == nil
+    return !journal.isLong && spaceBudget.state.pages == nil
       && replicaSet.readySet.claims.bytes < lane.settings.raft.unappliedBytesMax / 4 * 3
   }
 
@@ -397,7 +403,7 @@ final class Applier {
     awaitFrames()
   }
 
-  private func awaitFrames() { frozenToApply = lane.store.statistics.frozenPages - Self.framesToApply }
+  private func awaitFrames() { frozenToApply = store.statistics.frozenPages - Self.framesToApply }
 
   /// A new checkpoint has frozen more pages, so commands that wait for memory get a new threshold.
   func checkpointBegan() { if frozenToApply != nil { awaitFrames() } }
@@ -406,7 +412,7 @@ final class Applier {
   private static let framesToApply = 64
 
   func resumeAfterFramesFreed() {
-    guard let frozen = frozenToApply, lane.store.statistics.frozenPages <= frozen else { return }
+    guard let frozen = frozenToApply, store.statistics.frozenPages <= frozen else { return }
     retryStalled { $0 == .memory }
   }
 

@@ -18,6 +18,7 @@ import FSTables
 /// - A staged batch never proposes more parts than it has.
 final class Proposer {
   private let lane: Lane
+  private let journal: Journal
   private let replicaSet: ReplicaSet
   private let spaceBudget: SpaceBudget
   private let activity: ShardActivity
@@ -33,6 +34,7 @@ final class Proposer {
     router: RequestRouter, raftDriver: RaftDriver, timestamps: TimestampClient
   ) {
     self.lane = lane
+    journal = lane.journal
     self.replicaSet = replicaSet
     self.spaceBudget = spaceBudget
     self.activity = activity
@@ -225,8 +227,8 @@ final class Proposer {
   /// Returns whether further commands must be rejected. Batched commands count towards the journal's queue, for which
   /// its reserve is sized. A throttled shard leaves a third of that queue, and of the request table, to other shards.
   private func isFlooded(_ replica: Replica) -> Bool {
-    let (queueMax, limits) = (lane.journal.waitingBytesMax, lane.settings.limits)
-    if lane.journal.waitingBytes + replicaSet.readySet.claims.batchedBytes >= queueMax { return true }
+    let (queueMax, limits) = (journal.waitingBytesMax, lane.settings.limits)
+    if journal.waitingBytes + replicaSet.readySet.claims.batchedBytes >= queueMax { return true }
     guard replica.proposals.isThrottled else { return false }
     return replica.batchedBytes >= queueMax / 3 * 2 || router.requests.count >= limits.requestsMax / 3 * 2
       || router.requests.bytes >= limits.requestBytesMax / 3 * 2

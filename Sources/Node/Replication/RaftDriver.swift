@@ -12,6 +12,7 @@ import FSRaft
 /// - No group is stepped after a fault or once the node is closing.
 final class RaftDriver {
   private let lane: Lane
+  private let journal: Journal
   private let replicaSet: ReplicaSet
   private let spaceBudget: SpaceBudget
   private let peerSet: PeerSet
@@ -25,6 +26,7 @@ final class RaftDriver {
 
   init(lane: Lane, replicaSet: ReplicaSet, spaceBudget: SpaceBudget, peerSet: PeerSet, catalogCommitted: LogPosition?) {
     self.lane = lane
+    journal = lane.journal
     self.replicaSet = replicaSet
     self.spaceBudget = spaceBudget
     self.peerSet = peerSet
@@ -43,9 +45,9 @@ final class RaftDriver {
   /// because nested steps reuse it. The lists that every write fills keep their capacity.
   func performRaftEffects(_ replica: Replica) {
     replicaSet.touch(replica)
-    raftEffects.persist.drain { lane.journal.append(shard: replica.shard, request: $0) }
+    raftEffects.persist.drain { journal.append(shard: replica.shard, request: $0) }
     raftEffects.messages.drain { peerSet.send($0) }
-    raftEffects.loads.drain { lane.journal.load($0, into: &journalEffects) }
+    raftEffects.loads.drain { journal.load($0, into: &journalEffects) }
     let hasCommitted = !raftEffects.committed.isEmpty
     raftEffects.committed.drain { replica.apply.committed.append($0) }
     if !raftEffects.changes.isEmpty || !raftEffects.readsReady.isEmpty || !raftEffects.readsRejected.isEmpty {
@@ -66,7 +68,7 @@ final class RaftDriver {
 
   func journalStep(_ event: JournalEvent) {
     spaceBudget.noteChange()
-    lane.journal.step(event, at: lane.now, into: &journalEffects)
+    journal.step(event, at: lane.now, into: &journalEffects)
     takeJournalResults()
   }
 
@@ -81,24 +83,24 @@ final class RaftDriver {
   }
 
   /// Starts reading entries from the log. Returns the last index that the read will deliver, or nil if it failed.
-  func loadEntries(_ request: LoadRequest) -> LogIndex? { lane.journal.load(request, into: &journalEffects) }
+  func loadEntries(_ request: LoadRequest) -> LogIndex? { journal.load(request, into: &journalEffects) }
 
-  func removeUnusedSegments() { lane.journal.removeUnusedSegments(into: &journalEffects) }
+  func removeUnusedSegments() { journal.removeUnusedSegments(into: &journalEffects) }
 
   /// Lets the journal drop the replica's entries up to `index` once checkpoints cover them.
   func noteHeld(_ index: LogIndex, of replica: Replica) {
-    lane.journal.step(.held(replica.shard, index), at: lane.now, into: &journalEffects)
+    journal.step(.held(replica.shard, index), at: lane.now, into: &journalEffects)
   }
 
   /// Passes the bytes of a finished log read to the journal.
   func completeRead(_ id: ReadID, bytes: UnsafeRawBufferPointer) {
-    lane.journal.completeRead(id, bytes: bytes, into: &journalEffects)
+    journal.completeRead(id, bytes: bytes, into: &journalEffects)
     takeJournalResults()
   }
 
   /// Starts the log write for everything that this turn has appended.
   func flushJournal() {
-    lane.journal.flush(at: lane.now, into: &journalEffects)
+    journal.flush(at: lane.now, into: &journalEffects)
     takeJournalResults()
   }
 
@@ -142,7 +144,7 @@ final class RaftDriver {
       if replica.apply.backlog.awaits(request) {
         return lane.fail("committed entry \(request.from) of shard \(request.shard.rawValue) is missing from the log")
       }
-      let isGone = request.from < lane.journal.firstIndex(of: replica.shard)
+      let isGone = request.from < journal.firstIndex(of: replica.shard)
       stepRaft(replica, isGone ? .entriesGone(request) : .entriesLoaded(request, []))
     case .loadFailed(_, .fault(let fault)), .failed(let fault): lane.fail(fault.text)
     case .opened:
@@ -157,7 +159,7 @@ final class RaftDriver {
     let raft = replica.raft
     guard raft.commitIndex > replica.log.reportedCommitted, let term = raft.commitTerm else { return }
     replica.log.reportedCommitted = raft.commitIndex
-    lane.journal.noteCommitted(replica.shard, raft.commitIndex, term)
+    journal.noteCommitted(replica.shard, raft.commitIndex, term)
   }
 
   /// Starts reading the next committed entries that are not in memory, up to the limit of concurrent reads.
@@ -168,7 +170,7 @@ final class RaftDriver {
       guard from <= end else { return }
       let request = replica.apply.backlog.makeRequest(
         replica.shard, from: from, through: end, bytesMax: lane.settings.limits.backlogReadBytes)
-      guard let last = lane.journal.load(request, into: &journalEffects) else { return }
+      guard let last = journal.load(request, into: &journalEffects) else { return }
       replica.apply.backlog.noteRequested(request, through: last)
     }
   }

@@ -14,6 +14,7 @@ import FSTables
 /// - An empty table accounts for no bytes.
 final class RequestRouter {
   private let lane: Lane
+  private let system: Replica
   private let replicaSet: ReplicaSet
   private let peerSet: PeerSet
   private let renderer: ReplyRenderer
@@ -31,6 +32,7 @@ final class RequestRouter {
 
   init(lane: Lane, replicaSet: ReplicaSet, peerSet: PeerSet, renderer: ReplyRenderer) {
     self.lane = lane
+    system = lane.system
     self.replicaSet = replicaSet
     self.peerSet = peerSet
     self.renderer = renderer
@@ -80,7 +82,7 @@ final class RequestRouter {
     if let problem = rejection(of: request) { return deliver(request.origin, Reply(problem)) }
     if let replica = replicaSet.replica(request.shard), lane.hooks.serveAtOnce(replica, request) { return }
     guard let handle = enqueue(request) else { return }
-    if request.operation.isNodeLevel { return lane.hooks.dispatch(lane.system, handle, request) }
+    if request.operation.isNodeLevel { return lane.hooks.dispatch(system, handle, request) }
     route(handle)
   }
 
@@ -98,7 +100,7 @@ final class RequestRouter {
   /// Returns whether the request's table is being dropped. The request must then wait: the name may already belong to a
   /// new table that this node does not know, and it must not be reported as missing before the shard is gone.
   func isBeingDropped(_ replica: Replica, _ request: PendingRequest) -> Bool {
-    guard replica !== lane.system else {
+    guard replica !== system else {
       let catalog = lane.catalog
       guard !catalog.dropping.isEmpty, let name = request.operation.table else { return false }
       return catalog.table(named: name) == nil && catalog.isDroppingTable(Array(name.utf8))
@@ -108,15 +110,15 @@ final class RequestRouter {
 
   /// Returns false if the request was routed to the system shard but its table has since become known.
   func isHere(_ request: PendingRequest) -> Bool {
-    request.shard != lane.system.shard || replicaSet.shard(of: request.operation) == lane.system.shard
+    request.shard != system.shard || replicaSet.shard(of: request.operation) == system.shard
   }
 
   private func rejection(of request: PendingRequest) -> Problem? {
-    var leader: String? { (replicaSet.replica(request.shard) ?? lane.system).leaderName }
+    var leader: String? { (replicaSet.replica(request.shard) ?? system).leaderName }
     if let fault = lane.fault, !request.operation.isNodeLevel { return .failed(fault.text) }
     if lane.isClosing, !request.operation.isNodeLevel { return .draining(leader: leader) }
     if request.deadline <= lane.now { return .deadlinePassed(executed: false) }
-    if lane.system.isRemovedWithoutLeader, !request.operation.isNodeLevel, !isServedAfterRemoval(request) {
+    if system.isRemovedWithoutLeader, !request.operation.isNodeLevel, !isServedAfterRemoval(request) {
       return .removed
     }
     if lane.isDraining, case .client = request.origin, !request.operation.isNodeLevel {
@@ -134,7 +136,7 @@ final class RequestRouter {
   /// Runs a request locally, forwards it, or makes it wait for a leader. The request must not have been executed.
   func route(_ handle: RequestHandle) {
     guard var request = requests[handle] else { return }
-    if request.shard == lane.system.shard || replicaSet.replica(request.shard) == nil {
+    if request.shard == system.shard || replicaSet.replica(request.shard) == nil {
       // The table may have been created or dropped since the request was last routed.
       let shard = replicaSet.shard(of: request.operation)
       if shard != request.shard {
@@ -165,7 +167,7 @@ final class RequestRouter {
       _ = requests.remove(handle)
       return send(.forwardReply(id: id, .notLeader(replica.leader)), to: request.origin)
     }
-    if lane.system.isRemovedWithoutLeader, request.origin != .timestamps { return finish(handle, Reply(.removed)) }
+    if system.isRemovedWithoutLeader, request.origin != .timestamps { return finish(handle, Reply(.removed)) }
     let relay = if case .timestamps = request.origin { oracleRelay } else { NodeID?.none }
     guard let leader = relay ?? replica.leader, leader != lane.settings.me.node, peerSet.isLinkOpen(leader) else {
       return requests.setStage(.waitingForLeader, of: handle)
@@ -292,7 +294,7 @@ final class RequestRouter {
   /// Handles a change of leader. Reads are rerouted, and writes wait briefly for the old leader's reply. They do not
   /// wait if the old leader has been silent for an election timeout, because it is then partitioned or paused.
   func leaderChanged(_ replica: Replica, to leader: NodeID) {
-    if replica === lane.system { detour = nil }
+    if replica === system { detour = nil }
     guard requests.count > 0 else { return }
     routeWaiting(replica)
     let handles = requests.handles { request in
@@ -443,11 +445,11 @@ final class RequestRouter {
   }
 
   /// Sends timestamp requests directly to the oracle again once a detour has lasted long enough.
-  func expireDetour() { if lane.now >= directAt, lane.system.leader != nil { detour = nil } }
+  func expireDetour() { if lane.now >= directAt, system.leader != nil { detour = nil } }
 
   /// Sends the pending timestamp request again through the next peer.
   func tryNextDetour() {
-    let candidates = peerSet.peers.map(\.node).filter { peerSet.isHeard($0) && $0 != detour ?? lane.system.leader }
+    let candidates = peerSet.peers.map(\.node).filter { peerSet.isHeard($0) && $0 != detour ?? system.leader }
     detours += 1
     detour = candidates.isEmpty ? nil : candidates[detours % candidates.count]
     directAt = lane.now + .seconds(10)
@@ -457,14 +459,14 @@ final class RequestRouter {
   /// The peer that relays timestamp requests, or nil to send them directly. A node that has left the system shard no
   /// longer learns its leader and needs a relay.
   private var oracleRelay: NodeID? {
-    guard detour == nil, lane.system.isRemovedWithoutLeader else { return detour }
-    return lane.system.raft.successors.map(\.node).first(where: peerSet.isHeard)
+    guard detour == nil, system.isRemovedWithoutLeader else { return detour }
+    return system.raft.successors.map(\.node).first(where: peerSet.isHeard)
   }
 
   /// Returns whether to relay a peer's request to the oracle. Relaying cannot loop, because a former leader only knows
   /// of later leaders.
   func relays(_ operation: Operation, of node: NodeID) -> Bool {
-    guard case .takeTimestamps = operation, let leader = lane.system.leader else { return false }
+    guard case .takeTimestamps = operation, let leader = system.leader else { return false }
     return leader != node
   }
 
@@ -485,7 +487,7 @@ final class RequestRouter {
 
   /// Finishes the requests that created the table, which is writable now that it has a leader.
   func tableGotLeader(_ replica: Replica) {
-    guard requests.count > 0, replica !== lane.system else { return }
+    guard requests.count > 0, replica !== system else { return }
     let table = TableID(of: replica.shard)
     for handle in requests.handles(where: { $0.stage == .waitingForTable(table) }) {
       finish(handle, renderer.created(table))
@@ -499,7 +501,7 @@ final class RequestRouter {
   /// Reroutes the waiting requests of a removed replica that knows no leader. For the system shard this affects the
   /// requests of all tables.
   func leaderUnknownAfterRemoval(_ replica: Replica) {
-    routeWaiting(replica === lane.system ? nil : replica)
+    routeWaiting(replica === system ? nil : replica)
   }
 
   /// Redirects a client that does its own routing and has contacted the wrong node.
@@ -508,7 +510,7 @@ final class RequestRouter {
     var problem = Problem(
       .wrongNode, "The request was not executed. Send it to \(leader), or omit `fs-route` to have it forwarded.")
     (problem.leader, problem.table, problem.epoch) = (
-      leader.description, operation.table, lane.system.latestVersion.rawValue
+      leader.description, operation.table, system.latestVersion.rawValue
     )
     finish(handle, Reply(problem))
   }

@@ -39,6 +39,9 @@ struct CheckpointState {
 /// - The log is released only up to the applied index.
 final class Checkpointer {
   private let lane: Lane
+  private let store: Store
+  private let journal: Journal
+  private let system: Replica
   private let replicaSet: ReplicaSet
   private let pageLoader: PageLoader
   private let spaceBudget: SpaceBudget
@@ -61,6 +64,9 @@ final class Checkpointer {
     raftDriver: RaftDriver, applier: Applier, snapshotSender: SnapshotSender
   ) {
     self.lane = lane
+    store = lane.store
+    journal = lane.journal
+    system = lane.system
     self.replicaSet = replicaSet
     self.pageLoader = pageLoader
     self.spaceBudget = spaceBudget
@@ -80,12 +86,12 @@ final class Checkpointer {
   func beginCheckpointWhenDue() {
     // Skip the checks in read-only turns. Heartbeats guarantee that other turns occur.
     guard spaceBudget.state.mayHaveChanged || applier.isApplyStalled || checkpointsToBegin > 0 else { return }
-    guard lane.isOpen, !lane.store.isCheckpointing, lane.store.checkpointFault == nil else { return }
-    let logBytes = lane.journal.statistics.bytesWritten - checkpoint.logBytesAtBegin
-    let (dirtyPages, dirtyPagesMax) = (lane.store.statistics.dirtyPages, lane.store.dirtyPagesMax)
+    guard lane.isOpen, !store.isCheckpointing, store.checkpointFault == nil else { return }
+    let logBytes = journal.statistics.bytesWritten - checkpoint.logBytesAtBegin
+    let (dirtyPages, dirtyPagesMax) = (store.statistics.dirtyPages, store.dirtyPagesMax)
     let isUrgent =
       logBytes > 0 && logBytes / 2 >= lane.settings.limits.checkpointLogBytes || dirtyPages > dirtyPagesMax || isLogLong
-      || lane.store.freeSpace.wantsCheckpoint || checkpointsToBegin > 0
+      || store.freeSpace.wantsCheckpoint || checkpointsToBegin > 0
       || applier.unapplied.contains(where: stallWantsCheckpoint)
       || replicaSet.readySet.withSnapshotWork.contains(where: wantsCheckpoint)
     guard isUrgent || isTurnToCheckpoint(logBytes, dirtyPages, dirtyPagesMax / 8 * 7) else { return }
@@ -97,7 +103,7 @@ final class Checkpointer {
     // This runs in every turn, and usually returns here.
     let least = checkpoint.isFirst ? 8 : 1
     guard logBytes > 0, logBytes >= log / UInt64(least) || dirtyPages > pages / least else { return false }
-    let voters = lane.system.raft.configuration.voters
+    let voters = system.raft.configuration.voters
     guard let seat = VoterSeat(lane.settings.me, voters), seat.voters > 1 else { return logBytes >= log }
     // Stagger the first checkpoints of nodes that start together: each comes after a different fraction of the
     // interval.
@@ -134,13 +140,13 @@ final class Checkpointer {
     switch replica.apply.applyStall {
     case nil, .catalog: false
     case .memory: true
-    case .space: !lane.store.isGrowing && replica.apply.checkpointsAwaitingSpace < 2
+    case .space: !store.isGrowing && replica.apply.checkpointsAwaitingSpace < 2
     }
   }
 
   /// Whether the log is long and checkpoints could release segments that other nodes no longer need.
   private var isLogLong: Bool {
-    guard lane.journal.isLong else { return false }
+    guard journal.isLong else { return false }
     return replicaSet.replicas.contains { min($0.appliedIndex, $0.log.reportedHeld) > $0.checkpoints.released ?? .zero }
   }
 
@@ -151,29 +157,29 @@ final class Checkpointer {
     // Always include the system shard, so that the checkpoint is never empty and writes a superblock for those who
     // wait.
     let changed =
-      (lane.system.scheduling.isChanged ? [] : [lane.system]) + replicaSet.readySet.changed.filter { !$0.isGone }
+      (system.scheduling.isChanged ? [] : [system]) + replicaSet.readySet.changed.filter { !$0.isGone }
     let records = changed.map(\.record)
     func isNew(_ replica: Replica, _ record: ReplicaRecord) -> Bool {
-      replica === lane.system || CheckpointedReplica(record) != replica.checkpoints.checkpointed
+      replica === system || CheckpointedReplica(record) != replica.checkpoints.checkpointed
     }
     do throws(PrepareFailure) {
       for (replica, record) in zip(changed, records) where isNew(replica, record) {
-        try lane.store.prepareCheckpoint(replica.shard)
-        lane.store.setMetadata(replica.shard, record.encoded())
-        lane.store.endWrite()
+        try store.prepareCheckpoint(replica.shard)
+        store.setMetadata(replica.shard, record.encoded())
+        store.endWrite()
       }
     } catch {
-      lane.store.endWrite()
+      store.endWrite()
       guard case .missing(let missing) = error else { return }
       checkpoint.awaitsPage = missing.page
       return pageLoader.load(missing, for: .store)
     }
     checkpoint.awaitsPage = nil
-    checkpoint.logBytesAtBegin = lane.journal.statistics.bytesWritten
+    checkpoint.logBytesAtBegin = journal.statistics.bytesWritten
     checkpointsToBegin = max(0, checkpointsToBegin - 1)
     lane.effects.notices.append(.checkpointBegan)
     var effects: [CheckpointEffect] = []
-    lane.store.beginCheckpoint(writesMax: 0, into: &effects)
+    store.beginCheckpoint(writesMax: 0, into: &effects)
     for (replica, record) in zip(changed, records) where isNew(replica, record) {
       replica.checkpoints.checkpointing = record
     }
@@ -191,7 +197,7 @@ final class Checkpointer {
     guard lane.fault == nil else { return }
     spaceBudget.noteChange()
     var effects: [CheckpointEffect] = []
-    lane.store.step(event, into: &effects)
+    store.step(event, into: &effects)
     handleCheckpointEffects(effects)
     if case .grown = event { applier.retryStalled { $0 == .space } }
     applier.resumeAfterFramesFreed()
@@ -201,7 +207,7 @@ final class Checkpointer {
   func resizeStore() {
     guard lane.isOpen else { return }
     var effects: [CheckpointEffect] = []
-    lane.store.resizeWhenDue(into: &effects)
+    store.resizeWhenDue(into: &effects)
     if !effects.isEmpty { handleCheckpointEffects(effects) }
   }
 
@@ -233,12 +239,12 @@ final class Checkpointer {
   }
 
   private func checkpointFinished() {
-    guard lane.system.checkpoints.checkpointing != nil else { return }
+    guard system.checkpoints.checkpointing != nil else { return }
     checkpoint.pace = nil
     announceCheckpoint(.zero)
     lane.statistics.checkpoints += 1
     lane.effects.notices.append(
-      .checkpointFinished(shards: checkpointing.count, pages: lane.store.statistics.pages))
+      .checkpointFinished(shards: checkpointing.count, pages: store.statistics.pages))
     // The replicas of the previous checkpoint are now in both superblocks, with at least the state that they had then.
     let before = checkpointed.filter { $0.checkpoints.checkpointing == nil }
     for replica in checkpointing + before where !replica.isGone {
@@ -270,9 +276,9 @@ final class Checkpointer {
   }
 
   private func setPace() {
-    guard let pages = lane.store.checkpointPages else { return }
+    guard let pages = store.checkpointPages else { return }
     let interval = lane.now - checkpoint.begunAt
-    let turns = UInt64(VoterSeat(lane.settings.me, lane.system.raft.configuration.voters)?.turns ?? 2)
+    let turns = UInt64(VoterSeat(lane.settings.me, system.raft.configuration.voters)?.turns ?? 2)
     let pace = CheckpointPace(
       begunAt: lane.now, logBytesAtBegin: checkpoint.logBytesAtBegin, pages: pages,
       logBytes: lane.settings.limits.checkpointLogBytes / turns,
@@ -291,25 +297,25 @@ final class Checkpointer {
     checkpoint.paceAt = .never
     guard var pace = checkpoint.pace else { return }
     let facts = CheckpointPace.Facts(
-      now: lane.now, logBytes: lane.journal.statistics.bytesWritten, dirtyPages: lane.store.statistics.dirtyPages,
-      dirtyPagesMax: lane.store.dirtyPagesMax)
+      now: lane.now, logBytes: journal.statistics.bytesWritten, dirtyPages: store.statistics.dirtyPages,
+      dirtyPagesMax: store.dirtyPagesMax)
     if replicaSet.readySet.withSnapshotWork.contains(where: \.snapshotAwaitsCheckpoint) {
       pace.noteAwaited(facts, lane.settings.limits)
       checkpoint.pace = pace
     }
     let isHurried =
-      isLogLong || lane.store.freeSpace.isTight || applier.unapplied.contains(where: \.awaitsCheckpoint)
+      isLogLong || store.freeSpace.isTight || applier.unapplied.contains(where: \.awaitsCheckpoint)
       || replicaSet.readySet.withSnapshotWork.contains(where: \.awaitsCheckpoint)
     let due = isHurried ? pace.pages : pace.due(facts, lane.settings.limits)
     if due < pace.pages { checkpoint.paceAt = lane.now + lane.settings.limits.checkpointPaceStep }
     var effects: [CheckpointEffect] = []
-    lane.store.allowWrites(due, into: &effects)
+    store.allowWrites(due, into: &effects)
     handleCheckpointEffects(effects)
   }
 
   /// Notes that a shard was removed. Its log is needed while any superblock includes it, which a running checkpoint
   /// may.
-  func noteGone(_ shard: ShardID) { gone.append((shard, lane.store.isCheckpointing ? 3 : 2)) }
+  func noteGone(_ shard: ShardID) { gone.append((shard, store.isCheckpointing ? 3 : 2)) }
 
   /// Handles a durable log write of a removed shard. A checkpoint that began before the removal may be waiting for it.
   func removedShardPersisted(_ shard: ShardID, _ id: PersistID) {
@@ -321,14 +327,14 @@ final class Checkpointer {
   /// Releases the logs of removed shards that no superblock includes any more. Called when a checkpoint finishes.
   private func forgetLogsOfGone() {
     for position in gone.indices { gone[position].checkpoints -= 1 }
-    for log in gone where log.checkpoints <= 0 { lane.journal.forget(log.shard) }
+    for log in gone where log.checkpoints <= 0 { journal.forget(log.shard) }
     gone.removeAll { $0.checkpoints <= 0 }
   }
 
   func checkInvariants() {
     precondition(checkpointing.allSatisfy(\.checkpoints.isCheckpointing), "replicas in a checkpoint have their record")
     precondition(
-      !checkpoint.awaitsLog || lane.store.isCheckpointing || lane.fault != nil,
+      !checkpoint.awaitsLog || store.isCheckpointing || lane.fault != nil,
       "only a running checkpoint waits for the log")
   }
 

@@ -75,6 +75,7 @@ struct ReadStalls {
 /// Invariant: no stall begins in the future.
 final class DiskMonitor {
   private let lane: Lane
+  private let journal: Journal
   private let replicaSet: ReplicaSet
   private let pageLoader: PageLoader
   private let leadership: LeadershipTransfer
@@ -83,6 +84,7 @@ final class DiskMonitor {
 
   init(lane: Lane, replicaSet: ReplicaSet, pageLoader: PageLoader, leadership: LeadershipTransfer) {
     self.lane = lane
+    journal = lane.journal
     self.replicaSet = replicaSet
     self.pageLoader = pageLoader
     self.leadership = leadership
@@ -104,8 +106,8 @@ final class DiskMonitor {
     if readStalls.pages.observe(awaiting: pageLoader.count > 0 ? pageLoader.ended : nil, now: lane.now) {
       transferLeadership(pageLoader.shards)
     }
-    if readStalls.log.observe(awaiting: lane.journal.oldestRead, now: lane.now) {
-      transferLeadership(lane.journal.shardsBeingRead)
+    if readStalls.log.observe(awaiting: journal.oldestRead, now: lane.now) {
+      transferLeadership(journal.shardsBeingRead)
     }
   }
 

@@ -36,6 +36,8 @@ enum ReclaimState {
 /// Invariant: the tree of the system shard is never queued to be discarded.
 final class SpaceManager {
   private let lane: Lane
+  private let store: Store
+  private let journal: Journal
   private let replicaSet: ReplicaSet
   private let pageLoader: PageLoader
   private let spaceBudget: SpaceBudget
@@ -59,6 +61,8 @@ final class SpaceManager {
     discards: [ShardID]
   ) {
     self.lane = lane
+    store = lane.store
+    journal = lane.journal
     self.replicaSet = replicaSet
     self.pageLoader = pageLoader
     self.spaceBudget = spaceBudget
@@ -73,10 +77,10 @@ final class SpaceManager {
   private static let reclaimPagesMax = 32
 
   func reclaimPages() {
-    guard lane.isOpen, lane.store.mayHaveDiscarded else { return }
+    guard lane.isOpen, store.mayHaveDiscarded else { return }
     if case .awaitsPage(let page) = reclaim, pageLoader.isLoading(page) { return }
     reclaim = .ready
-    do throws(PrepareFailure) { _ = try lane.store.reclaim(pagesMax: Self.reclaimPagesMax) } catch {
+    do throws(PrepareFailure) { _ = try store.reclaim(pagesMax: Self.reclaimPagesMax) } catch {
       guard case .missing(let missing) = error else { return reclaim = .awaitsSpace }
       reclaim = .awaitsPage(missing.page)
       pageLoader.load(missing, for: .discarded)
@@ -87,7 +91,7 @@ final class SpaceManager {
   func abandonDiscarded(_ page: PageID, _ text: String) {
     do throws(PrepareFailure) {
       // False means that another page has to be freed first.
-      guard try lane.store.abandonDiscarded(page) else { return }
+      guard try store.abandonDiscarded(page) else { return }
       lane.effects.notices.append(.scrubDamage(text, .gone))
     } catch {
       // If this page is missing, it is one of the store's own. Otherwise the read is issued again and fails back to
@@ -98,7 +102,7 @@ final class SpaceManager {
 
   /// Whether reclaiming needs another turn immediately.
   var hasMoreToReclaim: Bool {
-    guard lane.isOpen, !lane.isClosing, lane.store.mayHaveDiscarded else { return false }
+    guard lane.isOpen, !lane.isClosing, store.mayHaveDiscarded else { return false }
     switch reclaim {
     case .ready: return true
     case .awaitsPage(let page): return !pageLoader.isLoading(page)
@@ -116,7 +120,7 @@ final class SpaceManager {
   /// followed another, that was too little, so the leader retains as much as it can without blocking writes.
   func updateLogRetention(_ replica: Replica) {
     var held = replica.isPlaceholder ? replica.appliedIndex : replica.raft.retainedFrom.previous
-    if spaceBudget.state.isDiskFull || lane.journal.isLonger(than: lane.settings.limits.logRetainedBytesMax) {
+    if spaceBudget.state.isDiskFull || journal.isLonger(than: lane.settings.limits.logRetainedBytesMax) {
       held = max(held, min(replica.appliedIndex, neededByLive(replica) ?? replica.appliedIndex))
     }
     guard held > replica.log.reportedHeld, lane.fault == nil else { return }
@@ -128,9 +132,9 @@ final class SpaceManager {
 
   private func neededByLive(_ replica: Replica) -> LogIndex? {
     let isRetained =
-      !lane.journal.isLonger(than: lane.settings.limits.logRetainedBytesMax / 2 * 3)
-      || replica.sending.isRepeated(at: lane.now) && lane.journal.canWriteAnotherSegment
-    guard isRetained, lane.journal.hasSpaceForDeletes else { return nil }
+      !journal.isLonger(than: lane.settings.limits.logRetainedBytesMax / 2 * 3)
+      || replica.sending.isRepeated(at: lane.now) && journal.canWriteAnotherSegment
+    guard isRetained, journal.hasSpaceForDeletes else { return nil }
     let needed = [replica.sending.outgoing?.record.appliedIndex, replica.raft.minLiveMatchIndex].compactMap { $0 }.min()
     return needed.map { $0 == .zero ? .zero : $0.previous }
   }
@@ -148,7 +152,7 @@ final class SpaceManager {
     guard spaceBudget.state.mayHaveChanged || applier.isApplyStalled else { return }
     spaceBudget.clearChange()
     if !lane.isClosing { checkpointer.resizeStore() }
-    if lane.journal.isDiskFull || spaceBudget.state.fullDisk != nil { spaceBudget.noteFullDisk() }
+    if journal.isDiskFull || spaceBudget.state.fullDisk != nil { spaceBudget.noteFullDisk() }
     raftDriver.refreshCapacity()
     diskMonitor.watchReads()
     replicaSet.forEachTouched { replica in
@@ -163,7 +167,7 @@ final class SpaceManager {
   /// Periodically updates the retention of all replicas while the log is over its limit or the disk is full. What a
   /// shard retains then depends on which followers respond.
   func trimLogsWhenDue() {
-    guard spaceBudget.state.isDiskFull || lane.journal.isLonger(than: lane.settings.limits.logRetainedBytesMax),
+    guard spaceBudget.state.isDiskFull || journal.isLonger(than: lane.settings.limits.logRetainedBytesMax),
       lane.now >= nextLogTrimAt
     else {
       return
@@ -200,7 +204,7 @@ final class SpaceManager {
       do throws(PrepareFailure) {
         for id in [shard, shard.incoming] { try discardTree(id) }
       } catch {
-        lane.store.endWrite()
+        store.endWrite()
         if case .missing(let missing) = error { pageLoader.load(missing, for: .store) }
         return
       }
@@ -209,10 +213,10 @@ final class SpaceManager {
   }
 
   func discardTree(_ id: ShardID) throws(PrepareFailure) {
-    do throws(PageMissing) { guard try lane.store.shardExists(id) else { return } } catch { throw .missing(error) }
-    try lane.store.prepareReplace(id)
-    lane.store.discardShard(id)
-    lane.store.endWrite()
+    do throws(PageMissing) { guard try store.shardExists(id) else { return } } catch { throw .missing(error) }
+    try store.prepareReplace(id)
+    store.discardShard(id)
+    store.endWrite()
   }
 
   func checkInvariants() {

@@ -5,8 +5,8 @@
   @inlinable package static func < (a: Self, b: Self) -> Bool { a.rawValue < b.rawValue }
   @inlinable package var description: String { "table \(rawValue)" }
   /// The lowest id of a user table.
-  package static let firstUserTable = TableID(100)
-  package var isSystem: Bool { self < TableID.firstUserTable }
+  @inlinable package static var firstUserTable: TableID { TableID(100) }
+  @inlinable package var isSystem: Bool { self < TableID.firstUserTable }
 }
 
 /// One column. Its id is stable when other columns are added or removed, and stored patches refer to it.
