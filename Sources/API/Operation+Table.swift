@@ -1,3 +1,4 @@
+import FSEncoding
 import FSSchema
 import FSTables
 
@@ -54,12 +55,12 @@ extension Operation {
 }
 
 /// Calls `body` with pointers to two byte strings. The pointers are valid only during the call.
-package func withBytes<T>(
+@inlinable package func withBytes<T, Failure: Error>(
   _ first: [UInt8], _ second: [UInt8],
-  _ body: (UnsafeRawBufferPointer, UnsafeRawBufferPointer) throws(Rejection) -> T
-) throws(Rejection) -> T {
-  try first.withBytes { first throws(Rejection) in
-    try second.withBytes { second throws(Rejection) in try body(first, second) }
+  _ body: (UnsafeRawBufferPointer, UnsafeRawBufferPointer) throws(Failure) -> T
+) throws(Failure) -> T {
+  try first.withBytes { first throws(Failure) in
+    try second.withBytes { second throws(Failure) in try body(first, second) }
   }
 }
 

@@ -67,30 +67,24 @@ package struct DateTime: Hashable, Comparable, Sendable {
     }
     let date = DateTime.date(days: day)
     let second = Int(rest / 1_000_000)
-    appendNumber(date.year, digits: 4, to: &out)
-    out.append(UInt8(ascii: "-"))
-    appendNumber(date.month, digits: 2, to: &out)
-    out.append(UInt8(ascii: "-"))
-    appendNumber(date.day, digits: 2, to: &out)
-    out.append(UInt8(ascii: "T"))
-    appendNumber(second / 3600, digits: 2, to: &out)
-    out.append(UInt8(ascii: ":"))
-    appendNumber(second / 60 % 60, digits: 2, to: &out)
-    out.append(UInt8(ascii: ":"))
-    appendNumber(second % 60, digits: 2, to: &out)
-    out.append(UInt8(ascii: "."))
-    appendNumber(Int(rest % 1_000_000), digits: 6, to: &out)
-    out.append(UInt8(ascii: "Z"))
-  }
-}
-
-/// Appends a number with leading zeros.
-private func appendNumber(_ value: Int, digits: Int, to out: inout [UInt8]) {
-  var divisor = 1
-  for _ in 1..<digits { divisor *= 10 }
-  while divisor > 0 {
-    out.append(UInt8(ascii: "0") + UInt8(value / divisor % 10))
-    divisor /= 10
+    // One append is much cheaper than one for each character.
+    var text = InlineArray<27, UInt8>(repeating: 0)
+    @inline(__always) func write(_ value: Int, at range: Range<Int>, then separator: Unicode.Scalar) {
+      var rest = UInt(value)
+      for position in range.reversed() {
+        text[position] = UInt8(ascii: "0") + UInt8(rest % 10)
+        rest /= 10
+      }
+      text[range.upperBound] = UInt8(ascii: separator)
+    }
+    write(date.year, at: 0..<4, then: "-")
+    write(date.month, at: 5..<7, then: "-")
+    write(date.day, at: 8..<10, then: "T")
+    write(second / 3600, at: 11..<13, then: ":")
+    write(second / 60 % 60, at: 14..<16, then: ":")
+    write(second % 60, at: 17..<19, then: ".")
+    write(Int(rest % 1_000_000), at: 20..<26, then: "Z")
+    withUnsafeBytes(of: &text) { out.append(contentsOf: $0) }
   }
 }
 
