@@ -23,6 +23,7 @@ import Testing
     #expect(try run(Stop.self, ["n3"] + here).text.contains("n3  stopped  (was pid "))
     #expect(try run(Stop.self, ["n3"] + here).text == "n3  was not running here\n")
     #expect(try waitUntil { try run(Status.self, here).text.contains("is stopped (connection refused)") })
+    #expect(try run(Restart.self, ["n1", "n3"] + here).text.hasPrefix("n3 "), "the stopped node is started first")
     #expect(try run(Stop.self, ["--force", "--json"] + here).text.contains("\"node\":\"n1\""))
     #expect(try run(Status.self, here).error?.outcome == .failed)
     #expect(try run(Start.self, ["n9"] + here).error?.outcome == .usage)

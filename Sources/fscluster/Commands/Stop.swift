@@ -31,7 +31,7 @@ struct Stop: ParsableCommand {
 /// `fscluster restart [NODE…]`: restarts nodes one at a time, so that the cluster stays available.
 struct Restart: ParsableCommand {
   static let configuration = CommandConfiguration(
-    abstract: "Restart local nodes one at a time.")
+    abstract: "Restart local nodes one at a time, beginning with those that are not running.")
 
   @Argument(help: "Nodes to restart (default: all in the directory).") var nodes: [String] = []
   @Flag(help: "Kill the nodes (SIGKILL) instead of shutting them down gracefully.") var force = false
@@ -40,7 +40,10 @@ struct Restart: ParsableCommand {
   func run() throws(CommandError) {
     let directory = try ClusterDirectory.named(local.directory)
     var all: [StartedNode] = []
-    for node in try directory.nodes(nodes) {
+    let chosen = try directory.nodes(nodes)
+    // Stopping a running node while another one is still down could cost the cluster its quorum.
+    let stopped = chosen.filter { directory.process(of: $0).running() == nil }
+    for node in stopped + chosen.filter({ !stopped.contains($0) }) {
       _ = try NodeStopper(directory: directory, force: force).stop([node])
       let started = try NodeStarter(directory: directory).start([node])
       for one in started where !local.json { Console.out("\(one.node)  \(one.address)  restarted  pid \(one.pid)") }
