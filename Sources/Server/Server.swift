@@ -366,9 +366,9 @@ package final class Server {
     case .removed(let shard, let index):
       log.info("replica removed from shard", metadata: ["shard": "\(shard)", "index": "\(index)"])
     case .checkpointBegan: checkpoints.began(at: now, until: ring.now())
-    case .checkpointFinished(let applied, let pages):
+    case .checkpointFinished(let shards, let pages):
       checkpoints.finished(at: now)
-      log.info("checkpoint finished", metadata: ["applied": "\(applied)", "pages": "\(pages)"])
+      log.info("checkpoint finished", metadata: ["shards": "\(shards)", "pages": "\(pages)"])
     case .checkpointFailed(let text): log.error("checkpoint failed", metadata: ["reason": "\(text)"])
     case .undecodable(let node, let text):
       log.error("could not decode a message from a peer", metadata: ["peer": "\(node)", "reason": "\(text)"])

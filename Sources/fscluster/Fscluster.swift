@@ -1,4 +1,5 @@
 import ArgumentParser
+import FSNode
 
 /// `fscluster`: creates local clusters, starts and stops their nodes, administers clusters, and imports and exports
 /// data.
@@ -21,6 +22,7 @@ struct Fscluster: ParsableCommand {
 
       Exit codes: 0 success, 1 failure, 2 usage or environment error (nothing was changed), 3 the cluster is degraded.
       """,
+    version: NodeSettings.release,
     subcommands: [
       Init.self, Start.self, Stop.self, Restart.self, Status.self, Token.self, Import.self, Export.self,
       Snapshots.self, Leader.self, Shards.self, Split.self, Merge.self, Move.self, Drain.self, Jobs.self,

@@ -95,7 +95,7 @@ struct ClusterView {
     }.map(\.name)
     if names.isEmpty { return [] }
     let more = names.count > 3 ? " and \(names.count - 3) more" : ""
-    return ["no leader for table \(names.prefix(3).joined(separator: ", "))\(more)"]
+    return ["no leader for \(names.count == 1 ? "table" : "tables") \(names.prefix(3).joined(separator: ", "))\(more)"]
   }
 
   func clusterJSON() -> [UInt8] {

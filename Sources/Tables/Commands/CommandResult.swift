@@ -82,7 +82,8 @@ package enum RowOutcome: Hashable, Sendable {
       case .rowNotFound where kind == .delete: "There is no row with this key, so none was deleted."
       case .rowNotFound: "There is no row with this key."
       case .conditionFailed(nil): "The condition failed: there is no row with this key."
-      case .conditionFailed: "The condition failed: read the row again and retry with its current etag."
+      case .conditionFailed:
+        "The condition failed: a row with this key exists. To change it, read it and retry with its current etag."
       case .tableNotFound: "The table was dropped: create it with POST /v1/tables, or correct the name."
       case .schemaChanged: "The table's schema changed concurrently: retry the request."
       case .otherShard: "The row is not in the first operation's shard: send one batch per shard."

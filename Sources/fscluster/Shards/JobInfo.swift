@@ -52,6 +52,8 @@ struct JobInfo: Codable {
   var line: String { "job \(id), \(kind) (\(subject)): \(state)" }
 
   var cancelledError: CommandError {
-    .failed("job \(id) (\(kind)) was cancelled: \(reason)", next: "Run the command again to retry.")
+    .failed(
+      "job \(id) (\(kind)) was cancelled: \(reason)",
+      next: "Retry. If `fscluster snapshots` shows retained row versions, wait until they are collected first.")
   }
 }

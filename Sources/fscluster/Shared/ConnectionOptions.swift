@@ -171,7 +171,7 @@ struct Cluster {
   }
 
   static func error(_ problem: ClientProblem) -> CommandError {
-    var message = "the server rejected the request (\(problem.status) \(problem.code))"
+    var message = "the request failed (\(problem.status) \(problem.code))"
     if let id = problem.requestID { message += ", request ID \(id)" }
     return .failed(message, next: problem.detail)
   }

@@ -180,7 +180,9 @@ struct SchemaInference {
     var keyColumns: [Int] = []
     for name in key.all {
       guard let column = names.match(name) else {
-        throw .usage("the file has no key column `\(name)`", next: "It has: \(names.all.joined(separator: ", ")).")
+        let hint = names.all.count == 1 ? " If that is several columns, set --delimiter." : ""
+        throw .usage(
+          "the file has no key column `\(name)`", next: "It has: \(names.all.joined(separator: ", ")).\(hint)")
       }
       keyColumns.append(column)
     }
