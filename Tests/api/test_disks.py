@@ -253,7 +253,7 @@ class B4_DiskLimit(Full, unittest.TestCase):
         cluster = self.make(limited)
         with Ledger(cluster, NODES) as ledger:
             ledger.wait_for(20)
-            self.check_rejects_and_recovers(cluster, ledger, limited, 250, "disk-limit reached")
+            self.check_rejects_and_recovers(cluster, ledger, limited, 250, "the data has reached disk-limit")
             for node in limited:
                 self.stays_below(cluster, node)
         self.nothing_is_lost(cluster, ledger)

@@ -34,7 +34,7 @@ class StorageCase(unittest.TestCase):
         self.cluster.wait_ready()
 
     def expect(self, status, method, path, body=None):
-        self.cluster.wait(lambda: self.cluster.ask(method, path, body).status == status, f"{method} {path} returns {status}")
+        self.cluster.wait(lambda: self.cluster.call(method, path, body).status == status, f"{method} {path} returns {status}")
 
     def verify(self):
         """Runs `fscluster verify` on every node. The nodes must be stopped."""
@@ -69,16 +69,16 @@ class D1_SplitMergeKill(StorageCase):
 
     def write(self, count):
         keys = range(count % 20, 2000, 20)
-        return self.cluster.ask("POST", "/v1/batch", puts("t", [key for key in keys if (key < 1000) == (count // 20 % 2 == 0)],
+        return self.cluster.call("POST", "/v1/batch", puts("t", [key for key in keys if (key < 1000) == (count // 20 % 2 == 0)],
                                                           lambda key: f"{count:08}" * 1000), note=False).status == 200
 
     def split_or_merge(self, _):
-        listing = self.cluster.ask("GET", "/v1/shards?table=t", note=False)
+        listing = self.cluster.call("GET", "/v1/shards?table=t", note=False)
         if listing.status != 200:
             return False
         shards = listing.json["shards"]
         action, body = ("split", {"at": "1000"}) if len(shards) == 1 else ("merge", None)
-        return self.cluster.ask("POST", f"/v1/shards/{shards[0]['id']}/{action}", body, note=False).status == 202
+        return self.cluster.call("POST", f"/v1/shards/{shards[0]['id']}/{action}", body, note=False).status == 202
 
     def test_both_checkpoints_verify_after_every_kill(self):
         # The fault that this test guards against appeared only on busy CPUs.
@@ -123,5 +123,5 @@ class D2_IdleSpace(StorageCase):
         self.verify()
         self.cluster.start()
         self.cluster.wait_ready()
-        scan = self.cluster.ask("GET", "/v1/tables/stays/rows", headers={"accept": "application/x-ndjson"})
+        scan = self.cluster.call("GET", "/v1/tables/stays/rows", headers={"accept": "application/x-ndjson"})
         self.assertEqual([json.loads(line) for line in scan.body.splitlines()], [put["row"] for put in rows["operations"]])
