@@ -10,7 +10,8 @@ import FSTables
 extension Simulation {
   /// The time allowed for recovery after the last fault has healed.
   private var settleTime: Nanoseconds { .seconds(20) }
-  /// The time allowed for replicas to converge. With a low snapshot rate, it is twice the transfer time.
+  /// The time allowed for replicas to converge. With a low snapshot rate, it is twice the time to send
+  /// every shard once. It grows after healing if a pending split creates more shards to send.
   private var catchUpTime: Nanoseconds { max(settleTime, Nanoseconds(2 * snapshotTimes.values.reduce(0, +))) }
 
   func healAndSettle() {
@@ -38,8 +39,8 @@ extension Simulation {
   private func probe(until end: Instant) {
     var requests = Array(repeating: UInt64(0), count: machines.count)
     probes = Array(repeating: nil, count: machines.count)
-    let equalBy = now + catchUpTime
-    while violation == nil, now < (takesWrites ? equalBy : end), !isSettled {
+    let healedAt = now
+    while violation == nil, now < (takesWrites ? healedAt + catchUpTime : end), !isSettled {
       if hasChurn, now + .seconds(10) > end { cancelPendingChange() }
       for index in members.map(\.index) where probes[index] != 201 && probes[index] != 200 {
         requestNumber += 1
