@@ -420,6 +420,7 @@ package final class Node {
     diskMonitor.checkInvariants()
     spaceManager.checkInvariants()
     scrubber.checkInvariants()
+    compactor.checkInvariants()
     placementAdvisor.checkInvariants()
     jobRunner.checkInvariants()
     lifecycle.checkInvariants()

@@ -26,6 +26,10 @@ package struct CompactionSettings: Sendable {
 ///    truncates the file.
 ///
 /// A pass that moves pages is abandoned when the node becomes busy or starts to send a snapshot.
+///
+/// Invariants:
+/// - At most `passesMax` passes run without a long pause between them.
+/// - The next step is due within one interval.
 final class Compactor {
   private struct Pass {
     /// The trees that are not finished; the last one is the current one.
@@ -33,6 +37,7 @@ final class Compactor {
     var moves = 0
   }
 
+  private static let passesMax = 3
   private static let leavesPerStep = 32
   private static let stepInterval = Nanoseconds.milliseconds(1)
   /// The number of intervals without writes after which recycled log segments are deleted.
@@ -128,7 +133,7 @@ final class Compactor {
     let shards = [nil] + replicaSet.replicas.map { Optional($0.shard) }
     pass = Pass(trees: shards.map { TreeCompaction(shard: $0, end: end, readsEveryLeaf: passes > 0) })
     passes += 1
-    if passes == 3 {
+    if passes == Self.passesMax {
       passes = 0
       nextPassAt = lane.now + Nanoseconds(settings.interval.rawValue * Self.backoffIntervals)
     }
@@ -170,5 +175,10 @@ final class Compactor {
   private func finish(_ pass: Pass) {
     dueAt = lane.now + settings.interval
     if pass.moves > 0 { lane.effects.notices.append(.compacted(moves: pass.moves)) }
+  }
+
+  func checkInvariants() {
+    precondition(passes < Self.passesMax, "the last pass of a series starts a long pause")
+    precondition(dueAt <= lane.now + max(settings.interval, Self.stepInterval), "a step is due within one interval")
   }
 }
