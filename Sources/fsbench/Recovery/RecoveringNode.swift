@@ -47,9 +47,11 @@ final class RecoveringNode {
     logPath = taken.files.logPath
     ring = try BenchError.ring(entries: 256)
     pages = try OpenFile(killed.path + "/lane-0/pages", [.read, .write, .direct])
-    let settings = NodeSettings(
+    var settings = NodeSettings(
       clusterName: "fsbench", clusterID: KilledNode.clusterID, node: KilledNode.node,
       addresses: [(KilledNode.node, "127.0.0.1:1")], version: Boot.version, seed: 1)
+    // The benchmark measures the log as it was left. Compaction would checkpoint it and delete segments.
+    settings.limits.compaction.interval = .seconds(365 * 86400)
     do throws(OpenError) {
       node = try Node.open(
         settings, identity: taken.identity, start: taken.start, files: taken.files,
