@@ -124,7 +124,7 @@ import Testing
     #expect(try run(Import.self, "t", file, "--create", "--key", "id", "--directory", cluster.directory).error == nil)
     let members = try members(cluster, avoiding: "n1")
     let error = #expect(throws: CommandError.self) { try members.deregister("n1", within: 0.5) }
-    #expect(error?.next?.contains("n1 has a replica") == true)
+    #expect(error?.next?.contains("n1 is still a member") == true)
     #expect(try members.begin(MembershipRequest(remove: "n1")) != nil)
     try members.deregister("n1")
     #expect(try members.recordedNodes() == [RecordedNode(node: 1, state: "removed")])
