@@ -242,6 +242,7 @@ package final class Node {
     case .drainRequested: leadership.drain()
     case .closeRequested: close()
     case .memoryMeasured(let status): statusCollector.noteMemory(status)
+    case .problemsObserved(let problems): statusCollector.noteDriverProblems(problems)
     case .fileSystemMeasured(let bytes): spaceBudget.noteFileSystem(freeBytes: bytes)
     case .turnEnded: endTurn()
     }

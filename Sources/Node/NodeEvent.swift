@@ -27,6 +27,9 @@ package enum NodeEvent {
   case peerMemoryWritten(isDurable: Bool)
   /// A periodic measurement of the process's memory use, for status replies.
   case memoryMeasured(MemoryStatus)
+  /// The problems that only the driver can see, such as an exhausted connection limit. They replace the previous ones
+  /// and appear in the cluster's status, each after this node's name.
+  case problemsObserved([String])
   /// A periodic measurement of the free space on the data file system, for the scheduler.
   case fileSystemMeasured(freeBytes: UInt64)
   /// Starts a graceful stop: the node transfers leadership and rejects new requests.

@@ -36,6 +36,7 @@ final class StatusCollector {
   private(set) var statusRounds: [StatusRound] = []
   private var statusSequence: UInt64 = 0
   private var memory = MemoryStatus()
+  private var driverProblems: [String] = []
 
   init(
     lane: Lane, replicaSet: ReplicaSet, spaceBudget: SpaceBudget, peerSet: PeerSet, router: RequestRouter,
@@ -53,6 +54,7 @@ final class StatusCollector {
   }
 
   func noteMemory(_ status: MemoryStatus) { memory = status }
+  func noteDriverProblems(_ problems: [String]) { driverProblems = problems }
 
   func startStatusRound(_ handle: RequestHandle) {
     router.setStage(.waitingForStatus, of: handle)
@@ -132,7 +134,7 @@ final class StatusCollector {
 
   /// Describes the problems that currently affect this node.
   private func currentProblems() -> [String] {
-    var limits: [String] = []
+    var limits = driverProblems.map { "\(lane.settings.me.node): \($0)" }
     if let fault = lane.fault { limits.append("\(lane.settings.me.node) is out of service: \(fault.text)") }
     switch spaceBudget.shortage {
     case .cap:
