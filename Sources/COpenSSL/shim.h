@@ -21,3 +21,6 @@ static inline int fs_ssl_server_name(SSL *s, const char *name) { return (int)SSL
 static inline void fs_bio_retry_read(BIO *b) { BIO_set_retry_read(b); }
 static inline void fs_bio_clear_retry(BIO *b) { BIO_clear_retry_flags(b); }
 static inline long fs_bio_memory(BIO *b, char **bytes) { return BIO_get_mem_data(b, bytes); }
+static inline void fs_free_extensions(STACK_OF(X509_EXTENSION) *e) { sk_X509_EXTENSION_pop_free(e, X509_EXTENSION_free); }
+// Whether the last read of a PEM block failed only because there are no more blocks.
+static inline int fs_pem_ended(void) { return ERR_GET_REASON(ERR_peek_last_error()) == PEM_R_NO_START_LINE; }

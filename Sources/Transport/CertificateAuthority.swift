@@ -8,6 +8,11 @@ package struct Credentials: Sendable, Equatable {
   package let certificate: [UInt8]
   package let key: [UInt8]
 
+  package init(certificate: [UInt8], key: [UInt8]) {
+    self.certificate = certificate
+    self.key = key
+  }
+
   /// Writes both files, which must not exist. The key is readable only by its owner (0600), the certificate by everyone
   /// (0644).
   package func write(certificateFile: String, keyFile: String) throws(TLSError) {
@@ -30,18 +35,19 @@ package struct KeyPair: Sendable {
   private init(taking key: OpaquePointer) throws(TLSError) {
     defer { EVP_PKEY_free(key) }
     privateKey = try pem(key: key)
-    publicKey = String(decoding: Base64.url.encode(try collect("key") { i2d_PUBKEY_bio($0, key) }), as: UTF8.self)
+    publicKey = try encodePublicKey(key)
   }
 
-  /// Returns whether the text is a public key that can be certified.
+  /// Returns whether the text is a P-256 public key.
   package static func isPublicKey(_ text: String) -> Bool {
     guard let key = try? readPublicKey(text) else { return false }
-    EVP_PKEY_free(key)
-    return true
+    defer { EVP_PKEY_free(key) }
+    return EVP_PKEY_is_a(key, "EC") == 1 && EVP_PKEY_get_bits(key) == 256
   }
 }
 
-/// A self-signed P-256 certificate authority (CA) that issues node and client certificates.
+/// A certificate authority (CA) that issues node and client certificates. A new CA is self-signed and has a P-256 key.
+/// A loaded one may be an intermediate CA, and may have an RSA or EdDSA key.
 ///
 /// A cluster has one CA for nodes and one for clients, so that neither kind of certificate can pass as the other. The
 /// client CA's key also signs tokens (`TokenAuthority`).
@@ -60,6 +66,8 @@ package final class CertificateAuthority {
   private let certificate: OpaquePointer
   private let key: OpaquePointer
   package let credentials: Credentials
+  /// The contents of the CA's own certificate.
+  package let details: Certificate
 
   /// Creates a CA, valid for ten years by default.
   package init(name: String, validity: Validity = .days(3650)) throws(TLSError) {
@@ -71,23 +79,22 @@ package final class CertificateAuthority {
     try maker.add(NID_subject_key_identifier, "hash")
     certificate = try maker.sign(by: key)
     self.key = key
-    credentials = Credentials(certificate: try pem(certificate: certificate), key: try pem(key: key))
+    details = try Certificate(x509: certificate)
+    credentials = Credentials(certificate: details.pem, key: try pem(key: key))
   }
 
-  /// Loads a CA from its certificate and key.
+  /// Loads a CA from its key and a source that contains its certificate, possibly among others. If several certificates
+  /// match the key, the one that expires last is used.
   package init(certificate: PEMSource, key: PEMSource) throws(TLSError) {
-    let found = try readCertificates(certificate)
-    for extra in found.dropFirst() { X509_free(extra) }
-    self.certificate = found[0]
-    do throws(TLSError) { self.key = try readKey(key) } catch {
-      X509_free(found[0])
-      throw error
+    let all = try Certificate.all(in: certificate)
+    let pair = try KeyPair(key)
+    guard let own = all.filter({ $0.publicKey == pair.publicKey }).max(by: { $0.expires < $1.expires }) else {
+      throw TLSError(key.name, "the key does not belong to any certificate in \(certificate.name)")
     }
-    credentials = Credentials(certificate: try pem(certificate: found[0]), key: try pem(key: self.key))
-    guard X509_check_private_key(found[0], self.key) == 1 else {
-      _ = takeOpenSSLError()
-      throw TLSError(key.name, "the key does not belong to the certificate \(certificate.name)")
-    }
+    details = own
+    credentials = Credentials(certificate: own.pem, key: pair.privateKey)
+    self.certificate = try readCertificates(.text(own.pem))[0]
+    self.key = try readKey(.text(pair.privateKey))
   }
 
   deinit {
@@ -95,8 +102,20 @@ package final class CertificateAuthority {
     EVP_PKEY_free(key)
   }
 
+  /// Returns whether this CA signed the certificate.
+  package func hasIssued(_ other: Certificate) -> Bool {
+    guard let found = try? readCertificates(.text(other.pem)) else { return false }
+    defer {
+      for one in found { X509_free(one) }
+      ERR_clear_error()
+    }
+    return X509_verify(found[0], key) == 1
+  }
+
+  func sign(_ message: [UInt8]) throws(TLSError) -> [UInt8] { try makeSignature(of: message, with: key) }
+
   /// Issues a node certificate with the URI `filestore://CLUSTER/node/ID` and the names 127.0.0.1, ::1, localhost and
-  /// `hosts` (host names or IP addresses).
+  /// `hosts` (host names, wildcard names or IP addresses). An intermediate CA appends its own certificate.
   package func issueNode(
     cluster: String, id: NodeID, hosts: [String] = [], validity: Validity = .days(3650)
   ) throws(TLSError) -> Credentials {
@@ -109,16 +128,8 @@ package final class CertificateAuthority {
   package func certifyNode(
     _ publicKey: String, cluster: String, id: NodeID, hosts: [String], validity: Validity = .days(3650)
   ) throws(TLSError) -> [UInt8] {
-    var names = ["URI:filestore://\(cluster)/node/\(id)", "IP:127.0.0.1", "IP:::1", "DNS:localhost"]
-    for host in hosts where !["127.0.0.1", "::1", "localhost"].contains(host) {
-      guard isHost(host) else { throw TLSError(host, "not a valid host name or IP address") }
-      names.append((isIPAddress(host) ? "IP:" : "DNS:") + host)
-    }
-    guard isPlainName(cluster) else {
-      throw TLSError(cluster, "a cluster name may contain only letters, digits, `.`, `-` and `_`")
-    }
-    return try certify(
-      publicKey, of: "\(id).\(cluster)", validity, usage: "serverAuth,clientAuth", names: names.joined(separator: ","))
+    let names = try AlternativeNames.text(cluster: cluster, id: id, hosts: hosts)
+    return try certify(publicKey, of: "\(id).\(cluster)", validity, usage: "serverAuth,clientAuth", names: names)
   }
 
   /// Issues a client certificate with the user as its common name.
@@ -144,7 +155,7 @@ package final class CertificateAuthority {
     if let names { try maker.add(NID_subject_alt_name, names) }
     let leaf = try maker.sign(by: key)
     defer { X509_free(leaf) }
-    return try pem(certificate: leaf)
+    return try pem(certificate: leaf) + (details.isSelfSigned ? [] : details.pem)
   }
 }
 
@@ -194,7 +205,7 @@ private struct CertificateMaker {
   }
 
   func sign(by key: OpaquePointer) throws(TLSError) -> OpaquePointer {
-    guard X509_sign(certificate, key, EVP_sha256()) > 0 else { throw abandon("signature") }
+    guard X509_sign(certificate, key, signatureDigest(for: key)) > 0 else { throw abandon("signature") }
     return certificate
   }
 
@@ -210,20 +221,25 @@ private func generateKey() throws(TLSError) -> OpaquePointer {
   return key
 }
 
+/// Returns the public half of a key in the form of `KeyPair.publicKey`.
+func encodePublicKey(_ key: OpaquePointer) throws(TLSError) -> String {
+  String(decoding: Base64.url.encode(try collect("key") { i2d_PUBKEY_bio($0, key) }), as: UTF8.self)
+}
+
 /// Decodes a public key. The caller must free it with `EVP_PKEY_free`.
 private func readPublicKey(_ text: String) throws(TLSError) -> OpaquePointer {
   let bytes = Array(text.utf8).withUnsafeBytes { Base64.url.decode($0) } ?? []
   let key = withMemory(bytes) { d2i_PUBKEY_bio($0, nil) } ?? nil
   ERR_clear_error()
-  guard let key, EVP_PKEY_is_a(key, "EC") == 1, EVP_PKEY_get_bits(key) == 256 else {
+  guard let key, EVP_PKEY_get_security_bits(key) >= 112 else {
     EVP_PKEY_free(key)
-    throw TLSError("the public key", "not a valid P-256 key")
+    throw TLSError("the public key", "not a valid key, or weaker than RSA with 2048 bits")
   }
   return key
 }
 
 /// Returns whether the text is safe in a comma-separated list of names.
-private func isPlainName(_ text: String) -> Bool {
+func isPlainName(_ text: String) -> Bool {
   !text.isEmpty && text.utf8.count <= 200
     && text.utf8.allSatisfy {
       $0 >= 48 && $0 <= 57 || $0 | 32 >= 97 && $0 | 32 <= 122 || $0 == 45 || $0 == 46 || $0 == 95
@@ -232,6 +248,11 @@ private func isPlainName(_ text: String) -> Bool {
 
 /// Returns whether the text is a host name or IP address that a certificate can contain.
 package func isHost(_ text: String) -> Bool { isIPAddress(text) || isPlainName(text) }
+
+/// Like `isHost`, but also accepts a wildcard name such as `*.db.example.com`.
+package func isHostOrWildcard(_ text: String) -> Bool {
+  isHost(text) || text.hasPrefix("*.") && isPlainName(String(text.dropFirst(2)))
+}
 
 func isIPAddress(_ text: String) -> Bool {
   guard let address = a2i_IPADDRESS(text) else {
@@ -250,7 +271,8 @@ private func pem(key: OpaquePointer) throws(TLSError) -> [UInt8] {
   try collect("key") { PEM_write_bio_PKCS8PrivateKey($0, key, nil, nil, 0, nil, nil) }
 }
 
-private func collect(_ what: String, _ write: (OpaquePointer) -> Int32) throws(TLSError) -> [UInt8] {
+/// Returns the bytes that `write` puts into a BIO.
+func collect(_ what: String, _ write: (OpaquePointer) -> Int32) throws(TLSError) -> [UInt8] {
   guard let bio = BIO_new(BIO_s_mem()) else { throw TLSError(what, "out of memory") }
   defer { BIO_free(bio) }
   guard write(bio) == 1 else { throw TLSError(what, takeOpenSSLError().text) }

@@ -27,6 +27,8 @@ package final class Channel {
     /// The subject alternative names must include this host name or IP address.
     case host(String)
     case node(cluster: String, id: NodeID)
+    /// Like `node`, but accepts an expired certificate, so that it can be replaced.
+    case nodeToRenew(cluster: String, id: NodeID)
   }
 
   @exclusivity(unchecked) package private(set) var state: State
@@ -35,7 +37,9 @@ package final class Channel {
   /// Valid in state `open`.
   package private(set) var identity: PeerIdentity = .none
 
-  let context: TLSContext?
+  var context: TLSContext?
+  /// The CA that the peer's certificate was verified against. Nil if the peer has not presented one.
+  var anchor: TrustStore.Anchor?
   let expectation: Expectation
   /// Set by the verification callback, which can describe a failure better than OpenSSL does.
   var verifyFailure: TLSFailure?

@@ -5,17 +5,25 @@ import Glibc
 package enum PEMSource: Sendable, Equatable {
   case file(String)
   case text([UInt8])
+  /// The bytes that were read from a file. Errors name the file.
+  case contents([UInt8], of: String)
+
+  /// Reads a file now, so that its contents can be compared and cannot change between uses.
+  package static func reading(_ path: String) throws(TLSError) -> PEMSource {
+    .contents(try readSmallFile(path), of: path)
+  }
 
   var name: String {
     switch self {
-    case .file(let path): path
+    case .file(let path), .contents(_, let path): path
     case .text: "PEM"
     }
   }
 
-  func read() throws(TLSError) -> [UInt8] {
+  /// Returns the bytes, of which a file may have up to 1 MiB.
+  package func read() throws(TLSError) -> [UInt8] {
     switch self {
-    case .text(let bytes): return bytes
+    case .text(let bytes), .contents(let bytes, _): return bytes
     case .file(let path): return try readSmallFile(path)
     }
   }
@@ -25,10 +33,11 @@ package enum PEMSource: Sendable, Equatable {
 func readSmallFile(_ path: String) throws(TLSError) -> [UInt8] {
   guard let file = fopen(path, "re") else { throw TLSError(path, String(cString: strerror(errno))) }
   defer { fclose(file) }
-  var bytes = [UInt8](repeating: 0, count: 1 << 20)
-  let count = fread(&bytes, 1, bytes.count, file)
+  var bytes: [UInt8] = []
+  var part = [UInt8](repeating: 0, count: 4096)
+  while bytes.count < 1 << 20, case let count = fread(&part, 1, 4096, file), count > 0 { bytes += part[..<Int(count)] }
   guard ferror(file) == 0 else { throw TLSError(path, "could not read the file") }
-  return Array(bytes[..<count])
+  return bytes
 }
 
 /// Runs `body` with a BIO that reads the bytes.
@@ -43,13 +52,19 @@ func withMemory<R>(_ bytes: [UInt8], _ body: (OpaquePointer) -> R) -> R? {
 /// Returns the certificates of a PEM source, in order. The caller must free each with `X509_free`.
 func readCertificates(_ source: PEMSource) throws(TLSError) -> [OpaquePointer] {
   let bytes = try source.read()
+  ERR_clear_error()
   let found = withMemory(bytes) { bio in
     var list: [OpaquePointer] = []
-    while list.count < 64, let certificate = PEM_read_bio_X509(bio, nil, nil, nil) { list.append(certificate) }
+    while let certificate = PEM_read_bio_X509(bio, nil, nil, nil) { list.append(certificate) }
     return list
   }
+  let isComplete = fs_pem_ended() == 1
   ERR_clear_error()
   guard let found, !found.isEmpty else { throw TLSError(source.name, "no PEM certificate found") }
+  guard isComplete else {
+    for one in found { X509_free(one) }
+    throw TLSError(source.name, "certificate \(found.count + 1) is truncated or malformed")
+  }
   return found
 }
 

@@ -38,6 +38,9 @@ package final class PeerConnection {
     self.scratch = scratch
   }
 
+  /// Switches to the CAs of a reloaded context. Returns false if they no longer include the CA of the peer's certificate.
+  package func adopt(_ context: TLSContext) -> Bool { channel.adopt(context) }
+
   package var identity: PeerIdentity { channel.identity }
 
   package func start() {

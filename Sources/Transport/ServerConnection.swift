@@ -81,6 +81,9 @@ package final class ServerConnection {
   package var identity: PeerIdentity { channel.identity }
   package var isSecure: Bool { channel.isSecure }
 
+  /// Switches to the CAs of a reloaded context. Returns false if they no longer include the CA of the peer's certificate.
+  package func adopt(_ context: TLSContext) -> Bool { channel.adopt(context) }
+
   /// The session, if the connection speaks any version of HTTP.
   @exclusivity(unchecked) package private(set) var session: ServerSession?
   /// The same session, if it is HTTP/2.

@@ -57,11 +57,22 @@ extension Channel {
       : verifyArrived(leaf, chain, from: context.clients, other: context.nodes, kind: "client")
   }
 
+  /// Switches to the CAs of a reloaded context, which also applies to a handshake in progress. Returns false if the
+  /// peer's certificate came from a CA that is no longer trusted. The caller must then close the connection.
+  func adopt(_ reloaded: TLSContext) -> Bool {
+    guard isSecure else { return true }
+    context = reloaded
+    guard let anchor else { return true }
+    let store = reloaded.role == .client || protocolSoFar == .peer ? reloaded.nodes : reloaded.clients
+    return store?.anchors.contains(anchor) ?? false
+  }
+
   private func verifyArrived(
     _ leaf: OpaquePointer, _ chain: OpaquePointer?, from store: TrustStore?, other: TrustStore?, kind: String
   ) -> Int32 {
     guard let store else { return X509_V_ERR_UNSPECIFIED }
-    let code = store.verify(leaf, chain: chain, purpose: "ssl_client")
+    let (code, anchor) = store.verify(leaf, chain: chain, purpose: "ssl_client")
+    self.anchor = anchor
     if code == X509_V_OK {
       let identity = readIdentity(leaf)
       switch (identity, kind) {
@@ -71,7 +82,7 @@ extension Channel {
         return X509_V_ERR_INVALID_PURPOSE
       }
     }
-    if let other, other.verify(leaf, chain: chain, purpose: "ssl_client") == X509_V_OK {
+    if let other, other.verify(leaf, chain: chain, purpose: "ssl_client").code == X509_V_OK {
       let found = kind == "node" ? "client" : "node"
       verifyFailure = TLSFailure(
         .wrongKind, "a \(found) certificate was presented, but a \(kind) certificate is required")
@@ -81,7 +92,9 @@ extension Channel {
   }
 
   private func verifyServer(_ leaf: OpaquePointer, _ chain: OpaquePointer?, _ context: TLSContext) -> Int32 {
-    let code = context.nodes.verify(leaf, chain: chain, purpose: "ssl_server")
+    let ignoresTime = if case .nodeToRenew = expectation { true } else { false }
+    let (code, anchor) = context.nodes.verify(leaf, chain: chain, purpose: "ssl_server", ignoresTime: ignoresTime)
+    self.anchor = anchor
     guard code == X509_V_OK else { return reject(code) }
     switch expectation {
     case .anyNode: return X509_V_OK
@@ -91,7 +104,7 @@ extension Channel {
       if matches { return X509_V_OK }
       verifyFailure = TLSFailure(.wrongPeer, "the server's certificate does not name \(name)")
       return X509_V_ERR_HOSTNAME_MISMATCH
-    case .node(let cluster, let id):
+    case .node(let cluster, let id), .nodeToRenew(let cluster, let id):
       if case .node(cluster, id, _, _) = readIdentity(leaf) { return X509_V_OK }
       verifyFailure = TLSFailure(
         .wrongPeer, "the server's certificate does not identify node \(id) of cluster \(cluster)")
@@ -121,10 +134,10 @@ extension Channel {
 func readIdentity(_ certificate: OpaquePointer) -> PeerIdentity {
   let serial = readSerial(certificate)
   let expires = readTime(X509_get0_notAfter(certificate))
-  if let (cluster, id) = readNodeURI(certificate) {
+  if let (cluster, id) = AlternativeNames(of: certificate).node {
     return .node(cluster: cluster, id: id, serial: serial, expires: expires)
   }
-  guard let name = readCommonName(certificate), !name.isEmpty else { return .none }
+  guard let name = readCommonName(X509_get_subject_name(certificate)), !name.isEmpty else { return .none }
   return .client(user: name, serial: serial, expires: expires)
 }
 
@@ -148,8 +161,7 @@ func readTime(_ time: UnsafePointer<ASN1_TIME>?) -> UInt64 {
   return UInt64(days) * 86400 + UInt64(max(seconds, 0))
 }
 
-private func readCommonName(_ certificate: OpaquePointer) -> String? {
-  let subject = X509_get_subject_name(certificate)
+func readCommonName(_ subject: OpaquePointer?) -> String? {
   let at = X509_NAME_get_index_by_NID(subject, NID_commonName, -1)
   // Reject a second common name, which would make the user ambiguous.
   guard at >= 0, X509_NAME_get_index_by_NID(subject, NID_commonName, at) < 0 else { return nil }
@@ -159,21 +171,6 @@ private func readCommonName(_ certificate: OpaquePointer) -> String? {
   guard count >= 0, let text else { return nil }
   defer { CRYPTO_free(text, #file, 0) }
   return String(validating: UnsafeBufferPointer(start: text, count: Int(count)), as: UTF8.self)
-}
-
-/// Finds `filestore://CLUSTER/node/ID` among the subject alternative names.
-private func readNodeURI(_ certificate: OpaquePointer) -> (cluster: String, id: NodeID)? {
-  guard let raw = X509_get_ext_d2i(certificate, NID_subject_alt_name, nil, nil) else { return nil }
-  let names = OpaquePointer(raw)
-  defer { GENERAL_NAMES_free(names) }
-  for i in 0..<OPENSSL_sk_num(names) {
-    guard let entry = OPENSSL_sk_value(names, i)?.assumingMemoryBound(to: GENERAL_NAME.self),
-      entry.pointee.type == GEN_URI, let uri = entry.pointee.d.uniformResourceIdentifier
-    else { continue }
-    let bytes = UnsafeBufferPointer(start: ASN1_STRING_get0_data(uri), count: Int(ASN1_STRING_length(uri)))
-    if let text = String(validating: bytes, as: UTF8.self), let found = parseNodeURI(text) { return found }
-  }
-  return nil
 }
 
 func parseNodeURI(_ text: String) -> (cluster: String, id: NodeID)? {

@@ -4,7 +4,7 @@ import FSPrimitives
 /// The certificates, keys and policy shared by many connections. Only TLS 1.3 is allowed. Early data is disabled, and
 /// so is session resumption, which would skip the check for a certificate that has since expired.
 ///
-/// To rotate certificates, create a new context. Open connections keep the old one.
+/// To rotate certificates, create a new context. Open connections keep their session (see `Channel.adopt`).
 package final class TLSContext {
   package enum Role: Sendable { case server, client }
 
@@ -25,7 +25,7 @@ package final class TLSContext {
     }
   }
 
-  package struct ClientSettings: Sendable {
+  package struct ClientSettings: Equatable, Sendable {
     /// The CA of the nodes to connect to.
     package var nodeAuthority: PEMSource
     /// The certificate to present: a client certificate for `.http2`, a node certificate for `.peer`.
@@ -104,7 +104,7 @@ package final class TLSContext {
         throw TLSError(certificate.name, takeOpenSSLError().text)
       }
     }
-    guard SSL_CTX_use_PrivateKey(context, secret) == 1 else {
+    guard SSL_CTX_use_PrivateKey(context, secret) == 1, SSL_CTX_check_private_key(context) == 1 else {
       _ = takeOpenSSLError()
       throw TLSError(key.name, "the key does not belong to the certificate \(certificate.name)")
     }
@@ -118,15 +118,21 @@ package final class TLSContext {
   }
 }
 
-/// A set of trusted CA certificates.
+/// A set of trusted CA certificates. Each is a trust anchor, so an intermediate CA can be trusted without its root.
 final class TrustStore {
+  /// The SHA-256 digest of a CA's public key.
+  typealias Anchor = [UInt8]
+
   let store: OpaquePointer
   private let roots: [OpaquePointer]
+  let anchors: [Anchor]
 
   init(_ source: PEMSource) throws(TLSError) {
     roots = try readCertificates(source)
     guard let store = X509_STORE_new() else { preconditionFailure("there is memory for a trust store") }
     self.store = store
+    anchors = roots.map(TrustStore.anchor)
+    X509_STORE_set_flags(store, UInt(X509_V_FLAG_PARTIAL_CHAIN))
     for root in roots { X509_STORE_add_cert(store, root) }
   }
 
@@ -140,16 +146,30 @@ final class TrustStore {
     for root in roots { SSL_CTX_add_client_CA(context, root) }
   }
 
-  /// Verifies a chain's signatures, validity periods and purpose. Returns X509_V_OK or an error code.
-  func verify(_ leaf: OpaquePointer, chain: OpaquePointer?, purpose: StaticString) -> Int32 {
-    guard let check = X509_STORE_CTX_new() else { return X509_V_ERR_OUT_OF_MEM }
+  /// Verifies a chain's signatures, validity periods and purpose. Returns X509_V_OK and the CA at which the chain ends,
+  /// or an error code.
+  func verify(
+    _ leaf: OpaquePointer, chain: OpaquePointer?, purpose: StaticString, ignoresTime: Bool = false
+  ) -> (code: Int32, anchor: Anchor?) {
+    guard let check = X509_STORE_CTX_new() else { return (X509_V_ERR_OUT_OF_MEM, nil) }
     defer { X509_STORE_CTX_free(check) }
-    guard X509_STORE_CTX_init(check, store, leaf, chain) == 1 else { return X509_V_ERR_UNSPECIFIED }
+    guard X509_STORE_CTX_init(check, store, leaf, chain) == 1 else { return (X509_V_ERR_UNSPECIFIED, nil) }
     purpose.withUTF8Buffer { name in
       name.withMemoryRebound(to: CChar.self) { _ = X509_STORE_CTX_set_default(check, $0.baseAddress) }
     }
-    if X509_verify_cert(check) == 1 { return X509_V_OK }
+    if ignoresTime { X509_STORE_CTX_set_flags(check, UInt(X509_V_FLAG_NO_CHECK_TIME)) }
+    if X509_verify_cert(check) == 1, let verified = X509_STORE_CTX_get0_chain(check),
+      let last = OPENSSL_sk_value(verified, OPENSSL_sk_num(verified) - 1)
+    {
+      return (X509_V_OK, TrustStore.anchor(OpaquePointer(last)))
+    }
     let code = X509_STORE_CTX_get_error(check)
-    return code == X509_V_OK ? X509_V_ERR_UNSPECIFIED : code
+    return (code == X509_V_OK ? X509_V_ERR_UNSPECIFIED : code, nil)
+  }
+
+  private static func anchor(_ certificate: OpaquePointer) -> Anchor {
+    var digest = [UInt8](repeating: 0, count: 32)
+    X509_pubkey_digest(certificate, EVP_sha256(), &digest, nil)
+    return digest
   }
 }

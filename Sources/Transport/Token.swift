@@ -11,7 +11,7 @@ package struct TokenClaims: Equatable, Sendable {
   package var expires: UInt64
   /// The identifier used to revoke the token.
   package var serial: String
-  /// Set only in a join token, which authorizes one node to join and nothing else: the node CA's certificate in PEM,
+  /// Set only in a join token, which authorizes one node to join and nothing else: the node CA's certificates in PEM,
   /// with which the holder authenticates the cluster.
   package var joinAuthority: String?
   /// The only host from which that node may join.
@@ -47,8 +47,8 @@ package enum TokenFailure: Error, Equatable, Sendable, CustomStringConvertible {
 ///
 /// The payload is the base64url encoding of `{"sub":"USER","aud":"CLUSTER","exp":SECONDS,"jti":"SERIAL"}`. The short
 /// claim names of RFC 7519 keep the token small, since it accompanies every request. A join token also has
-/// `"join":"PEM"`. The signature is the base64url encoding of an ECDSA P-256 SHA-256 signature (DER) over
-/// `fst1.PAYLOAD`, made with the client CA's key.
+/// `"join":"PEM"`. The signature is the base64url encoding of a signature over `fst1.PAYLOAD`, made with the client
+/// CA's key: ECDSA (DER) or RSA PKCS #1 v1.5 with SHA-256, or EdDSA.
 package final class TokenAuthority {
   private let key: OpaquePointer
 
@@ -57,38 +57,28 @@ package final class TokenAuthority {
 
   package func issue(_ claims: TokenClaims) throws(TLSError) -> String {
     let signed = Array("fst1.".utf8) + Base64.url.encode(TokenText.write(claims))
-    guard let context = EVP_MD_CTX_new() else { throw TLSError("token", "out of memory") }
-    defer { EVP_MD_CTX_free(context) }
-    var count = 256
-    var signature = [UInt8](repeating: 0, count: count)
-    guard EVP_DigestSignInit(context, nil, EVP_sha256(), nil, key) == 1,
-      EVP_DigestSign(context, &signature, &count, signed, signed.count) == 1
-    else { throw TLSError("token", takeOpenSSLError().text) }
-    return String(decoding: signed + [46] + Base64.url.encode(Array(signature[..<count])), as: UTF8.self)
+    let signature = try makeSignature(of: signed, with: key)
+    return String(decoding: signed + [46] + Base64.url.encode(signature), as: UTF8.self)
   }
 }
 
 /// Verifies tokens against the client CA's certificate. Verification takes about 0.1 ms, so cache the claims under the
 /// token's `Entropy.digest` and recheck only expiry and revocation.
 package final class TokenVerifier {
-  package static let tokenBytesMax = 2048
-  private let keys: [OpaquePointer]
+  package static let tokenBytesMax = 8192
+  private let keys: AuthorityKeys
   private let cluster: String
 
   /// Trusts every certificate in `authority`. There are two during CA rotation.
   package init(authority: PEMSource, cluster: String) throws(TLSError) {
-    let certificates = try readCertificates(authority)
-    defer { for one in certificates { X509_free(one) } }
-    keys = certificates.compactMap { X509_get_pubkey($0) }
+    keys = try AuthorityKeys(authority)
     self.cluster = cluster
   }
-
-  deinit { for key in keys { EVP_PKEY_free(key) } }
 
   /// Verifies a token and returns its claims. `now` is in seconds since 1970.
   package func verify(_ token: UnsafeRawBufferPointer, now: UInt64) throws(TokenFailure) -> TokenClaims {
     let parts = try TokenParts(token)
-    guard keys.contains(where: { isSigned(parts.signed, parts.signature, by: $0) }) else { throw .badSignature }
+    guard keys.haveSigned(parts.signed, parts.signature) else { throw .badSignature }
     let claims = try TokenText.read(parts.payload)
     guard claims.cluster == cluster else { throw .otherCluster(claims.cluster) }
     guard claims.expires > now else { throw .expired }
@@ -102,17 +92,6 @@ package final class TokenVerifier {
     }
     return try result.get()
   }
-
-  private func isSigned(_ bytes: UnsafeRawBufferPointer, _ signature: [UInt8], by key: OpaquePointer) -> Bool {
-    guard let context = EVP_MD_CTX_new() else { return false }
-    defer {
-      EVP_MD_CTX_free(context)
-      ERR_clear_error()
-    }
-    let start = bytes.baseAddress?.assumingMemoryBound(to: UInt8.self)
-    return EVP_DigestVerifyInit(context, nil, EVP_sha256(), nil, key) == 1
-      && EVP_DigestVerify(context, signature, signature.count, start, bytes.count) == 1
-  }
 }
 
 /// The three parts of a token, decoded.
@@ -122,7 +101,9 @@ private struct TokenParts {
   let signature: [UInt8]
 
   init(_ token: UnsafeRawBufferPointer) throws(TokenFailure) {
-    guard token.count <= TokenVerifier.tokenBytesMax else { throw .malformed("longer than 2048 bytes") }
+    guard token.count <= TokenVerifier.tokenBytesMax else {
+      throw .malformed("longer than \(TokenVerifier.tokenBytesMax) bytes")
+    }
     let parts = token.split(separator: 46, omittingEmptySubsequences: false)
     guard parts.count == 3, parts[0].elementsEqual("fst1".utf8) else {
       throw .malformed("expected fst1.PAYLOAD.SIGNATURE")
