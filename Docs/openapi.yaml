@@ -738,10 +738,13 @@ paths:
       responses:
         <<: *joinErrors
         "200":
-          description: The node certificate and the client CA in PEM format.
+          description: The node certificate and both CAs in PEM format.
           content:
             application/json:
-              schema: {type: object, required: [certificate, clients_authority], properties: {certificate: *text, clients_authority: *text}}
+              schema:
+                type: object
+                required: [certificate, nodes_authority, clients_authority]
+                properties: {certificate: *text, nodes_authority: *text, clients_authority: *text}
 
   /v1/join/member:
     parameters: *common
@@ -775,6 +778,36 @@ paths:
               properties: {kind: {type: string, enum: [token, certificate]}, serial: {type: string, minLength: 1, maxLength: 128}}
             example: {kind: token, serial: 5f3a}
       responses: {<<: *errors, "204": *done, "415": *problem}
+
+  /v1/certificates:
+    get:
+      operationId: getCertificates
+      summary: Get the certificates that the responding node is using
+      responses:
+        <<: *errors
+        "200":
+          description: The certificates in PEM format, and the values that an update needs.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [node, certificate, nodes_authority, clients_authority, next_public_key, nonce, reload_error]
+                properties: {node: *text, certificate: *text, nodes_authority: *text, clients_authority: *text,
+                             next_public_key: *text, nonce: *text, reload_error: {type: [string, "null"]}}
+    put:
+      operationId: updateCertificates
+      summary: Replace the responding node's certificate or CA files; requires a signature of the node CA
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              required: [signature]
+              properties: {signature: *text, certificate: *text, nodes_authority: *text, clients_authority: *text}
+            example: {signature: MEUCIQ}
+      responses: {<<: *errors, "204": *done, "403": *problem, "409": *problem, "415": *problem}
 
   /v1/faults:
     put:

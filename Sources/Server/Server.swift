@@ -16,6 +16,7 @@
 //
 // - Configuration/: settings from the file, the environment and flags. Errors include their location.
 // - Boot/: startup, including io_uring, the data directory, recovery and certificates.
+// - Certificates/: the TLS contexts and the token verifier, reloading, and expiry warnings.
 // - Files/: the log segments and the page file.
 // - Connections/: accepted connections, authentication, requests and row streams.
 // - Admission/: admission control, which shares memory and turns fairly between connections.
@@ -36,7 +37,7 @@
 //
 // There is one thread and one lane. Peer names go to the system resolver, which blocks the turn (`LinkTable`); this
 // happens at startup and when the node directory changes. A removed node logs an error and keeps running, and the other
-// nodes ignore it. Certificates are read only at startup.
+// nodes ignore it.
 
 import FSJournal
 import FSNode
@@ -66,6 +67,7 @@ package final class Server {
   /// Holds the directory's lock for the lifetime of the server.
   private let directory: DataDirectory
   let encryption: Encryption?
+  let certificates: Certificates
   /// Whether this node's removal has been logged.
   private var hasLoggedRemoval = false
   var effects = NodeEffects()
@@ -116,6 +118,7 @@ package final class Server {
     signals = parts.signals
     directory = parts.directory
     encryption = parts.encryption
+    certificates = parts.certificates
     now = parts.ring.now()
     startedAt = now
     clients.metrics = { [unowned self] in self.metricsText() }
@@ -153,6 +156,8 @@ package final class Server {
 
   private var nextDeadline: Instant {
     var earliest = min(node.nextDeadline, clients.nextDeadline, memory.preparesAt)
+    // An idle node must still notice changed certificate files. The delay lets the check share a turn with other work.
+    earliest = min(earliest, nextMeasurement + .seconds(1))
     if phase != .opening { earliest = min(earliest, links.nextDeadline) }
     switch phase {
     case .draining(let until), .closing(let until), .leaving(let until): return min(earliest, until)
@@ -165,6 +170,7 @@ package final class Server {
     clients.sweep()
     if node.isOnlyCatchingUp != memory.isInBackground { memory.isInBackground.toggle() }
     if now >= nextMeasurement { measureResources() }
+    if let reloaded = certificates.takeReloaded() { adopt(reloaded) }
     if now >= memory.preparesAt { memory.prepare(at: now) }
     if now >= node.nextDeadline { step(.tick) }
     takeEvents()
@@ -195,12 +201,19 @@ package final class Server {
     let budget = memoryBudget.bytes(pages: node.pageTableEntries)
     step(.memoryMeasured(MemoryStatus(resident: ProcessUsage.residentBytes(), budget: budget)))
     if let free = try? FileSystem.freeBytes(directory.path) { step(.fileSystemMeasured(freeBytes: free)) }
+    certificates.check()
+    step(.problemsObserved(certificates.problems))
     memory.expect(node.bytesToCopy)
     let counts = node.statistics
     let work =
       counts.requests &+ counts.entriesApplied &+ counts.snapshotBytesReceived &+ counts.snapshotBytesSent
       &+ counts.checkpoints
     if idleDetector.hasBeenIdle(work: work, at: now) { Allocator.trim() }
+  }
+
+  private func adopt(_ credentials: NodeCredentials) {
+    clients.adopt(credentials)
+    if let context = credentials.client { links.adopt(context, now) }
   }
 
   /// Applies the node directory in the first turn and whenever nodes join, move or are removed. This happens before the
@@ -479,7 +492,10 @@ package final class Server {
     let number = signals.number(result)
     signals.read(ring)
     guard let number else { return }
-    if number == Signals.reload { return rotateKeys() }
+    if number == Signals.reload {
+      certificates.reload()
+      return rotateKeys()
+    }
     switch phase {
     case .opening, .draining, .closing, .leaving:
       log.warning("stopping immediately", metadata: ["signal": "\(number)"])
@@ -494,9 +510,7 @@ package final class Server {
   }
 
   private func rotateKeys() {
-    guard let encryption else {
-      return log.warning("ignoring SIGHUP (key rotation): encryption-key-file is not set")
-    }
+    guard let encryption else { return }
     do throws(KeyError) {
       try encryption.rotate()
       log.info("keys rotated", metadata: encryption.metadata)

@@ -299,12 +299,12 @@ import Testing
     stop()
   }
 
-  @Test func sighupIsIgnoredWithoutEncryption() throws {
+  @Test func sighupOnlyReloadsCertificatesWithoutEncryption() throws {
     defer { cluster.destroy() }
     try cluster.start(1)
     let client = try ready()
     cluster.node(1).signal(SIGHUP)
-    try #require(waitUntil { cluster.node(1).lines.contains("ignoring SIGHUP") })
+    try #require(waitUntil { cluster.node(1).lines.contains("reloaded the certificates") })
     #expect(client.waitUntilReady(1))
     stop()
   }

@@ -14,11 +14,13 @@ ORDER = """createTable listTables getTable changeTable putRow updateRow getRow s
 putRowByPath updateRowByPath getRowByPath deleteRowByPath pinSnapshot listSnapshots renewSnapshot
 releaseSnapshot transferLeadership listShards splitShard mergeShard moveShard dropTable drainNode listJobs getJob cancelJob listEvents
 getCluster recordNode changeMembers listNodes cancelChange forgetNode revoke enrol getJoin certify enter listJobsWhileJoining
-planRecovery recover injectFaults describeAPI alive ready metrics""".split()
+planRecovery recover getCertificates updateCertificates injectFaults describeAPI alive ready metrics""".split()
 # In order: not implemented, needs the setting `faults`, needs quorum loss, needs a fourth member.
 EXPECTED_FAILURES = {"changeTable": 501, "injectFaults": 403, "recover": 409, "moveShard": 404}
 # These need a join token and are covered by test_join.py.
 EXPECTED_FAILURES |= dict.fromkeys(("enrol", "getJoin", "certify", "enter", "listJobsWhileJoining"), 403)
+# This needs the node CA's key and is covered by test_certificates.py.
+EXPECTED_FAILURES["updateCertificates"] = 403
 CHECKS = [checks.status_code_conformance, checks.content_type_conformance, checks.response_headers_conformance,
           checks.response_schema_conformance]
 

@@ -1,4 +1,3 @@
-import FSEncoding
 import FSJournal
 import FSNode
 import FSPrimitives
@@ -25,14 +24,7 @@ struct ServerParts {
   let signals: SignalReader
   let directory: DataDirectory
   let encryption: Encryption?
-}
-
-/// This node's identity, as stated in its certificate.
-struct NodeIdentity {
-  let clusterID: String
-  let cluster: [UInt8]
-  /// The certificate's expiry, in seconds since 1970.
-  let expires: UInt64
+  let certificates: Certificates
 }
 
 /// Builds a server from a configuration.
@@ -47,8 +39,8 @@ package enum Boot {
     _ configuration: Configuration, log: Logger, limits: EdgeLimits? = nil
   ) throws(StartupError) -> Server {
     let signals = try reading { () throws(SystemError) in try SignalReader() }
-    let identity = try readIdentity(configuration)
-    let contexts = try TLSContexts(configuration)
+    let certificates = try Certificates(configuration, log: log)
+    let identity = certificates.current.identity
     let ring = try makeRing()
     if let setupError = ring.setupError {
       log.warning(
@@ -71,7 +63,7 @@ package enum Boot {
         "version": "\(version)", "cluster": "\(configuration.cluster)", "node": "\(configuration.node)",
         "boot": "\(boot.number)", "data": "\(configuration.data)",
       ])
-    warn(identity, configuration, log)
+    warn(configuration, log)
     let began = ring.now()
     let (node, memory) = try open(configuration, identity, found, start, directory, log, now: began)
     if let lost = directory.missingKeyError { throw lost }
@@ -95,7 +87,7 @@ package enum Boot {
       cluster: identity.cluster, node: configuration.node, to: configuration.node, incarnation: found.incarnation,
       boot: boot.number, nonce: boot.nonce)
     return try assemble(
-      configuration, identity, contexts, ring, directory, encryption, node, memory, hello, signals, log, edge)
+      configuration, identity, certificates, ring, directory, encryption, node, memory, hello, signals, log, edge)
   }
 
   /// File descriptors reserved for the log, the page file and peers. The node fails if it cannot open a log segment.
@@ -112,8 +104,7 @@ package enum Boot {
 
   /// Runs the checks that `start` performs before it changes anything. Implements `--check`.
   package static func check(_ configuration: Configuration) throws(StartupError) {
-    let identity = try readIdentity(configuration)
-    _ = try TLSContexts(configuration)
+    let identity = try Certificates.load(configuration).identity
     _ = try makeRing()
     try checkResolvable([configuration.address] + configuration.peers.map(\.address))
     let directory = try DataDirectory(path: configuration.data)
@@ -132,30 +123,7 @@ package enum Boot {
     do throws(SystemError) { return try body() } catch { throw StartupError("\(error)") }
   }
 
-  private static func readIdentity(_ configuration: Configuration) throws(StartupError) -> NodeIdentity {
-    let found: PeerIdentity
-    do throws(TLSError) { found = try certificateIdentity(.file(configuration.certificate)) } catch {
-      throw StartupError("\(error)")
-    }
-    guard case .node(let cluster, let node, _, let expires) = found else {
-      throw StartupError("\(configuration.certificate): not a node certificate (it has no filestore:// name)")
-    }
-    guard node == configuration.node else {
-      throw StartupError(
-        "\(configuration.certificate): the certificate is for \(node), but this node is \(configuration.node)")
-    }
-    guard let bytes = Hex.decode(cluster.utf8), bytes.count == 16 else {
-      throw StartupError("\(configuration.certificate): `\(cluster)` is not a valid cluster id")
-    }
-    guard expires > wallTime() / 1_000_000_000 else {
-      throw StartupError("\(configuration.certificate): the certificate has expired; issue a new one")
-    }
-    return NodeIdentity(clusterID: cluster, cluster: bytes, expires: expires)
-  }
-
-  private static func warn(_ identity: NodeIdentity, _ configuration: Configuration, _ log: Logger) {
-    let left = (identity.expires - min(identity.expires, wallTime() / 1_000_000_000)) / 86400
-    if left < 30 { log.warning("this node's certificate expires soon", metadata: ["days": "\(left)"]) }
+  private static func warn(_ configuration: Configuration, _ log: Logger) {
     if configuration.insecure { log.warning("insecure mode: traffic is not encrypted and peers are not authenticated") }
     do throws(SystemError) {
       if try FileSystem.mode(configuration.key) & 0o077 != 0 {
@@ -216,7 +184,7 @@ package enum Boot {
   }
 
   private static func assemble(
-    _ configuration: Configuration, _ identity: NodeIdentity, _ contexts: TLSContexts, _ ring: Ring,
+    _ configuration: Configuration, _ identity: NodeIdentity, _ certificates: Certificates, _ ring: Ring,
     _ directory: DataDirectory, _ encryption: Encryption?, _ node: Node, _ memory: ResidentMemory, _ hello: Hello,
     _ signals: SignalReader, _ log: Logger, _ limits: EdgeLimits
   ) throws(StartupError) -> Server {
@@ -225,17 +193,14 @@ package enum Boot {
     // The peers and their addresses are filled in from the node directory in the first turn.
     let arrivals = PeerArrivals(hello: hello, clusterID: identity.clusterID, peers: [], node: node, inbox: inbox)
     let responder = Responder(prefix: "\(configuration.node)-\(hello.boot)", addresses: [])
-    let verifier: TokenVerifier
-    do throws(TLSError) {
-      verifier = try TokenVerifier(
-        authority: .file(configuration.ca + "/clients.pem"), cluster: identity.clusterID)
-    } catch { throw StartupError("\(error)") }
+    let credentials = certificates.current
     let clients = Clients(
-      ring: ring, node: node, inbox: inbox, log: log, limits: limits, context: contexts.server, scratch: scratch,
-      responder: responder, authenticator: Authenticator(verifier, node: node), arrivals: arrivals)
+      ring: ring, node: node, inbox: inbox, log: log, limits: limits, context: credentials.server, scratch: scratch,
+      responder: responder, authenticator: Authenticator(credentials.verifier, node: node), arrivals: arrivals)
     clients.authorities = configuration.ca
+    clients.certificates = certificates
     let linkSettings = LinkSettings(
-      context: contexts.client, scratch: scratch, clusterID: identity.clusterID, hello: hello,
+      context: credentials.client, scratch: scratch, clusterID: identity.clusterID, hello: hello,
       bytesMax: limits.linkBytesMax)
     let links = LinkTable(me: configuration.node, ring: ring, inbox: inbox, log: log, settings: linkSettings)
     let (logFiles, pageFile) = try reading { () throws(SystemError) in
@@ -251,29 +216,6 @@ package enum Boot {
         links: links, logFiles: logFiles, pageFile: pageFile, arrivals: arrivals,
         signals: signals,
         directory: directory,
-        encryption: encryption))
-  }
-}
-
-/// The server and client TLS contexts; both are nil with `insecure`. The files are validated in either case.
-struct TLSContexts {
-  let server: TLSContext?
-  let client: TLSContext?
-
-  init(_ configuration: Configuration) throws(StartupError) {
-    let certificate = PEMSource.file(configuration.certificate)
-    let key = PEMSource.file(configuration.key)
-    let nodes = PEMSource.file(configuration.ca + "/nodes.pem")
-    do throws(TLSError) {
-      let server = try TLSContext(
-        server: TLSContext.ServerSettings(
-          certificate: certificate, key: key, nodeAuthority: nodes,
-          clientAuthority: .file(configuration.ca + "/clients.pem")))
-      let client = try TLSContext(
-        client: TLSContext.ClientSettings(
-          nodeAuthority: nodes, certificate: certificate, key: key, speaks: .peer))
-      self.server = configuration.insecure ? nil : server
-      self.client = configuration.insecure ? nil : client
-    } catch { throw StartupError("\(error)") }
+        encryption: encryption, certificates: certificates))
   }
 }

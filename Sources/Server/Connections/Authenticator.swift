@@ -11,7 +11,7 @@ import Glibc
 /// Rejected tokens are cached separately, so that repeating one costs no signature check and a flood cannot evict valid
 /// ones.
 package final class Authenticator {
-  private let verifier: TokenVerifier
+  private var verifier: TokenVerifier
   private let node: Node
   private var verified: [[UInt8]: TokenClaims] = [:]
   private var rejected: [[UInt8]: TokenFailure] = [:]
@@ -21,6 +21,13 @@ package final class Authenticator {
   package init(_ verifier: TokenVerifier, node: Node) {
     self.verifier = verifier
     self.node = node
+  }
+
+  /// Replaces the verifier and empties both caches. The caller must also reset every `CachedToken`.
+  func adopt(_ verifier: TokenVerifier) {
+    self.verifier = verifier
+    verified.removeAll()
+    rejected.removeAll()
   }
 
   /// A connection's last valid token and its claims.

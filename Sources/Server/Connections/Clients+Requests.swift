@@ -137,6 +137,7 @@ extension Clients {
     case .watchShards(let table): watchShards(of: table, head, handle, connection, session)
     case .probe(let probe): respond(probe, to: handle, session)
     case .openAPI: describeAPI(to: handle, connection, session)
+    case .certificates: serveCertificates(view, handle, session)
     case .faults(let change):
       guard let faults else { return respond(.faultsAreOff, to: handle, session) }
       faults.apply(change)

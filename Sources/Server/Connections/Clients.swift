@@ -23,7 +23,8 @@ package final class Clients {
   let responder: Responder
   let authenticator: Authenticator
   let arrivals: PeerArrivals
-  private let context: TLSContext?
+  /// The TLS context for new connections. Nil with `insecure`.
+  var context: TLSContext?
   private let scratch: TransportScratch
   private let bodies: BodyBudget
   var connections: [Connection?] = []
@@ -51,6 +52,8 @@ package final class Clients {
   }
   /// The directory given by the setting `ca`.
   var authorities = ""
+  /// Serves `/v1/certificates`. Set at startup.
+  var certificates: Certificates?
   /// Renders `/metrics`. Set by the server.
   var metrics: () -> [UInt8] = { [] }
   /// The time of the current turn.

@@ -15,6 +15,8 @@ package enum Route: Equatable {
   case probe(Probe)
   /// The OpenAPI description.
   case openAPI
+  /// A read or an update of this node's certificates.
+  case certificates
   /// A change to the injected faults.
   case faults(FaultChange)
   /// The request was rejected before it reached the node. `allow` accompanies status 405.
@@ -72,6 +74,7 @@ package enum Router {
     if collection.equals("members") { return MemberRoutes.changed(head, target) }
     if collection.equals("recovery") { return MemberRoutes.recovery(head, target) }
     if collection.equals("faults") { return FaultRoutes.route(head, target) }
+    if collection.equals("certificates") { return certificates(head, target) }
     if collection.equals("openapi.json") { return openAPI(head, target) }
     return isPlanned(collection) ? notImplemented("This path") : unknownPath(head)
   }
@@ -201,6 +204,13 @@ package enum Router {
     guard head.method == .get || head.method == .head else { return notAllowed("GET, HEAD") }
     if let problem = noBody(head) ?? noQuery(target) ?? noCondition(head) { return .rejected(problem) }
     return .openAPI
+  }
+
+  private static func certificates(_ head: RequestHead, _ target: Target) -> Route {
+    guard [.get, .head, .put].contains(head.method) else { return notAllowed("GET, HEAD, PUT") }
+    let problem = head.method == .put ? notJSON(head) : noBody(head)
+    if let problem = problem ?? noQuery(target) ?? noCondition(head) { return .rejected(problem) }
+    return .certificates
   }
 
   private static func posted(

@@ -272,6 +272,11 @@ final class Link {
     settle(now)
   }
 
+  /// Reconnects if the peer's certificate came from a CA that a reloaded context no longer trusts.
+  func adopt(_ context: TLSContext, _ now: Instant) {
+    if current?.adopt(context) == false { fail("the CA of the peer's certificate is no longer trusted", now) }
+  }
+
   /// Shuts the connection down gracefully.
   func finish() {
     guard let connection = current else { return }
@@ -282,7 +287,8 @@ final class Link {
 
 /// The state that all links of a node share.
 final class LinkSettings {
-  let context: TLSContext?
+  /// The TLS context for new connections. Nil with `insecure`.
+  var context: TLSContext?
   let scratch: TransportScratch
   let clusterID: String
   let hello: Hello

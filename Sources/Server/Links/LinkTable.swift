@@ -1,6 +1,7 @@
 import FSNode
 import FSPrimitives
 import FSRing
+import FSTransport
 import Logging
 
 /// This node's outgoing links: one to each other node in the node directory, which can change at run time.
@@ -64,6 +65,12 @@ final class LinkTable {
 
   /// Shuts all links down gracefully when the process stops.
   func finish() { for link in all { link.finish() } }
+
+  /// Switches to reloaded certificates.
+  func adopt(_ context: TLSContext, _ now: Instant) {
+    settings.context = context
+    for link in all { link.adopt(context, now) }
+  }
 
   // MARK: - Node directory
 

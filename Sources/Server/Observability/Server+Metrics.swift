@@ -13,6 +13,7 @@ extension Server {
     addEdge(&page)
     addLinks(&page)
     addProcess(&page)
+    certificates.addMetrics(to: &page)
     if let faults = clients.faults {
       page.counter("faults_injected_total", "Faults injected (setting faults).", faults.injected)
     }

@@ -19,7 +19,7 @@ extension FuzzTarget {
         require(rowsMax != 0, "a stream has rows")
         let scan = Operation.scan(query)
         checkIsForwarded(snapshot.map { .snapshot($0, scan) } ?? scan)
-      case .openAPI, .probe, .watchShards: break
+      case .certificates, .openAPI, .probe, .watchShards: break
       case .faults(let change): require(change.diskDelay ?? .zero <= .seconds(60), "a delay within its limit")
       case .rejected(let problem, let allow): checkProblem(problem, allow)
       }
