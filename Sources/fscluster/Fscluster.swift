@@ -17,8 +17,9 @@ struct Fscluster: ParsableCommand {
     commandName: "fscluster",
     abstract: "Create, run and administer FileStore clusters.",
     discussion: """
-      Commands locate the cluster from, in order: --directory; --endpoints, --ca and --token; the environment \
-      (FS_ENDPOINTS, FS_CA, FS_TOKEN); or ./filestore.
+      Commands locate the cluster from, in order: --directory; --endpoints, --ca and --token; FS_ENDPOINTS, \
+      FS_CA and FS_TOKEN; FS_DIRECTORY; or ./filestore. Commands that work on the cluster's files, such as start and \
+      stop, need its directory.
 
       Exit codes: 0 success, 1 failure, 2 usage or environment error (nothing was changed), 3 the cluster is degraded.
       """,

@@ -25,7 +25,7 @@ struct ClusterDirectory {
     guard let text = try? String(contentsOf: description, encoding: .utf8) else {
       throw .usage(
         "no cluster found in \(path)",
-        next: "Create one with `fscluster init`, or specify its directory with --directory.")
+        next: "Create one with `fscluster init`, or specify its directory with --directory or FS_DIRECTORY.")
     }
     file = try ClusterFile.parse(text)
   }

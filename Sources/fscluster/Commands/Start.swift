@@ -21,7 +21,9 @@ struct Start: ParsableCommand {
 
 /// The options of commands that work on a cluster directory.
 struct LocalOptions: ParsableArguments {
-  @Option(help: ArgumentHelp("Directory of the cluster (default: ./filestore).", valueName: "dir"))
+  @Option(
+    help: ArgumentHelp("Directory of the cluster (default: FS_DIRECTORY, or ./filestore).", valueName: "dir"),
+    completion: .directory)
   var directory: String?
 
   @Flag(help: "Print the result as JSON.") var json = false

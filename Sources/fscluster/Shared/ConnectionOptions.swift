@@ -3,11 +3,11 @@ import FileStoreClient
 import Foundation
 
 /// The options that locate a cluster. In order of precedence: `--directory`, `--endpoints` with `--ca` and an identity,
-/// the environment, and the directory `./filestore`.
+/// `FS_ENDPOINTS`, `FS_DIRECTORY`, and the directory `./filestore`.
 struct ConnectionOptions: ParsableArguments {
   @OptionGroup var place: LocationOptions
 
-  @Option(help: ArgumentHelp("The private key for --certificate.", valueName: "file"))
+  @Option(help: ArgumentHelp("The private key for --certificate.", valueName: "file"), completion: .file())
   var key: String?
 
   func clientConfiguration() throws(CommandError) -> ClientConfiguration {
@@ -17,36 +17,41 @@ struct ConnectionOptions: ParsableArguments {
 
 /// `ConnectionOptions` without `--key`, which `import` uses for a table's primary key.
 struct LocationOptions: ParsableArguments {
-  @Option(help: ArgumentHelp("Directory of a cluster on this machine.", valueName: "dir"))
+  @Option(
+    help: ArgumentHelp("Directory of a cluster on this machine (default: FS_DIRECTORY).", valueName: "dir"),
+    completion: .directory)
   var directory: String?
 
   @Option(help: ArgumentHelp("Comma-separated https://HOST:PORT URLs (default: FS_ENDPOINTS).", valueName: "list"))
   var endpoints: String?
 
-  @Option(help: ArgumentHelp("The node CA's certificate (default: FS_CA).", valueName: "file"))
+  @Option(help: ArgumentHelp("The node CA's certificate (default: FS_CA).", valueName: "file"), completion: .file())
   var ca: String?
 
   @Option(help: ArgumentHelp("A token from `fscluster token` (default: FS_TOKEN).", valueName: "token"))
   var token: String?
 
-  @Option(help: ArgumentHelp("A client certificate, instead of a token.", valueName: "file"))
+  @Option(help: ArgumentHelp("A client certificate, instead of a token.", valueName: "file"), completion: .file())
   var certificate: String?
 
-  @Option(help: ArgumentHelp("The private key for --certificate (alternative to --key).", valueName: "file"))
+  @Option(
+    help: ArgumentHelp("The private key for --certificate (alternative to --key).", valueName: "file"),
+    completion: .file())
   var certificateKey: String?
 
   /// Returns the client configuration for the cluster.
   func clientConfiguration(
     key: String? = nil, environment: [String: String] = ProcessInfo.processInfo.environment
   ) throws(CommandError) -> ClientConfiguration {
+    let variables = ClusterEnvironment(environment)
+    if directory == nil, let list = endpoints ?? variables.endpoints { return try remote(list, key, variables) }
     if let directory = try localDirectory(environment: environment) { return try local(directory, key) }
-    if let list = endpoints ?? environment["FS_ENDPOINTS"] { return try remote(list, key, environment) }
     throw .usage(
       "no cluster specified",
       next: "Pass --directory DIR, or --endpoints, --ca and --token, or set FS_ENDPOINTS, FS_CA and FS_TOKEN.")
   }
 
-  /// Returns the cluster's directory, or nil if the cluster is specified in another way or not at all.
+  /// Returns the cluster's directory, or nil if this machine is not known to have it.
   func localDirectory(
     environment: [String: String] = ProcessInfo.processInfo.environment
   ) throws(CommandError) -> ClusterDirectory? {
@@ -54,10 +59,7 @@ struct LocationOptions: ParsableArguments {
       throw .usage("--directory and --endpoints cannot be combined", next: "Use only one of them.")
     }
     if let directory { return try ClusterDirectory(directory) }
-    guard endpoints == nil, environment["FS_ENDPOINTS"] == nil,
-      FileManager.default.fileExists(atPath: ClusterDirectory.standard + "/cluster.yaml")
-    else { return nil }
-    return try ClusterDirectory(ClusterDirectory.standard)
+    return endpoints == nil ? try ClusterEnvironment(environment).findDirectory() : nil
   }
 
   private func local(_ directory: ClusterDirectory, _ key: String?) throws(CommandError) -> ClientConfiguration {
@@ -67,7 +69,7 @@ struct LocationOptions: ParsableArguments {
   }
 
   private func remote(
-    _ list: String, _ key: String?, _ environment: [String: String]
+    _ list: String, _ key: String?, _ environment: ClusterEnvironment
   ) throws(CommandError) -> ClientConfiguration {
     var nodes: [Endpoint] = []
     for text in list.split(separator: ",") {
@@ -77,11 +79,11 @@ struct LocationOptions: ParsableArguments {
       nodes.append(endpoint)
     }
     guard !nodes.isEmpty else { throw .usage("no endpoints specified", next: "Pass --endpoints https://HOST:PORT.") }
-    let authority = ca ?? environment["FS_CA"]
+    let authority = ca ?? environment.authority
     if authority == nil, nodes.contains(where: \.isSecure) {
       throw .usage("no CA certificate specified", next: "Pass --ca FILE or set FS_CA (DIR/ca/nodes.pem).")
     }
-    guard let identity = try certificateIdentity(key) ?? (token ?? environment["FS_TOKEN"]).map({ .token($0) }) else {
+    guard let identity = try certificateIdentity(key) ?? (token ?? environment.token).map({ .token($0) }) else {
       throw .usage(
         "no credentials specified", next: "Pass --token or set FS_TOKEN. `fscluster token --user NAME` issues a token.")
     }
@@ -117,9 +119,10 @@ extension ClusterDirectory {
     return ClientConfiguration(endpoints: endpoints, authority: nodeAuthority, identity: identity)
   }
 
-  /// Opens the cluster directory at `path`, or the default one.
+  /// Opens the cluster directory at `path`, or else the one that the environment selects.
   static func named(_ path: String?) throws(CommandError) -> ClusterDirectory {
-    try ClusterDirectory(path ?? standard)
+    if let path { return try ClusterDirectory(path) }
+    return try ClusterEnvironment().requireDirectory()
   }
 }
 
