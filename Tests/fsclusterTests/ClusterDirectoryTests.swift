@@ -15,8 +15,7 @@ import Yams
   }
 
   @Test(arguments: [
-    [], ["127.0.0.1:1"], ["a:1", "a:1", "b:1"], ["a:1", "b:1", "c"], ["a:1", "b:1", "c:1", "d:1"],
-    ["a:1", "b:1", "::1:1"],
+    [], ["a:1", "a:1", "b:1"], ["a:1", "b:1", "c"], ["a:1", "b:1", "::1:1"],
   ])
   func invalidAddressListsAreUsageErrors(addresses: [String]) {
     #expect { try ClusterPlan(name: "demo", addresses: addresses, insecure: false) } throws: { error in
@@ -50,7 +49,6 @@ import Yams
     struct Settings: Codable, Equatable {
       var cluster, node, address, data, ca, certificate, key, memory: String
       var peers: [String: String]
-      var cores, lanes: Int
     }
     let nodes = [(name: "n1", address: "127.0.0.1:7101"), (name: "n2", address: "[::1]:7102")]
     let yaml = NodeConfiguration(cluster: "demo", node: "n2", nodes: nodes, insecure: false).yaml

@@ -55,7 +55,7 @@ package final class DataDirectory: LaneFiles {
 
   private static func checkIsFormatted(_ path: String) throws(StartupError) {
     let remedy =
-      "create a cluster with `fscluster init --name NAME --node ADDRESS --node ADDRESS --node ADDRESS`; if this node "
+      "create a cluster with `fscluster init`; if this node "
       + "lost its data, rejoin its cluster with `fscluster join --name NODE`"
     guard FileSystem.isDirectory(path) else { throw StartupError("data directory \(path) does not exist: \(remedy)") }
     do throws(SystemError) {

@@ -9,7 +9,7 @@ import Foundation
 /// Formats the data directories of a new cluster, or of a joining node.
 ///
 /// Every directory gets its own random identifiers, so that a wiped or copied directory can be detected. The
-/// directories of a new cluster hold a Raft configuration with all three initial voters. That of a joining node holds
+/// directories of a new cluster hold a Raft configuration with all initial voters. That of a joining node holds
 /// no configuration.
 ///
 ///     data/LOCK                held by the process that uses the directory

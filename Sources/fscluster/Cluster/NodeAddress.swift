@@ -34,6 +34,11 @@ struct NodeAddress: Hashable, CustomStringConvertible {
 
   var isLoopback: Bool { host == "localhost" || host == "::1" || host.hasPrefix("127.") }
 
+  /// Whether both addresses certainly belong to one machine. Names are not resolved.
+  func sharesHost(with other: NodeAddress) -> Bool {
+    host.lowercased() == other.host.lowercased() || isLoopback && other.isLoopback
+  }
+
   var description: String { NodeAddress.text(host, port) }
 
   static func text(_ host: String, _ port: UInt16) -> String {

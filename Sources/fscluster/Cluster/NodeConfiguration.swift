@@ -20,9 +20,17 @@ struct NodeConfiguration {
 
       """
     text += NodeConfiguration.peers(nodes) + "\n"
-    text += "cores: 1\nlanes: 1\nmemory: 256MiB\n"
+    if sharesHost { text += "# Other nodes run on this machine, so the default would be too large.\nmemory: 1GiB\n" }
     if insecure { text += "insecure: true\n" }
     return text
+  }
+
+  /// Whether another node runs on this node's machine.
+  private var sharesHost: Bool {
+    guard let text = nodes.first(where: { $0.name == node })?.address, let own = try? NodeAddress(text) else {
+      return false
+    }
+    return nodes.contains { $0.name != node && (try? NodeAddress($0.address))?.sharesHost(with: own) == true }
   }
 
   private static func peers(_ nodes: [(name: String, address: String)]) -> String {

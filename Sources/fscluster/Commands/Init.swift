@@ -1,27 +1,31 @@
 import ArgumentParser
 import FSEncoding
 import FSPrimitives
+import FSRaft
 import FSTransport
 import Foundation
 
 /// `fscluster init`: creates a local cluster: CAs, certificates, and each node's configuration and data directory.
 struct Init: ParsableCommand {
   static let configuration = CommandConfiguration(
-    abstract: "Create a three-node cluster: certificates, configuration and data directories.",
+    abstract: "Create a cluster: certificates, configuration and data directories.",
     discussion: """
-      Example: fscluster init --name demo --node 127.0.0.1:7101 --node 127.0.0.1:7102 --node 127.0.0.1:7103
+      Without --node, the cluster has three nodes on 127.0.0.1, ports 7101 to 7103. One node is enough for \
+      development, three tolerate one node failure, and five tolerate two. The directory must not exist.
 
-      DIR must not exist. Then start the cluster with: fscluster start --directory DIR
+      Example: fscluster init --name shop --node 10.0.0.1:7101 --node 10.0.0.2:7101 --node 10.0.0.3:7101
       """)
 
-  @Argument(help: ArgumentHelp("Directory of the new cluster (default: ./filestore).", valueName: "dir"))
+  @Argument(
+    help: ArgumentHelp("Directory of the new cluster (default: FS_DIRECTORY, or ./filestore).", valueName: "dir"),
+    completion: .directory)
   var place: String?
   @Option(help: ArgumentHelp("Alternative to the <dir> argument.", valueName: "dir"))
   var directory: String?
   @Option(help: ArgumentHelp("Name of the cluster.", valueName: "name")) var name = "filestore"
   @Option(
     name: .customLong("node"),
-    help: ArgumentHelp("HOST:PORT of a node. Repeat for n1, n2 and n3.", valueName: "address"))
+    help: ArgumentHelp("HOST:PORT of a node. Repeat for n1, n2, …", valueName: "address"))
   var addresses: [String] = []
   @Flag(help: "Disable TLS. Only for tests on loopback addresses.") var insecure = false
   @Flag(help: "Print the result as JSON.") var json = false
@@ -38,32 +42,39 @@ struct Init: ParsableCommand {
   }
 
   func run() throws(CommandError) {
-    let directory = place ?? directory ?? ClusterDirectory.standard
-    let plan = try ClusterPlan(name: name, addresses: addresses, insecure: insecure)
+    let directory = place ?? directory ?? ClusterEnvironment().directory ?? ClusterDirectory.standard
+    let plan = try ClusterPlan(
+      name: name, addresses: addresses.isEmpty ? ClusterPlan.defaultAddresses : addresses, insecure: insecure)
     let maker = ClusterMaker(plan: plan, path: URL(fileURLWithPath: directory).path)
     try maker.make()
+    if let warning = plan.warning { Console.note("fscluster: warning: \(warning)") }
     if json {
       let nodes = plan.file.nodes
       Console.out(Console.json(Created(directory: maker.path, name: name, id: plan.file.id, nodes: nodes)))
     } else {
-      Console.out("Created cluster \(name) in \(directory) with nodes \(plan.file.nodeNames.joined(separator: ", ")).")
-      Console.out("Start it with: fscluster start --directory \(directory)")
+      let names = plan.file.nodeNames
+      let noun = names.count == 1 ? "node" : "nodes"
+      Console.out("Created cluster \(name) in \(directory) with \(noun) \(names.joined(separator: ", ")).")
+      Console.out(
+        plan.isOnOneHost
+          ? "Start it with: fscluster start --directory \(directory)"
+          : "Copy each node's directory, ca/nodes.pem and ca/clients.pem to its machine, and start filestored there.")
     }
   }
 }
 
 /// The validated description of a cluster to create.
 struct ClusterPlan {
+  static let defaultAddresses = ["127.0.0.1:7101", "127.0.0.1:7102", "127.0.0.1:7103"]
+
   let file: ClusterFile
   let addresses: [NodeAddress]
   let insecure: Bool
 
   init(name: String, addresses texts: [String], insecure: Bool) throws(CommandError) {
     try ClusterFile.checkName(name)
-    guard texts.count == 3 else {
-      throw .usage(
-        "a new cluster needs three nodes, not \(texts.count)",
-        next: "Pass --node ADDRESS three times, for example --node 127.0.0.1:7101.")
+    guard (1...Configuration.membersMax).contains(texts.count) else {
+      throw .usage("a cluster has 1 to \(Configuration.membersMax) nodes, not \(texts.count)")
     }
     var addresses: [NodeAddress] = []
     for text in texts {
@@ -80,6 +91,17 @@ struct ClusterPlan {
     for (index, address) in addresses.enumerated() { nodes["n\(index + 1)"] = address.description }
     let id = Hex.encode(Entropy.bytes(16))
     file = ClusterFile(name: name, id: id, nodes: nodes)
+  }
+
+  var isOnOneHost: Bool { addresses.allSatisfy { $0.sharesHost(with: addresses[0]) } }
+
+  /// Why the number of nodes is a poor choice; nil if it is odd.
+  var warning: String? {
+    let count = addresses.count
+    guard count.isMultiple(of: 2) else { return nil }
+    return count == 2
+      ? "a cluster of 2 nodes is unavailable while either node is down. Use 3 nodes to tolerate a failure."
+      : "a cluster of \(count) nodes tolerates no more failures than one of \(count - 1). Prefer an odd number."
   }
 }
 

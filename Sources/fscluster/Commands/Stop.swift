@@ -1,4 +1,5 @@
 import ArgumentParser
+import FileStoreClient
 import Foundation
 
 /// `fscluster stop [NODE…]`: stops local nodes.
@@ -43,6 +44,9 @@ struct Restart: ParsableCommand {
     let chosen = try directory.nodes(nodes)
     // Stopping a running node while another one is still down could cost the cluster its quorum.
     let stopped = chosen.filter { directory.process(of: $0).running() == nil }
+    if stopped.isEmpty, !Restart.toleratesFailure(directory) {
+      Console.note("fscluster: warning: the cluster cannot tolerate a node failure, so a restart interrupts service.")
+    }
     for node in stopped + chosen.filter({ !stopped.contains($0) }) {
       _ = try NodeStopper(directory: directory, force: force).stop([node])
       let started = try NodeStarter(directory: directory).start([node])
@@ -50,6 +54,16 @@ struct Restart: ParsableCommand {
       all += started
     }
     if local.json { Console.out(Console.json(all)) }
+  }
+
+  /// Returns false only if the cluster reports that it needs every running node.
+  private static func toleratesFailure(_ directory: ClusterDirectory) -> Bool {
+    var request = ClientRequest(.get, "/v1/cluster")
+    request.timeoutMilliseconds = 2000
+    guard let cluster = try? Cluster(directory.clientConfiguration(identity: directory.adminIdentity())),
+      let info = try? Cluster.decode(ClusterInfo.self, cluster.send(request).body, of: request.path)
+    else { return true }
+    return info.failuresTolerated > 0
   }
 }
 
