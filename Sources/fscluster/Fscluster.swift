@@ -9,8 +9,8 @@ import FSNode
 /// `FileStoreClient`. `join`, `remove` and `replace` do both (see `Members`).
 ///
 /// **Conventions.** Results go to standard output, and everything else to standard error. The exit code is 0 for
-/// success, 1 for failure, 2 for a usage or environment error that changed nothing, and 3 if `status` finds the cluster
-/// degraded. Errors include a hint about what to do next.
+/// success, 1 for failure, 2 for a usage or environment error that changed nothing, and higher for the other cases of
+/// `CommandError.Outcome`. Errors include a hint about what to do next.
 @main
 struct Fscluster: ParsableCommand {
   static let configuration = CommandConfiguration(
@@ -21,18 +21,21 @@ struct Fscluster: ParsableCommand {
       FS_CA and FS_TOKEN; FS_DIRECTORY; or ./filestore. Commands that work on the cluster's files, such as start and \
       stop, need its directory.
 
-      Exit codes: 0 success, 1 failure, 2 usage or environment error (nothing was changed), 3 the cluster is degraded.
+      Exit codes: 0 success, 1 failure, 2 usage or environment error (nothing was changed), 3 the cluster is degraded, \
+      4 not found, 5 a condition failed.
       """,
     version: NodeSettings.release,
     subcommands: [
-      Init.self, Start.self, Stop.self, Restart.self, Status.self, Token.self, Import.self, Export.self,
-      Snapshots.self, Leader.self, Shards.self, Split.self, Merge.self, Move.self, Drain.self, Jobs.self,
+      Init.self, Start.self, Stop.self, Restart.self, Status.self, Ready.self, Token.self,
+      TablesCommand.self, GetCommand.self, PutCommand.self, DeleteCommand.self, ScanCommand.self, Import.self,
+      Export.self, Snapshots.self, Leader.self, Shards.self, Split.self, Merge.self, Move.self, Drain.self, Jobs.self,
       MembersCommand.self, Join.self, Remove.self, Replace.self, Recover.self, Inspect.self, Verify.self, Dump.self,
-      Keys.self,
+      Keys.self, CompletionCommand.self,
     ])
 
   static func main() {
     do {
+      try checkArgumentEncoding()
       var command = try parseAsRoot()
       try command.run()
     } catch let error as CommandError {
@@ -40,6 +43,14 @@ struct Fscluster: ParsableCommand {
       exit(withCode: error.outcome.rawValue)
     } catch {
       finish(error)
+    }
+  }
+
+  /// Swift replaces invalid UTF-8 in arguments with U+FFFD, which would silently select another key or file.
+  private static func checkArgumentEncoding() throws(CommandError) {
+    for index in 1..<max(1, Int(CommandLine.argc)) {
+      guard let argument = CommandLine.unsafeArgv[index], String(validatingCString: argument) == nil else { continue }
+      throw .usage("argument \(index) is not valid UTF-8")
     }
   }
 

@@ -78,16 +78,13 @@ struct Export: ParsableCommand {
     repeat {
       var lines: [UInt8] = []
       try fetchPage(cursor, of: snapshot, from: cluster).withBytes { (body) throws(CommandError) in
-        let members = JSONPart(body).members
-        guard let rows = members.first(where: { $0.name == "rows" })?.value.elements else {
-          throw .failed("the server sent a page without rows", next: "The server may be running a different version.")
-        }
-        for row in rows {
+        let page = try RowPage(body)
+        for row in page.rows {
           if let writer { try writer.append(row, to: &lines) } else { lines.append(contentsOf: row.text) }
           lines.append(ASCII.lineFeed)
         }
-        count += rows.count
-        cursor = members.first { $0.name == "cursor" }?.value.string
+        count += page.rows.count
+        cursor = page.cursor
       }
       try output.write(lines)
       progress.update(count: count, share: nil)

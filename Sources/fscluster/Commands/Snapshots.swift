@@ -11,7 +11,7 @@ struct Snapshots: ParsableCommand {
   /// `fscluster snapshots list`
   struct List: ParsableCommand {
     static let configuration = CommandConfiguration(
-      abstract: "List pinned snapshots, and the space used by old row versions.")
+      commandName: "list", abstract: "List pinned snapshots, and the space used by old row versions.")
 
     @Flag(help: "Print the result as JSON.") var json = false
     @OptionGroup var connection: ConnectionOptions

@@ -8,6 +8,10 @@ struct CommandError: Error, Equatable {
     case usage = 2
     /// `status` found the cluster degraded.
     case degraded = 3
+    /// The row, or the table that `tables` was given, does not exist.
+    case notFound = 4
+    /// A conditional write was rejected, or the table to create exists.
+    case conditionFailed = 5
   }
 
   var outcome: Outcome

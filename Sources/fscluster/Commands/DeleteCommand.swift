@@ -1,0 +1,23 @@
+import ArgumentParser
+import FileStoreClient
+
+/// `fscluster delete TABLE KEY…`: deletes one row.
+struct DeleteCommand: ParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "delete", abstract: "Delete a row. Exits with 4 if it does not exist.",
+    discussion: "The key is written as for `fscluster get`.")
+
+  @OptionGroup var table: TableName
+  @Argument(help: ArgumentHelp("The value of each primary key column.", valueName: "key")) var values: [String]
+  @OptionGroup var syntax: KeySyntax
+  @Option(help: ArgumentHelp("Delete only if the row has this version.", valueName: "etag")) var ifMatch: UInt64?
+  @Flag(help: "Print the result as JSON.") var json = false
+  @OptionGroup var connection: ConnectionOptions
+
+  func run() throws(CommandError) {
+    let key = try syntax.key(values)
+    let conditions: [Header] = ifMatch.map { [Header.ifMatch($0)] } ?? []
+    _ = try Cluster(connection.clientConfiguration()).write(.delete, key, in: table.name, conditions: conditions)
+    Console.out(json ? Console.json(["result": "deleted"]) : "deleted")
+  }
+}

@@ -1,0 +1,33 @@
+import ArgumentParser
+import FSEncoding
+import FileStoreClient
+
+/// `fscluster get TABLE KEY…`: prints one row.
+struct GetCommand: ParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "get", abstract: "Print a row. Exits with 4 if it does not exist.",
+    discussion: """
+      Pass one argument for each key column, without any escaping. Put -- before values that start with a dash.
+
+      Example: fscluster get orders eu 17 --json
+      """)
+
+  @OptionGroup var table: TableName
+  @Argument(help: ArgumentHelp("The value of each primary key column.", valueName: "key")) var values: [String]
+  @OptionGroup var syntax: KeySyntax
+  @Flag(help: "Also print the row's version, for --if-match.") var etag = false
+  @OptionGroup var format: RowOutputOptions
+  @OptionGroup var connection: ConnectionOptions
+
+  func run() throws(CommandError) {
+    let target = try syntax.key(values).target(in: table.name, parameters: format.parameters())
+    let response = try Cluster(connection.clientConfiguration()).access(ClientRequest(.get, target))
+    var output = RowOutput(isJSON: format.json)
+    let version = response.version ?? ""
+    let row: [UInt8] =
+      etag && format.json
+      ? Array(#"{"etag":"\#(version)","row":"#.utf8) + response.body + [UInt8(ascii: "}")] : response.body
+    try row.withBytes { (text) throws(CommandError) in try output.print([JSONPart(text)]) }
+    if etag, !format.json { Console.out("\netag \(version)") }
+  }
+}
