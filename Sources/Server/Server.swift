@@ -87,6 +87,7 @@ package final class Server {
   private var idleDetector = IdleDetector()
   var turns: UInt64 = 0
   private(set) var checkpoints = CheckpointTimes()
+  private(set) var undecidedDivergences: UInt64 = 0
 
   private enum Phase: Equatable {
     /// The log's start block is being written.
@@ -441,6 +442,7 @@ package final class Server {
     case .replicaRestored(let shard, let index):
       log.info("replica repaired", metadata: ["shard": "\(shard)", "applied": "\(index)"])
     case .statesDiffer(let shard, let index):
+      undecidedDivergences += 1
       log.error(
         "replicas have diverged and no majority agrees; bring unavailable nodes back",
         metadata: ["shard": "\(shard)", "index": "\(index)"])

@@ -8,7 +8,9 @@ extension Server {
   func metricsText() -> [UInt8] {
     var page = Exposition()
     addNode(&page)
-    addReplica(&page)
+    let replicas = node.ownStatus().replicas
+    addHealth(&page, replicas: replicas)
+    addReplica(&page, replicas: replicas)
     addStorage(&page)
     addEdge(&page)
     addLinks(&page)
@@ -57,8 +59,7 @@ extension Server {
     page.gauge("requests_waiting", "Requests waiting inside the node.", UInt64(node.waitingRequests))
   }
 
-  private func addReplica(_ page: inout Exposition) {
-    let replicas = node.ownStatus().replicas
+  private func addReplica(_ page: inout Exposition, replicas: [ReplicaStatus]) {
     func each(_ value: (ReplicaStatus) -> UInt64) -> [(String, UInt64)] {
       replicas.map { ("shard=\"\($0.shard.rawValue)\"", value($0)) }
     }
