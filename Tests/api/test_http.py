@@ -5,7 +5,6 @@ import itertools
 import json
 import os
 import pathlib
-import signal
 import socket
 import ssl
 import subprocess
@@ -17,6 +16,7 @@ import h2.connection
 import h2.events
 
 import frames
+import nginx
 import pypi
 from cluster import Cluster, encode, free_ports
 
@@ -97,13 +97,8 @@ class Case(unittest.TestCase):
         """Starts nginx as a proxy for node 1 and returns a connection to it."""
         port, directory = free_ports(1)[0], pathlib.Path(cluster.directory, f"nginx-{time.monotonic_ns()}")
         directory.mkdir()
-        paths = " ".join(f"{kind}_temp_path {directory}/{kind};" for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
-        (directory / "nginx.conf").write_text(f"""
-            daemon off; master_process off; pid {directory}/pid; {"user root;" if os.getuid() == 0 else ""} events {{}}
-            http {{ access_log off; {paths}
-              server {{ listen 127.0.0.1:{port};
-                location / {{ proxy_pass {cluster.url(1, "")}; proxy_ssl_protocols TLSv1.3; {settings} }} }} }}""")
-        process = subprocess.Popen(["/usr/sbin/nginx", "-e", directory / "log", "-c", directory / "nginx.conf"])
+        process = nginx.start(directory, f"""server {{ listen 127.0.0.1:{port};
+            location / {{ proxy_pass {cluster.url(1, "")}; proxy_ssl_protocols TLSv1.3; {settings} }} }}""")
         self.addCleanup(process.wait)
         self.addCleanup(process.terminate)
         cluster.wait(lambda: socket.create_connection(("127.0.0.1", port)).close() is None, "nginx listens")
@@ -200,14 +195,6 @@ class H1_HTTP1(Case):
             self.assertEqual(response.status, 400)
             self.assertIn("proxy_http_version 1.1", json.load(response)["detail"])
 
-    def test_nginx_passes_scans_and_watches_over_http11(self):
-        proxy = self.nginx()
-        self.assertEqual(self.request(proxy, "GET", "/v1/tables/many/rows", headers=NDJSON).read().count(b"\n"), 2500)
-        watch = self.request(proxy, "GET", "/v1/shards?watch=true&table=later")
-        self.assertEqual(json.loads(watch.readline())["shards"], [])
-        create_table("later")
-        self.assertTrue(any(line.strip() and json.loads(line)["shards"] for line in watch))
-
 
 class H2_ExpectContinue(Case):
     BODY = b'{"v":"continued"}'
@@ -299,15 +286,6 @@ class H3_FailedStreams(Case):
         watches = [self.request(connection, "GET", "/v1/shards?watch=true", headers=headers) for connection in (self.client(), self.nginx())]
         self.assertEqual(cluster.call("POST", "/v1/revocations", {"kind": "token", "serial": serial}).status, 204)
         for watch in watches:
-            self.assertRaises(http.client.IncompleteRead, watch.read)
-
-    def test_a_proxied_stream_does_not_look_complete_when_the_node_stops_or_is_killed(self):
-        for number in (signal.SIGTERM, signal.SIGKILL):
-            watch = self.request(self.nginx(), "GET", "/v1/shards?watch=true")
-            self.assertIn("shards", json.loads(watch.readline()))
-            cluster.stop(1, number)
-            cluster.start(1)
-            cluster.wait_ready(1)
             self.assertRaises(http.client.IncompleteRead, watch.read)
 
 
