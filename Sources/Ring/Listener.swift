@@ -8,12 +8,12 @@ package struct Listener: ~Copyable, Sendable {
   package let address: SocketAddress
 
   /// Binds and listens. Typical errors are `isAddressInUse`, `isAddressUnknown` (not a local address) and EACCES (a
-  /// privileged port).
+  /// privileged port). `[::]` also accepts IPv4 connections.
   package init(_ address: SocketAddress, backlog: Int32 = 1024) throws(SystemError) {
     let descriptor = try Sockets.make(for: address)
     do throws(SystemError) {
       try Sockets.set(descriptor, SOL_SOCKET, SO_REUSEADDR, 1)
-      if address.isIPv6 { try Sockets.set(descriptor, Int32(IPPROTO_IPV6), IPV6_V6ONLY, 1) }
+      if address.isIPv6 { try Sockets.set(descriptor, Int32(IPPROTO_IPV6), IPV6_V6ONLY, address.isWildcard ? 0 : 1) }
       let bound = address.withPointer { bind(descriptor, $0, $1) }
       guard bound == 0 else { throw SystemError("bind", address.description) }
       guard listen(descriptor, backlog) == 0 else { throw SystemError("listen", address.description) }

@@ -2,7 +2,7 @@ import FSCLinux
 import Glibc
 
 /// An IPv4 or IPv6 address with a port.
-package struct SocketAddress: Sendable, CustomStringConvertible {
+package struct SocketAddress: Equatable, Sendable, CustomStringConvertible {
   private var storage: sockaddr_storage
   private let count: socklen_t
 
@@ -13,30 +13,57 @@ package struct SocketAddress: Sendable, CustomStringConvertible {
     package var description: String { "invalid address `\(text)`: \(reason)" }
   }
 
-  /// Parses `127.0.0.1:7101`, `[::1]:7101` or `name:7101`. Resolving a name may block, so use this at startup and in
-  /// tools, and on the event loop only when the node directory has changed.
-  package init(_ text: String) throws(ParseError) {
-    guard let (host, port) = SocketAddress.split(text) else {
+  /// Parses `127.0.0.1:7101`, `[::1]:7101` or `name:7101`, and takes the first address of a name. Resolving a name
+  /// blocks, so an event loop must use a `Resolver` instead.
+  package init(_ text: String) throws(ParseError) { self = try SocketAddress.resolve(text)[0] }
+
+  /// Parses an IP address with a port, without blocking. Returns nil for a host name or malformed text.
+  package init?(numeric text: String) {
+    guard let (host, port) = SocketAddress.split(text),
+      let address = SocketAddress.lookUp(host, port, flags: AI_NUMERICHOST).addresses.first
+    else { return nil }
+    self = address
+  }
+
+  /// Returns all addresses of `HOST:PORT`, at least one. Blocks until the system resolver answers.
+  static func resolve(_ text: String) throws(ParseError) -> [SocketAddress] {
+    guard let (host, port) = split(text) else {
       throw ParseError(text: text, reason: "expected HOST:PORT, with an IPv6 address in brackets")
     }
+    var found = lookUp(host, port, flags: AI_ADDRCONFIG)
+    // Retry for a machine that has only a loopback interface, but do not wait twice for a name server.
+    if found.code != 0, found.code != EAI_AGAIN { found = lookUp(host, port, flags: 0) }
+    guard !found.addresses.isEmpty else {
+      throw ParseError(text: text, reason: String(cString: gai_strerror(found.code)))
+    }
+    return found.addresses
+  }
+
+  private static func lookUp(_ host: String, _ port: String, flags: Int32) -> (addresses: [SocketAddress], code: Int32)
+  {
     var hints = addrinfo()
     hints.ai_socktype = fs_sock_stream
-    hints.ai_flags = AI_NUMERICSERV | AI_ADDRCONFIG
+    hints.ai_flags = AI_NUMERICSERV | flags
     var list: UnsafeMutablePointer<addrinfo>?
-    var code = getaddrinfo(host, port, &hints, &list)
-    if code != 0 {
-      hints.ai_flags = AI_NUMERICSERV  // for a machine that has only a loopback interface
-      code = getaddrinfo(host, port, &hints, &list)
-    }
-    defer { freeaddrinfo(list) }
-    guard code == 0, let first = list, let address = first.pointee.ai_addr else {
-      throw ParseError(text: text, reason: String(cString: gai_strerror(code)))
-    }
-    storage = sockaddr_storage()
-    count = first.pointee.ai_addrlen
+    let code = getaddrinfo(host, port, &hints, &list)
+    guard code == 0, let first = list else { return ([], code) }
+    defer { freeaddrinfo(first) }
+    let entries = sequence(first: first.pointee) { $0.ai_next?.pointee }
+    return (entries.map { SocketAddress(entry: $0) }, 0)
+  }
+
+  private init(entry: addrinfo) {
+    var storage = sockaddr_storage()
     withUnsafeMutableBytes(of: &storage) {
-      $0.copyMemory(from: UnsafeRawBufferPointer(start: address, count: Int(count)))
+      $0.copyMemory(from: UnsafeRawBufferPointer(start: entry.ai_addr, count: Int(entry.ai_addrlen)))
     }
+    self.storage = storage
+    count = entry.ai_addrlen
+  }
+
+  package static func == (a: SocketAddress, b: SocketAddress) -> Bool {
+    a.count == b.count
+      && a.withPointer { first, count in b.withPointer { second, _ in memcmp(first, second, Int(count)) == 0 } }
   }
 
   /// Splits `HOST:PORT` and removes the brackets around an IPv6 host.
@@ -83,6 +110,9 @@ package struct SocketAddress: Sendable, CustomStringConvertible {
     let (host, _) = numeric
     return host.hasPrefix("127.") || host == "::1" || host.hasPrefix("::ffff:127.")
   }
+
+  /// Whether this is `0.0.0.0` or `::`, which stand for all local addresses.
+  package var isWildcard: Bool { ["0.0.0.0", "::"].contains(numeric.host) }
 
   package var port: UInt16 { UInt16(numeric.port) ?? 0 }
 
