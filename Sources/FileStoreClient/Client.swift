@@ -12,21 +12,25 @@ import FSTransport
 /// **How it works.** The client uses one thread and one io_uring. It opens at most one connection per endpoint, on
 /// demand. Requests go to the *current* node until its connection fails, and then to the next node. A request may
 /// instead name a node, or a table whose leaders `Routes` tracks. `turn` assigns requests to connections, waits for the
-/// kernel and calls the completions. `RetryPolicy` decides what happens after each attempt.
+/// kernel and calls the completions. `RetryPolicy` decides what happens after each attempt. Host names are resolved in
+/// the background, and an endpoint has failed only when all of its addresses have (`EndpointAddresses`).
 ///
 /// **Invariants.** Every submitted request completes exactly once, no later than its deadline plus one 20 ms tick. A
 /// request that is not safe to execute twice is retried only if it certainly was not executed. Completions run inside
 /// `turn` and may submit further requests.
 ///
-/// **Limitations.** Host name resolution blocks the client. Only the thread that created the client may use it.
+/// **Limitations.** Only the thread that created the client may use it.
 /// Requests that are still open when it is deinitialized never complete.
 package final class Client {
   /// The maximum delay in noticing a deadline.
   static let tick = Nanoseconds.milliseconds(20)
   /// How long to wait for a response beyond the timeout that was sent to the node.
   static let responseGrace = Nanoseconds.milliseconds(500)
-  /// A token that no connection operation uses.
+  /// How long a connection is kept at least before the client leaves an unavailable node for another address.
+  private static let dwellTime = Nanoseconds.milliseconds(250)
+  /// Tokens that no connection operation uses.
   private static let wakeUpToken: UInt64 = 0
+  private static let lookupToken: UInt64 = 0xFF
 
   package let configuration: ClientConfiguration
   let ring: Ring
@@ -37,6 +41,7 @@ package final class Client {
   private var random: SeededRandom
   let authorization: String?
   var routes: Routes
+  private var addresses: EndpointAddresses
   private var slots = WriteSlots(client: Entropy.bytes(16))
 
   private var connections: [UInt32: Connection] = [:]
@@ -53,6 +58,9 @@ package final class Client {
     guard !configuration.endpoints.isEmpty else { throw .configuration("no endpoints are configured") }
     self.configuration = configuration
     do throws(RingError) { ring = try Ring(entries: 256) } catch { throw .configuration(error.description) }
+    do throws(SystemError) {
+      addresses = EndpointAddresses(resolver: try Resolver(ring: ring, token: Client.lookupToken))
+    } catch { throw .configuration(error.description) }
     tls = try Client.makeContext(configuration)
     routes = Routes(configuration.endpoints)
     random = SeededRandom(seed: Entropy.number())
@@ -182,10 +190,11 @@ package final class Client {
       connection = open
     } else {
       switch connect(to: endpoint, now) {
-      case .success(let made): connection = made
-      case .failure(let error):
+      case .started(let made): connection = made
+      case .pending: return false
+      case .failed(let reason):
         rotate(from: endpoint)
-        conclude(exchange, .notSent("\(routes.endpoints[endpoint]): \(error)"), now)
+        conclude(exchange, .notSent("\(routes.endpoints[endpoint]): \(reason)"), now)
         return true
       }
     }
@@ -201,35 +210,43 @@ package final class Client {
 
   // MARK: connections
 
-  enum ConnectFailure: Error, CustomStringConvertible {
-    case address(SocketAddress.ParseError)
-    case system(SystemError)
-    var description: String {
-      switch self {
-      case .address(let error): error.description
-      case .system(let error): error.description
-      }
+  enum ConnectResult {
+    case started(Connection)
+    /// The endpoint's host name is being resolved.
+    case pending
+    case failed(String)
+  }
+
+  /// Starts a connection to the endpoint's next address. A lookup may take as long as a connection.
+  func connect(to index: Int, _ now: Instant) -> ConnectResult {
+    let endpoint = routes.endpoints[index]
+    let timeout = Nanoseconds.milliseconds(UInt64(configuration.connectMilliseconds))
+    switch addresses.next(for: endpoint, now) {
+    case .resolving(let since): return now < since + timeout ? .pending : .failed("timed out resolving the host name")
+    case .unresolved(let reason): return .failed("cannot resolve the host name: \(reason)")
+    case .address(let address):
+      do throws(SystemError) {
+        return .started(try connect(to: index, at: address, within: timeout, now))
+      } catch { return addresses.hasUntried(endpoint) ? connect(to: index, now) : .failed(error.description) }
     }
   }
 
-  func connect(to index: Int, _ now: Instant) -> Result<Connection, ConnectFailure> {
+  private func connect(
+    to index: Int, at address: SocketAddress, within timeout: Nanoseconds, _ now: Instant
+  ) throws(SystemError) -> Connection {
     let endpoint = routes.endpoints[index]
-    let address: SocketAddress
-    do throws(SocketAddress.ParseError) { address = try SocketAddress(endpoint.authority) } catch {
-      return .failure(.address(error))
-    }
-    let socket: Int32
-    do throws(SystemError) { socket = try Sockets.make(for: address) } catch { return .failure(.system(error)) }
+    let socket = try Sockets.make(for: address)
     let http = ClientConnection(
-      endpoint.isSecure ? tls : nil, expecting: .host(endpoint.host), scratch: scratch)
+      endpoint.isSecure ? tls : nil, expecting: configuration.verifiesHosts ? .host(endpoint.host) : .anyNode,
+      scratch: scratch)
     let connection = Connection(
-      id: nextConnection, endpoint: index, socket: socket, http: http, now: now,
-      openBy: now + .milliseconds(UInt64(configuration.connectMilliseconds)))
+      id: nextConnection, endpoint: index, address: address, socket: socket, http: http, now: now, openBy: now + timeout
+    )
     nextConnection &+= 1
     connections[connection.id] = connection
     byEndpoint[index] = connection
-    connection.connect(ring, to: address)
-    return .success(connection)
+    connection.connect(ring)
+    return connection
   }
 
   private func rotate(from endpoint: Int) {
@@ -238,6 +255,7 @@ package final class Client {
 
   private func take(_ completion: Completion, _ now: Instant) {
     if completion.token == Client.wakeUpToken { isListeningForWakeUp = false }
+    if completion.token == Client.lookupToken { addresses.resolver.complete(completion.result) }
     guard let (id, operation) = Connection.decode(completion.token), let connection = connections[id] else { return }
     if let reason = connection.complete(ring, operation, completion, now: now) {
       connection.http.inputEnded(reason)
@@ -254,7 +272,9 @@ package final class Client {
   private func drainEvents(_ connection: Connection, _ now: Instant) {
     while connection.state != .closing, let event = connection.http.nextEvent() {
       switch event {
-      case .opened: connection.state = .open
+      case .opened:
+        connection.state = .open
+        addresses.opened(routes.endpoints[connection.endpoint], at: connection.address)
       case .http2(let event): handle(event, on: connection, now)
       case .failed(.tls(let failure)): end(connection, failure.description, isTrusted: false, now)
       case .failed(let failure): end(connection, failure.description, now)
@@ -268,23 +288,31 @@ package final class Client {
 
   /// Closes a connection. Attempts in flight count as lost, and exchanges waiting for it are rerouted.
   private func end(_ connection: Connection, _ reason: String, isTrusted: Bool = true, _ now: Instant) {
-    let text = "\(routes.endpoints[connection.endpoint]): \(reason)"
+    let endpoint = routes.endpoints[connection.endpoint]
+    let text = "\(endpoint): \(reason)"
     let wasOpen = connection.state == .open
-    rotate(from: connection.endpoint)
+    addresses.refresh(endpoint, now)
+    let triesNextAddress = !wasOpen && addresses.hasUntried(endpoint)
+    // The address may have passed to another server, which the lookup will show.
+    let mayHaveMoved = addresses.isResolving(endpoint)
+    if !triesNextAddress { rotate(from: connection.endpoint) }
     if byEndpoint[connection.endpoint] === connection { byEndpoint[connection.endpoint] = nil }
     let lost = connection.exchanges
     connection.exchanges = [:]
     connection.close(ring)
     for (_, exchange) in lost { conclude(exchange, .lost(text), now) }
     redirect(from: connection.endpoint, now) { exchange in
-      if wasOpen {
+      if triesNextAddress {
+        exchange.lastReason = text
+        waiting.append(exchange)
+      } else if wasOpen {
         exchange.preferred = exchange.request.endpoint
         waiting.append(exchange)
       } else {
         // Treat an untrusted leader as unreachable, so that the node that named it forwards the request.
         let isNamed =
           exchange.routing == .leader(connection.endpoint) || connection.endpoint >= configuration.endpoints.count
-        conclude(exchange, isTrusted || isNamed ? .notSent(text) : .notTrusted(text), now)
+        conclude(exchange, isTrusted || isNamed || mayHaveMoved ? .notSent(text) : .notTrusted(text), now)
       }
     }
     releaseIfDone(connection)
@@ -304,6 +332,7 @@ package final class Client {
       let response = connection.http.http2.response(handle).map { ClientResponse($0, endpoint: connection.endpoint) }
       connection.http.http2.release(handle)
       guard let response else { preconditionFailure("a response event must have a response") }
+      if !response.isSuccess, shouldLeave(connection, after: response, now) { retire(connection) }
       conclude(exchange, .responded(response), now)
     case .failed(let handle, let failure):
       let cause = connection.http.http2.response(handle).flatMap {
@@ -314,12 +343,24 @@ package final class Client {
       if let cause { return conclude(exchange, .responded(cause), now) }
       let text = "\(routes.endpoints[connection.endpoint]): \(failure)"
       conclude(exchange, failure.isUnprocessed ? .notSent(text) : .lost(text), now)
-    case .draining:
-      connection.isDraining = true
-      rotate(from: connection.endpoint)
-      if byEndpoint[connection.endpoint] === connection { byEndpoint[connection.endpoint] = nil }
+    case .draining: retire(connection)
     case .head, .body: break
     }
+  }
+
+  /// Returns whether the node cannot serve requests, and the endpoint's host name also leads to other nodes.
+  private func shouldLeave(_ connection: Connection, after response: ClientResponse, _ now: Instant) -> Bool {
+    guard !connection.isDraining, now >= connection.createdAt + Client.dwellTime,
+      addresses.hasSeveral(routes.endpoints[connection.endpoint]), let problem = response.problem
+    else { return false }
+    return problem.isNodeSpecific && problem.leader == nil
+  }
+
+  /// Sends no further requests on a connection. It is closed after its last response.
+  private func retire(_ connection: Connection) {
+    connection.isDraining = true
+    rotate(from: connection.endpoint)
+    if byEndpoint[connection.endpoint] === connection { byEndpoint[connection.endpoint] = nil }
   }
 
   // MARK: attempt outcomes

@@ -16,6 +16,8 @@ package struct ClientConfiguration: Sendable {
   package var identity: ClientIdentity
   /// The timeout for opening a connection, including the TLS handshake.
   package var connectMilliseconds: UInt32 = 2000
+  /// Whether a node's certificate must name the endpoint's host. If false, any node of the CA is accepted.
+  package var verifiesHosts = true
   /// The maximum number of requests in flight on a connection. Further requests wait in the client.
   package var streamsMax = 256
 

@@ -25,8 +25,10 @@ final class Connection {
 
   let id: UInt32
   let endpoint: Int
+  let address: SocketAddress
   let socket: Int32
   let http: ClientConnection
+  let createdAt: Instant
   let openBy: Instant
   var state = State.connecting
   var exchanges: [StreamHandle: Exchange] = [:]
@@ -39,13 +41,16 @@ final class Connection {
   private var operations = 0
 
   init(
-    id: UInt32, endpoint: Int, socket: Int32, http: ClientConnection, now: Instant, openBy: Instant
+    id: UInt32, endpoint: Int, address: SocketAddress, socket: Int32, http: ClientConnection, now: Instant,
+    openBy: Instant
   ) {
     self.id = id
     self.endpoint = endpoint
+    self.address = address
     self.socket = socket
     self.http = http
     self.openBy = openBy
+    createdAt = now
     heardAt = now
     buffer = .allocate(byteCount: 64 << 10, alignment: 16)
   }
@@ -65,7 +70,7 @@ final class Connection {
 
   // MARK: operations
 
-  func connect(_ ring: Ring, to address: SocketAddress) {
+  func connect(_ ring: Ring) {
     operations += 1
     ring.connect(socket, to: address, token: token(.connect))
   }
