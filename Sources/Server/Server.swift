@@ -22,7 +22,7 @@
 // - Admission/: admission control, which shares memory and turns fairly between connections.
 // - HTTP/: routing of requests to operations, and rendering of replies and problems as responses.
 // - GRPC/: translation of gRPC calls to and from the JSON API.
-// - Links/: connections between nodes.
+// - Links/: connections between nodes, and the addresses of nodes.
 // - Observability/: logging and metrics.
 //
 // # Invariants
@@ -35,9 +35,9 @@
 //
 // # Limitations
 //
-// There is one thread and one lane. Peer names go to the system resolver, which blocks the turn (`LinkTable`); this
-// happens at startup and when the node directory changes. A removed node logs an error and keeps running, and the other
-// nodes ignore it.
+// There is one thread and one lane. Peer names are resolved on other threads, and only while a link is down. A host name
+// in `listen` is resolved once, at startup, and only its first address is used. A removed node logs an error and keeps
+// running, and the other nodes ignore it.
 
 import FSJournal
 import FSNode
@@ -59,6 +59,8 @@ package final class Server {
   let inbox: Inbox
   let clients: Clients
   let links: LinkTable
+  private let publisher: AddressPublisher
+  private let listenAddress: SocketAddress
   let logFiles: LogFiles
   let pageFile: PageFile
   private let peersFile: PeersFile
@@ -112,6 +114,9 @@ package final class Server {
     inbox = parts.inbox
     clients = parts.clients
     links = parts.links
+    publisher = AddressPublisher(
+      address: parts.configuration.advertise, node: parts.node, inbox: parts.inbox, log: parts.log)
+    listenAddress = parts.listenAddress
     logFiles = parts.logFiles
     pageFile = parts.pageFile
     peersFile = PeersFile(path: parts.directory.peersPath, ring: parts.ring)
@@ -123,6 +128,10 @@ package final class Server {
     now = parts.ring.now()
     startedAt = now
     clients.metrics = { [unowned self] in self.metricsText() }
+    arrivals.greeted = { [unowned self] hello in
+      self.links.greeted(by: hello, self.now)
+      self.publisher.greeted(by: hello, self.now)
+    }
     guard configuration.faults else { return }
     clients.faults = InjectedFaults()
     ring.faults = clients.faults
@@ -159,7 +168,7 @@ package final class Server {
     var earliest = min(node.nextDeadline, clients.nextDeadline, memory.preparesAt)
     // An idle node must still notice changed certificate files. The delay lets the check share a turn with other work.
     earliest = min(earliest, nextMeasurement + .seconds(1))
-    if phase != .opening { earliest = min(earliest, links.nextDeadline) }
+    if phase != .opening { earliest = min(earliest, links.nextDeadline, publisher.nextDeadline) }
     switch phase {
     case .draining(let until), .closing(let until), .leaving(let until): return min(earliest, until)
     default: return earliest
@@ -168,6 +177,7 @@ package final class Server {
 
   private func turn() {
     if phase != .opening { links.tick(now) }
+    if now >= publisher.nextDeadline { publisher.tick(now) }
     clients.sweep()
     if node.isOnlyCatchingUp != memory.isInBackground { memory.isInBackground.toggle() }
     if now >= nextMeasurement { measureResources() }
@@ -203,7 +213,7 @@ package final class Server {
     step(.memoryMeasured(MemoryStatus(resident: ProcessUsage.residentBytes(), budget: budget)))
     if let free = try? FileSystem.freeBytes(directory.path) { step(.fileSystemMeasured(freeBytes: free)) }
     certificates.check()
-    step(.problemsObserved(certificates.problems))
+    step(.problemsObserved(certificates.problems + links.problems))
     memory.expect(node.bytesToCopy)
     let counts = node.statistics
     let work =
@@ -222,7 +232,8 @@ package final class Server {
   private func followDirectory() {
     let directory = node.nodeDirectory
     let peers = directory.addresses.map(\.node).filter { $0 != configuration.node }
-    links.follow(directory, now)
+    links.follow(node, now)
+    publisher.check(at: now)
     arrivals.follow(peers, clients)
     memoryBudget.peers = UInt64(peers.count)
     clients.responder.addresses = directory.addresses.map { ("\($0.node)", "\(configuration.scheme)://\($0.address)") }
@@ -247,6 +258,7 @@ package final class Server {
     case .linkReceive: links.link(at: index).received(result, now)
     case .linkSend: links.link(at: index).sent(result, now)
     case .connect: links.link(at: index).connected(result, now)
+    case .lookup: links.lookupsFinished(result, now)
     case .logWrite: handleLogOutcome(logFiles.writeCompleted(index, result, at: now))
     case .logRead: handleLogOutcome(logFiles.readCompleted(index, result))
     case .segment: handleLogOutcome(logFiles.preparationCompleted(result))
@@ -310,6 +322,7 @@ package final class Server {
     for read in effects.scrubReads { perform(read) }
     if let request = effects.peerMemory { handlePeersWrite(peersFile.write(request)) }
     for (peer, payload) in effects.sends { links.link(to: peer)?.send(payload) }
+    if publisher.awaitsReply { publisher.takeReply(from: &effects.replies, now) }
     for (id, reply) in effects.replies { clients.reply(id, reply) }
     for notice in effects.notices { report(notice) }
     if let failure = effects.failed {
@@ -470,23 +483,20 @@ package final class Server {
 
   private func beginServing() throws(StartupError) {
     if let start = node.openedStart { try directory.noteOpened(start) }
-    do throws(SystemError) {
-      let address: SocketAddress
-      do throws(SocketAddress.ParseError) { address = try SocketAddress(configuration.address) } catch {
-        throw SystemError("bind", error.description, code: EINVAL)
-      }
-      clients.listen(try ListenerBox(address))
-    } catch {
-      throw StartupError(error.isAddressInUse ? "\(configuration.address) is in use\(holder())" : "\(error)")
+    do throws(SystemError) { clients.listen(try ListenerBox(listenAddress)) } catch {
+      throw StartupError(error.isAddressInUse ? "\(configuration.listen) is in use\(holder())" : "\(error)")
     }
     phase = .serving
-    log.info("listening", metadata: ["address": "\(configuration.address)", "node": "\(configuration.node)"])
+    log.info(
+      "listening",
+      metadata: [
+        "address": "\(configuration.listen)", "advertise": "\(configuration.advertise)",
+        "node": "\(configuration.node)",
+      ])
   }
 
   private func holder() -> String {
-    guard let port = SocketAddress.split(configuration.address).flatMap({ UInt16($0.port) }),
-      let holder = PortHolder.find(port: port)
-    else { return " by another process" }
+    guard let holder = PortHolder.find(port: listenAddress.port) else { return " by another process" }
     return " by \(holder)"
   }
 

@@ -20,7 +20,9 @@ struct Filestored: ParsableCommand {
 
   @Option(help: "Name of the cluster.") var cluster: String?
   @Option(help: "Name of this node: n1, n2, …") var node: String?
-  @Option(help: "Address to listen on: HOST:PORT.") var address: String?
+  @Option(help: "This node's address, the default of --listen and --advertise: HOST:PORT.") var address: String?
+  @Option(help: "Address to listen on, such as 0.0.0.0:7101.") var listen: String?
+  @Option(help: "Address that other nodes and clients connect to: HOST:PORT.") var advertise: String?
   @Option(help: "Data directory.") var data: String?
   @Option(help: "Directory with nodes.pem and clients.pem.") var ca: String?
   @Option(help: "This node's certificate.") var certificate: String?
@@ -62,7 +64,7 @@ struct Filestored: ParsableCommand {
       (.leases, leases), (.busyPoll, busyPoll), (.historyRetention, historyRetention), (.scrubEvery, scrubEvery),
       (.diskLimit, diskLimit), (.encryptionKeyFile, encryptionKeyFile), (.faults, faults), (.insecure, insecure),
       (.datacenter, datacenter), (.zone, zone), (.preferLeading, preferLeading), (.balance, balance), (.log, log),
-      (.catchUpRate, catchUpRate), (.deadAfter, deadAfter),
+      (.catchUpRate, catchUpRate), (.deadAfter, deadAfter), (.listen, listen), (.advertise, advertise),
     ]
     return given.compactMap { setting, text in text.map { (setting, $0) } }
   }

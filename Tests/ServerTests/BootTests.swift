@@ -66,14 +66,16 @@ import Testing
     #expect(try startupError().contains("node.key"))
   }
 
-  /// The peer may have been removed long ago. `--check` reports it, but a starting node only keeps retrying.
+  /// The peer may have been removed long ago, or its name may appear later.
   @Test func anUnresolvablePeerDoesNotPreventStartup() throws {
     defer { cluster.destroy() }
     let peers = [(Setting.peers, "n1=127.0.0.1:1,n2=no.such.host.invalid:1")]
-    #expect(try Boot.checkError(cluster.configuration(1, peers)).contains("no.such.host.invalid"))
+    try Boot.check(cluster.configuration(1, peers))
+    let listen = [(Setting.listen, "no.such.host.invalid:1")]
+    #expect(try Boot.checkError(cluster.configuration(1, listen)).contains("cannot listen on no.such.host.invalid"))
     try cluster.start(1, changes: peers)
     #expect(try cluster.client().waitUntilReady(1))
-    #expect(cluster.node(1).lines.contains("cannot resolve a peer's address"))
+    #expect(waitUntil { cluster.node(1).lines.contains("cannot resolve a peer's address") })
     #expect(cluster.node(1).lines.contains("no.such.host.invalid"))
   }
 

@@ -7,14 +7,28 @@ import Testing
 @testable import FSServer
 
 @Suite struct LinkFrameTests {
-  private let hello = Hello(
-    cluster: Array(0..<16), node: NodeID(1), to: NodeID(2), incarnation: Incarnation(3), boot: 4, nonce: 5)
+  /// The size of a hello without addresses, after its kind.
+  private static let fixedBytes = 50
+
+  private var hello: Hello {
+    var hello = Hello(
+      cluster: Array(0..<16), node: NodeID(1), to: NodeID(2), incarnation: Incarnation(3), boot: 4, nonce: 5)
+    (hello.address, hello.receiverAddress) = ("a:1", "b:22")
+    return hello
+  }
 
   @Test func aHelloHasItsGoldenBytes() {
     let expected: [UInt8] =
       [1, 5, 0] + Array(0..<16) + [1, 0, 0, 0, 2, 0, 0, 0]
       + [3, 0, 0, 0, 0, 0, 0, 0, 4, 0, 0, 0, 0, 0, 0, 0, 5, 0, 0, 0, 0, 0, 0, 0]
-    #expect(hello.encoded(to: NodeID(2)) == expected)
+    let addresses: [UInt8] = [3, 0x61, 0x3A, 0x31, 4, 0x62, 0x3A, 0x32, 0x32]
+    #expect(hello.encoded(to: NodeID(2)) == expected + addresses)
+  }
+
+  @Test func aHelloOfAnEarlierReleaseHasNoAddresses() throws {
+    let bytes = Array(hello.encoded(to: NodeID(2)).dropFirst().prefix(Self.fixedBytes))
+    let read = try bytes.withUnsafeBytes { raw throws(DecodeError) in try Hello(decoding: raw) }
+    #expect(read.nonce == 5 && read.address.isEmpty && read.receiverAddress.isEmpty)
   }
 
   @Test func aHelloRoundTripsAndIgnoresTrailingBytes() throws {
@@ -27,7 +41,7 @@ import Testing
 
   @Test func aTruncatedHelloAndAnotherVersionAreRejected() {
     let bytes = Array(hello.encoded(to: NodeID(2)).dropFirst())
-    for count in 0..<bytes.count {
+    for count in 0..<bytes.count where count != Self.fixedBytes {
       #expect(throws: DecodeError.self) {
         try Array(bytes[..<count]).withUnsafeBytes { raw in try Hello(decoding: raw) }
       }

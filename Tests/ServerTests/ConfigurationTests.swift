@@ -203,6 +203,20 @@ private func lines(_ yaml: String, environment: [(String, String)] = []) -> [Str
     #expect(found.count == 1 && found[0].contains("from 1s to 8760h"), "\(found)")
   }
 
+  @Test func listenAndAdvertiseDefaultToAddress() throws {
+    func addresses(_ text: String) throws -> [String] {
+      let settings = try read(good.replacing("address: 127.0.0.1:7101", with: text)).get()
+      return [settings.listen, settings.advertise]
+    }
+    #expect(try addresses("address: a:1") == ["a:1", "a:1"])
+    #expect(try addresses("address: a:1\nlisten: b:2") == ["b:2", "a:1"])
+    #expect(try addresses("address: a:1\nadvertise: c:3") == ["a:1", "c:3"])
+    #expect(try addresses("listen: 0.0.0.0:2\nadvertise: c:3") == ["0.0.0.0:2", "c:3"])
+    #expect(try addresses("address: 0.0.0.0:7101") == ["0.0.0.0:7101", "127.0.0.1:7101"])
+    #expect(lines(good.replacing("address:", with: "listen:")).first?.contains("`address` is not set") == true)
+    #expect(lines(good + "\nadvertise: 0.0.0.0:1").first?.contains("cannot connect to 0.0.0.0:1") == true)
+  }
+
   @Test func inconsistentSettingsAreRejected() {
     #expect(lines(good.replacing("node: n1", with: "node: n4")).first?.contains("is not listed") == true)
     let open = good.replacing("address: 127.0.0.1:7101", with: "address: 0.0.0.0:7101") + "\ninsecure: on"

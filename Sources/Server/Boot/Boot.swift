@@ -18,6 +18,7 @@ struct ServerParts {
   let inbox: Inbox
   let clients: Clients
   let links: LinkTable
+  let listenAddress: SocketAddress
   let logFiles: LogFiles
   let pageFile: PageFile
   let arrivals: PeerArrivals
@@ -47,7 +48,7 @@ package enum Boot {
         "io_uring is unavailable; falling back to slower system calls",
         metadata: ["reason": "\(systemText(setupError.code))", "hint": "\(setupError.remedy)"])
     }
-    try checkResolvable([configuration.address])
+    let listenAddress = try resolveListenAddress(configuration)
     let directory = try DataDirectory(path: configuration.data)
     let found = try directory.checkIdentity(
       cluster: identity.cluster, clusterID: identity.clusterID, node: configuration.node)
@@ -83,11 +84,14 @@ package enum Boot {
     budget.apply(to: &edge)
     edge = limits ?? edge
     limitConnections(&edge, log)
-    let hello = Hello(
+    var hello = Hello(
       cluster: identity.cluster, node: configuration.node, to: configuration.node, incarnation: found.incarnation,
       boot: boot.number, nonce: boot.nonce)
+    hello.address = configuration.advertise
     return try assemble(
-      configuration, identity, certificates, ring, directory, encryption, node, memory, hello, signals, log, edge)
+      configuration, identity, certificates, ring, directory, encryption, node, memory, hello, listenAddress, signals,
+      log,
+      edge)
   }
 
   /// File descriptors reserved for the log, the page file and peers. The node fails if it cannot open a log segment.
@@ -106,7 +110,7 @@ package enum Boot {
   package static func check(_ configuration: Configuration) throws(StartupError) {
     let identity = try Certificates.load(configuration).identity
     _ = try makeRing()
-    try checkResolvable([configuration.address] + configuration.peers.map(\.address))
+    _ = try resolveListenAddress(configuration)
     let directory = try DataDirectory(path: configuration.data)
     let found = try directory.checkIdentity(
       cluster: identity.cluster, clusterID: identity.clusterID, node: configuration.node)
@@ -132,12 +136,13 @@ package enum Boot {
     } catch { log.warning("\(error)") }
   }
 
-  /// Throws if an address cannot be resolved. Only `--check` passes the peers' addresses: a peer may have been removed
-  /// long ago, and `LinkTable` retries failed lookups.
-  private static func checkResolvable(_ addresses: [String]) throws(StartupError) {
-    do throws(SocketAddress.ParseError) {
-      for address in addresses { _ = try SocketAddress(address) }
-    } catch { throw StartupError("\(error)") }
+  /// Resolves the only name that must resolve at startup. The advertised name and those of the peers may appear later.
+  private static func resolveListenAddress(_ configuration: Configuration) throws(StartupError) -> SocketAddress {
+    do throws(SocketAddress.ParseError) { return try SocketAddress(configuration.listen) } catch {
+      throw StartupError(
+        "cannot listen on \(configuration.listen): \(error.reason). Set `listen` to an IP address of this machine, or to 0.0.0.0:PORT"
+      )
+    }
   }
 
   private static func open(
@@ -186,7 +191,7 @@ package enum Boot {
   private static func assemble(
     _ configuration: Configuration, _ identity: NodeIdentity, _ certificates: Certificates, _ ring: Ring,
     _ directory: DataDirectory, _ encryption: Encryption?, _ node: Node, _ memory: ResidentMemory, _ hello: Hello,
-    _ signals: SignalReader, _ log: Logger, _ limits: EdgeLimits
+    _ listenAddress: SocketAddress, _ signals: SignalReader, _ log: Logger, _ limits: EdgeLimits
   ) throws(StartupError) -> Server {
     let inbox = Inbox()
     let scratch = TransportScratch()
@@ -202,7 +207,10 @@ package enum Boot {
     let linkSettings = LinkSettings(
       context: credentials.client, scratch: scratch, clusterID: identity.clusterID, hello: hello,
       bytesMax: limits.linkBytesMax)
-    let links = LinkTable(me: configuration.node, ring: ring, inbox: inbox, log: log, settings: linkSettings)
+    let resolver = try reading { () throws(SystemError) in try Resolver(ring: ring, token: Token(.lookup).rawValue) }
+    let links = LinkTable(
+      me: configuration.node, configured: configuration.peers, resolver: resolver, ring: ring, inbox: inbox, log: log,
+      settings: linkSettings)
     let (logFiles, pageFile) = try reading { () throws(SystemError) in
       (
         try LogFiles(directory: directory.logPath, ring: ring, sealer: encryption?.sealer),
@@ -213,7 +221,7 @@ package enum Boot {
     return Server(
       ServerParts(
         configuration: configuration, ring: ring, log: log, node: node, memory: memory, inbox: inbox, clients: clients,
-        links: links, logFiles: logFiles, pageFile: pageFile, arrivals: arrivals,
+        links: links, listenAddress: listenAddress, logFiles: logFiles, pageFile: pageFile, arrivals: arrivals,
         signals: signals,
         directory: directory,
         encryption: encryption, certificates: certificates))

@@ -3,12 +3,18 @@ import FSPlacement
 import FSPrimitives
 import FSRing
 
+import enum FSSchema.TableLimits
+
 /// The effective settings of one node: parsed, validated and completed with defaults.
 package struct Configuration: Sendable {
   package var cluster = ""
   package var node = NodeID(0)
+  /// The default of `listen` and `advertise`.
+  private var address = ""
   /// The address to listen on, as HOST:PORT.
-  package var address = ""
+  package var listen = ""
+  /// The address that peers and clients connect to, as HOST:PORT.
+  package var advertise = ""
   package var data = ""
   /// The directory that contains `nodes.pem` and `clients.pem`.
   package var ca = ""
@@ -64,7 +70,7 @@ package struct Configuration: Sendable {
 
   package enum LogLevel: String, CaseIterable, Sendable { case debug, info, warning, error }
 
-  private static let required: [Setting] = [.cluster, .node, .address, .data, .ca, .certificate, .key, .peers]
+  private static let required: [Setting] = [.cluster, .node, .data, .ca, .certificate, .key, .peers]
   static let memoryMin: UInt64 = 64 << 20
   static let busyPollRange: ClosedRange<UInt64> = 1...1000
   static let catchUpRateRange: ClosedRange<UInt64> = 1 << 20...16 << 30
@@ -86,11 +92,28 @@ package struct Configuration: Sendable {
         errors.append("\(given.source): `\(setting.rawValue)`: \(error.reason)")
       }
     }
+    if raw[.address] == nil, raw[.listen] == nil || raw[.advertise] == nil {
+      errors.append("`address` is not set; set it, or both `listen` and `advertise`")
+    }
+    completeAddresses()
     if raw[.lanes] == nil { lanes = cores }
     if errors.isEmpty { errors += inconsistencies() }
     errors += unsupportedSettings()
     guard errors.isEmpty else { throw ConfigurationError(errors) }
   }
+
+  /// Fills in the addresses that are not set. Nobody can connect to a wildcard `address`, so the node then advertises
+  /// its entry in `peers`.
+  private mutating func completeAddresses() {
+    if listen.isEmpty { listen = address }
+    if advertise.isEmpty {
+      let listed = peers.first { $0.node == node }?.address
+      advertise = Self.isWildcard(address) ? listed ?? address : address
+    }
+    if address.isEmpty { address = advertise }
+  }
+
+  private static func isWildcard(_ address: String) -> Bool { SocketAddress(numeric: address)?.isWildcard ?? false }
 
   private mutating func set(_ setting: Setting, _ given: RawSetting) throws(ValueError) {
     switch (setting, given.value) {
@@ -110,6 +133,8 @@ package struct Configuration: Sendable {
     case .cluster: cluster = try parseName(text)
     case .node: node = try parseNode(text)
     case .address: address = try parseAddress(text)
+    case .listen: listen = try parseAddress(text)
+    case .advertise: advertise = try parseAddress(text)
     case .data: data = text
     case .ca: ca = text
     case .certificate: certificate = text
@@ -159,7 +184,8 @@ extension Configuration {
   }
 
   private func parseAddress(_ text: String) throws(ValueError) -> String {
-    guard SocketAddress.split(text) != nil else {
+    let isPrintable = text.utf8.allSatisfy { (0x21...0x7E).contains($0) }
+    guard SocketAddress.split(text) != nil, isPrintable, text.utf8.count <= TableLimits.addressBytesMax else {
       throw ValueError("`\(text)` is not a valid address: expected HOST:PORT, with an IPv6 address in brackets")
     }
     return text
@@ -270,8 +296,13 @@ extension Configuration {
       found.append("\(place(.peers)): this node, \(node), is not listed")
     }
     if let limit = diskLimit, let message = tooSmall(limit) { found.append(message) }
-    for address in insecure ? [address] + peers.map(\.address) : [] where !isLoopback(address) {
+    let own = listen == advertise ? [listen] : [listen, advertise]
+    for address in insecure ? own + peers.map(\.address) : [] where !isLoopback(address) {
       found.append("\(place(.insecure)): plaintext is allowed only on loopback addresses, not on \(address)")
+    }
+    if Self.isWildcard(advertise) {
+      found.append(
+        "\(place(.advertise)): nodes and clients cannot connect to \(advertise); set it to a reachable HOST:PORT")
     }
     return found
   }
@@ -311,6 +342,8 @@ extension Configuration {
       case .cluster: cluster
       case .node: node.description
       case .address: formatText(address)
+      case .listen: formatText(listen)
+      case .advertise: formatText(advertise)
       case .data: formatText(data)
       case .ca: formatText(ca)
       case .certificate: formatText(certificate)

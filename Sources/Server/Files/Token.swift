@@ -14,6 +14,7 @@ package enum TokenKind: UInt8 {
   case pageRead, pageWrite, superblockWrite, pageGrow, pageSync
   case pageScrub, logScrub
   case peersWrite
+  case lookup
 }
 
 package struct Token {

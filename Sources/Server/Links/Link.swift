@@ -10,7 +10,9 @@ import Logging
 ///
 ///     waiting ─► connecting ─► greeting (TLS, hello both ways) ─► open
 ///        ▲            └────────────┴──── any failure ──────────────┘
-///        └── after 20 ms, doubled up to 500 ms ── closing ── the peer was removed or changed its address ─► closed
+///        └────────── closing ── the peer was removed ─► closed
+///
+/// A round tries each of the peer's addresses once. The pause between rounds doubles from 20 ms to 500 ms.
 ///
 /// The link pings once a second. If nothing arrives for `silenceMax`, the link is closed and the node is notified.
 final class Link {
@@ -19,6 +21,8 @@ final class Link {
   /// How long a ping may be delayed so that it can share a turn with other work.
   private static let pingSlack = Nanoseconds.milliseconds(100)
   private static let openTime = Nanoseconds.seconds(3)
+  /// How long to wait for the TCP handshake while other addresses remain to be tried.
+  private static let connectTime = Nanoseconds.seconds(1)
   private static let backoffMin = Nanoseconds.milliseconds(20)
   private static let backoffMax = Nanoseconds.milliseconds(500)
 
@@ -36,9 +40,12 @@ final class Link {
   let peer: NodeID
   /// The link's slot, which is stored in the tokens of its operations.
   let index: Int
-  /// The peer's address as it appears in the node directory.
-  let target: String
-  private let address: SocketAddress
+  private(set) var candidates: PeerAddresses
+  private var rotation = AddressRotation()
+  /// The address of the current or latest attempt.
+  private var address: SocketAddress?
+  /// The incarnation at the other end of the open link.
+  private var incarnation: Incarnation?
   private let ring: Ring
   private let inbox: Inbox
   private let log: Logger
@@ -52,20 +59,20 @@ final class Link {
   private var since = Instant.zero
   private var lastReceived = Instant.zero
   private var lastPing = Instant.zero
-  private var hasLoggedFailure = false
+  /// The addresses whose failure has been logged since the link was last open.
+  private var loggedFailures: [SocketAddress] = []
   private var isLeaving = false
   private(set) var opens: UInt64 = 0
   private(set) var dropped: UInt64 = 0
   private(set) var sentPayloads: UInt64 = 0
 
   init(
-    _ peer: NodeID, index: Int, target: String, address: SocketAddress, ring: Ring, inbox: Inbox, log: Logger,
+    _ peer: NodeID, index: Int, candidates: PeerAddresses, ring: Ring, inbox: Inbox, log: Logger,
     settings: LinkSettings
   ) {
     self.peer = peer
     self.index = index
-    self.target = target
-    self.address = address
+    self.candidates = candidates
     self.ring = ring
     self.inbox = inbox
     self.log = log
@@ -82,12 +89,30 @@ final class Link {
     return false
   }
 
+  // MARK: - Addresses
+
+  /// Replaces the candidates and their socket addresses. An open link stays open, since it leads to the right node.
+  func update(_ candidates: PeerAddresses, _ resolver: Resolver, _ now: Instant) {
+    self.candidates = candidates
+    guard rotation.update(candidates.names.flatMap(resolver.addresses)) else { return }
+    retryAt = now
+    loggedFailures.removeAll { !rotation.addresses.contains($0) }
+  }
+
+  /// Reconnects if the link leads to an incarnation that the node directory does not name. Call when there is a sign of
+  /// the right one.
+  func leaveReplacedIncarnation(_ now: Instant) {
+    guard isOpen, let incarnation, !candidates.isCurrent(incarnation) else { return }
+    fail("the peer has a new data directory", now)
+  }
+
   // MARK: - Timers
 
   var nextDeadline: Instant {
     switch state {
     case .waiting: retryAt
-    case .connecting, .greeting: since + Self.openTime
+    case .connecting: since + (rotation.hasUntried ? Self.connectTime : Self.openTime)
+    case .greeting: since + Self.openTime
     case .open: min(lastPing + Self.pingInterval + Self.pingSlack, lastReceived + Self.silenceMax)
     case .closing, .closed: .never
     }
@@ -113,6 +138,11 @@ final class Link {
   // MARK: - Opening
 
   private func dial(_ now: Instant) {
+    guard let address = rotation.next() else {
+      retryAt = .never  // until `update` brings an address
+      return
+    }
+    self.address = address
     since = now
     do throws(SystemError) {
       let descriptor = try Sockets.make(for: address)
@@ -142,7 +172,10 @@ final class Link {
   private func takeEvents(_ connection: PeerConnection, _ now: Instant) {
     while let event = connection.nextEvent() {
       switch event {
-      case .opened: settings.hello.encoded(to: peer).withUnsafeBytes { connection.sendFrame($0) }
+      case .opened:
+        var hello = settings.hello
+        hello.receiverAddress = candidates.directory
+        hello.encoded(to: peer).withUnsafeBytes { connection.sendFrame($0) }
       case .frames: takeFrames(connection, now)
       case .failed(let failure): return fail("\(failure)", now)
       case .ended: return fail("connection closed by peer", now)
@@ -170,7 +203,8 @@ final class Link {
       state = .open(connection)
       opens += 1
       backoff = Self.backoffMin
-      hasLoggedFailure = false
+      incarnation = theirs.incarnation
+      loggedFailures = []
       lastPing = now
       log.info("connected to a peer", metadata: ["peer": "\(peer)", "boot": "\(theirs.boot)"])
       inbox.put(.linkOpened(peer))
@@ -238,18 +272,20 @@ final class Link {
 
   private func fail(_ reason: String, _ now: Instant) {
     if case .closing = state { return }
+    let endsRound = isOpen || !rotation.hasUntried
     if isOpen {
       log.warning("lost the connection to a peer", metadata: ["peer": "\(peer)", "reason": "\(reason)"])
       inbox.put(.linkClosed(peer))
-    } else if !hasLoggedFailure {
-      hasLoggedFailure = true
+      rotation.beginRound()
+    } else if let address, !loggedFailures.contains(address) {
+      loggedFailures.append(address)
       log.warning(
         "cannot reach a peer; retrying",
         metadata: ["peer": "\(peer)", "address": "\(address)", "reason": "\(reason)"])
     }
     state = .closing
-    retryAt = now + backoff
-    backoff = min(Nanoseconds(backoff.rawValue * 2), Self.backoffMax)
+    retryAt = endsRound ? now + backoff : now
+    if endsRound { backoff = min(Nanoseconds(backoff.rawValue * 2), Self.backoffMax) }
     settle(now)
   }
 

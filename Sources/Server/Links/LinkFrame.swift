@@ -1,5 +1,7 @@
 import FSPrimitives
 
+import enum FSSchema.TableLimits
+
 /// The link protocol that carries the node's payloads. Each Transport frame begins with a kind:
 ///
 ///     1  hello       identifies the sender; the first frame in both directions
@@ -36,6 +38,8 @@ enum LinkFrame {
 ///         26     8  incarnation of the sender's data directory
 ///         34     8  the sender's boot number
 ///         42     8  nonce of that boot
+///         50        the sender's advertised address, sized; earlier releases end the frame before it
+///                   the receiver's address in the sender's node directory, sized; empty in a reply
 package struct Hello: Equatable {
   static let version: UInt16 = 5
 
@@ -45,6 +49,9 @@ package struct Hello: Equatable {
   var incarnation: Incarnation
   var boot: UInt64
   var nonce: UInt64
+  /// Empty if unknown, like `receiverAddress`.
+  var address = ""
+  var receiverAddress = ""
 
   func encoded(to node: NodeID) -> [UInt8] {
     var writer = ByteWriter(capacity: 64)
@@ -56,6 +63,9 @@ package struct Hello: Equatable {
     writer.write(incarnation.rawValue)
     writer.write(boot)
     writer.write(nonce)
+    guard !address.isEmpty else { return writer.bytes }
+    writer.writeSized(address)
+    writer.writeSized(receiverAddress)
     return writer.bytes
   }
 
@@ -70,6 +80,9 @@ package struct Hello: Equatable {
     incarnation = Incarnation(try reader.read())
     boot = try reader.read()
     nonce = try reader.read()
+    guard !reader.isAtEnd else { return }
+    address = try reader.readText(limit: TableLimits.addressBytesMax)
+    receiverAddress = try reader.readText(limit: TableLimits.addressBytesMax)
   }
 
   package init(cluster: [UInt8], node: NodeID, to: NodeID, incarnation: Incarnation, boot: UInt64, nonce: UInt64) {

@@ -8,11 +8,15 @@ import Logging
 ///
 /// A link is looked up by node, or by the slot in its operations' tokens. The slot of a permanently closed link is
 /// reused only when its socket has no operation in flight.
+///
+/// While a link is down, the peer's host names are looked up once a second, in the background.
 final class LinkTable {
-  private static let lookupBackoffMin = Nanoseconds.seconds(1)
-  private static let lookupBackoffMax = Nanoseconds.seconds(300)
+  private static let lookupInterval = Nanoseconds.seconds(1)
 
   private let me: NodeID
+  /// The `peers` setting.
+  private let configured: [Configuration.Peer]
+  let resolver: Resolver
   private let ring: Ring
   private let inbox: Inbox
   private let log: Logger
@@ -23,15 +27,17 @@ final class LinkTable {
   private(set) var slots = SlotTable<Link>()
   /// Permanently closed links that still have operations in flight.
   private var leaving: [Link] = []
-  /// The peers in the directory. A peer has no link until its address has been resolved.
-  private var wanted: [(node: NodeID, address: String)] = []
   private var lookupAt = Instant.never
-  private var lookupBackoff = LinkTable.lookupBackoffMin
   /// The generation of the directory that was last applied.
   private(set) var generation: UInt64 = 0
 
-  init(me: NodeID, ring: Ring, inbox: Inbox, log: Logger, settings: LinkSettings) {
+  init(
+    me: NodeID, configured: [Configuration.Peer], resolver: Resolver, ring: Ring, inbox: Inbox, log: Logger,
+    settings: LinkSettings
+  ) {
     self.me = me
+    self.configured = configured
+    self.resolver = resolver
     self.ring = ring
     self.inbox = inbox
     self.log = log
@@ -57,7 +63,7 @@ final class LinkTable {
   func tick(_ now: Instant) {
     for link in all { link.tick(now) }
     if !leaving.isEmpty { removeClosed() }
-    if now >= lookupAt { openMissing(now, logsFailures: false) }
+    if now >= lookupAt { lookUp(now) }
   }
 
   /// Sends this turn's output.
@@ -74,55 +80,84 @@ final class LinkTable {
 
   // MARK: - Node directory
 
-  /// Opens links to new nodes, closes links to removed nodes, and reopens links whose address has changed.
-  func follow(_ directory: NodeDirectory, _ now: Instant) {
-    generation = directory.generation
-    wanted = directory.addresses.filter { $0.node != me }
-    for link in all where !wanted.contains(where: { $0.node == link.peer && $0.address == link.target }) {
-      let isGone = !wanted.contains { $0.node == link.peer }
-      close(link, isGone ? "the peer was removed from the cluster" : "the peer's address changed", now)
+  /// Opens links to new nodes, closes links to removed nodes, and updates the addresses of the others.
+  func follow(_ node: Node, _ now: Instant) {
+    generation = node.nodeDirectory.generation
+    let wanted = node.nodeDirectory.addresses.filter { $0.node != me }
+    for link in all where !wanted.contains(where: { $0.node == link.peer }) { close(link, now) }
+    for (peer, address) in wanted {
+      let candidates = PeerAddresses(
+        directory: address, incarnation: node.catalog.node(peer)?.incarnation,
+        configured: configured.first { $0.node == peer }?.address, announced: byNode[peer]?.candidates.announced)
+      let link = byNode[peer] ?? open(peer, candidates)
+      let hasMoved = link.candidates.directory != address
+      link.update(candidates, resolver, now)
+      if hasMoved { link.leaveReplacedIncarnation(now) }
     }
-    lookupBackoff = Self.lookupBackoffMin
-    openMissing(now, logsFailures: true)
+    lookUp(now)
   }
 
-  private func close(_ link: Link, _ reason: String, _ now: Instant) {
+  private func close(_ link: Link, _ now: Instant) {
     all.removeAll { $0 === link }
     byNode[link.peer] = nil
     leaving.append(link)
-    link.close(reason, now)
+    link.close("the peer was removed from the cluster", now)
   }
 
-  /// Opens the missing links. Host names go to the system resolver, which blocks the event loop; numeric addresses and
-  /// entries in /etc/hosts resolve immediately. Lookups happen only when the directory changes, and with exponential
-  /// backoff for names that fail to resolve.
-  private func openMissing(_ now: Instant, logsFailures: Bool) {
-    lookupAt = .never
-    for (node, address) in wanted where byNode[node] == nil {
-      do throws(SocketAddress.ParseError) { open(node, address, try SocketAddress(address)) } catch {
-        if logsFailures {
-          log.warning(
-            "cannot resolve a peer's address; retrying",
-            metadata: ["peer": "\(node)", "address": "\(address)", "reason": "\(error.reason)"])
-        }
-        // Read the clock again, because the lookup may have been slow.
-        lookupAt = ring.now() + lookupBackoff
-      }
-    }
-    lookupBackoff = min(Nanoseconds(lookupBackoff.rawValue * 2), Self.lookupBackoffMax)
-  }
-
-  private func open(_ node: NodeID, _ target: String, _ address: SocketAddress) {
+  private func open(_ node: NodeID, _ candidates: PeerAddresses) -> Link {
     let link = Link(
-      node, index: slots.nextIndex, target: target, address: address, ring: ring, inbox: inbox, log: log,
-      settings: settings)
+      node, index: slots.nextIndex, candidates: candidates, ring: ring, inbox: inbox, log: log, settings: settings)
     _ = slots.insert(link)
     byNode[node] = link
     all.insert(link, at: all.firstIndex { $0.peer > node } ?? all.count)
+    return link
   }
 
   private func removeClosed() {
     for link in leaving where link.isClosed { slots.remove(link.index) }
     leaving.removeAll(where: \.isClosed)
+  }
+
+  // MARK: - Addresses
+
+  /// Takes the address that a peer has announced on its own link to this node.
+  func greeted(by hello: Hello, _ now: Instant) {
+    guard let link = byNode[hello.node], !hello.address.isEmpty else { return }
+    var candidates = link.candidates
+    candidates.announced = (hello.address, hello.incarnation)
+    link.update(candidates, resolver, now)
+    if candidates.isCurrent(hello.incarnation) { link.leaveReplacedIncarnation(now) }
+    lookUp(now)
+  }
+
+  /// Starts the lookups for the links that are down.
+  private func lookUp(_ now: Instant) {
+    let names = Set(all.flatMap(\.candidates.names))
+    resolver.retain(names)
+    lookupAt = names.contains { SocketAddress(numeric: $0) == nil } ? now + Self.lookupInterval : .never
+    for link in all where !link.isOpen {
+      for name in link.candidates.names { resolver.refresh(name, at: now) }
+    }
+  }
+
+  func lookupsFinished(_ result: Int32, _ now: Instant) {
+    let failing = resolver.complete(result)
+    for link in all {
+      link.update(link.candidates, resolver, now)
+      for name in link.candidates.names where failing.contains(name) {
+        log.warning(
+          "cannot resolve a peer's address; retrying",
+          metadata: ["peer": "\(link.peer)", "address": "\(name)", "reason": "\(resolver.failure(of: name) ?? "")"])
+      }
+    }
+  }
+
+  /// The host names that do not resolve, of the peers that are unreachable.
+  var problems: [String] {
+    all.filter { !$0.isOpen }.flatMap { link in
+      link.candidates.names.compactMap { name in
+        resolver.failure(of: name).map { "\(me) cannot resolve \(name), the address of \(link.peer): \($0)" }
+      }
+    }
   }
 }

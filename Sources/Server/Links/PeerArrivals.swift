@@ -18,6 +18,8 @@ package final class PeerArrivals {
   private var currentConnections: [NodeID: UInt64] = [:]
   private(set) var rejected: UInt64 = 0
   private(set) var payloads: UInt64 = 0
+  /// Receives each hello that has passed all checks. Set by the server.
+  var greeted: (Hello) -> Void = { _ in }
 
   package init(hello: Hello, clusterID: String, peers: [NodeID], node: Node, inbox: Inbox) {
     self.hello = hello
@@ -100,6 +102,7 @@ package final class PeerArrivals {
     }
     hello.encoded(to: theirs.node).withUnsafeBytes { connection.transport.sendFrame($0) }
     clients.log.info("a peer connected", metadata: ["peer": "\(theirs.node)", "boot": "\(theirs.boot)"])
+    greeted(theirs)
   }
 
   func ended(_ peer: NodeID, _ connection: UInt64) {

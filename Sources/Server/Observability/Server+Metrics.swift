@@ -214,6 +214,7 @@ extension Server {
     page.counter(
       "link_payloads_sent_total", "Payloads sent.", by: "peer", links.all.map { ("\($0.peer)", $0.sentPayloads) })
     page.counter("peers_rejected_total", "Peer connections rejected.", arrivals.rejected)
+    page.counter("dns_lookup_failures_total", "Failed lookups of the host names of peers.", links.resolver.failures)
   }
 
   private func addProcess(_ page: inout Exposition) {

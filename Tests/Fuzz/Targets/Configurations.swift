@@ -51,7 +51,8 @@ extension FuzzTarget {
   /// Returns each value without its source.
   private static func values(_ configuration: Configuration) -> [String] {
     [
-      configuration.cluster, "\(configuration.node)", configuration.address, configuration.data, configuration.ca,
+      configuration.cluster, "\(configuration.node)", configuration.listen, configuration.advertise, configuration.data,
+      configuration.ca,
       configuration.certificate, configuration.key, "\(configuration.peers)", "\(configuration.memory)",
       "\(configuration.leases)", "\(configuration.insecure)", "\(configuration.log)",
     ]

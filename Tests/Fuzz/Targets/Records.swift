@@ -125,8 +125,9 @@ extension FuzzTarget {
     var builder = EntryBuilder()
     builder.append([1, 2, 3])
     builder.append([])
-    let hello = Hello(
+    var hello = Hello(
       cluster: Array(1...16), node: NodeID(1), to: NodeID(2), incarnation: Incarnation(3), boot: 4, nonce: 5)
+    (hello.address, hello.receiverAddress) = ("a:1", "b:2")
     return [
       [0] + record.encoded(), [1] + boots.encoded().dropLast(4), [2] + initialVoters.encoded(),
       [3] + builder.finish(Timestamp(7)),
