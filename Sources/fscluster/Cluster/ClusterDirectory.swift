@@ -76,6 +76,24 @@ struct ClusterDirectory {
     return try NodeAddress(text)
   }
 
+  /// Returns the addresses in the node's `config.yaml`, if this directory has that file.
+  func configuredAddresses(of node: String) -> (listen: NodeAddress?, advertise: NodeAddress?) {
+    guard let text = try? String(contentsOfFile: inside(node, "config.yaml"), encoding: .utf8) else {
+      return (nil, nil)
+    }
+    return NodeConfiguration.addresses(text)
+  }
+
+  func listenAddress(of node: String) throws(CommandError) -> NodeAddress {
+    if let listen = configuredAddresses(of: node).listen { return listen }
+    return try address(of: node)
+  }
+
+  /// Returns the address that the node's `config.yaml` advertises, if `cluster.yaml` has another one.
+  func changedAddress(of node: String) -> NodeAddress? {
+    configuredAddresses(of: node).advertise.flatMap { $0.description == file.nodes[node] ? nil : $0 }
+  }
+
   /// Returns the named nodes in the cluster's order, or all nodes if `named` is empty.
   func nodes(_ named: [String]) throws(CommandError) -> [String] {
     for name in named where file.nodes[name] == nil { throw unknown(name) }

@@ -39,6 +39,9 @@ struct NodeAddress: Hashable, CustomStringConvertible {
     host.lowercased() == other.host.lowercased() || isLoopback && other.isLoopback
   }
 
+  /// Whether the host stands for all local addresses. A node can listen on it, but not advertise it.
+  var isWildcard: Bool { host == "0.0.0.0" || host == "::" }
+
   var description: String { NodeAddress.text(host, port) }
 
   static func text(_ host: String, _ port: UInt16) -> String {

@@ -6,13 +6,21 @@ struct NodeConfiguration {
   var node: String
   var nodes: [(name: String, address: String)]
   var insecure: Bool
+  /// The address to listen on. Nil stands for the node's entry in `nodes`.
+  var listen: String?
+
+  private var addressLines: String {
+    let advertised = nodes.first { $0.name == node }?.address ?? ""
+    guard let listen, listen != advertised else { return "address: \"\(advertised)\"" }
+    return "listen: \"\(listen)\"\nadvertise: \"\(advertised)\""
+  }
 
   var yaml: String {
     var text = """
       # Settings of node \(node). `filestored --check --config FILE` prints all settings, including defaults.
       cluster: "\(cluster)"
       node: \(node)
-      address: "\(nodes.first { $0.name == node }?.address ?? "")"
+      \(addressLines)
       data: data
       ca: ../ca
       certificate: node.pem
@@ -66,10 +74,13 @@ struct NodeConfiguration {
     return (part?.data, part?.encryptionKeyFile.flatMap { $0 == "none" ? nil : $0 })
   }
 
-  /// Returns the configured listen address.
-  static func address(_ yaml: String) -> String? {
-    struct Part: Codable { var address: String? }
-    return (try? YAMLDecoder().decode(Part.self, from: yaml))?.address
+  /// Returns the configured addresses. Each is nil if it is not set or not valid, which filestored will report.
+  static func addresses(_ yaml: String) -> (listen: NodeAddress?, advertise: NodeAddress?) {
+    struct Part: Codable { var address, listen, advertise: String? }
+    guard let part = try? YAMLDecoder().decode(Part.self, from: yaml) else { return (nil, nil) }
+    let listen = (part.listen ?? part.address).flatMap { try? NodeAddress($0) }
+    let advertise = (part.advertise ?? part.address).flatMap { try? NodeAddress($0) }
+    return (listen, advertise?.isWildcard == true ? nil : advertise)
   }
 
   /// Returns whether the node is configured for plaintext. Validating the other settings is left to filestored.

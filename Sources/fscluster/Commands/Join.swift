@@ -13,9 +13,7 @@ struct Join: ParsableCommand {
       On a machine without the cluster's directory, use --via, --token, --address and --data.
       """)
 
-  @Option(
-    help: ArgumentHelp("The node's address (default: first node's host, next free port).", valueName: "address"))
-  var address: String?
+  @OptionGroup var addresses: AddressOptions
   @Option(help: ArgumentHelp("The node's name (default: the next unused name).", valueName: "node")) var name: String?
   @Flag(
     help:
@@ -44,15 +42,17 @@ struct Join: ParsableCommand {
 
   func validate() throws {
     guard via != nil || token != nil || data != nil else { return }
-    guard via != nil, address != nil, data != nil, local.directory == nil else {
-      throw ValidationError("--via, --token, --address and --data must be used together, without --directory.")
+    guard via != nil, addresses.advertised != nil, data != nil, local.directory == nil else {
+      throw ValidationError(
+        "--via, --token, --data and --address (or --advertise) must be used together, without --directory.")
     }
   }
 
   func run() throws(CommandError) {
     let deadline = Monotonic.now() + wait.seconds
-    if let via, let address, let data {
-      let joiner = try TokenJoiner(via: via, token: token, name: name, address: address, path: data)
+    if let via, let address = addresses.advertised, let data {
+      let joiner = try TokenJoiner(
+        via: via, token: token, name: name, address: address, listen: addresses.listening, path: data)
       guard !prepare else { return show(try joiner.prepare()) }
       let (joined, jobs) = try joiner.join(within: wait.seconds)
       show(joined)
@@ -60,7 +60,7 @@ struct Join: ParsableCommand {
       return try joiner.connect().waitForBalance(with: joined.node, polling: jobs, until: deadline)
     }
     let directory = try ClusterDirectory.named(local.directory)
-    let joiner = try Joiner(directory, name: name, address: address)
+    let joiner = try Joiner(directory, name: name, address: addresses.advertised, listen: addresses.listening)
     guard !prepare else { return try show(prepared(joiner)) }
     let entered = try joiner.enter()
     let request = MembershipRequest(add: entered.node)

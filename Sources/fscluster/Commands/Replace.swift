@@ -14,8 +14,7 @@ struct Replace: ParsableCommand {
     name: .customLong("with"),
     help: ArgumentHelp("The replacement: a prepared node, or the name of a new one.", valueName: "node"))
   var successor: String?
-  @Option(help: ArgumentHelp("The new node's address (default: as for join).", valueName: "address"))
-  var address: String?
+  @OptionGroup var addresses: AddressOptions
   @OptionGroup var wait: WaitOptions
   @OptionGroup var local: LocalOptions
 
@@ -48,7 +47,8 @@ struct Replace: ParsableCommand {
         directory.clearJoiningMarker(joined)
       }
     }
-    let joiner = try Joiner(directory, name: successor, address: address, avoiding: [node])
+    let joiner = try Joiner(
+      directory, name: successor, address: addresses.advertised, listen: addresses.listening, avoiding: [node])
     let entered = try joiner.enter()
     let request = MembershipRequest(add: entered.node, remove: node)
     if let index = try joiner.members.begin(request) {

@@ -65,10 +65,14 @@ struct NodeStarter {
     for node in nodes where directory.process(of: node).running() == nil { try checkPort(of: node) }
     for node in nodes {
       let process = directory.process(of: node)
-      let address = try directory.address(of: node).description
+      var address = try directory.address(of: node).description
       if let pid = process.running() {
         started.append(StartedNode(node: node, address: address, pid: pid, wasRunning: true))
       } else {
+        if let changed = directory.changedAddress(of: node) {
+          address = changed.description
+          _ = try directory.settingNode(node, at: address)
+        }
         let pid = try process.start(program: program)
         started.append(StartedNode(node: node, address: address, pid: pid, wasRunning: false))
       }
@@ -89,10 +93,11 @@ struct NodeStarter {
 
   /// Briefly binds the node's address, which is the most reliable test of whether the node can listen on it.
   func checkPort(of node: String) throws(CommandError) {
-    let address = try directory.address(of: node)
+    let address = try directory.listenAddress(of: node)
     let socket: SocketAddress
     do throws(SocketAddress.ParseError) { socket = try SocketAddress(address.description) } catch {
-      throw .usage("cannot start \(node): \(error)")
+      throw .usage(
+        "cannot start \(node): \(error)", next: "Set `listen` to an IP address of this machine, or to 0.0.0.0:PORT.")
     }
     do throws(SystemError) { _ = try Listener(socket) } catch { throw NodeStarter.listenError(node, address, error) }
   }
@@ -105,7 +110,24 @@ struct NodeStarter {
   }
 
   func isResponding(_ node: String) throws(CommandError) -> Bool {
-    try pendingReason(.responding, node, Cluster(directory.clientConfiguration(identity: .none))) == nil
+    let cluster = try Cluster(directory.clientConfiguration(identity: .none))
+    return pendingReason(.responding, at: directory.file.nodeNames.firstIndex(of: node), cluster) == nil
+  }
+
+  /// Returns a client with one endpoint for each of `nodes`. A node that was just started is contacted where it listens,
+  /// because its advertised address may not resolve yet, or not be reachable from its own machine.
+  private func connect(to nodes: [StartedNode]) throws(CommandError) -> Cluster {
+    var endpoints: [Endpoint] = []
+    for node in nodes {
+      var address = try directory.listenAddress(of: node.node)
+      // The configuration of a running node may have been edited since it started.
+      if node.wasRunning, directory.changedAddress(of: node.node) != nil { address = try NodeAddress(node.address) }
+      let host = address.isWildcard ? "127.0.0.1" : address.host
+      endpoints.append(Endpoint(isSecure: !directory.isInsecure(node.node), host: host, port: address.port))
+    }
+    var configuration = ClientConfiguration(endpoints: endpoints, authority: directory.nodeAuthority)
+    configuration.verifiesHosts = false
+    return try Cluster(configuration)
   }
 
   static func listenError(_ node: String, _ address: NodeAddress, _ error: SystemError) -> CommandError {
@@ -115,12 +137,12 @@ struct NodeStarter {
     let holder = PortHolder.find(port: address.port)?.description ?? "a process of another user (root can see which)"
     return .usage(
       "cannot start \(node): \(address) is in use by \(holder)",
-      next: "Stop that process, or create the cluster with other addresses.")
+      next: "Stop that process, or change the address in the node's config.yaml.")
   }
 
   private func awaitAll(_ milestone: Milestone, _ nodes: [StartedNode]) throws(CommandError) {
     let end = Monotonic.now() + NodeStarter.readySeconds
-    let cluster = try Cluster(directory.clientConfiguration(identity: .none))
+    let cluster = try connect(to: nodes)
     var waiting = nodes
     var reasons: [String: String] = [:]
     while true {
@@ -129,7 +151,7 @@ struct NodeStarter {
         guard NodeProcess.isAlive(node.pid), NodeProcess.waitForExit(node.pid, seconds: 0) == false else {
           throw exitError(node)
         }
-        reasons[node.node] = pendingReason(milestone, node.node, cluster)
+        reasons[node.node] = pendingReason(milestone, at: nodes.firstIndex(of: node), cluster)
         if reasons[node.node] != nil { still.append(node) }
       }
       waiting = still
@@ -140,9 +162,9 @@ struct NodeStarter {
   }
 
   /// Returns why the node has not reached `milestone`, or nil if it has.
-  private func pendingReason(_ milestone: Milestone, _ node: String, _ cluster: Cluster) -> String? {
+  private func pendingReason(_ milestone: Milestone, at endpoint: Int?, _ cluster: Cluster) -> String? {
     var request = ClientRequest(.get, milestone.rawValue)
-    request.endpoint = directory.file.nodeNames.firstIndex(of: node)
+    request.endpoint = endpoint
     request.retries = false
     request.timeoutMilliseconds = 2000
     request.attemptMilliseconds = 2000

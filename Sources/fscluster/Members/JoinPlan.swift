@@ -14,7 +14,9 @@ struct JoinPlan {
   enum State { case new, wiped, begun, elsewhere }
 
   let node: NodeID
+  /// The advertised address.
   let address: NodeAddress
+  let listen: NodeAddress
   let state: State
   /// Whether the node's current incarnation is already a member.
   let isAdmitted: Bool
@@ -30,22 +32,25 @@ struct JoinPlanner {
   let view: MembershipView
   let recorded: [RecordedNode]
 
-  func plan(name: String?, address: String?) throws(CommandError) -> JoinPlan {
+  func plan(name: String?, address wanted: String?, listen: String? = nil) throws(CommandError) -> JoinPlan {
     let node = if let name { try named(name) } else { try unnamed() }
     let state = try state(of: node)
-    let address = try self.address(of: node, wanted: address)
+    let configured = directory.configuredAddresses(of: node.description)
+    let chosen = try choose(wanted, configured: configured.advertise, of: node)
+    let address = if let chosen { chosen } else { try defaultAddress(of: node) }
+    let listen = try choose(listen, configured: configured.listen, of: node) ?? address
     var peers = present.filter { $0.name != node.description }
     for peer in peers where peer.address == address.description {
       throw .usage("\(address) is already used by \(peer.name)", next: "Choose another with --address.")
     }
-    guard !directory.isInsecure || address.isLoopback else {
-      throw .usage("a cluster without TLS requires loopback addresses, not \(address)")
+    for one in [address, listen] where directory.isInsecure && !one.isLoopback {
+      throw .usage("a cluster without TLS requires loopback addresses, not \(one)")
     }
     try checkAuthority()
     peers.append((node.description, address.description))
     peers.sort { ($0.name.count, $0.name) < ($1.name.count, $1.name) }
     let isAdmitted = state == .begun && view.node(node.description)?.isAdmitted == true
-    return JoinPlan(node: node, address: address, state: state, isAdmitted: isAdmitted, peers: peers)
+    return JoinPlan(node: node, address: address, listen: listen, state: state, isAdmitted: isAdmitted, peers: peers)
   }
 
   /// The nodes that the cluster currently knows.
@@ -97,23 +102,20 @@ struct JoinPlanner {
 
   // MARK: Address
 
-  private func address(of node: NodeID, wanted: String?) throws(CommandError) -> NodeAddress {
-    let name = node.description
+  /// Returns the address from the command line or from an existing `config.yaml`. Throws if they differ.
+  private func choose(_ wanted: String?, configured: NodeAddress?, of node: NodeID) throws(CommandError) -> NodeAddress?
+  {
     let wanted = try wanted.map { text throws(CommandError) in try NodeAddress(text) }
-    let settings = directory.inside(name, "config.yaml")
-    if let yaml = try? String(contentsOfFile: settings, encoding: .utf8),
-      let configured = NodeConfiguration.address(yaml)
-    {
-      let address = try NodeAddress(configured)
-      guard wanted == nil || wanted == address else {
-        throw .usage(
-          "\(settings) sets the address to \(address)",
-          next: "Omit --address. To change the address, move \(directory.inside(name)) away and retry."
-        )
-      }
-      return address
+    if let wanted, let configured, wanted != configured {
+      throw .usage(
+        "\(directory.inside(node.description, "config.yaml")) sets the address to \(configured)",
+        next: "Omit \(wanted). To change the address, move \(directory.inside(node.description)) away and retry.")
     }
-    if let wanted { return wanted }
+    return configured ?? wanted
+  }
+
+  private func defaultAddress(of node: NodeID) throws(CommandError) -> NodeAddress {
+    let name = node.description
     if let known = directory.file.nodes[name] ?? present.first(where: { $0.name == name })?.address {
       return try NodeAddress(known)
     }

@@ -22,19 +22,20 @@ struct Joiner {
 
   /// `leaving` names nodes that are removed by the same change. No requests are sent to them.
   init(
-    _ directory: ClusterDirectory, name: String?, address: String?, avoiding leaving: [String] = []
+    _ directory: ClusterDirectory, name: String?, address: String?, listen: String? = nil,
+    avoiding leaving: [String] = []
   ) throws(CommandError) {
     self.directory = directory
     members = try Members(directory, avoiding: leaving + (name.map { [$0] } ?? []))
     let view = try members.fetchView()
     let planner = JoinPlanner(directory: directory, view: view, recorded: try members.recordedNodes())
-    plan = try planner.plan(name: name, address: address)
+    plan = try planner.plan(name: name, address: address, listen: listen)
     if let change = view.change, !change.isDecided, !change.voters.contains(plan.name) { throw Members.busy(change) }
     if plan.state != .elsewhere, directory.process(of: plan.name).running() == nil,
-      let obstacle = NodeStarter.bindError(plan.address),
+      let obstacle = NodeStarter.bindError(plan.listen),
       !obstacle.isAddressUnknown, try !isResponding(directory)
     {
-      throw NodeStarter.listenError(plan.name, plan.address, obstacle)
+      throw NodeStarter.listenError(plan.name, plan.listen, obstacle)
     }
   }
 
@@ -62,7 +63,9 @@ struct Joiner {
     let isRunning = directory.process(of: plan.name).running() != nil
     if !isRunning {
       if try isResponding(directory) { return nil }
-      if NodeStarter.bindError(plan.address)?.isAddressUnknown == true { throw elsewhere }
+      // A wildcard can be bound anywhere, so it does not show which machine a prepared node is meant for.
+      let address = plan.state == .begun && plan.listen.isWildcard ? plan.address : plan.listen
+      if NodeStarter.bindError(address)?.isAddressUnknown == true { throw elsewhere }
     }
     return try NodeStarter(directory: directory).start([plan.name], until: .responding).first?.pid
   }

@@ -201,7 +201,10 @@ extension ClusterDirectory {
   /// Returns the addresses of the named nodes that are listed in `cluster.yaml`.
   func addresses(of names: [String]) throws(CommandError) -> [NodeAddress] {
     var addresses: [NodeAddress] = []
-    for name in names where file.nodes[name] != nil { addresses.append(try address(of: name)) }
+    for name in names where file.nodes[name] != nil {
+      addresses.append(try address(of: name))
+      if let changed = changedAddress(of: name) { addresses.append(changed) }
+    }
     return addresses
   }
 }

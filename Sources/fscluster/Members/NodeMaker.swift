@@ -48,7 +48,8 @@ struct NodeMaker {
       try updatePeers(path + "/config.yaml")
     } else {
       let settings = NodeConfiguration(
-        cluster: directory.file.name, node: plan.name, nodes: plan.peers, insecure: directory.isInsecure)
+        cluster: directory.file.name, node: plan.name, nodes: plan.peers, insecure: directory.isInsecure,
+        listen: plan.listen.description)
       try write(path + "/config.yaml", settings.yaml, mode: 0o644)
     }
     try write(path + "/joining", incarnation.digits + "\n", mode: 0o644)

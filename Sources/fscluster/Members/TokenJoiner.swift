@@ -28,7 +28,9 @@ struct TokenJoiner {
   private let token: String
   private let claims: TokenClaims
   private let name: String?
+  /// The advertised address.
   private let address: NodeAddress
+  private let listen: NodeAddress
   private let path: String
 
   private var making: String { path + "/making" }
@@ -37,7 +39,9 @@ struct TokenJoiner {
   private var mark: String { path + "/join-token" }
 
   /// Performs all checks that are possible locally, and changes nothing.
-  init(via: String, token: String?, name: String?, address: String, path: String) throws(CommandError) {
+  init(via: String, token: String?, name: String?, address: String, listen: String? = nil, path: String)
+    throws(CommandError)
+  {
     guard let token = token ?? ProcessInfo.processInfo.environment["FS_TOKEN"],
       let claims = try? TokenClaims(unverified: token), claims.joinAuthority != nil
     else {
@@ -50,14 +54,15 @@ struct TokenJoiner {
     }
     (self.via, self.token, self.claims, self.name) = (endpoint, token, claims, name)
     (self.address, self.path) = (try NodeAddress(address), URL(fileURLWithPath: path).resolvingSymlinksInPath().path)
-    guard endpoint.isSecure || self.address.isLoopback else {
-      throw .usage("a cluster without TLS requires loopback addresses, not \(address)")
+    self.listen = try NodeAddress(listen ?? address)
+    for one in [self.address, self.listen] where !endpoint.isSecure && !one.isLoopback {
+      throw .usage("a cluster without TLS requires loopback addresses, not \(one)")
     }
     _ = try NodeStarter.program()
     guard (try? String(contentsOfFile: mark, encoding: .utf8)) != claims.serial else { return }
     try checkDirectory()
-    if let obstacle = NodeStarter.bindError(self.address) {
-      throw NodeStarter.listenError("the node", self.address, obstacle)
+    if let obstacle = NodeStarter.bindError(self.listen) {
+      throw NodeStarter.listenError("the node", self.listen, obstacle)
     }
   }
 
@@ -192,7 +197,8 @@ struct TokenJoiner {
     let file = try ClusterFile.parse(
       ClusterFile(name: joinStatus.cluster, id: claims.cluster, nodes: [joinStatus.node: joinStatus.address]).yaml)
     let peers = joinStatus.peers.sorted { ($0.key.count, $0.key) < ($1.key.count, $1.key) }.map { ($0.key, $0.value) }
-    let settings = NodeConfiguration(cluster: file.name, node: joinStatus.node, nodes: peers, insecure: !via.isSecure)
+    let settings = NodeConfiguration(
+      cluster: file.name, node: joinStatus.node, nodes: peers, insecure: !via.isSecure, listen: listen.description)
     try? FileManager.default.removeItem(atPath: making + "/data")
     try DataFormat.formatJoining(node, incarnation, of: file, to: making + "/data")
     try disk {

@@ -116,6 +116,11 @@ extension ClusterDirectory {
       guard let endpoint = Endpoint(text) else { throw .usage("cluster.yaml: `\(text)` is not a valid endpoint") }
       endpoints.append(endpoint)
     }
+    // If cluster.yaml and a node's config.yaml disagree, either may be the one that was edited.
+    for node in file.nodeNames {
+      guard let changed = changedAddress(of: node) else { continue }
+      endpoints.append(Endpoint(isSecure: !isInsecure(node), host: changed.host, port: changed.port))
+    }
     return ClientConfiguration(endpoints: endpoints, authority: nodeAuthority, identity: identity)
   }
 

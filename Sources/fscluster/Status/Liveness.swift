@@ -1,4 +1,5 @@
 import FSCLinux
+import FSPrimitives
 import FSRing
 import Foundation
 
@@ -11,11 +12,29 @@ enum PortProbe: Equatable {
 
   /// Probes `HOST:PORT` addresses concurrently, and returns one result per address.
   ///
-  /// All connections share the timeout of `seconds`. Resolving a host name can take additional time.
+  /// The lookups of host names share one timeout of `seconds`, and the connections share another. A name with several
+  /// addresses gets the best result of them.
   static func run(_ addresses: [String], seconds: Double = 1) -> [PortProbe] {
-    let attempts: [Attempt] = addresses.map { start($0) }
+    let attempts: [[Attempt]] = resolve(addresses, seconds: seconds).map { $0.map(start) }
     let deadline = Monotonic.now() + seconds
-    return attempts.map { finish($0, deadline: deadline) }
+    return attempts.map { attempts in
+      let probes = attempts.map { finish($0, deadline: deadline) }
+      let best = [PortProbe.accepted, .refused].first { probes.contains($0) }
+      return best ?? probes.first ?? .failed(reason: "cannot resolve the address")
+    }
+  }
+
+  /// Returns the socket addresses of each name, as far as they are known within `seconds`.
+  private static func resolve(_ names: [String], seconds: Double) -> [[SocketAddress]] {
+    guard !names.isEmpty, let ring = try? Ring(entries: 8), let resolver = try? Resolver(ring: ring, token: 0) else {
+      return names.map { _ in [] }
+    }
+    let deadline = ring.now() + .milliseconds(UInt64(seconds * 1000))
+    for name in names { resolver.refresh(name, at: ring.now()) }
+    while names.contains(where: { resolver.pendingSince($0) != nil }), ring.now() < deadline {
+      for completion in ring.wait(until: deadline) { resolver.complete(completion.result) }
+    }
+    return names.map(resolver.addresses)
   }
 
   private enum Attempt {
@@ -23,10 +42,7 @@ enum PortProbe: Equatable {
     case finished(PortProbe)
   }
 
-  private static func start(_ text: String) -> Attempt {
-    guard let address = try? SocketAddress(text) else {
-      return .finished(.failed(reason: "cannot resolve the address"))
-    }
+  private static func start(_ address: SocketAddress) -> Attempt {
     let descriptor = socket(address.isIPv6 ? AF_INET6 : AF_INET, fs_sock_stream | fs_sock_cloexec, 0)
     guard descriptor >= 0 else { return .finished(result(code: errno)) }
     _ = fcntl(descriptor, F_SETFL, O_NONBLOCK)
