@@ -1,0 +1,84 @@
+"""A cluster whose nodes are addressed by host name. Its processes see their own hosts file and name server."""
+
+import contextlib
+import os
+import pathlib
+import socket
+import subprocess
+import tempfile
+
+from cluster import FILESTORED, FSCLUSTER, Cluster, free_ports
+
+NAME_SERVER = "127.77.53.53"
+
+
+def ip(number):
+    """Returns a loopback address. These all rank equally, so the resolver keeps the order of the hosts file."""
+    return f"127.77.0.{number}"
+
+
+class NamedCluster(Cluster):
+    """Three nodes, n1.test to n3.test, which use the same port on different loopback addresses."""
+
+    def __init__(self):
+        self.directory = tempfile.mkdtemp(prefix="filestore-api-")
+        self.path = os.path.join(self.directory, "cluster")
+        self.port = free_ports(1)[0]
+        self.processes, self.settings = {}, {}
+        # Where each node listens, and what each name resolves to.
+        self.ips = {node: ip(node) for node in (1, 2, 3)}
+        self.hosts = {}
+        self.set_hosts({f"n{node}.test": [address] for node, address in self.ips.items()})
+        # If the name server is silent, a lookup blocks for 150 s.
+        self._write("resolv.conf", f"nameserver {NAME_SERVER}\noptions timeout:30 attempts:5\n")
+        self._write("nsswitch.conf", "hosts: files dns\n")
+        nodes = [word for node in self.ips for word in ("--node", f"n{node}.test:{self.port}")]
+        subprocess.run([FSCLUSTER, "init", "--name", "names", *nodes, self.path], check=True, stdout=subprocess.DEVNULL)
+        self.id = self._cluster_id()
+        self.token = self.make_token("tester")
+
+    def _write(self, name, text):
+        """Writes in place, because a bind mount would not follow a rename."""
+        pathlib.Path(self.directory, name).write_text(text)
+
+    def set_hosts(self, changes):
+        self.hosts.update(changes)
+        self._write("hosts", "".join(f"{address} {name}\n" for name, found in self.hosts.items() for address in found))
+
+    def isolated(self, *command):
+        """Returns a command line that runs `command` in a mount namespace with this cluster's resolver files."""
+        script = 'for f in hosts resolv.conf nsswitch.conf; do mount --bind "$0/$f" "/etc/$f" || exit; done; exec "$@"'
+        user = [] if os.geteuid() == 0 else ["--map-root-user"]
+        return ["unshare", *user, "--mount", "sh", "-c", script, self.directory, "env", "RESOLV_MULTI=on", *command]
+
+    def run(self, *command):
+        return subprocess.run(self.isolated(*command), stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=100)
+
+    def start(self, *nodes):
+        for node in nodes or (1, 2, 3):
+            with open(f"{self.path}/n{node}/out", "ab") as log:
+                self.processes[node] = subprocess.Popen(
+                    self.isolated(FILESTORED, "--config", f"{self.path}/n{node}/config.yaml"),
+                    env={**os.environ, **self.settings.get(node, {})}, stdout=log, stderr=log)
+
+    def move(self, node, address):
+        """Restarts a node on another IP address, under the same name."""
+        self.stop(node)
+        self.ips[node] = address
+        self.set_hosts({f"n{node}.test": [address]})
+        self.start(node)
+
+    @contextlib.contextmanager
+    def silent_name_server(self):
+        """Yields a socket that receives the queries for unknown names. Otherwise those lookups fail at once."""
+        with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as server:
+            server.bind((NAME_SERVER, 53))
+            server.settimeout(60)
+            yield server
+
+    def url(self, node, path):
+        return f"https://n{node}.test:{self.port}{path}"
+
+    def curl(self, *arguments, data=None):
+        known = [word for node, address in self.ips.items() for word in ("--resolve", f"n{node}.test:{self.port}:{address}")]
+        return super().curl("--noproxy", "*", *known, *arguments, data=data)
