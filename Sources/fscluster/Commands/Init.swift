@@ -80,6 +80,11 @@ struct ClusterPlan {
     for text in texts {
       let address = try NodeAddress(text)
       guard !addresses.contains(address) else { throw .usage("duplicate node address \(address)") }
+      guard !address.isWildcard else {
+        throw .usage(
+          "nodes and clients cannot connect to \(address)",
+          next: "Pass a reachable address, and then set `listen: \(address)` in the node's config.yaml.")
+      }
       guard !insecure || address.isLoopback else {
         throw .usage("--insecure requires loopback addresses, not \(address)", next: "Omit --insecure.")
       }
