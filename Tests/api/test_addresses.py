@@ -54,12 +54,22 @@ class PeerNames(Case):
         self.wait_connected(1, 2, 3)
         cluster.move(2, ip(12))
         self.wait_connected(1, 2, 3)
-        # n1 finds a node at each of its last known addresses, but the wrong one.
+
+    @slow
+    def test_an_ip_address_that_passes_to_another_node_is_looked_up_again(self):
+        cluster = self.cluster
+        cluster.start()
+        self.create_table()
+        self.wait_connected(1, 2, 3)
+        cluster.stop(2)
         cluster.stop(3)
-        cluster.move(2, ip(13))
-        cluster.ips[3] = ip(12)
-        cluster.set_hosts({"n3.test": [ip(12)]})
-        cluster.start(3)
+        cluster.ips[2], cluster.ips[3] = ip(3), ip(2)
+        self.listen_on_ips()
+        cluster.start(2, 3)
+        # The names lag behind, so each of them leads to the wrong node.
+        for node in (2, 3):
+            cluster.wait(lambda: "does not identify node" in cluster.log_end(node), f"n{node} reaches the wrong node")
+        cluster.set_hosts({"n2.test": [ip(3)], "n3.test": [ip(2)]})
         self.wait_connected(1, 2, 3)
 
     @slow
