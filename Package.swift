@@ -78,7 +78,7 @@ let package = Package(
     // System libraries and primitives
     .target(name: "FSCLinux", path: folder("FSCLinux")),
     systemLibrary("FSCURing", pkgConfig: "liburing", debian: "liburing-dev"),
-    systemLibrary("FSCNuma", pkgConfig: "numa", debian: "libnuma-dev"),
+    .systemLibrary(name: "FSCNuma", path: folder("FSCNuma")),
     systemLibrary("FSCOpenSSL", pkgConfig: "openssl", debian: "libssl-dev"),
     systemLibrary("FSCNghttp2", pkgConfig: "libnghttp2", debian: "libnghttp2-dev"),
     systemLibrary("FSCZlib", pkgConfig: "zlib", debian: "zlib1g-dev"),
