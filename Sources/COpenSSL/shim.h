@@ -11,6 +11,9 @@
 #include <openssl/x509.h>
 #include <openssl/x509v3.h>
 
+// ASN1_TIME is opaque from OpenSSL 4 on, and Swift then imports only names of pointers to it.
+typedef const ASN1_TIME *fs_asn1_time;
+
 // Function-like and variadic macros that Swift cannot import.
 static inline EVP_PKEY *fs_generate_p256(void) { return EVP_EC_gen("P-256"); }
 static inline int fs_ssl_tls13_only(SSL_CTX *c) {

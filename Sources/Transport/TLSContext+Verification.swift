@@ -152,7 +152,7 @@ func readSerial(_ certificate: OpaquePointer) -> String {
 }
 
 /// Converts an ASN.1 time to seconds since 1970.
-func readTime(_ time: UnsafePointer<ASN1_TIME>?) -> UInt64 {
+func readTime(_ time: fs_asn1_time?) -> UInt64 {
   guard let epoch = ASN1_TIME_set(nil, 0) else { return 0 }
   defer { ASN1_STRING_free(epoch) }
   var days: Int32 = 0
