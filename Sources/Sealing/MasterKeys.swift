@@ -22,10 +22,11 @@ package struct MasterKeys: Sendable {
 
   /// Parses a master key file.
   /// - Parameter text: The file's contents.
-  /// - Parameter mode: The file's permission bits.
+  /// - Parameter mode: The file's permission bits. The group may have access, because that is how Kubernetes (`fsGroup`)
+  ///   and systemd (`LoadCredential`) pass a secret to a service. Other users may not.
   /// - Parameter path: The file's path, for error messages.
   package init(_ text: [UInt8], mode: UInt32, path: String) throws(KeyError) {
-    guard mode & 0o077 == 0 else {
+    guard mode & 0o007 == 0 else {
       throw KeyError("\(path) can be read by others (mode \(String(mode, radix: 8))): `chmod 600 \(path)`")
     }
     var keys: [MasterKey] = []

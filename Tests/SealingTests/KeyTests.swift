@@ -25,7 +25,7 @@ import Testing
     #expect(rejection?.description.contains("master.key") == true)
   }
 
-  @Test(arguments: [0o640, 0o604, 0o666, 0o610] as [UInt32])
+  @Test(arguments: [0o644, 0o604, 0o666, 0o602] as [UInt32])
   func aKeyFileThatOthersCanReadIsRejected(_ mode: UInt32) {
     let rejection = #expect(throws: KeyError.self) { try masters(line(1), mode: mode) }
     #expect(rejection?.description.contains("chmod 600 master.key") == true)

@@ -130,7 +130,7 @@ package enum Boot {
   private static func warn(_ configuration: Configuration, _ log: Logger) {
     if configuration.insecure { log.warning("insecure mode: traffic is not encrypted and peers are not authenticated") }
     do throws(SystemError) {
-      if try FileSystem.mode(configuration.key) & 0o077 != 0 {
+      if try FileSystem.mode(configuration.key) & 0o007 != 0 {
         log.warning("the node's private key is readable by other users", metadata: ["file": "\(configuration.key)"])
       }
     } catch { log.warning("\(error)") }
