@@ -36,7 +36,7 @@ package struct RawSettings: Sendable {
     let place = "\(path):\(line(of: key))"
     let name = key.scalar?.string ?? "?"
     guard let setting = Setting(rawValue: name) else {
-      errors.append("\(place): unknown setting `\(name)`\(nearest(to: name))")
+      errors.append("\(place): unknown setting `\(name)`\(nearest(to: name, among: Setting.allCases.map(\.rawValue)))")
       return
     }
     switch value {
@@ -63,11 +63,14 @@ package struct RawSettings: Sendable {
     store(setting, .mapping(fields), .file(path, line: Int(place.split(separator: ":").last ?? "0") ?? 0))
   }
 
-  /// Reads the variables that begin with `FILESTORED_`. A variable that matches no setting is an error.
+  /// Reads the variables that begin with `FILESTORED_`. A variable that matches no setting is an error, unless a
+  /// container platform has injected it.
   package mutating func readEnvironment(_ variables: [(name: String, value: String)]) {
     for (name, value) in variables where name.hasPrefix("FILESTORED_") {
       guard let setting = Setting.allCases.first(where: { $0.environmentName == name }) else {
-        errors.append("environment \(name): unknown setting")
+        if ServiceLinks.contains(name: name, value: value) { continue }
+        let hint = nearest(to: name, among: Setting.allCases.map(\.environmentName))
+        errors.append("environment \(name): unknown setting\(hint)")
         continue
       }
       store(setting, .text(value), .environment(name))
@@ -98,8 +101,8 @@ private func explain(_ error: any Error, _ path: String) -> String {
 }
 
 /// Returns a "did you mean" suggestion if a known name is within an edit distance of two.
-private func nearest(to name: String) -> String {
-  let candidates = Setting.allCases.map(\.rawValue).filter { editDistance($0, name) <= 2 }
+private func nearest(to name: String, among known: [String]) -> String {
+  let candidates = known.filter { editDistance($0, name) <= 2 }
   return candidates.first.map { "; did you mean `\($0)`?" } ?? ""
 }
 
