@@ -57,6 +57,11 @@ package enum FileSystem {
     }
   }
 
+  /// Like `list`, but without the `lost+found` that a new file system has at its mount point.
+  package static func contents(_ path: String) throws(SystemError) -> [String] {
+    try list(path).filter { $0 != "lost+found" }
+  }
+
   /// Renames atomically. The change is durable after `synchronizeDirectory`.
   package static func rename(_ old: String, to new: String) throws(SystemError) {
     guard Glibc.rename(old, new) == 0 else { throw SystemError("rename", old) }

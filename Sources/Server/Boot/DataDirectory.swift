@@ -59,7 +59,7 @@ package final class DataDirectory: LaneFiles {
       + "lost its data, rejoin its cluster with `fscluster join --name NODE`"
     guard FileSystem.isDirectory(path) else { throw StartupError("data directory \(path) does not exist: \(remedy)") }
     do throws(SystemError) {
-      let names = try FileSystem.list(path)
+      let names = try FileSystem.contents(path)
       if names.isEmpty { throw SystemError("empty", path, code: 0) }
       if !FileSystem.exists(path + "/lane-0/pages") { throw SystemError("foreign", path, code: 0) }
     } catch {

@@ -86,7 +86,7 @@ struct JoinPlanner {
     let name = node.description
     let data = directory.data(of: name)
     let isMarked = FileSystem.exists(directory.joiningMarker(of: name))
-    if !((try? FileSystem.list(data)) ?? []).isEmpty {
+    if ((try? FileSystem.contents(data)) ?? []).contains(where: { $0 != NodeMaker.dataStagingName }) {
       guard !isMarked else { return .begun }
       let isMember = view.node(name)?.member != nil
       throw .usage(

@@ -31,6 +31,9 @@ struct NodeMaker {
     return incarnation
   }
 
+  /// The entry of a data directory in which its contents are prepared.
+  static let dataStagingName = "making"
+
   /// Returns the incarnation in the `joining` marker of the directory at `path`.
   static func incarnation(in path: String) throws(CommandError) -> Incarnation {
     let mark = path + "/joining"
@@ -53,11 +56,16 @@ struct NodeMaker {
       try write(path + "/config.yaml", settings.yaml, mode: 0o644)
     }
     try write(path + "/joining", incarnation.digits + "\n", mode: 0o644)
-    let stagingPath = data + ".making"
+    // `data` may be a mount point, which a rename cannot replace.
+    let stagingPath = data + "/" + Self.dataStagingName
     try? FileManager.default.removeItem(atPath: stagingPath)
+    if !FileSystem.exists(data) { try disk { () throws(SystemError) in try FileSystem.makeDirectory(data) } }
     try DataFormat.formatJoining(plan.node, incarnation, of: directory.file, to: stagingPath)
-    // The rename replaces an empty directory, if there is one.
-    try disk { () throws(SystemError) in try FileSystem.rename(stagingPath, to: data) }
+    try disk { () throws(SystemError) in
+      for name in ["/lane-0", "/LOCK"] { try FileSystem.rename(stagingPath + name, to: data + name) }
+      try FileSystem.removeDirectory(stagingPath)
+      try FileSystem.synchronizeDirectory(data)
+    }
   }
 
   /// Updates the peers in a node's configuration file, which are the only nodes it knows until it is a member. Returns

@@ -67,7 +67,7 @@ struct TokenJoiner {
   }
 
   private func checkDirectory() throws(CommandError) {
-    guard !FileSystem.exists(path) || (try? FileSystem.list(path))?.isEmpty == true else {
+    guard !FileSystem.exists(path) || (try? FileSystem.contents(path))?.isEmpty == true else {
       throw .usage(
         "\(path) is not an empty directory",
         next: "Choose another directory. To resume a join in this one, use the token that started it.")
