@@ -543,6 +543,7 @@ extension Node: NodeHooks {
       activity.noteBusy(replica)
       router.tableGotLeader(replica)
       router.routeWaiting(replica)
+      leadership.becameLeader(replica)
     case .leaderKnown(let leader, let term):
       lane.routesGeneration += 1
       lane.effects.notices.append(.leaderChanged(replica.shard, leader?.node, term))

@@ -16,6 +16,8 @@ final class LeadershipTransfer {
   private let raftDriver: RaftDriver
 
   private var drainReported = false
+  /// How often each shard has elected this node during the drain.
+  private var electionsWhileDraining: [ShardID: Int] = [:]
   /// After transferring leadership because of a slow disk, the node reports itself as degraded until this time.
   private var degradedUntil = Instant.zero
 
@@ -61,6 +63,14 @@ final class LeadershipTransfer {
     for replica in replicaSet.replicas { transferToNext(replica, after: lane.settings.me.node) }
   }
 
+  /// Passes on a leadership that this node has won while draining. It does so once for each shard, because nodes that
+  /// drain at the same time would otherwise pass it around until their drains time out.
+  func becameLeader(_ replica: Replica) {
+    guard lane.isDraining else { return }
+    electionsWhileDraining[replica.shard, default: 0] += 1
+    if isWorthTransferring(replica) { transferToNext(replica, after: lane.settings.me.node) }
+  }
+
   /// Transfers leadership to the next voter after `node`. Rotating ensures that one unsuitable voter cannot block the
   /// drain.
   private func transferToNext(_ replica: Replica, after node: NodeID) {
@@ -72,18 +82,21 @@ final class LeadershipTransfer {
     raftDriver.stepRaft(replica, .transferRequested(target))
   }
 
-  private var canTransfer: Bool {
-    guard lane.fault == nil else { return false }
-    return replicaSet.replicas.contains { replica in
-      replica.isLeader
-        && replica.raft.configuration.voters.contains { $0 != lane.settings.me && peerSet.isLinkOpen($0.node) }
+  /// Returns whether a draining node should wait for another node to take over the shard. That does not help if the
+  /// reachable voters will have no quorum once this node has stopped.
+  private func isWorthTransferring(_ replica: Replica) -> Bool {
+    guard lane.fault == nil, replica.isLeader, electionsWhileDraining[replica.shard, default: 0] <= 1 else {
+      return false
     }
+    let voters = replica.raft.configuration.voters
+    return voters.count { $0 != lane.settings.me && peerSet.isLinkOpen($0.node) } > voters.count / 2
   }
 
-  /// Reports the end of a drain once no request is pending and no leadership can still be transferred.
+  /// Reports the end of a drain once no request is pending and no leadership is worth transferring. Status requests do
+  /// not count, because a draining node keeps accepting them.
   func reportDrained() {
-    guard lane.isDraining, !drainReported else { return }
-    guard router.requests.count == 0, !canTransfer else { return }
+    guard lane.isDraining, !drainReported, !replicaSet.replicas.contains(where: isWorthTransferring) else { return }
+    guard router.requests.handles(where: { !$0.operation.isNodeLevel }).isEmpty else { return }
     drainReported = true
     lane.effects.drained = true
   }
