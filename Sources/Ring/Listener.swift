@@ -9,7 +9,7 @@ package struct Listener: ~Copyable, Sendable {
 
   /// Binds and listens. Typical errors are `isAddressInUse`, `isAddressUnknown` (not a local address) and EACCES (a
   /// privileged port). `[::]` also accepts IPv4 connections.
-  package init(_ address: SocketAddress, backlog: Int32 = 1024) throws(SystemError) {
+  package init(_ address: SocketAddress, backlog: Int32 = 4096) throws(SystemError) {
     let descriptor = try Sockets.make(for: address)
     do throws(SystemError) {
       try Sockets.set(descriptor, SOL_SOCKET, SO_REUSEADDR, 1)
@@ -26,6 +26,15 @@ package struct Listener: ~Copyable, Sendable {
   }
 
   deinit { Glibc.close(descriptor) }
+
+  /// Accepts a connection that is waiting in the backlog. Returns nil if there is none, or on any error. It does not
+  /// block, provided that no other accept is in flight.
+  package func acceptWaiting() -> Int32? {
+    var request = pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0)
+    guard poll(&request, 1, 0) == 1 else { return nil }
+    let accepted = fs_accept(descriptor)
+    return accepted >= 0 ? accepted : nil
+  }
 }
 
 /// Functions on raw socket descriptors, which are closed with `Ring.close`.

@@ -10,11 +10,11 @@ extension Ring {
 
   /// Accepts connections, as a multishot operation where the kernel supports it. Each result is a close-on-exec
   /// descriptor that inherits options such as TCP_NODELAY from the listener. After a completion without `isMore`, call
-  /// this again.
-  package func accept(on listener: Int32, token: UInt64) {
+  /// this again. With `once`, only one connection is accepted.
+  package func accept(on listener: Int32, token: UInt64, once: Bool = false) {
     guard let entry = entry(.accept, listener, token) else { return }
     let flags = fs_sock_cloexec
-    if acceptsMany {
+    if acceptsMany, !once {
       io_uring_prep_multishot_accept(entry, listener, nil, nil, flags)
     } else {
       io_uring_prep_accept(entry, listener, nil, nil, flags)

@@ -27,6 +27,17 @@ package struct Signals: ~Copyable {
 
   deinit { Glibc.close(descriptor) }
 
+  /// Takes on the duties of PID 1, if this is the first process of a container. The kernel drops that process's signals
+  /// unless they are handled or blocked, so it has to exit by itself until a `Signals` exists. It also inherits orphans,
+  /// which must not remain as zombies.
+  package static func prepareIfFirstProcess() {
+    guard getpid() == 1 else { return }
+    signal(SIGTERM) { _ in _exit(0) }
+    signal(SIGINT) { _ in _exit(0) }
+    signal(SIGCHLD, SIG_IGN)
+    while waitpid(-1, nil, WNOHANG) > 0 {}
+  }
+
   /// SIGHUP, which requests a reload and does not stop the process.
   package static let reload = SIGHUP
 

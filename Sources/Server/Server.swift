@@ -24,6 +24,7 @@
 // - GRPC/: translation of gRPC calls to and from the JSON API.
 // - Links/: connections between nodes, and the addresses of nodes.
 // - Observability/: logging and metrics.
+// - Supervision/: exhausted limits, quorum loss, and notifications for the service manager.
 //
 // # Invariants
 //
@@ -90,6 +91,11 @@ package final class Server {
   var turns: UInt64 = 0
   private(set) var checkpoints = CheckpointTimes()
   private(set) var undecidedDivergences: UInt64 = 0
+  private(set) var limitMonitor: LimitMonitor
+  private var quorumMonitor = QuorumMonitor()
+  /// Both are nil unless the server is the whole process.
+  var logOutput: LogOutput?
+  var serviceManager: ServiceManager?
 
   private enum Phase: Equatable {
     /// The log's start block is being written.
@@ -113,6 +119,7 @@ package final class Server {
     memory = parts.memory
     inbox = parts.inbox
     clients = parts.clients
+    limitMonitor = LimitMonitor(limits: parts.clients.limits)
     links = parts.links
     publisher = AddressPublisher(
       address: parts.configuration.advertise, node: parts.node, inbox: parts.inbox, log: parts.log)
@@ -168,6 +175,7 @@ package final class Server {
     var earliest = min(node.nextDeadline, clients.nextDeadline, memory.preparesAt)
     // An idle node must still notice changed certificate files. The delay lets the check share a turn with other work.
     earliest = min(earliest, nextMeasurement + .seconds(1))
+    if let serviceManager { earliest = min(earliest, serviceManager.nextDeadline) }
     if phase != .opening { earliest = min(earliest, links.nextDeadline, publisher.nextDeadline) }
     switch phase {
     case .draining(let until), .closing(let until), .leaving(let until): return min(earliest, until)
@@ -182,6 +190,7 @@ package final class Server {
     if node.isOnlyCatchingUp != memory.isInBackground { memory.isInBackground.toggle() }
     if now >= nextMeasurement { measureResources() }
     if let reloaded = certificates.takeReloaded() { adopt(reloaded) }
+    if let serviceManager, now >= serviceManager.nextDeadline { serviceManager.tick(at: now) }
     if now >= memory.preparesAt { memory.prepare(at: now) }
     if now >= node.nextDeadline { step(.tick) }
     takeEvents()
@@ -206,14 +215,15 @@ package final class Server {
     clients.flush()
   }
 
-  /// Reports memory and disk usage to the node. Runs at most once a second.
+  /// Reports memory and disk usage, and the problems that only the server sees, to the node. Runs once a second.
   private func measureResources() {
     nextMeasurement = now + .seconds(1)
     let budget = memoryBudget.bytes(pages: node.pageTableEntries)
     step(.memoryMeasured(MemoryStatus(resident: ProcessUsage.residentBytes(), budget: budget)))
     if let free = try? FileSystem.freeBytes(directory.path) { step(.fileSystemMeasured(freeBytes: free)) }
     certificates.check()
-    step(.problemsObserved(certificates.problems + links.problems))
+    observeHealth()
+    step(.problemsObserved(certificates.problems + links.problems + limitMonitor.problems))
     memory.expect(node.bytesToCopy)
     let counts = node.statistics
     let work =
@@ -225,6 +235,23 @@ package final class Server {
   private func adopt(_ credentials: NodeCredentials) {
     clients.adopt(credentials)
     if let context = credentials.client { links.adopt(context, now) }
+  }
+
+  private func observeHealth() {
+    let rejections: [Limit: UInt64] = [
+      .queues: node.statistics.overloaded, .peerBuffer: links.all.reduce(0) { $0 + $1.dropped },
+    ]
+    limitMonitor.observe(reached: clients.takeLimitsReached(), rejections: rejections, at: now, log: log)
+    guard phase != .opening else { return }
+    if node.failure == nil, !hasLoggedRemoval { quorumMonitor.observe(leader: node.leader, at: now, log: log) }
+    serviceManager?.report(status: serviceStatus)
+  }
+
+  private var serviceStatus: String {
+    if phase != .serving { return "Stopping" }
+    if let failure = node.failure { return "Failed: \(failure.text)" }
+    if hasLoggedRemoval { return "Removed from the cluster" }
+    return node.isReady ? (["Serving"] + limitMonitor.problems).joined(separator: "; ") : "Waiting for a quorum"
   }
 
   /// Applies the node directory in the first turn and whenever nodes join, move or are removed. This happens before the
@@ -254,7 +281,7 @@ package final class Server {
     switch Token.kind(of: completion.token) {
     case .receive: clients.received(index, result)
     case .send: clients.sent(index, result)
-    case .accept: clients.accepted(result, isMore: completion.isMore)
+    case .accept: clients.accepted(result)
     case .linkReceive: links.link(at: index).received(result, now)
     case .linkSend: links.link(at: index).sent(result, now)
     case .connect: links.link(at: index).connected(result, now)
@@ -487,6 +514,8 @@ package final class Server {
       throw StartupError(error.isAddressInUse ? "\(configuration.listen) is in use\(holder())" : "\(error)")
     }
     phase = .serving
+    serviceManager?.report(status: serviceStatus)
+    serviceManager?.reportReady()
     log.info(
       "listening",
       metadata: [
@@ -504,10 +533,7 @@ package final class Server {
     let number = signals.number(result)
     signals.read(ring)
     guard let number else { return }
-    if number == Signals.reload {
-      certificates.reload()
-      return rotateKeys()
-    }
+    if number == Signals.reload { return reload() }
     switch phase {
     case .opening, .draining, .closing, .leaving:
       log.warning("stopping immediately", metadata: ["signal": "\(number)"])
@@ -515,15 +541,32 @@ package final class Server {
     case .serving:
       log.info("draining: transferring leadership and finishing requests", metadata: ["signal": "\(number)"])
       phase = .draining(until: now + .seconds(30))
+      serviceManager?.reportStopping()
+      serviceManager?.report(status: serviceStatus)
       clients.drain()
       inbox.put(.drainRequested)
     case .stopped: break
     }
   }
 
-  private func rotateKeys() {
+  /// Handles SIGHUP.
+  private func reload() {
+    if phase == .serving { serviceManager?.reportReloading() }
+    var isLogRotation = false
+    do throws(SystemError) { isLogRotation = try logOutput?.reopen() ?? false } catch {
+      log.error("could not reopen the log", metadata: ["reason": "\(error)"])
+    }
+    log.info(isLogRotation ? "reloading; reopened the log" : "reloading")
+    certificates.reload()
+    rotateKeys(onlyIfChanged: isLogRotation)
+    if phase == .serving { serviceManager?.reportReady() }
+  }
+
+  /// Each rotation adds a data key, and their number is limited, so a daily log rotation must not add one.
+  private func rotateKeys(onlyIfChanged: Bool) {
     guard let encryption else { return }
     do throws(KeyError) {
+      if onlyIfChanged, try !encryption.hasMasterKeyChanged() { return }
       try encryption.rotate()
       log.info("keys rotated", metadata: encryption.metadata)
     } catch { log.error("key rotation failed; the keys are unchanged", metadata: ["reason": "\(error)"]) }
@@ -538,6 +581,9 @@ package final class Server {
     switch phase {
     case .draining(let until) where now >= until:
       log.warning("drain timed out after 30 s", metadata: ["waiting": "\(node.waitingRequests)"])
+      beginClosing()
+    case .draining where quorumMonitor.isLost && node.leader == nil:
+      log.warning("ending the drain: requests cannot finish without a quorum")
       beginClosing()
     case .closing(let until) where (node.isClosed || node.failure != nil) && !node.isWritingPeerMemory || now >= until:
       phase = .leaving(until: now + .milliseconds(500))

@@ -11,7 +11,8 @@ struct Filestored: ParsableCommand {
     discussion: """
       Settings are read from the configuration file, the environment (FILESTORED_DISK_LIMIT for disk-limit) and \
       flags; later sources take precedence. `fscluster init` writes a file for each node. SIGTERM shuts the node \
-      down gracefully; a second SIGTERM stops it immediately.
+      down gracefully; a second SIGTERM stops it immediately. SIGHUP reloads certificates and keys, and reopens \
+      the log.
       """,
     version: Boot.version)
 
@@ -32,6 +33,7 @@ struct Filestored: ParsableCommand {
   @Option(help: "Number of lanes in the data directory.") var lanes: String?
   @Option(help: "Pin threads to cores: on or off.") var pin: String?
   @Option(help: "Size of the page cache, such as 256MiB.") var memory: String?
+  @Option(help: "Maximum number of client connections.") var connections: String?
   @Option(help: "Serve reads under the leader lease: on or off.") var leases: String?
   @Option(help: "How long the event loop polls before sleeping under load, such as 200us, or off.")
   var busyPoll: String?
@@ -51,6 +53,7 @@ struct Filestored: ParsableCommand {
   @Option(help: "Fault injection, for tests: on or off.") var faults: String?
   @Option(help: "Disable TLS (loopback addresses only): on or off.") var insecure: String?
   @Option(help: "Log level (debug, info, warning, error), or LEVEL:FILE.") var log: String?
+  @Option(help: "Log format: text or json.") var logFormat: String?
 
   func run() throws {
     let code = runNode(config: config, flags: flags, checkOnly: check)
@@ -65,6 +68,7 @@ struct Filestored: ParsableCommand {
       (.diskLimit, diskLimit), (.encryptionKeyFile, encryptionKeyFile), (.faults, faults), (.insecure, insecure),
       (.datacenter, datacenter), (.zone, zone), (.preferLeading, preferLeading), (.balance, balance), (.log, log),
       (.catchUpRate, catchUpRate), (.deadAfter, deadAfter), (.listen, listen), (.advertise, advertise),
+      (.connections, connections), (.logFormat, logFormat),
     ]
     return given.compactMap { setting, text in text.map { (setting, $0) } }
   }

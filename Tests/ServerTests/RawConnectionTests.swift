@@ -114,14 +114,14 @@ import Testing
     #expect(try waitUntil { try client.metric("filestore_http_buffered_bytes") == 0 })
   }
 
-  @Test func moreClientsThanAllowedAreRejected() throws {
+  @Test func probesAreServedBeyondTheConnectionLimit() throws {
     var limits = EdgeLimits()
     limits.connectionsMax = 3
     let cluster = try startedNode(limits: limits)
     defer { cluster.destroy() }
     let clients = try (0..<3).map { _ in try cluster.client() }
     for client in clients { #expect(try client.send(.get, "/healthz").status == 200) }
-    #expect(try exchange("GET /healthz HTTP/1.1\r\nhost: x\r\n\r\n", cluster).isEmpty)
+    #expect(try exchange("GET /healthz HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n", cluster).hasSuffix("ok\n"))
     #expect(try clients[0].send(.get, "/healthz").status == 200)
   }
 

@@ -64,6 +64,8 @@ final class AdmissionController {
   private(set) var nextDeadline = Instant.never
   /// How often a read exceeded its response limit and had to run again.
   private(set) var deferredReads: UInt64 = 0
+  /// The limits that have caused a rejection since `takeLimitsReached`.
+  private var limitsReached: Set<Limit> = []
 
   /// Queued requests are checked for expiry at most this often, because the check visits all of them.
   private static let expiryInterval = Nanoseconds.milliseconds(10)
@@ -106,17 +108,28 @@ final class AdmissionController {
   func rejection(_ kind: RequestKind, bytes: Int = 0, slot: Int) -> Problem? {
     let account = accounts[slot]
     guard limits.requests.admits(1, held: account.requests, used: requests, connectionsMax: connectionsMax) else {
-      return .overloaded("too many requests are in progress")
+      return reject(.requests, "too many requests are in progress")
     }
     if bytes > limits.smallBytes,
       !limits.requestBytes.admits(bytes, held: account.requestBytes, used: requestBytes, connectionsMax: connectionsMax)
     {
-      return .overloaded("too many large requests are in progress")
+      return reject(.requestMemory, "too many large requests are in progress")
     }
     if kind.isRead, bufferedBytes > limits.bufferedBytesMax, account.bufferedBytes > 0 {
-      return .overloaded("too many responses have not been read by their clients")
+      return reject(.responseBuffer, "too many responses have not been read by their clients")
     }
     return nil
+  }
+
+  @inline(never) private func reject(_ limit: Limit, _ reason: String) -> Problem {
+    limitsReached.insert(limit)
+    return .overloaded(reason)
+  }
+
+  /// Returns the limits that are reached now, or have caused a rejection since the last call.
+  func takeLimitsReached() -> Set<Limit> {
+    defer { limitsReached = [] }
+    return isBufferFull ? limitsReached.union([.responseBuffer]) : limitsReached
   }
 
   /// Accepts a request. If it can run now, sets its response limit and returns true; otherwise `next` returns it later.

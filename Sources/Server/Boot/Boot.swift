@@ -98,12 +98,14 @@ package enum Boot {
   private static let reservedDescriptors = 160
 
   private static func limitConnections(_ edge: inout EdgeLimits, _ log: Logger) {
-    let allowed = max(16, OpenFiles.raiseLimit() - reservedDescriptors)
+    let limit = OpenFiles.raiseLimit()
+    edge.reserveConnections = min(edge.reserveConnections, max(8, limit / 8))
+    let allowed = max(16, limit - reservedDescriptors - edge.reserveConnections)
     guard edge.connectionsMax > allowed else { return }
     log.warning(
       "reducing `connections` to fit the open file limit (ulimit -n)",
       metadata: ["connections": "\(allowed)"])
-    edge.connectionsMax = allowed
+    (edge.connectionsMax, edge.isLimitedByDescriptors) = (allowed, true)
   }
 
   /// Runs the checks that `start` performs before it changes anything. Implements `--check`.

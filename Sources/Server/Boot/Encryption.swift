@@ -65,6 +65,12 @@ package final class Encryption {
     try sealer.keyring.rotate(try Self.readMasters(keyFile)) { (table) throws(KeyError) in try write(table) }
   }
 
+  /// Returns whether the master key file asks for something other than the current state.
+  func hasMasterKeyChanged() throws(KeyError) -> Bool {
+    let (masters, table) = (try Self.readMasters(keyFile), sealer.keyring.table)
+    return masters.keys.first?.id != table.keys.last?.master || masters.isPlain != table.isPlain
+  }
+
   private func write(_ table: [UInt8]) throws(KeyError) {
     do throws(SystemError) { try FileSystem.replace(path, with: table) } catch { throw KeyError("\(error)") }
   }

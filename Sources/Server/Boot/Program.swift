@@ -5,6 +5,7 @@ import Logging
 /// Runs `filestored` after its arguments have been parsed. Returns the exit code: 0 on success, 1 if the node could not
 /// start or failed, 2 if the configuration is invalid.
 package func runNode(config: String?, flags: [(Setting, String)], checkOnly: Bool) -> Int32 {
+  Signals.prepareIfFirstProcess()
   Allocator.configure()
   let configuration: Configuration
   do throws(ConfigurationError) { configuration = try readConfiguration(config, flags) } catch {
@@ -41,12 +42,21 @@ private func readConfiguration(
 }
 
 private func run(_ configuration: Configuration) throws(StartupError) -> Never {
-  let log = try makeLog(configuration.log)
+  let output: LogOutput
+  do throws(SystemError) { output = try LogOutput(file: configuration.log.file) } catch {
+    throw StartupError("log: \(error)")
+  }
+  let log = Logger(label: "filestored") { _ in
+    LineLog(descriptor: output.descriptor, level: configuration.log.level.level, format: configuration.logFormat)
+  }
+  let serviceManager = ServiceManager(environment: environmentVariables(), log: log)
+  serviceManager?.report(status: "Recovering")
   let server: Server
   do throws(StartupError) { server = try Boot.start(configuration, log: log) } catch {
     log.error("failed to start", metadata: ["reason": "\(error)"])
     throw error
   }
+  (server.logOutput, server.serviceManager) = (output, serviceManager)
   let code = serve(server, configuration, log)
   // The kernel may still use the buffers of sockets that did not close in time, so nothing is freed before exit.
   withExtendedLifetime(server) { exit(code) }
@@ -60,17 +70,6 @@ private func serve(_ server: Server, _ configuration: Configuration, _ log: Logg
   }
 }
 
-private func makeLog(_ settings: Configuration.LogSettings) throws(StartupError) -> Logger {
-  var descriptor: Int32 = 2
-  if let path = settings.file {
-    do throws(SystemError) {
-      let file = try File(path, [.create, .append])
-      descriptor = dup(file.descriptor)
-    } catch { throw StartupError("log: \(error)") }
-  }
-  return Logger(label: "filestored") { _ in LineLog(descriptor: descriptor, level: settings.level.level) }
-}
-
 private func printErrors(_ lines: [String]) {
   for line in lines {
     var text = "filestored: \(line)\n"
@@ -80,22 +79,13 @@ private func printErrors(_ lines: [String]) {
 
 /// Returns the environment of the process.
 private func environmentVariables() -> [(name: String, value: String)] {
-  guard let text = try? readAll("/proc/self/environ") else { return [] }
-  return text.split(separator: 0).compactMap { entry in
-    guard let equals = entry.firstIndex(of: UInt8(ascii: "=")) else { return nil }
-    let name = String(decoding: entry[..<equals], as: UTF8.self)
-    return (name, String(decoding: entry[entry.index(after: equals)...], as: UTF8.self))
+  var variables: [(name: String, value: String)] = []
+  var entry: UnsafeMutablePointer<UnsafeMutablePointer<CChar>?> = environ
+  while let text = entry.pointee.map({ String(cString: $0) }) {
+    if let equals = text.firstIndex(of: "=") {
+      variables.append((String(text[..<equals]), String(text[text.index(after: equals)...])))
+    }
+    entry += 1
   }
-}
-
-/// Reads a file in /proc to its end. Such files do not report a size.
-private func readAll(_ path: String) throws(SystemError) -> [UInt8] {
-  let file = try File(path, .read)
-  var bytes: [UInt8] = []
-  var part = [UInt8](repeating: 0, count: 64 << 10)
-  while true {
-    let count = part.withUnsafeMutableBytes { Glibc.read(file.descriptor, $0.baseAddress, $0.count) }
-    guard count > 0 else { return bytes }
-    bytes.append(contentsOf: part[..<count])
-  }
+  return variables
 }

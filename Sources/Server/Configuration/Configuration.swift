@@ -54,6 +54,7 @@ package struct Configuration: Sendable {
   /// The URL scheme that clients use.
   package var scheme: String { insecure ? "http" : "https" }
   package var log = LogSettings()
+  package var logFormat = LogFormat.text
   /// The source of each setting's value.
   package private(set) var sources: [Setting: SettingSource] = [:]
 
@@ -69,6 +70,7 @@ package struct Configuration: Sendable {
   }
 
   package enum LogLevel: String, CaseIterable, Sendable { case debug, info, warning, error }
+  package enum LogFormat: String, Sendable { case text, json }
 
   private static let required: [Setting] = [.cluster, .node, .data, .ca, .certificate, .key, .peers]
   static let memoryMin: UInt64 = 64 << 20
@@ -160,6 +162,7 @@ package struct Configuration: Sendable {
     case .faults: faults = try parseSwitch(text)
     case .insecure: insecure = try parseSwitch(text)
     case .log: try setLog(text)
+    case .logFormat: logFormat = try parseLogFormat(text)
     }
   }
 
@@ -266,6 +269,11 @@ extension Configuration {
     return level
   }
 
+  private func parseLogFormat(_ text: String) throws(ValueError) -> LogFormat {
+    guard let format = LogFormat(rawValue: text) else { throw ValueError("expected `text` or `json`") }
+    return format
+  }
+
   /// Parses `info` or `info:FILE`.
   private mutating func setLog(_ text: String) throws(ValueError) {
     let parts = text.split(separator: ":", maxSplits: 1, omittingEmptySubsequences: false)
@@ -369,6 +377,7 @@ extension Configuration {
       case .faults: faults ? "on" : "off"
       case .insecure: insecure ? "on" : "off"
       case .log: log.file.map { "{level: \(log.level.rawValue), file: \(formatQuoted($0))}" } ?? log.level.rawValue
+      case .logFormat: logFormat.rawValue
       }
     return "\(setting.rawValue): \(value)"
   }

@@ -13,6 +13,7 @@ package enum Setting: String, CaseIterable, Sendable {
   case balance
   case deadAfter = "dead-after"
   case faults, insecure, log
+  case logFormat = "log-format"
 
   /// `FILESTORED_DISK_LIMIT` for `disk-limit`.
   package var environmentName: String {

@@ -20,15 +20,10 @@ extension Clients {
   }
 
   private func opened(_ connection: Connection, _ kind: ApplicationProtocol) {
-    if kind != .peer, hasTooManyClients {
-      recordRejectedConnection()
-      return end(connection)
-    }
     switch kind {
     case .http2, .http1:
       connection.isOpened = true
       connection.transport.session?.duplexPrefix = Reflection.pathPrefix
-      if isDraining { connection.transport.session?.drain() }
     case .peer: arrivals.opened(connection, self)
     }
   }
@@ -43,7 +38,9 @@ extension Clients {
   private func take(_ event: ServerSession.Event, _ connection: Connection, _ session: ServerSession) {
     switch event {
     case .request(let handle): requested(handle, connection, session)
-    case .rejected(let handle, let reason): respond(rejection(reason), to: handle, session)
+    case .rejected(let handle, let reason):
+      if reason == .overBudget { limitsReached.insert(.requestMemory) }
+      respond(rejection(reason), to: handle, session)
     case .expectsContinue(let handle): handleExpectContinue(handle, connection, session)
     case .closed(let handle, _):
       connection.streams[handle.rawValue] = nil
@@ -108,8 +105,7 @@ extension Clients {
       respond(problem, to: handle, session)
       return false
     }
-    connection.isAuthenticated = true
-    return true
+    return connection.isAdmitted || admit(view, handle, connection, session)
   }
 
   @inline(__always) func dispatch(
@@ -269,6 +265,7 @@ extension Clients {
 
   private func respond(_ probe: Probe, to handle: StreamHandle, _ session: ServerSession) {
     counters.probes += 1
+    if isDraining { session.drain() }
     switch probe {
     case .alive: responder.sendText(200, Array("ok\n".utf8), to: handle, of: session)
     case .ready:

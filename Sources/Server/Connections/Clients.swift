@@ -39,13 +39,19 @@ package final class Clients {
   let admission: AdmissionController
   /// The memory used by all connections, as of the last sweep.
   private(set) var heldBytes = 0
+  /// The part of `heldBytes` that belongs neither to peers nor to the reserve.
+  private(set) var clientBytes = 0
+  var reserve: ConnectionReserve
+  /// The limits that have caused a rejection since `takeLimitsReached`.
+  var limitsReached: Set<Limit> = []
   var counters = EdgeCounters()
   private var throttle = LogThrottle()
   private var nextSweep = Instant.zero
-  private var listener: ListenerBox?
+  var listener: ListenerBox?
+  var isListening = true
+  /// When accepting resumes; never while an accept is in flight.
+  var acceptsAt = Instant.never
   private(set) var isDraining = false
-  /// If true, no connection is accepted until the next sweep.
-  private var isAcceptPaused = false
   /// Nil unless the setting `faults` is on.
   var faults: InjectedFaults? {
     didSet { faults?.isPeer = { [weak self] slot in self?.connections[slot]?.peer != nil } }
@@ -76,6 +82,7 @@ package final class Clients {
     self.authenticator = authenticator
     self.arrivals = arrivals
     bodies = BodyBudget(limitBytes: limits.bodyBytesMax, reserveBytes: limits.smallBodyReserveBytes)
+    reserve = ConnectionReserve(capacity: limits.reserveConnections)
     admission = AdmissionController(limits: limits.admission, connectionsMax: limits.connectionsMax)
   }
 
@@ -88,18 +95,13 @@ package final class Clients {
     if let faults { wallSeconds = faults.wallSeconds(wallSeconds) }
   }
 
-  // MARK: - Accepting
+  // MARK: - Opening
 
-  func listen(_ listener: ListenerBox) {
-    self.listener = listener
-    ring.accept(on: listener.listener.descriptor, token: Token(.accept).rawValue)
-  }
-
-  /// Stops accepting connections and notifies the open ones that the node is shutting down.
+  /// Notifies the open connections that the node is shutting down. New ones are still accepted, for probes, and are
+  /// notified with their first response.
   func drain() {
     isDraining = true
     serveWatches()
-    if isAcceptPaused { listener = nil } else { ring.cancel(Token(.accept).rawValue) }
     for case let connection? in connections {
       serveHealthWatches(connection)
       connection.transport.session?.drain()
@@ -107,43 +109,10 @@ package final class Clients {
     }
   }
 
-  package func accepted(_ result: Int32, isMore: Bool) {
-    if result >= 0 { take(result) } else { acceptFailed(-result) }
-    if isDraining {
-      if !isMore { listener = nil }
-      return
-    }
-    if !isMore, !isAcceptPaused { acceptMore() }
-  }
-
-  private func acceptMore() {
-    isAcceptPaused = false
-    if let listener { ring.accept(on: listener.listener.descriptor, token: Token(.accept).rawValue) }
-  }
-
-  private func acceptFailed(_ code: Int32) {
-    guard code != ECANCELED, code != ECONNABORTED, code != EINTR else { return }
-    counters.acceptFailures += 1
-    // Descriptors or memory are exhausted, so an immediate retry would fail too.
-    isAcceptPaused = true
-    logThrottled(.warning, "could not accept a connection", ["reason": "\(systemText(code))"])
-  }
-
-  /// Connections accepted beyond the limit until their protocol is known, so that clients cannot lock out peers.
-  private static let connectionsUnknownMax = 64
-
-  /// Whether the number of client connections exceeds the limit.
-  var hasTooManyClients: Bool { count - arrivals.count > limits.connectionsMax }
-
-  private func take(_ descriptor: Int32) {
+  /// Takes over an accepted socket.
+  func open(_ descriptor: Int32) {
     counters.accepted += 1
-    if count >= limits.connectionsMax { dropUnauthenticated() }
-    guard count < limits.connectionsMax + Self.connectionsUnknownMax, heldBytes <= limits.connectionBytesMax,
-      !isDraining
-    else {
-      recordRejectedConnection()
-      return ring.close(descriptor)
-    }
+    let limit = reachedConnectionLimit
     let slot = freeSlots.popLast() ?? connections.count
     if slot == connections.count { connections.append(nil) }
     let socket = SocketPump(
@@ -153,24 +122,12 @@ package final class Clients {
     let connection = Connection(slot: slot, number: nextNumber, transport: transport, socket: socket, now: now)
     nextNumber += 1
     connections[slot] = connection
+    if let limit {
+      limitsReached.insert(limit)
+      reserve.add(connection)
+    }
     admission.open(slot: slot)
     socket.receive()
-  }
-
-  /// Closes the oldest unauthenticated connection, to free a slot for one that may authenticate.
-  private func dropUnauthenticated() {
-    let candidates = connections.compactMap { $0 }.filter { !$0.isAuthenticated && !$0.isEnding && $0.peer == nil }
-    guard let oldest = candidates.min(by: { $0.acceptedAt < $1.acceptedAt }), now - oldest.acceptedAt > .seconds(1)
-    else {
-      return
-    }
-    end(oldest)
-  }
-
-  func recordRejectedConnection() {
-    counters.rejected += 1
-    let limit = "\(limits.connectionsMax) connections, \(limits.connectionBytesMax) bytes"
-    logThrottled(.warning, "rejected a connection: connection limit reached", ["limit": "\(limit)"])
   }
 
   // MARK: - I/O
@@ -249,7 +206,7 @@ package final class Clients {
     if admission.queuedCount > 0 { startQueuedReads() }
   }
 
-  private func flush(_ connection: Connection) {
+  func flush(_ connection: Connection) {
     guard !connection.isEnding else { return }
     if !connection.socket.isSending, let bytes = connection.transport.takeOutput() { send(bytes, connection) }
     takeEvents(connection)
@@ -307,11 +264,18 @@ package final class Clients {
     guard connection.socket.close(), connections[connection.slot] === connection else { return }
     connections[connection.slot] = nil
     freeSlots.append(connection.slot)
+    if connection.isInReserve { reserve.remove(connection) }
+    if acceptsAt != .never { acceptsAt = now }
   }
 
-  /// Closes all connections gracefully.
+  /// Stops listening and closes the connections gracefully. A client that has just connected is about to send a request,
+  /// and could not know its outcome, so its connection closes after the response instead.
   func finishAll() {
+    stopListening()
     for case let connection? in connections where !connection.isEnding {
+      let isNew = connection.peer == nil && now - connection.acceptedAt < .seconds(1)
+      if isNew, (connection.transport.session?.counters.requests ?? 0) == 0 { continue }
+      connection.transport.session?.drain()
       connection.transport.finish()
       markDirty(connection)
     }
@@ -321,7 +285,7 @@ package final class Clients {
   // MARK: - Deadlines
 
   package var nextDeadline: Instant {
-    count == 0 && !isAcceptPaused ? .never : min(nextSweep, watches.nextCheck, wakeUps.next, admission.nextDeadline)
+    count == 0 ? acceptsAt : min(min(nextSweep, acceptsAt), watches.nextCheck, wakeUps.next, admission.nextDeadline)
   }
 
   /// Serves watches, wake-ups and queued reads that are due. Once a second, closes connections that have timed out.
@@ -329,10 +293,10 @@ package final class Clients {
     if now >= watches.nextCheck { serveWatches() }
     if now >= wakeUps.next { wakeUps.takeDue(at: now).forEach(wake) }
     if now >= admission.nextDeadline { expireQueuedReads() }
+    if now >= acceptsAt { resumeAccepting() }
     guard now >= nextSweep else { return }
     nextSweep = now + .seconds(1)
     throttle.refill()
-    if isAcceptPaused, !isDraining { acceptMore() }
     for case let connection? in connections where !connection.isEnding { check(connection) }
     closeSlowReaders()
     measureHeld()
@@ -353,6 +317,7 @@ package final class Clients {
     guard admission.isBufferFull else { return }
     for connection in slow.sorted(by: { $0.waitingBytes > $1.waitingBytes }) where admission.isBufferFull {
       counters.stalled += 1
+      limitsReached.insert(.responseBuffer)
       logThrottled(.warning, "closed a connection: the client reads too slowly and the response buffer is full")
       end(connection)
     }
@@ -360,14 +325,16 @@ package final class Clients {
 
   /// Releases the spare buffers of idle connections and updates `heldBytes`.
   private func measureHeld() {
-    heldBytes = 0
+    (heldBytes, clientBytes) = (0, 0)
     for case let connection? in connections {
       let isIdle = connection.openStreams == 0 && !connection.socket.isSending
       if isIdle, !connection.hasReleasedBuffers, now - connection.lastReceived > .seconds(1) {
         connection.transport.releaseSpare()
         connection.hasReleasedBuffers = true
       }
-      heldBytes += Self.connectionBytes + connection.socket.heldBytes + connection.transport.heldBytes
+      let bytes = Self.connectionBytes + connection.socket.heldBytes + connection.transport.heldBytes
+      heldBytes += bytes
+      if connection.peer == nil, !connection.isInReserve { clientBytes += bytes }
     }
   }
 

@@ -14,6 +14,9 @@ final class Connection {
   var isOpened = false
   /// Whether any request on this connection has been authenticated.
   var isAuthenticated = false
+  /// Whether the connection is authenticated and counts as a client's, so that its requests need no further check.
+  var isAdmitted = false
+  var isInReserve = false
   var lastReceived: Instant
   /// When the last send was submitted. Meaningful only while a send is in flight.
   var sendingSince: Instant = .zero

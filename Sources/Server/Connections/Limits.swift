@@ -4,7 +4,11 @@ import FSTransport
 /// The resource limits of a node's network edge. Reaching a limit produces a typed error, never unbounded growth.
 package struct EdgeLimits: Sendable {
   package var connectionsMax = 1024
-  /// The total memory of all connections. Above it, new connections are rejected.
+  /// Whether `connectionsMax` was lowered to fit the open file limit.
+  package var isLimitedByDescriptors = false
+  /// The additional connections for probes, peers and operators (`ConnectionReserve`).
+  package var reserveConnections = 64
+  /// The total memory of all client connections. Above it, new connections go to the reserve.
   package var connectionBytesMax = 128 << 20
   package var admission = AdmissionLimits()
   /// The number of open `GET /v1/shards?watch=true` streams.

@@ -1,22 +1,26 @@
+import FSEncoding
 import Glibc
 import Logging
 
-/// A log handler that writes one line per event:
+/// A log handler that writes one line per event, as text or as JSON:
 ///
 ///     2026-01-31T12:00:00.123Z info  became leader shard=1 term=7
+///     {"time":"2026-01-31T12:00:00.123Z","level":"info","message":"became leader","shard":"1","term":"7"}
 ///
-/// Values with spaces or quotes are quoted. Each line is written with one system call, so that lines from several
-/// processes do not interleave. The file is opened in append mode. If a write fails, the line is lost and nothing else
+/// In text, values with spaces or quotes are quoted. Each line is written with one system call, so that lines from
+/// several processes do not interleave. The file is opened in append mode. If a write fails, the line is lost and nothing else
 /// is affected.
 package struct LineLog: LogHandler {
   package var logLevel: Logger.Level
   package var metadata = Logger.Metadata()
   package var metadataProvider: Logger.MetadataProvider?
   private let descriptor: Int32
+  private let format: Configuration.LogFormat
 
   /// `descriptor` must stay open for the lifetime of the process.
-  package init(descriptor: Int32, level: Logger.Level) {
+  package init(descriptor: Int32, level: Logger.Level, format: Configuration.LogFormat = .text) {
     self.descriptor = descriptor
+    self.format = format
     logLevel = level
   }
 
@@ -28,7 +32,11 @@ package struct LineLog: LogHandler {
   package func log(event: LogEvent) {
     var fields = metadata
     for (key, value) in event.metadata ?? [:] { fields[key] = value }
-    var line = lineOf(event.level, event.message.description, fields, wallClock: now())
+    var line =
+      switch format {
+      case .text: lineOf(event.level, event.message.description, fields, wallClock: now())
+      case .json: jsonLineOf(event.level, event.message.description, fields, wallClock: now())
+      }
     line.append("\n")
     line.withUTF8 { _ = write(descriptor, $0.baseAddress, $0.count) }
   }
@@ -46,6 +54,18 @@ func lineOf(_ level: Logger.Level, _ message: String, _ fields: Logger.Metadata,
     "\(timeText(wallClock)) \(padded(level.rawValue)) \(message.map { $0.isNewline ? " " : String($0) }.joined())"
   for (key, value) in fields.sorted(by: { $0.key < $1.key }) { line += " \(key)=\(quoted("\(value)"))" }
   return line
+}
+
+/// Formats a log line as a JSON object whose values are all strings, so that each field always has the same type.
+private func jsonLineOf(
+  _ level: Logger.Level, _ message: String, _ fields: Logger.Metadata, wallClock: timespec
+) -> String {
+  var object = JSONObjectWriter()
+  object.add("time", timeText(wallClock))
+  object.add("level", level.rawValue)
+  object.add("message", message)
+  for (key, value) in fields.sorted(by: { $0.key < $1.key }) { object.add(key, "\(value)") }
+  return String(decoding: object.finish(), as: UTF8.self)
 }
 
 private func padded(_ text: String) -> String { text + String(repeating: " ", count: max(0, 7 - text.count)) }

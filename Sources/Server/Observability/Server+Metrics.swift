@@ -170,6 +170,10 @@ extension Server {
     page.gauge("connections", "Open connections.", UInt64(clients.count))
     page.counter("connections_accepted_total", "Connections accepted.", counters.accepted)
     page.counter("connections_rejected_total", "Connections rejected because of a connection limit.", counters.rejected)
+    page.gauge("connections_max", "Limit on client connections.", UInt64(clients.limits.connectionsMax))
+    page.gauge(
+      "limit_exhausted", "1 while the limit is exhausted; `fscluster status` says what to change.",
+      by: Limit.allCases.map { ("limit=\"\($0.rawValue)\"", limitMonitor.isExhausted($0) ? 1 : 0) })
     page.counter("received_bytes_total", "Bytes received on accepted connections.", counters.bytesReceived)
     page.counter("sent_bytes_total", "Bytes sent on accepted connections.", counters.bytesSent)
     page.counter(

@@ -36,7 +36,7 @@ final class Edge {
 
   func accept(_ descriptor: Int32) {
     clients.beginTurn(trio.nextTime())
-    clients.accepted(descriptor, isMore: true)
+    clients.accepted(descriptor)
   }
 
   /// Runs one turn of `Server.run`, without files and peer links. It polls for completions instead of sleeping.
