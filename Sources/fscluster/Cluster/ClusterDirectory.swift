@@ -10,6 +10,7 @@ import Foundation
 ///     DIR/client/admin.pem admin.key            client certificate of the user admin
 ///     DIR/n1/config.yaml node.pem node.key      a node's configuration and identity
 ///     DIR/n1/data/ log pid                      its data directory, log file and pid file
+///     DIR/n1/unit                               the name of the systemd unit that runs the node, if one does
 ///     DIR/n4/joining                            marks a node that is not a voter yet; holds its data's incarnation
 struct ClusterDirectory {
   static let standard = "./filestore"
@@ -69,6 +70,19 @@ struct ClusterDirectory {
   func process(of node: String) -> NodeProcess {
     NodeProcess(
       configuration: inside(node, "config.yaml"), pidFile: inside(node, "pid"), log: inside(node, "log"))
+  }
+
+  /// Returns the systemd unit that runs the node, or nil if there is none. The unit writes its name when it starts.
+  func unit(of node: String) -> String? {
+    (try? String(contentsOfFile: inside(node, "unit"), encoding: .utf8))?.split(separator: "\n").first.map(String.init)
+  }
+
+  /// Throws if systemd runs the node. `verb` is the command of `systemctl` to use instead.
+  func checkIsUnmanaged(_ node: String, toDo verb: String) throws(CommandError) {
+    guard let unit = unit(of: node) else { return }
+    throw .usage(
+      "\(node) is managed by systemd",
+      next: "Run `systemctl \(verb) \(unit)`. If you have disabled that unit, delete \(inside(node, "unit")).")
   }
 
   func address(of node: String) throws(CommandError) -> NodeAddress {

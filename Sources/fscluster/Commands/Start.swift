@@ -62,7 +62,10 @@ struct NodeStarter {
   func start(_ nodes: [String], until milestone: Milestone = .serving) throws(CommandError) -> [StartedNode] {
     let program = try NodeStarter.program()
     var started: [StartedNode] = []
-    for node in nodes where directory.process(of: node).running() == nil { try checkPort(of: node) }
+    for node in nodes where directory.process(of: node).running() == nil {
+      try directory.checkIsUnmanaged(node, toDo: "start")
+      try checkPort(of: node)
+    }
     for node in nodes {
       let process = directory.process(of: node)
       var address = try directory.address(of: node).description

@@ -42,6 +42,7 @@ struct Restart: ParsableCommand {
     let directory = try ClusterDirectory.named(local.directory)
     var all: [StartedNode] = []
     let chosen = try directory.nodes(nodes)
+    for node in chosen { try directory.checkIsUnmanaged(node, toDo: "restart") }
     // Stopping a running node while another one is still down could cost the cluster its quorum.
     let stopped = chosen.filter { directory.process(of: $0).running() == nil }
     if stopped.isEmpty, !Restart.toleratesFailure(directory) {
@@ -81,6 +82,7 @@ struct NodeStopper {
   let force: Bool
 
   func stop(_ nodes: [String]) throws(CommandError) -> [StoppedNode] {
+    for node in nodes { try directory.checkIsUnmanaged(node, toDo: "stop") }
     var stopped: [StoppedNode] = []
     for node in nodes {
       let pid = directory.process(of: node).running()
