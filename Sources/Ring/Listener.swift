@@ -1,4 +1,6 @@
 import FSCLinux
+import FSCURing
+import FSPrimitives
 import Glibc
 
 /// A listening socket, closed on deinitialization. Accepted sockets inherit TCP_NODELAY and keep-alive.
@@ -69,6 +71,17 @@ package enum Sockets {
     guard setsockopt(descriptor, level, name, &value, socklen_t(MemoryLayout<Int32>.size)) == 0 else {
       throw SystemError("setsockopt", "socket \(descriptor)")
     }
+  }
+
+  /// Returns how long a newly accepted socket has been connected without sending anything, including its time in the
+  /// backlog. Returns zero if it has sent something, or on any error.
+  package static func silence(of descriptor: Int32) -> Nanoseconds {
+    var byte: UInt8 = 0
+    guard recv(descriptor, &byte, 1, Int32(MSG_PEEK) | Int32(MSG_DONTWAIT)) <= 0 else { return .zero }
+    var info = tcp_info()
+    var size = socklen_t(MemoryLayout<tcp_info>.size)
+    guard getsockopt(descriptor, Int32(IPPROTO_TCP), TCP_INFO, &info, &size) == 0 else { return .zero }
+    return .milliseconds(UInt64(info.tcpi_last_data_recv))
   }
 
   /// Sends FIN after the queued bytes, without blocking. An error means that the peer is gone, which the next receive reports.

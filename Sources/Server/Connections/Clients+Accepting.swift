@@ -28,13 +28,24 @@ extension Clients {
 
   package func accepted(_ result: Int32) {
     guard result >= 0 else { return acceptFailed(-result) }
-    open(result)
+    take(result)
     for _ in 1..<Self.acceptBatch {
       guard isListening, hasCapacity, let descriptor = listener?.listener.acceptWaiting() else { break }
-      open(descriptor)
+      take(descriptor)
     }
     // Evictions wait for the sweep, when this turn's input has shown which connections are active.
     if hasCapacity { acceptNext() } else { acceptsAt = now }
+  }
+
+  /// A connection that has stayed silent in the backlog has had its turn, and gets no place in the reserve. However many
+  /// of them there are, they then delay the others only once.
+  private func take(_ descriptor: Int32) {
+    guard reachedConnectionLimit != nil, Sockets.silence(of: descriptor) >= ConnectionReserve.silentTime else {
+      return open(descriptor)
+    }
+    counters.accepted += 1
+    counters.rejected += 1
+    Sockets.closeNow(descriptor)
   }
 
   /// Called when `acceptsAt` is due.

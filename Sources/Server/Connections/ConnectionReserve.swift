@@ -18,7 +18,7 @@ struct ConnectionReserve {
   private var connections: [Connection] = []
 
   /// How long a connection is safe from eviction: before its first byte, after its latest bytes, and in total.
-  private static let silentTime = Nanoseconds.milliseconds(250)
+  static let silentTime = Nanoseconds.milliseconds(250)
   private static let idleTime = Nanoseconds.milliseconds(500)
   private static let totalTime = Nanoseconds.seconds(2)
 
