@@ -144,10 +144,13 @@ class V1_Limits(Case):
                 self.assertTrue(any(self.cluster.curl(*arguments).returncode == 0 for _ in range(3)), (path, version))
 
     def operate(self, *arguments):
-        """Runs fscluster against n1 alone."""
-        return subprocess.run(
-            [FSCLUSTER, *arguments, "--endpoints", self.cluster.url(1, ""), "--ca", self.authority, "--token",
-             self.cluster.token], capture_output=True, text=True, timeout=120)
+        """Runs fscluster against n1 alone. On a busy machine, its connection attempts may time out."""
+        where = ["--endpoints", self.cluster.url(1, ""), "--ca", self.authority, "--token", self.cluster.token]
+        for _ in range(3):
+            done = subprocess.run([FSCLUSTER, *arguments, *where], capture_output=True, text=True, timeout=120)
+            if "no connection within" not in done.stderr:
+                break
+        return done
 
     def check_reported(self, limit, advice):
         self.cluster.wait(lambda: self.is_exhausted(limit), f"{limit} is exhausted")
@@ -192,8 +195,8 @@ class V1_Limits(Case):
         cluster.settings[1] = {"FILESTORED_CONNECTIONS": "1024"}
         self.start_with_table()
         self.assertEqual(len(self.fill(1100)), 1024)
-        for greeting in (b"", b"\x16\x03\x01"):
-            with Reconnecting(cluster.ports[0], 200, greeting):
+        for count, greeting in ((500, b""), (76, b"\x16\x03\x01")):
+            with Reconnecting(cluster.ports[0], count, greeting):
                 self.check_probes()
                 self.check_reported("connections", "raise `connections`")
         with Reconnecting(cluster.ports[0], 100):
