@@ -1,6 +1,5 @@
 import FSPrimitives
 import Glibc
-import Synchronization
 
 /// Resolves `HOST:PORT` names without blocking the event loop, and remembers their last known addresses.
 ///
@@ -101,23 +100,41 @@ package final class Resolver {
 }
 
 /// Carries results from the lookup threads to the ring's thread. A running lookup keeps it alive.
-private final class Mailbox: Sendable {
+private final class Mailbox: @unchecked Sendable {
   struct Answer: Sendable {
     let name: String
     let result: Result<[SocketAddress], SocketAddress.ParseError>
   }
 
   let wakeUp: WakeUp
-  private let answers = Mutex<[Answer]>([])
+  /// Protects `answers`. The thread sanitizer reports false races with Swift's `Mutex`.
+  private let lock: UnsafeMutablePointer<pthread_mutex_t>
+  private var answers: [Answer] = []
 
-  init(_ wakeUp: consuming WakeUp) { self.wakeUp = wakeUp }
+  init(_ wakeUp: consuming WakeUp) {
+    self.wakeUp = wakeUp
+    lock = .allocate(capacity: 1)
+    lock.initialize(to: pthread_mutex_t())
+    pthread_mutex_init(lock, nil)
+  }
+
+  deinit {
+    pthread_mutex_destroy(lock)
+    lock.deallocate()
+  }
 
   func put(_ answer: Answer) {
-    answers.withLock { $0.append(answer) }
+    pthread_mutex_lock(lock)
+    answers.append(answer)
+    pthread_mutex_unlock(lock)
     wakeUp.wake()
   }
 
-  func take() -> [Answer] { answers.withLock { exchange(&$0, with: []) } }
+  func take() -> [Answer] {
+    pthread_mutex_lock(lock)
+    defer { pthread_mutex_unlock(lock) }
+    return exchange(&answers, with: [])
+  }
 }
 
 /// One call of the system resolver, on a thread of its own.
