@@ -34,7 +34,7 @@ package final class Client {
 
   package let configuration: ClientConfiguration
   let ring: Ring
-  private let tls: TLSContext?
+  private var tls: ClientTLS?
   private let scratch = TransportScratch()
   let head = HeaderBlock()
   private var policy: RetryPolicy { RetryPolicy(endpoints: routes.endpoints.count) }
@@ -61,7 +61,7 @@ package final class Client {
     do throws(SystemError) {
       addresses = EndpointAddresses(resolver: try Resolver(ring: ring, token: Client.lookupToken))
     } catch { throw .configuration(error.description) }
-    tls = try Client.makeContext(configuration)
+    tls = try ClientTLS(configuration)
     routes = Routes(configuration.endpoints)
     random = SeededRandom(seed: Entropy.number())
     if case .token(let token) = configuration.identity {
@@ -87,22 +87,6 @@ package final class Client {
         guard let (id, operation) = Connection.decode(completion.token) else { continue }
         _ = connections[id]?.complete(ring, operation, completion, now: .zero)
       }
-    }
-  }
-
-  /// Returns the TLS context, or nil if no endpoint uses TLS.
-  private static func makeContext(_ configuration: ClientConfiguration) throws(ClientError) -> TLSContext? {
-    guard configuration.endpoints.contains(where: \.isSecure) else { return nil }
-    guard let authority = configuration.authority else {
-      throw .configuration("no CA certificate is configured: it is required to verify the nodes")
-    }
-    var settings = TLSContext.ClientSettings(nodeAuthority: .file(authority))
-    if case .certificate(let file, let key) = configuration.identity {
-      settings.certificate = .file(file)
-      settings.key = .file(key)
-    }
-    do throws(TLSError) { return try TLSContext(client: settings) } catch {
-      throw .configuration(error.description)
     }
   }
 
@@ -237,7 +221,7 @@ package final class Client {
     let endpoint = routes.endpoints[index]
     let socket = try Sockets.make(for: address)
     let http = ClientConnection(
-      endpoint.isSecure ? tls : nil, expecting: configuration.verifiesHosts ? .host(endpoint.host) : .anyNode,
+      endpoint.isSecure ? tls?.currentContext() : nil, expecting: configuration.expectation ?? .host(endpoint.host),
       scratch: scratch)
     let connection = Connection(
       id: nextConnection, endpoint: index, address: address, socket: socket, http: http, now: now, openBy: now + timeout

@@ -1,9 +1,11 @@
+import FSTransport
+
 /// A client's credentials. A client uses only one kind, because a node checks both.
 public enum ClientIdentity: Equatable, Sendable {
   /// No credentials. Only `/healthz`, `/readyz` and `/metrics` are accessible.
   case none
   case token(String)
-  /// Paths of PEM files.
+  /// Paths of PEM files. They are read again for each new connection.
   case certificate(file: String, key: String)
 }
 
@@ -14,10 +16,10 @@ package struct ClientConfiguration: Sendable {
   /// Path of the PEM file with the CA of the nodes; needed for `https`.
   package var authority: String?
   package var identity: ClientIdentity
+  /// What a node's certificate must identify. By default it must name the endpoint's host.
+  package var expectation: Channel.Expectation?
   /// The timeout for opening a connection, including the TLS handshake.
   package var connectMilliseconds: UInt32 = 2000
-  /// Whether a node's certificate must name the endpoint's host. If false, any node of the CA is accepted.
-  package var verifiesHosts = true
   /// The maximum number of requests in flight on a connection. Further requests wait in the client.
   package var streamsMax = 256
 

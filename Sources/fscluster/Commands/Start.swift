@@ -1,5 +1,6 @@
 import ArgumentParser
 import FSRing
+import FSTransport
 import FileStoreClient
 import Foundation
 
@@ -129,7 +130,7 @@ struct NodeStarter {
       endpoints.append(Endpoint(isSecure: !directory.isInsecure(node.node), host: host, port: address.port))
     }
     var configuration = ClientConfiguration(endpoints: endpoints, authority: directory.nodeAuthority)
-    configuration.verifiesHosts = false
+    configuration.expectation = .anyNode
     return try Cluster(configuration)
   }
 
