@@ -61,6 +61,34 @@ struct NodeProcess {
     return pid
   }
 
+  /// Runs `filestored --check`, and throws a usage error with its output if the node could not start.
+  func checkStart(of node: String, program: String) throws(CommandError) {
+    var ends: [Int32] = [0, 0]
+    guard pipe(&ends) == 0 else { throw .failed("cannot check \(node): \(String(cString: strerror(errno)))") }
+    let errors = FileHandle(fileDescriptor: ends[0], closeOnDealloc: true)
+    var actions = posix_spawn_file_actions_t()
+    var attributes = posix_spawnattr_t()
+    posix_spawn_file_actions_init(&actions)
+    posix_spawnattr_init(&attributes)
+    let pid: Int32
+    do {
+      defer {
+        close(ends[1])
+        posix_spawn_file_actions_destroy(&actions)
+        posix_spawnattr_destroy(&attributes)
+      }
+      posix_spawn_file_actions_addopen(&actions, 1, "/dev/null", O_WRONLY, 0)
+      posix_spawn_file_actions_adddup2(&actions, ends[1], 2)
+      pid = try spawn(program, ["filestored", "--check", "--config", configuration], &actions, &attributes)
+    }
+    let output = String(decoding: errors.readDataToEndOfFile(), as: UTF8.self)
+    var status: Int32 = 0
+    guard waitpid(pid, &status, 0) != pid || status != 0 else { return }
+    throw .usage(
+      "\(node) could not start again, so no node was restarted",
+      next: output.trimmingCharacters(in: .whitespacesAndNewlines))
+  }
+
   /// Prevents the node from inheriting this command's descriptors, such as a pipe that the caller reads until EOF.
   private func setCloseOnExec() {
     for name in (try? FileManager.default.contentsOfDirectory(atPath: "/proc/self/fd")) ?? [] {

@@ -43,6 +43,7 @@ struct Restart: ParsableCommand {
     var all: [StartedNode] = []
     let chosen = try directory.nodes(nodes)
     for node in chosen { try directory.checkIsUnmanaged(node, toDo: "restart") }
+    for node in chosen { try directory.process(of: node).checkStart(of: node, program: NodeStarter.program()) }
     // Stopping a running node while another one is still down could cost the cluster its quorum.
     let stopped = chosen.filter { directory.process(of: $0).running() == nil }
     if stopped.isEmpty, !Restart.toleratesFailure(directory) {
