@@ -26,7 +26,7 @@ struct Fscluster: ParsableCommand {
       """,
     version: NodeSettings.release,
     subcommands: [
-      Init.self, Start.self, Stop.self, Restart.self, Status.self, Ready.self, Token.self,
+      Init.self, Start.self, Stop.self, Restart.self, Status.self, Ready.self, Token.self, Certs.self,
       TablesCommand.self, GetCommand.self, PutCommand.self, DeleteCommand.self, ScanCommand.self, Import.self,
       Export.self, Snapshots.self, Leader.self, Shards.self, Split.self, Merge.self, Move.self, Drain.self, Jobs.self,
       MembersCommand.self, Join.self, Remove.self, Replace.self, Recover.self, Inspect.self, Verify.self, Dump.self,

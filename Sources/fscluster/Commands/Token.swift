@@ -97,9 +97,13 @@ extension ClusterDirectory {
   {
     var claims = TokenClaims(user: user, cluster: file.id, expires: UInt64(Date().timeIntervalSince1970) + seconds)
     if isForJoining {
-      guard let authority = try? String(contentsOfFile: nodeAuthority, encoding: .utf8),
-        (1...1024).contains(authority.utf8.count)
-      else { throw .usage("\(nodeAuthority) is unreadable or contains more than one certificate") }
+      // The limit keeps the token below `TokenVerifier.tokenBytesMax`.
+      guard let bytes = try? Certificate.all(in: .file(nodeAuthority)).flatMap(\.pem), bytes.count <= 4800 else {
+        throw .usage(
+          "\(nodeAuthority) is unreadable or too large for a join token",
+          next: "Remove the certificates that are not needed, or join with --directory.")
+      }
+      let authority = String(decoding: bytes, as: UTF8.self)
       (claims.joinAuthority, claims.joinHost) = (authority, host)
     }
     do throws(TLSError) {

@@ -185,9 +185,10 @@ struct TokenJoiner {
 
   private func fill(_ node: NodeID, _ joinStatus: JoinStatus, _ cluster: Cluster) throws(CommandError) {
     struct Certificates: Decodable {
-      var certificate, clientsAuthority: String
+      var certificate, nodesAuthority, clientsAuthority: String
       enum CodingKeys: String, CodingKey {
         case certificate
+        case nodesAuthority = "nodes_authority"
         case clientsAuthority = "clients_authority"
       }
     }
@@ -204,7 +205,8 @@ struct TokenJoiner {
     try disk {
       for (name, text) in [
         ("making/node.pem", certificates.certificate), ("making/config.yaml", settings.yaml),
-        ("ca/clients.pem", certificates.clientsAuthority), ("cluster.yaml", file.yaml),
+        ("ca/nodes.pem", certificates.nodesAuthority), ("ca/clients.pem", certificates.clientsAuthority),
+        ("cluster.yaml", file.yaml),
       ] { try FileSystem.replace("\(path)/\(name)", with: Array(text.utf8), mode: 0o644) }
       try FileSystem.rename(making, to: "\(path)/\(node)")
       try FileSystem.synchronizeDirectory(path)

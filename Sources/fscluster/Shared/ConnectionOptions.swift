@@ -160,7 +160,8 @@ struct Cluster {
   private static func advice(_ error: ClientError) -> String {
     switch error {
     case .untrusted:
-      "Check that --ca (or FS_CA) is the cluster's ca/nodes.pem, and that the cluster issued --certificate."
+      "Check that --ca (or FS_CA) is the cluster's ca/nodes.pem, and that the cluster issued --certificate. "
+        + "`fscluster certs status` shows expired certificates."
     default: "Check that the cluster is running. See `fscluster status` and the node logs."
     }
   }
