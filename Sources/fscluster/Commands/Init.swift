@@ -27,6 +27,11 @@ struct Init: ParsableCommand {
     name: .customLong("node"),
     help: ArgumentHelp("HOST:PORT of a node. Repeat for n1, n2, …", valueName: "address"))
   var addresses: [String] = []
+  @Option(
+    name: .customLong("host"),
+    help: ArgumentHelp(
+      "An extra name for every node's certificate, such as a load balancer's. Repeat for more.", valueName: "name"))
+  var hosts: [String] = []
   @Flag(help: "Disable TLS. Only for tests on loopback addresses.") var insecure = false
   @Flag(help: "Print the result as JSON.") var json = false
 
@@ -39,13 +44,14 @@ struct Init: ParsableCommand {
 
   func validate() throws {
     if place != nil, directory != nil { throw ValidationError("Specify the directory only once.") }
+    try HostOptions.check(hosts)
   }
 
   func run() throws(CommandError) {
     let directory = place ?? directory ?? ClusterEnvironment().directory ?? ClusterDirectory.standard
     let plan = try ClusterPlan(
       name: name, addresses: addresses.isEmpty ? ClusterPlan.defaultAddresses : addresses, insecure: insecure)
-    let maker = ClusterMaker(plan: plan, path: URL(fileURLWithPath: directory).path)
+    let maker = ClusterMaker(plan: plan, path: URL(fileURLWithPath: directory).path, hosts: hosts)
     try maker.make()
     if let warning = plan.warning { Console.note("fscluster: warning: \(warning)") }
     if json {
@@ -114,9 +120,12 @@ struct ClusterPlan {
 struct ClusterMaker {
   let plan: ClusterPlan
   let path: String
+  /// Extra names for every node's certificate.
+  let hosts: [String]
   private var stagingPath: String { path + ".making" }
 
-  init(plan: ClusterPlan, path: String) {
+  init(plan: ClusterPlan, path: String, hosts: [String] = []) {
+    self.hosts = hosts
     self.plan = plan
     self.path = path
   }
@@ -158,7 +167,7 @@ struct ClusterMaker {
       for (index, address) in plan.addresses.enumerated() {
         let node = NodeID(UInt32(index + 1))
         guard mkdir(stagingPath + "/\(node)", 0o700) == 0 else { throw TLSError("\(node)", "mkdir failed") }
-        try nodes.issueNode(cluster: plan.file.id, id: node, hosts: [address.host]).write(
+        try nodes.issueNode(cluster: plan.file.id, id: node, hosts: [address.host] + hosts).write(
           certificateFile: stagingPath + "/\(node)/node.pem", keyFile: stagingPath + "/\(node)/node.key")
       }
     } catch { throw .failed("cannot create the certificates: \(error)") }
