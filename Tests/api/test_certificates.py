@@ -213,7 +213,10 @@ class CertificateRenewal(CertificateTest):
             context.wrap_socket(socket.create_connection(("127.0.0.1", cluster.ports[1])), server_hostname="10.1.2.3")
         cluster.wait(lambda: "certificate" not in cluster.problems(), "the warning ends")
 
-    def test_host_names_are_validated(self):
+    def test_host_names_can_be_given_at_creation(self):
+        made = self.scratch / "named"
+        self.fscluster("init", "--node", "127.0.0.1:1", "--host", "lb.example.com", directory=made)
+        self.assertIn(b"DNS:lb.example.com", openssl("x509", "-in", made / "n1/node.pem", "-noout", "-ext", "subjectAltName"))
         self.assertIn("Omit the port", self.fscluster("certs", "renew", "--host", "lb:7101", code=2).stderr)
 
     @only_with_full
@@ -234,6 +237,10 @@ class CertificateRenewal(CertificateTest):
         cluster.start(3)
         cluster.wait_ready()
         self.assertEqual(self.certs("status")["problems"], [])
+        remote = subprocess.check_output(
+            [FSCLUSTER, "certs", "status", "--endpoints", cluster.url(3, ""), "--ca", self.root / "ca/nodes.pem", "--token", cluster.token],
+            text=True)
+        self.assertRegex(remote, r"node-ca +valid .*\nclient-ca +valid .*\nn3 +valid ")
 
         other = Machines()
         self.addCleanup(other.destroy, keep=False)
@@ -484,6 +491,18 @@ class CertificateRotation(CertificateTest):
             return [one["state"] for one in cluster.call("GET", "/v1/nodes").json["nodes"]]
 
         cluster.wait(lambda: states() == ["up", "up", "down"], "only n3 is excluded, and the token is still valid")
+
+    def test_expired_cas_are_replaced_offline(self):
+        for kind in ("nodes", "clients"):
+            bundle = self.root / f"ca/{kind}.pem"
+            bundle.write_bytes(openssl("x509", "-in", bundle, "-key", bundle.with_suffix(".key"), "-days", 0))
+        self.cluster.wait(lambda: "has expired" in self.check(1), "the CAs have expired")
+        self.assertEqual(len(self.certs("status", "--offline", code=3)["problems"]), 2)
+        self.assertIn("rotate-ca --offline", self.fscluster("certs", "renew", code=2).stderr)
+        for step in ([], ["--switch"], ["--finish"]):
+            self.certs("rotate-ca", "--offline", *step)
+        self.start()
+        self.assertEqual(self.certs("status")["problems"], [])
 
     def test_a_directory_without_nodes_is_rotated_offline(self):
         for node in (1, 2, 3):
