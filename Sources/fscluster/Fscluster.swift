@@ -30,7 +30,7 @@ struct Fscluster: ParsableCommand {
       TablesCommand.self, GetCommand.self, PutCommand.self, DeleteCommand.self, ScanCommand.self, Import.self,
       Export.self, Snapshots.self, Leader.self, Shards.self, Split.self, Merge.self, Move.self, Drain.self, Jobs.self,
       MembersCommand.self, Join.self, Remove.self, Replace.self, Recover.self, Inspect.self, Verify.self, Dump.self,
-      Keys.self, CompletionCommand.self,
+      Keys.self, Kubernetes.self, CompletionCommand.self,
     ])
 
   static func main() {

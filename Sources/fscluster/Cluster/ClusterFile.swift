@@ -32,7 +32,7 @@ struct ClusterFile: Equatable, Codable {
       # A FileStore cluster with nodes on this machine. Created by `fscluster init` and read by the other commands.
       name: "\(name)"
       id: "\(id)"
-      nodes:
+      nodes:\(nodes.isEmpty ? " {}" : "")
 
       """
     for node in nodeNames { text += "  \(node): \"\(nodes[node] ?? "")\"\n" }

@@ -39,7 +39,8 @@ struct DataFormat {
   /// Returns a random incarnation. It is never 0, which means "none".
   static func freshIncarnation() -> Incarnation { Incarnation(Entropy.number() | 1) }
 
-  private static func write(
+  /// Formats the data directory of one node at `path`, which must not exist.
+  static func write(
     _ member: Member, of cluster: ClusterFile, initialVoters: Configuration, to path: String
   ) throws(CommandError) {
     let identity = StoreIdentity(
