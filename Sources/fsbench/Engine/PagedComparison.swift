@@ -1,3 +1,5 @@
+import FSRing
+
 /// Compares engines that have a quarter of their rows in memory: first the store against the raw device (fio on the
 /// same file), then RocksDB and LMDB with the same rows.
 struct PagedComparison {
@@ -31,7 +33,7 @@ struct PagedComparison {
 
   /// Whether a control group enforces the memory limit. LMDB reads through the page cache, so only the kernel can limit
   /// its memory.
-  private var isLimited: Bool { MemoryLimit.current().map { $0 <= memory.value } ?? false }
+  private var isLimited: Bool { MemoryLimit.current.controlGroup.map { $0 <= memory.value } ?? false }
 
   mutating func run(rounds: Int) throws(BenchError) {
     let (fio, rocks, lightning) = (try Fio(), try RocksDBLibrary(), try LMDBLibrary())
