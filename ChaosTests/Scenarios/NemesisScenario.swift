@@ -13,7 +13,7 @@ import Foundation
 struct NemesisScenario {
   static let name = "nemesis"
   /// With little page memory, nodes preallocate little space and soon notice a full disk.
-  static let settings = FaultAPI.settings + ["memory: 64MiB"]
+  static let settings = FaultAPI.settings + ["memory: 192MiB"]
   /// The longest gap between the witness's writes, in seconds. It covers the three-second timeout of a silent link plus
   /// an election.
   static let gapMax = 5.0

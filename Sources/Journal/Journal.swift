@@ -327,7 +327,8 @@ extension Journal {
   }
 
   /// The free space below which no entries are accepted. The rest is for terms, votes and records that free a segment.
-  private var writableBytesMin: UInt64 { settings.logBytesMax / 64 }
+  /// It must stay well below the preallocated segments, which are all the space there is on a full disk.
+  private var writableBytesMin: UInt64 { min(settings.logBytesMax / 64, max(settings.segmentBytes / 4, 1 << 20)) }
   package var hasSpaceForEntries: Bool { !isStuck && writableBytes >= writableBytesMin }
   /// Whether there is space for commands that free space. Client writes are rejected earlier (`shortage`).
   package var acceptsDeletes: Bool { canAppend && !isStuck && hasSpaceForDeletes }

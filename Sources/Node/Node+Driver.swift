@@ -222,8 +222,6 @@ extension Node {
     replicaSet.readySet.withSnapshotWork.contains { $0.receiving.incoming.map { $0.entries > 0 } ?? false }
   }
 
-  /// The current number of entries in the page table.
-  package var pageTableEntries: Int { lane.store.tablePages }
   /// The additional page memory that the next checkpoint may need, in bytes.
   package var bytesToCopy: Int { lane.store.framesToCopy * Store.pageBytes }
 }

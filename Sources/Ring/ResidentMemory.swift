@@ -41,6 +41,8 @@ package final class ResidentMemory: @unchecked Sendable {
   private let slowClearing: Nanoseconds
   /// The offset beyond which nothing is prefaulted.
   private let clearedMax: Int
+  /// Nothing is prefaulted until this many bytes are allocated.
+  private let idleBytes: Int
   private var handedOut = 0
   private var prefaultedEnd = 0
   /// The offset up to which `expect` has announced that memory will be needed.
@@ -66,13 +68,15 @@ package final class ResidentMemory: @unchecked Sendable {
 
   /// Reserves `byteCount` bytes, of which the last `spareBytes` are rarely used. Only the creating thread may use the
   /// object. A huge page counts as slow if zeroing it takes `slowClearing`; readily available memory takes a tenth of
-  /// the default.
+  /// the default. Prefaulting starts after the first `idleBytes`, so that an idle process stays small.
   package init(
-    byteCount: Int, spareBytes: Int = 0, node: Int = MemoryNodes.current, slowClearing: Nanoseconds = .milliseconds(1)
+    byteCount: Int, spareBytes: Int = 0, idleBytes: Int = 0, node: Int = MemoryNodes.current,
+    slowClearing: Nanoseconds = .milliseconds(1)
   ) {
     precondition(byteCount > spareBytes && spareBytes >= 0, "the reserved size exceeds the spare bytes")
     self.byteCount = byteCount
     clearedMax = byteCount - spareBytes
+    self.idleBytes = idleBytes
     self.slowClearing = slowClearing
     wholeBytes = Self.wholePages(byteCount)
     mappedBytes = wholeBytes + Self.hugePageBytes
@@ -110,7 +114,7 @@ package final class ResidentMemory: @unchecked Sendable {
   }
 
   private func prefaultAhead(of count: Int = 0) {
-    prefault(to: handedOut + count + Self.bytesAhead)
+    if handedOut + count >= idleBytes { prefault(to: handedOut + count + Self.bytesAhead) }
   }
 
   private static func wholePages(_ bytes: Int) -> Int { (bytes + hugePageBytes - 1) / hugePageBytes * hugePageBytes }

@@ -17,6 +17,7 @@
 // - Configuration/: settings from the file, the environment and flags. Errors include their location.
 // - Boot/: startup, including io_uring, the data directory, recovery and certificates.
 // - Certificates/: the TLS contexts and the token verifier, reloading, and expiry warnings.
+// - Memory/: the division of the memory budget, and the measurement that enforces it.
 // - Files/: the log segments and the page file.
 // - Connections/: accepted connections, authentication, requests and row streams.
 // - Admission/: admission control, which shares memory and turns fairly between connections.
@@ -85,7 +86,7 @@ package final class Server {
   /// higher one reduces throughput (`fsbench tables`).
   private static let turnReplicasMax = 144
   let startedAt: Instant
-  private(set) var memoryBudget: MemoryBudget
+  private(set) var memoryMonitor: MemoryMonitor
   private var nextMeasurement = Instant.zero
   private var idleDetector = IdleDetector()
   var turns: UInt64 = 0
@@ -112,7 +113,7 @@ package final class Server {
 
   init(_ parts: ServerParts) {
     configuration = parts.configuration
-    memoryBudget = MemoryBudget(parts.configuration)
+    memoryMonitor = MemoryMonitor(MemoryBudget(parts.configuration))
     ring = parts.ring
     log = parts.log
     node = parts.node
@@ -188,6 +189,7 @@ package final class Server {
     if now >= publisher.nextDeadline { publisher.tick(now) }
     clients.sweep()
     if node.isOnlyCatchingUp != memory.isInBackground { memory.isInBackground.toggle() }
+    monitorMemory()
     if now >= nextMeasurement { measureResources() }
     if let reloaded = certificates.takeReloaded() { adopt(reloaded) }
     if let serviceManager, now >= serviceManager.nextDeadline { serviceManager.tick(at: now) }
@@ -215,15 +217,24 @@ package final class Server {
     clients.flush()
   }
 
+  /// For tests that run several servers in one process, whose size then says nothing about any one of them.
+  package func ignoreMemoryUse() { memoryMonitor.isEnforced = false }
+
+  private func monitorMemory() {
+    let traffic = clients.counters.bytesReceived &+ clients.counters.bytesSent
+    guard memoryMonitor.isDue(at: now, traffic: traffic) else { return }
+    memoryMonitor.update(at: now, traffic: traffic, measure: ProcessUsage.residentBytes, trim: Allocator.trim)
+    clients.admission.isMemoryLow = memoryMonitor.isLow
+  }
+
   /// Reports memory and disk usage, and the problems that only the server sees, to the node. Runs once a second.
   private func measureResources() {
     nextMeasurement = now + .seconds(1)
-    let budget = memoryBudget.bytes(pages: node.pageTableEntries)
-    step(.memoryMeasured(MemoryStatus(resident: ProcessUsage.residentBytes(), budget: budget)))
+    step(.memoryMeasured(MemoryStatus(resident: memoryMonitor.resident, budget: memoryMonitor.budget.total)))
     if let free = try? FileSystem.freeBytes(directory.path) { step(.fileSystemMeasured(freeBytes: free)) }
     certificates.check()
     observeHealth()
-    step(.problemsObserved(certificates.problems + links.problems + limitMonitor.problems))
+    step(.problemsObserved(certificates.problems + links.problems + limitMonitor.problems + memoryMonitor.problems))
     memory.expect(node.bytesToCopy)
     let counts = node.statistics
     let work =
@@ -262,7 +273,6 @@ package final class Server {
     links.follow(node, now)
     publisher.check(at: now)
     arrivals.follow(peers, clients)
-    memoryBudget.peers = UInt64(peers.count)
     clients.responder.addresses = directory.addresses.map { ("\($0.node)", "\(configuration.scheme)://\($0.address)") }
     guard directory.isSelfRemoved, !hasLoggedRemoval else { return }
     hasLoggedRemoval = true

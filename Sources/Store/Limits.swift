@@ -22,8 +22,6 @@ package struct StoreLimits: Sendable {
   package var framesMax: Int
   /// The maximum number of extra frames for a batch that does not fit even when few pages are waiting to be written.
   package static let framesBeyondMax = 8192
-  /// The number of frames allocated when the store is opened. The rest are allocated on demand.
-  package var framesAtStart = 0
   /// The maximum size of the file, in pages.
   package var pagesMax: UInt32
   /// The number of pages by which the file grows at a time.

@@ -13,6 +13,8 @@ struct StoreState {
   var isBatchOpen = false
   /// Whether batches may exceed the frame limit. See `allowLargeBatch`.
   var allowsLargeBatch = false
+  /// The frames that those batches need so far, with some to spare. The cache grows to this size before it evicts.
+  var largeBatchFrames = 0
   var pinnedCount = 0
   var reservedCount = 0
   var retainedRound: UInt64 = 0

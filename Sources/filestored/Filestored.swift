@@ -32,7 +32,7 @@ struct Filestored: ParsableCommand {
   @Option(help: "Number of threads.") var cores: String?
   @Option(help: "Number of lanes in the data directory.") var lanes: String?
   @Option(help: "Pin threads to cores: on or off.") var pin: String?
-  @Option(help: "Size of the page cache, such as 256MiB.") var memory: String?
+  @Option(help: "Memory budget of the whole process, such as 4GiB.") var memory: String?
   @Option(help: "Maximum number of client connections.") var connections: String?
   @Option(help: "Serve reads under the leader lease: on or off.") var leases: String?
   @Option(help: "How long the event loop polls before sleeping under load, such as 200us, or off.")

@@ -10,7 +10,7 @@ import Testing
     let cluster = try TestCluster(nodes: 1)
     defer { cluster.destroy() }
     // With a small cache, a few large rows dirty enough pages to trigger a checkpoint.
-    try cluster.start(1, changes: [(.memory, "64MiB")])
+    try cluster.start(1, changes: [(.memory, "192MiB")])
     let client = try cluster.client()
     try #require(client.waitUntilReady(1), "\(cluster.node(1).lines)")
     #expect(try client.metric("filestore_checkpoint_begun_uptime_seconds") == 0)

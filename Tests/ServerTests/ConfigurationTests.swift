@@ -1,4 +1,5 @@
 import FSPrimitives
+import FSRing
 import Testing
 
 @testable import FSServer
@@ -38,7 +39,7 @@ private func lines(_ yaml: String, environment: [(String, String)] = []) -> [Str
     #expect(settings.data == "/etc/fs/n1/data")
     #expect(settings.ca == "/etc/fs/n1/../ca")
     #expect(settings.peers.map(\.node) == [NodeID(1), NodeID(2), NodeID(3)])
-    #expect(settings.memory == 256 << 20)
+    #expect(settings.memory == MemoryBudget.defaultTotal(.current))
     #expect(settings.leases && !settings.insecure && settings.log == .init(level: .info, file: nil))
   }
 
@@ -113,11 +114,9 @@ private func lines(_ yaml: String, environment: [(String, String)] = []) -> [Str
   }
 
   @Test func aDiskLimitHasToHoldLogMemoryAndReserves() throws {
-    for (line, least) in [("memory: 64MiB\ndisk-limit: 255MiB", "256MiB"), ("disk-limit: 447MiB", "448MiB")] {
-      let found = lines(good + "\n" + line)
-      #expect(found.count == 1 && found[0].contains("at least \(least)"), "\(line): \(found)")
-      #expect(lines(good + "\n" + line.replacing(/\d+MiB$/, with: least)).isEmpty)
-    }
+    let found = lines(good + "\ndisk-limit: 255MiB")
+    #expect(found.count == 1 && found[0].contains("at least 256MiB"), "\(found)")
+    #expect(lines(good + "\nmemory: 8GiB\ndisk-limit: 256MiB").isEmpty)
     #expect(lines(good + "\ndisk-limit: much").first?.contains("256MiB") == true)
     var raw = RawSettings()
     try raw.readYAML(good + "\ndisk-limit: 50GiB", path: "c.yaml")
@@ -132,7 +131,7 @@ private func lines(_ yaml: String, environment: [(String, String)] = []) -> [Str
       let budget = DiskBudget(limit: limit)
       let pages = UInt64(budget.pages) * 16_384
       #expect(budget.logBytesMax + budget.segmentBytes + pages <= limit)
-      #expect(budget.logBytesMax <= limit / 4 && budget.segmentBytes >= 4 << 20 && budget.segmentBytes <= 64 << 20)
+      #expect(budget.logBytesMax <= limit / 4 && budget.segmentBytes >= 4 << 20 && budget.segmentBytes <= 8 << 20)
       #expect(pages >= limit * 2 / 3 || budget.pages == 64 << 20)
     }
   }

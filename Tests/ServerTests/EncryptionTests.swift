@@ -29,7 +29,7 @@ import Testing
     chmod(keyFile, mode)
   }
 
-  private var encrypted: [(Setting, String)] { [(.encryptionKeyFile, keyFile), (.memory, "64MiB")] }
+  private var encrypted: [(Setting, String)] { [(.encryptionKeyFile, keyFile), (.memory, "192MiB")] }
 
   private func table(_ data: String) throws -> KeyTable {
     try KeyTable(decoding: FileSystem.read(cluster.path(1, data + "/keys")))
@@ -99,7 +99,7 @@ import Testing
   /// works.
   @Test(arguments: [false, true]) func theDataDirectoryContainsNoPlaintextRows(isEncrypted: Bool) throws {
     defer { cluster.destroy() }
-    try cluster.start(1, changes: isEncrypted ? encrypted : [(.memory, "64MiB")])
+    try cluster.start(1, changes: isEncrypted ? encrypted : [(.memory, "192MiB")])
     let client = try ready()
     try makeTable(client)
     let words = ["zanzibarkey", "quixoticvalue", "flabbergasting"]
@@ -190,7 +190,7 @@ import Testing
   /// Encrypts a plaintext directory, rotates its keys during writes, and then turns encryption off.
   @Test func encryptionIsEnabledRotatedAndDisabled() throws {
     defer { cluster.destroy() }
-    try cluster.start(1, changes: [(.memory, "64MiB")])
+    try cluster.start(1, changes: [(.memory, "192MiB")])
     var client = try ready()
     try makeTable(client)
     try put(client, "plain", "zero")

@@ -43,7 +43,7 @@ private final class Faults: FaultLayer, Sendable {
   private func startedNode(_ faults: Faults) throws -> (TestCluster, TestClient) {
     let cluster = try TestCluster(nodes: 1)
     // With a small cache, a few large rows trigger a checkpoint.
-    try cluster.start(1, changes: [(.memory, "64MiB")]) { $0.ring.faults = faults }
+    try cluster.start(1, changes: [(.memory, "192MiB")]) { $0.ring.faults = faults }
     let client = try cluster.client()
     try #require(client.waitUntilReady(1), "\(cluster.node(1).lines)")
     let table =

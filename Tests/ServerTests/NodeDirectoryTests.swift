@@ -54,10 +54,10 @@ import Testing
     init() throws {
       cluster = try TestCluster(nodes: 3)
       let two = "n1=127.0.0.1:\(cluster.ports[0]),n2=127.0.0.1:\(cluster.ports[1])"
-      let changes: [(Setting, String)] = [(.memory, "64MiB"), (.peers, two)]
+      let changes: [(Setting, String)] = [(.memory, "192MiB"), (.peers, two)]
       try cluster.start(1, changes: changes) { [mailbox] in mailbox.attach(to: $0) }
       try cluster.start(2, changes: changes)
-      try cluster.start(3, changes: [(.memory, "64MiB")])
+      try cluster.start(3, changes: [(.memory, "192MiB")])
       client = try cluster.client()
       try #require(client.waitUntilReady(1, 2), "\(cluster.node(1).lines)")
     }
@@ -139,7 +139,7 @@ import Testing
     try #require(world.client.waitUntilReady(3))
     #expect(world.cluster.node(2).stop() == .success(0))
     let two = "n1=127.0.0.1:\(world.cluster.ports[0]),n2=127.0.0.1:\(world.cluster.ports[1])"
-    try world.cluster.restart(2, changes: [(.memory, "64MiB"), (.peers, two)])
+    try world.cluster.restart(2, changes: [(.memory, "192MiB"), (.peers, two)])
     try #require(world.client.waitUntilReady(2))
     #expect(try waitUntil { try world.isOpen(3, from: 2) == true })
   }
@@ -148,7 +148,7 @@ import Testing
     let cluster = try TestCluster(nodes: 1)
     defer { cluster.destroy() }
     let mailbox = Mailbox()
-    try cluster.start(1, changes: [(.memory, "64MiB")]) { mailbox.attach(to: $0) }
+    try cluster.start(1, changes: [(.memory, "192MiB")]) { mailbox.attach(to: $0) }
     let client = try cluster.client()
     try #require(client.waitUntilReady(1))
     let record = NodeRecord(
@@ -165,7 +165,7 @@ import Testing
     #expect(try client.send(.get, "/readyz").status == 200)
     // The node logs its removal again after a restart.
     #expect(cluster.node(1).stop() == .success(0))
-    try cluster.restart(1, changes: [(.memory, "64MiB")])
+    try cluster.restart(1, changes: [(.memory, "192MiB")])
     try #require(try cluster.client().waitUntilReady(1))
     #expect(cluster.node(1).lines.components(separatedBy: text).count == 3)
   }

@@ -13,7 +13,7 @@ import Testing
 
   init() throws {
     cluster = try TestCluster(nodes: 1)
-    settings = [(.memory, "64MiB"), (.scrubEvery, "1s")]
+    settings = [(.memory, "192MiB"), (.scrubEvery, "1s")]
   }
 
   private func started(_ more: [(Setting, String)] = []) throws -> TestClient {

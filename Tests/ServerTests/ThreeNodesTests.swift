@@ -15,7 +15,7 @@ import Testing
 @Suite(.serialized) struct ThreeNodesTests {
   private func startedCluster(isInsecure: Bool = false) throws -> (TestCluster, TestClient) {
     let cluster = try TestCluster(nodes: 3, isInsecure: isInsecure)
-    try cluster.start(changes: [(.memory, "64MiB")])
+    try cluster.start(changes: [(.memory, "192MiB")])
     let client = try cluster.client()
     try #require(client.waitUntilReady(1, 2, 3), "\(cluster.node(1).lines)")
     let table =
@@ -182,8 +182,8 @@ import Testing
   @Test func aDivergedReplicaIsRepaired() throws {
     let cluster = try TestCluster(nodes: 3)
     defer { cluster.destroy() }
-    try cluster.start(1, 2, changes: [(.memory, "64MiB")])
-    try cluster.start(3, changes: [(.memory, "64MiB")]) { [self] in changeRow(of: $0) }
+    try cluster.start(1, 2, changes: [(.memory, "192MiB")])
+    try cluster.start(3, changes: [(.memory, "192MiB")]) { [self] in changeRow(of: $0) }
     let client = try cluster.client()
     try #require(client.waitUntilReady(1, 2, 3))
     let table = #"{"name":"t","columns":[{"name":"k","type":"text"},{"name":"v","type":"text"}],"primary_key":["k"]}"#

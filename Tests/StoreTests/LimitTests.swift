@@ -109,14 +109,41 @@ import Testing
     }
   }
 
-  @Test func framesArePreallocatedWithinTheLimit() throws {
+  @Test func framesAreAllocatedOnDemand() throws {
     var limits = defaultLimits()
-    (limits.framesMax, limits.framesAtStart) = (512, 300)
-    #expect(try Harness(limits: limits).store.statistics.frameBytes == 384 * pageBytes)
-    limits.framesAtStart = 4096
-    #expect(try Harness(limits: limits).store.statistics.frameBytes == 512 * pageBytes)
-    limits.framesAtStart = 0
+    limits.framesMax = 512
     #expect(try Harness(limits: limits).store.statistics.frameBytes < 256 * pageBytes)
+  }
+
+  /// Both batches reserve more frames than the cache has, but only the second one needs them.
+  @Test(arguments: [(writes: 60, framesMax: 320), (writes: 400, framesMax: 1400)])
+  func aLargeBatchGrowsTheCacheOnlyByWhatItPins(writes: Int, framesMax: Int) throws {
+    var limits = defaultLimits()
+    limits.framesMax = 320
+    let harness = try Harness(limits: limits)
+    try harness.create()
+    for row in 0..<6000 {
+      try harness.put(numbered(row), filled(4000, row))
+      if row % 100 == 99 { try harness.checkpoint() }
+    }
+    let keys = (0..<writes).map { numbered($0 * 15) }
+    func prepareAll() throws {
+      for key in keys {
+        try key.withUnsafeBytes { key in
+          try harness.prepare { () throws(PrepareFailure) in try harness.store.prepareWrite(shard, key, valueCount: 1) }
+        }
+      }
+    }
+    #expect(throws: PrepareFailure.outOfMemory) { try prepareAll() }
+    harness.store.endWrite()
+    #expect(harness.store.allowLargeBatch())
+    try prepareAll()
+    for key in keys {
+      key.withUnsafeBytes { key in bytes("v").withUnsafeBytes { harness.store.put(shard, key, $0) } }
+    }
+    harness.store.endWrite()
+    #expect(try harness.rows().count == 6000)
+    #expect(harness.store.statistics.frameBytes <= framesMax * pageBytes)
   }
 
   /// Returns false if the store is out of frames.

@@ -52,6 +52,7 @@ package final class RunningNode: Sendable {
       let server = try Boot.start(configuration, log: logger, limits: limits)
       let keeper = ServerKeeper(server: server)
       RunningNode.stopped.withLock { $0.append(keeper) }
+      server.ignoreMemoryUse()
       prepare(server)
       state.withLock { $0.isStarted = true }
       return .success(try server.run())

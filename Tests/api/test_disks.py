@@ -234,7 +234,7 @@ class B4_DiskLimit(Full, unittest.TestCase):
         cluster.settings = {node: dict(SOON) for node in NODES}
         self.addCleanup(cluster.destroy, keep=bool(os.environ.get("FS_KEEP")))
         for node in limited:
-            cluster.settings[node].update({"FILESTORED_DISK_LIMIT": "256MiB", "FILESTORED_MEMORY": "64MiB"})
+            cluster.settings[node].update({"FILESTORED_DISK_LIMIT": "256MiB"})
         cluster.start()
         cluster.wait_ready()
         self.assertEqual(cluster.call("POST", "/v1/tables", TABLE).status, 201)
@@ -287,8 +287,8 @@ class B4_DiskLimit(Full, unittest.TestCase):
     def test_a_limit_that_is_too_small_is_rejected(self):
         cluster = self.make([])
         cluster.stop(1)
-        cluster.settings[1] = {"FILESTORED_DISK_LIMIT": "400MiB"}
+        cluster.settings[1] = {"FILESTORED_DISK_LIMIT": "200MiB"}
         cluster.start(1)
         self.assertEqual(cluster.processes.pop(1).wait(timeout=10), 2)
         with open(f"{cluster.path}/n1/out") as log:
-            self.assertIn("`disk-limit`: must be at least 448MiB when `memory` is 256MiB", log.read())
+            self.assertIn("`disk-limit`: must be at least 256MiB", log.read())

@@ -45,7 +45,7 @@ class StorageCase(unittest.TestCase):
 
 class D1_SplitMergeKill(StorageCase):
     # A small limit makes log segments small, so that they are recycled many times.
-    settings = {"FILESTORED_MEMORY": "64MiB", "FILESTORED_DISK_LIMIT": "256MiB"}
+    settings = {"FILESTORED_DISK_LIMIT": "256MiB"}
 
     def repeat(self, step):
         """Calls `step` in a thread until the test ends. Returns a list that grows by one for each success."""

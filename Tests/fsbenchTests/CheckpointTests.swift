@@ -153,7 +153,7 @@ private func at(_ milliseconds: UInt64) -> Instant { .zero + .milliseconds(milli
   private func withNode(_ body: (TestCluster, [String]) throws -> Void) throws {
     let cluster = try TestCluster(nodes: 1)
     defer { cluster.destroy() }
-    try cluster.start(1, changes: [(.memory, "64MiB")])
+    try cluster.start(1, changes: [(.memory, "192MiB")])
     try #require(try cluster.client().waitUntilReady(1), "\(cluster.node(1).lines)")
     let file = cluster.directory + "/token"
     try cluster.token().write(toFile: file, atomically: true, encoding: .utf8)

@@ -45,7 +45,7 @@ final class LocalCluster {
     for name in names {
       var raw = RawSettings()
       try raw.readFile("\(directory)/\(name)/config.yaml")
-      raw.readFlag(.memory, "64MiB")
+      raw.readFlag(.memory, "192MiB")
       nodes[name] = try RunningNode(Configuration(raw), log: "\(directory)/\(name)/log")
     }
     let client = try Cluster(ClusterDirectory(directory).clientConfiguration(identity: .none)).client

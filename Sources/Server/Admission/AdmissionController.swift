@@ -44,6 +44,8 @@ final class AdmissionController {
   }
 
   private let limits: AdmissionLimits
+  /// The limit of `bufferedBytes`, which is lower while memory is low.
+  private var bufferedBytesMax: Int
   private let connectionsMax: Int
   /// Indexed by connection slot.
   private var accounts: ContiguousArray<Account> = []
@@ -73,13 +75,19 @@ final class AdmissionController {
   init(limits: AdmissionLimits, connectionsMax: Int) {
     self.limits = limits
     self.connectionsMax = connectionsMax
+    bufferedBytesMax = limits.bufferedBytesMax
+  }
+
+  /// While the process is near its memory budget, large requests run one at a time and fewer responses are buffered.
+  var isMemoryLow = false {
+    didSet { bufferedBytesMax = limits.bufferedBytesMax / (isMemoryLow ? 4 : 1) }
   }
 
   /// The number of requests that wait in a queue.
   var queuedCount: Int { scanQueue.count + largeReadQueue.count }
 
   /// True if unread responses take so much memory that no scan or large read can start on any connection.
-  var isBufferFull: Bool { bufferedBytes + largeReadBytes >= limits.bufferedBytesMax / 4 * 3 }
+  var isBufferFull: Bool { bufferedBytes + largeReadBytes >= bufferedBytesMax / 4 * 3 }
 
   // MARK: - Connections
 
@@ -110,13 +118,19 @@ final class AdmissionController {
     guard limits.requests.admits(1, held: account.requests, used: requests, connectionsMax: connectionsMax) else {
       return reject(.requests, "too many requests are in progress")
     }
-    if bytes > limits.smallBytes,
-      !limits.requestBytes.admits(bytes, held: account.requestBytes, used: requestBytes, connectionsMax: connectionsMax)
-    {
-      return reject(.requestMemory, "too many large requests are in progress")
-    }
-    if kind.isRead, bufferedBytes > limits.bufferedBytesMax, account.bufferedBytes > 0 {
+    if bytes > limits.smallBytes, let problem = largeRequestRejection(bytes: bytes, account) { return problem }
+    if kind.isRead, bufferedBytes > bufferedBytesMax, account.bufferedBytes > 0 {
       return reject(.responseBuffer, "too many responses have not been read by their clients")
+    }
+    return nil
+  }
+
+  private func largeRequestRejection(bytes: Int, _ account: Account) -> Problem? {
+    guard
+      limits.requestBytes.admits(bytes, held: account.requestBytes, used: requestBytes, connectionsMax: connectionsMax)
+    else { return reject(.requestMemory, "too many large requests are in progress") }
+    guard !isMemoryLow || requestBytes == 0 || requestBytes + bytes <= limits.lowMemoryRequestBytes else {
+      return reject(.requestMemory, "memory is low, and other large requests are in progress")
     }
     return nil
   }
@@ -241,7 +255,7 @@ final class AdmissionController {
   private func canBuffer(slot: Int) -> Bool {
     let account = accounts[slot]
     guard account.bufferedBytes > limits.connectionBufferedBytesMax else { return !isBufferFull }
-    return !account.isSocketFull && bufferedBytes + largeReadBytes < limits.bufferedBytesMax / 2
+    return !account.isSocketFull && bufferedBytes + largeReadBytes < bufferedBytesMax / 2
   }
 
   private func canStartScan(slot: Int) -> Bool {

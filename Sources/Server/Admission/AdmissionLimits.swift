@@ -19,6 +19,8 @@ package struct AdmissionLimits: Sendable {
   package var requests = SharedLimit(soft: 8192, hard: 16_384)
   /// The total size of those requests that are not small.
   package var requestBytes = SharedLimit(soft: 32 << 20, hard: 96 << 20)
+  /// The same total while memory is low. A single request may exceed it.
+  package var lowMemoryRequestBytes = 1 << 20
   /// A request or a response up to this size is small: it never waits for large ones.
   package var smallBytes = 4 << 10
   /// Divided by the number of reads in progress, the response size that a get may have on its first attempt.

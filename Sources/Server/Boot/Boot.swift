@@ -79,7 +79,8 @@ package enum Boot {
       ])
     if let encryption { log.info("encryption", metadata: encryption.metadata) }
     let budget = MemoryBudget(configuration)
-    log.info("memory budget", metadata: budget.metadata(pages: node.pageTableEntries))
+    log.info("memory budget", metadata: budget.metadata)
+    warnIfOverLimit(budget, log)
     var edge = EdgeLimits()
     budget.apply(to: &edge)
     edge = limits ?? edge
@@ -94,8 +95,17 @@ package enum Boot {
       edge)
   }
 
+  private static func warnIfOverLimit(_ budget: MemoryBudget, _ log: Logger) {
+    let limit = MemoryLimit.current
+    let available = min(limit.machine, limit.controlGroup ?? .max)
+    guard budget.total > available / 8 * 7 else { return }
+    log.warning(
+      "`memory` is more than 7/8 of the available memory, so the kernel may kill the node under load",
+      metadata: ["memory": "\(budget.total)", "available": "\(available)"])
+  }
+
   /// File descriptors reserved for the log, the page file and peers. The node fails if it cannot open a log segment.
-  private static let reservedDescriptors = 160
+  private static let reservedDescriptors = 272
 
   private static func limitConnections(_ edge: inout EdgeLimits, _ log: Logger) {
     let limit = OpenFiles.raiseLimit()
@@ -171,14 +181,15 @@ package enum Boot {
     settings.limits.checkpointLogBytes = min(settings.limits.checkpointLogBytes, budget.logBytesMax / 4)
     settings.limits.logRetainedBytesMax = budget.logBytesMax / 2
     settings.limits.diskBytesMax = configuration.diskLimit
-    let frames = Int(configuration.memory) / Store.pageBytes
+    let frames = Int(memoryBudget.pages) / Store.pageBytes
     var limits = StoreLimits(framesMax: frames, pagesMax: budget.pages)
+    limits.growPages = DiskBudget.growPages
     let spareBytes = StoreLimits.framesBeyondMax * Store.pageBytes
+    let bufferBytes = PageFile.readsMax * Store.pageBytes + journalSettings.blockMemoryBytes
     let memory = ResidentMemory(
-      byteCount: (frames + PageFile.readsMax) * Store.pageBytes + journalSettings.blockMemoryBytes + spareBytes,
-      spareBytes: spareBytes)
+      byteCount: frames * Store.pageBytes + bufferBytes + spareBytes, spareBytes: spareBytes,
+      idleBytes: bufferBytes + (4 << 20))
     limits.memory = memory.forPages
-    limits.framesAtStart = Int(Configuration.memoryMin) / Store.pageBytes
     do throws(OpenError) {
       let node = try Node.open(
         settings, identity: found, start: start, files: directory, storeLimits: limits,

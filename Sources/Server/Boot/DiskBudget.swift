@@ -5,32 +5,33 @@ import FSStore
 
 /// Divides `disk-limit` between the log and the page file.
 ///
-/// The log gets at most a quarter, in 16 segments, plus one segment so that a node with a full log can start. Pages get
-/// the rest. Both shares are fixed at startup, so neither can take the space that the other needs to recover from a
-/// shortage.
+/// The log gets at most a quarter, in at least 16 segments, plus one segment so that a node with a full log can start.
+/// Pages get the rest. Both shares are fixed at startup, so neither can take the space that the other needs to recover
+/// from a shortage.
 struct DiskBudget: Equatable {
-  private static let segmentBytesRange: ClosedRange<UInt64> = 4 << 20...64 << 20
-  private static let segments: UInt64 = 16
+  static let minimumLimit: UInt64 = 256 << 20
+  /// The step by which a small page file grows. With the segment size, it determines the size of an empty node.
+  static let growPages: UInt32 = 256
+  private static let logBytesRange: ClosedRange<UInt64> = 64 << 20...1 << 30
+  private static let segmentBytesMax: UInt64 = 8 << 20
   /// The space needed in addition to the cached pages: the smallest log, and the reserves for writes, deletes and
   /// checkpoints.
   private static let overheadBytes: UInt64 = 192 << 20
 
-  var segmentBytes = Self.segmentBytesRange.upperBound
-  var pages: UInt32 = 64 << 20
+  private(set) var logBytesMax = Self.logBytesRange.upperBound
+  private(set) var pages: UInt32 = 64 << 20
+  /// The largest useful page cache. A checkpoint may write the whole cache next to the existing pages.
+  private(set) var cacheBytesMax = UInt64.max
 
   init(limit: UInt64?) {
     guard let limit else { return }
-    while segmentBytes > Self.segmentBytesRange.lowerBound, segmentBytes * 4 * Self.segments > limit {
-      segmentBytes /= 2
-    }
-    let log = segmentBytes * (Self.segments + 1)
-    pages = UInt32(min((limit - min(limit, log)) / UInt64(Store.pageBytes), UInt64(pages)))
+    precondition(limit >= Self.minimumLimit, "the configuration has validated disk-limit")
+    while logBytesMax > Self.logBytesRange.lowerBound, logBytesMax * 4 > limit { logBytesMax /= 2 }
+    pages = UInt32(min((limit - logBytesMax - segmentBytes) / UInt64(Store.pageBytes), UInt64(pages)))
+    cacheBytesMax = limit - Self.overheadBytes
   }
 
-  var logBytesMax: UInt64 { segmentBytes * Self.segments }
-
-  /// Returns the minimum `disk-limit`. A checkpoint may write the whole page cache next to the existing pages.
-  static func minimumLimit(memory: UInt64) -> UInt64 { memory + overheadBytes }
+  var segmentBytes: UInt64 { min(Self.segmentBytesMax, logBytesMax / 16) }
 
   var journal: JournalSettings {
     var settings = JournalSettings()

@@ -25,8 +25,8 @@ package struct Configuration: Sendable {
   package var cores = 1
   package var lanes = 1
   package var pin = false
-  /// The size of the page cache, in bytes.
-  package var memory: UInt64 = 256 << 20
+  /// The memory budget of the whole process, in bytes.
+  package var memory = MemoryBudget.minimum
   /// The maximum number of concurrent connections from clients and peers.
   package var connections = 1024
   package var leases = true
@@ -73,15 +73,15 @@ package struct Configuration: Sendable {
   package enum LogFormat: String, Sendable { case text, json }
 
   private static let required: [Setting] = [.cluster, .node, .data, .ca, .certificate, .key, .peers]
-  static let memoryMin: UInt64 = 64 << 20
   static let busyPollRange: ClosedRange<UInt64> = 1...1000
   static let catchUpRateRange: ClosedRange<UInt64> = 1 << 20...16 << 30
   static let deadAfterRange: ClosedRange<Nanoseconds> = .seconds(5) ... .seconds(168 * 3600)
   static let historyRetentionRange: ClosedRange<Nanoseconds> = .seconds(1) ... .seconds(168 * 3600)
   static let scrubEveryRange: ClosedRange<Nanoseconds> = .seconds(1) ... .seconds(8760 * 3600)
 
-  /// Validates everything that can be checked without opening a file, and reports all errors together.
-  package init(_ raw: RawSettings) throws(ConfigurationError) {
+  /// Validates everything that can be checked without opening a file, and reports all errors together. The
+  /// default of `memory` follows from `memoryLimit`.
+  package init(_ raw: RawSettings, memoryLimit: MemoryLimit = .current) throws(ConfigurationError) {
     var errors = raw.errors
     for setting in Setting.allCases {
       guard let given = raw[setting] else {
@@ -99,6 +99,8 @@ package struct Configuration: Sendable {
     }
     completeAddresses()
     if raw[.lanes] == nil { lanes = cores }
+    if raw[.memory] == nil { memory = MemoryBudget.defaultTotal(memoryLimit) }
+    if raw[.connections] == nil { connections = MemoryBudget.defaultConnections(total: memory) }
     if errors.isEmpty { errors += inconsistencies() }
     errors += unsupportedSettings()
     guard errors.isEmpty else { throw ConfigurationError(errors) }
@@ -196,7 +198,10 @@ extension Configuration {
 
   private func parseMemory(_ text: String) throws(ValueError) -> UInt64 {
     let bytes = try parseSize(text)
-    guard bytes >= Self.memoryMin else { throw ValueError("must be at least \(formatSize(Self.memoryMin))") }
+    guard bytes >= MemoryBudget.minimum else {
+      throw ValueError("must be at least \(formatSize(MemoryBudget.minimum)), because it covers the whole process")
+    }
+    guard bytes <= 16 << 40 else { throw ValueError("must be at most 16TiB") }
     return bytes
   }
 
@@ -303,7 +308,9 @@ extension Configuration {
     if !peers.contains(where: { $0.node == node }) {
       found.append("\(place(.peers)): this node, \(node), is not listed")
     }
-    if let limit = diskLimit, let message = tooSmall(limit) { found.append(message) }
+    if let diskLimit, diskLimit < DiskBudget.minimumLimit {
+      found.append("\(place(.diskLimit)): must be at least \(formatSize(DiskBudget.minimumLimit))")
+    }
     let own = listen == advertise ? [listen] : [listen, advertise]
     for address in insecure ? own + peers.map(\.address) : [] where !isLoopback(address) {
       found.append("\(place(.insecure)): plaintext is allowed only on loopback addresses, not on \(address)")
@@ -313,12 +320,6 @@ extension Configuration {
         "\(place(.advertise)): nodes and clients cannot connect to \(advertise); set it to a reachable HOST:PORT")
     }
     return found
-  }
-
-  private func tooSmall(_ limit: UInt64) -> String? {
-    let minimumLimit = DiskBudget.minimumLimit(memory: memory)
-    if limit >= minimumLimit { return nil }
-    return "\(place(.diskLimit)): must be at least \(formatSize(minimumLimit)) when `memory` is \(formatSize(memory))"
   }
 
   private func isLoopback(_ address: String) -> Bool {

@@ -224,11 +224,11 @@ extension Server {
   private func addProcess(_ page: inout Exposition) {
     let usage = ProcessUsage()
     page.gauge("process_resident_memory_bytes", "Resident memory size.", usage.residentBytes)
-    let budget = memoryBudget
-    page.gauge("memory_budget_bytes", "Memory budget of the process.", budget.bytes(pages: node.pageTableEntries))
+    let budget = memoryMonitor.budget
+    page.gauge("memory_budget_bytes", "Memory budget of the process.", budget.total)
     page.gauge(
       "memory_budget_part_bytes", "Memory budget by component.",
-      by: budget.parts(pages: node.pageTableEntries).map { ("part=\"\($0.name)\"", $0.bytes) })
+      by: budget.parts.map { ("part=\"\($0.name)\"", $0.bytes) })
     let heap = Allocator.usage
     page.gauge("heap_bytes", "Memory that the allocator holds, excluding the page cache.", heap.bytes)
     page.gauge("heap_free_bytes", "Unused memory that the allocator holds.", heap.freeBytes)

@@ -89,7 +89,6 @@ package struct FrameArenas {
   package init(_ limits: StoreLimits) {
     framesMax = limits.framesMax
     memory = limits.memory
-    while allocatedCount < min(limits.framesAtStart, framesMax) { grow() }
   }
 
   /// Returns a frame with arbitrary contents, or nil if all frames are in use.
@@ -144,12 +143,6 @@ package struct FrameArenas {
 extension Store {
   static func tableCapacity(for pageCount: UInt32) -> Int { max(1024, Int(pageCount).roundedUpToPowerOfTwo) }
 
-  /// Returns the number of page table entries for a file of `pages` pages.
-  package static func tablePages(for pages: UInt64) -> Int { max(1024, Int(pages).roundedUpToPowerOfTwo) }
-
-  /// The current number of page table entries.
-  package var tablePages: Int { tableCount }
-
   /// Grows the page table and the bitmaps to cover page `last`.
   func growTable(through last: Int) {
     guard last >= tableCount else { return }
@@ -179,7 +172,9 @@ extension Store {
   func takeFrame() -> UnsafeMutableRawPointer {
     if let frame = frames.pointee.take() { return frame }
     // Do not evict the pages that a large batch has loaded so far.
-    if state.pointee.allowsLargeBatch, let frame = frames.pointee.takeBeyond() { return frame }
+    if frames.pointee.allocatedCount < state.pointee.largeBatchFrames, let frame = frames.pointee.takeBeyond() {
+      return frame
+    }
     let isReclaimed = reclaimFrame()
     guard let frame = isReclaimed ? frames.pointee.take() : frames.pointee.takeBeyond() else {
       preconditionFailure("dirty, frozen and pinned pages leave a frame free")

@@ -188,8 +188,14 @@ extension Store {
   }
 
   /// Allows only one large batch at a time, so that the pages left to write are again bounded by `framesMax`.
-  private func isLargeBatchAllowed(_ forCheckpoint: Bool) -> Bool {
-    state.pointee.allowsLargeBatch && (forCheckpoint || hasLittleToWrite)
+  ///
+  /// Reservations assume that every operation splits pages. The cache grows only for what the batch certainly needs: its
+  /// pinned pages and their copies.
+  private func admitLargeBatch(_ forCheckpoint: Bool) -> Bool {
+    guard state.pointee.allowsLargeBatch, forCheckpoint || hasLittleToWrite else { return false }
+    let needed = (dirtyCount + frozenCount + 2 * pinnedCount) * 4 / 3 + headroomFrames
+    state.pointee.largeBatchFrames = max(state.pointee.largeBatchFrames, needed)
+    return true
   }
 
   private var hasLittleToWrite: Bool { dirtyCount + frozenCount <= limits.framesMax / 8 }
@@ -200,7 +206,7 @@ extension Store {
     let staying = dirtyCount + frozenCount + pinnedCount
     let forFreeze = framesToFreeze
     let headroom = forCheckpoint ? forFreeze : Store.framesToLoad + forFreeze
-    guard staying + new + headroom <= limits.framesMax || isLargeBatchAllowed(forCheckpoint) else { throw .outOfMemory }
+    guard staying + new + headroom <= limits.framesMax || admitLargeBatch(forCheckpoint) else { throw .outOfMemory }
     guard new + forFreeze + keepsFree <= space.pointee.available(pagesMax: pageLimit) else {
       resize.needed = max(resize.needed, new + forFreeze + keepsFree)
       throw .diskFull

@@ -1,0 +1,116 @@
+import FSJournal
+import FSNode
+import FSPrimitives
+import FSRing
+import FSStore
+import Logging
+
+/// Divides the setting `memory`, the budget of the whole process, and derives the limits of all queues and buffers.
+///
+///     program   code, libraries and fixed-size tables
+///     pages     the page cache, which only grows
+///     working   requests, responses, connections, log entries, messages to peers, and the page table
+///
+/// Each user of working memory has its own limit. The limits add up to more than the working memory, because each must
+/// admit the largest request of the API and they rarely peak together. `MemoryMonitor` measures the sum, and the node
+/// admits less work when it is high. All sizes are in bytes. See Docs/Decisions/0047.
+struct MemoryBudget: Equatable {
+  struct Part: Equatable {
+    let name: String
+    let bytes: UInt64
+  }
+
+  static let minimum: UInt64 = 128 << 20
+  /// The size of an idle connection with its TLS and HTTP/2 state and buffers.
+  static let connectionBytes: UInt64 = 128 << 10
+  private static let programBytes: UInt64 = 32 << 20
+  /// The working memory that lets every limit reach its maximum. Larger budgets add a sixteenth, for the page table.
+  private static let ampleWorkingBytes: UInt64 = 768 << 20
+  /// Twice the bytes that Raft may have in flight to one follower.
+  private static let raftMessageBytes: UInt64 = 8 << 20
+
+  let total: UInt64
+  let pages: UInt64
+  let working: UInt64
+  let connections: UInt64
+  private let disk: DiskBudget
+
+  init(_ configuration: Configuration) {
+    total = configuration.memory
+    disk = DiskBudget(limit: configuration.diskLimit)
+    connections = UInt64(configuration.connections)
+    pages = Self.wholeMebibytes(min(total - Self.programBytes - Self.workingBytes(of: total), disk.cacheBytesMax))
+    working = total - Self.programBytes - pages
+  }
+
+  private static func workingBytes(of total: UInt64) -> UInt64 {
+    min((total - programBytes) / 5 * 3, ampleWorkingBytes + total / 16)
+  }
+
+  private static func wholeMebibytes(_ bytes: UInt64) -> UInt64 { (bytes >> 20) << 20 }
+
+  // MARK: - Defaults
+
+  /// Returns the default of `memory`: seven eighths of the control group's limit, which leaves the rest for the kernel,
+  /// or else a quarter of the machine's memory.
+  static func defaultTotal(_ limit: MemoryLimit) -> UInt64 {
+    let bytes = limit.controlGroup.flatMap { $0 < limit.machine ? $0 / 8 * 7 : nil } ?? limit.machine / 4
+    return max(minimum, wholeMebibytes(bytes))
+  }
+
+  /// Returns the default of `connections`: 1024, or as many as fit in a quarter of the working memory.
+  static func defaultConnections(total: UInt64) -> Int { Int(min(1024, workingBytes(of: total) / 4 / connectionBytes)) }
+
+  // MARK: - Limits
+
+  /// The unit of the limits on log entries in memory.
+  var logShare: UInt64 { min(max(working / 8, 8 << 20), 64 << 20) }
+  /// The unit of the limits on requests and responses. It holds the largest body and the largest page of the API.
+  var share: UInt64 { max(logShare, 16 << 20) }
+
+  private var logWaitingBytes: UInt64 { min(logShare, disk.logBytesMax / 16) }
+  private var requestBytes: UInt64 { share * 3 / 2 }
+  /// The limit of a link's buffer and of one turn's output for it. All replies of a turn fit next to Raft's messages.
+  private var linkBytes: UInt64 { share + Self.raftMessageBytes }
+
+  func apply(to settings: inout NodeSettings) {
+    settings.raft.cacheBytesMax = Int(logShare / 2)
+    settings.raft.unappliedBytesMax = Int(logShare)
+    settings.limits.windowBytes = min(settings.limits.windowBytes, Int(logWaitingBytes / 4))
+    settings.limits.recoveredBytesMax = Int(logShare / 2)
+    settings.limits.requestBytesMax = Int(requestBytes)
+    settings.limits.replyBytesMax = Int(share)
+    settings.limits.outboxBytesMax = Int(linkBytes)
+  }
+
+  func apply(to settings: inout JournalSettings) { settings.waitingBytesMax = Int(logWaitingBytes) }
+
+  func apply(to limits: inout EdgeLimits) {
+    limits.connectionsMax = Int(connections)
+    limits.connectionBytesMax = Int(connections * Self.connectionBytes)
+    limits.bodyBytesMax = Int(share)
+    // A batch is in memory up to six times: as body, request, staged parts, log entries and messages to two followers.
+    limits.http.bodyBytesMax = min(limits.http.bodyBytesMax, Int(Self.wholeMebibytes(working / 6)))
+    limits.admission.bufferedBytesMax = Int(share)
+    // A heavy writer is rejected here before it fills the log's queue, which would reject all writers of its shard.
+    limits.admission.requestBytes = SharedLimit(soft: Int(logWaitingBytes / 2), hard: Int(requestBytes))
+    limits.linkBytesMax = Int(linkBytes)
+  }
+
+  // MARK: - Reporting
+
+  /// The parts, which add up to `total`.
+  var parts: [Part] {
+    [
+      Part(name: "program", bytes: Self.programBytes), Part(name: "pages", bytes: pages),
+      Part(name: "working", bytes: working),
+    ]
+  }
+
+  /// The total and its parts as log fields.
+  var metadata: Logger.Metadata {
+    var fields: Logger.Metadata = ["bytes": "\(total)"]
+    for part in parts { fields[part.name] = "\(part.bytes)" }
+    return fields
+  }
+}
