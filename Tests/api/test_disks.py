@@ -203,7 +203,7 @@ class B3_Disks(Full, unittest.TestCase):
         """
         log = f"{own.path}/n{node}/lane-0/log"
         sizes = sorted(os.path.getsize(f"{log}/{name}") >> 20 for name in os.listdir(log) if name.endswith(".log"))
-        return sizes == [1, 1, 64, 64, 64] and os.path.getsize(f"{own.path}/n{node}/lane-0/pages") >= 33 << 20
+        return sizes == [1, 1, 8, 8, 8] and os.path.getsize(f"{own.path}/n{node}/lane-0/pages") >= 33 << 20
 
     def test_a_start_on_a_full_disk(self):
         cluster, own = self.make(NODES, 1200)
