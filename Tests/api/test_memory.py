@@ -100,6 +100,7 @@ class M1_Defaults(MemoryCase):
         self.assertLess(int(status["RssAnon"].split()[0]), 24 << 10)
 
 
+@unittest.skipUnless(os.environ.get("FS_LONG"), "--long")
 class M2_Limited(MemoryCase):
     def start(self, node):
         with open(f"{self.cluster.path}/n{node}/out", "ab") as log:
