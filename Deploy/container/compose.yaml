@@ -41,7 +41,7 @@ services:
   init:
     <<: *container
     command: [/usr/libexec/filestore/compose-init, n1, n2, n3]
-    # A new volume may belong to root, and must be handed over to the user filestore.
+    # A new volume may belong to root, and must be owned by the user filestore.
     user: "0:0"
     cap_add: [CHOWN, DAC_OVERRIDE, FOWNER]
     network_mode: none

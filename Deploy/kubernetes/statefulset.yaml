@@ -18,7 +18,7 @@ spec:
     spec:
       serviceAccountName: filestore
       enableServiceLinks: false
-      # The time that a pod has to hand over its data when it is scaled away. Any other stop takes seconds.
+      # The time that a pod has to move its replicas when it is scaled away. Any other stop takes seconds.
       terminationGracePeriodSeconds: 3600
       securityContext:
         runAsNonRoot: true

@@ -40,7 +40,7 @@ struct ShardHealth {
       lagEntries = max(lagEntries, lag)
       // The followers of an idle shard have nothing to reply to.
       let isResponsive = lag == 0 || now < follower.ackedSentAt + Self.replyTimeout
-      // A quiescent leader is not told when a follower has finished restoring.
+      // A quiescent leader is not notified when a follower has finished restoring.
       let isRestoring = follower.awaitsSnapshot || (follower.capacity == .restoring && !raft.isQuiescent)
       if isResponsive, !isRestoring, follower.capacity != .exhausted { working += 1 }
     }

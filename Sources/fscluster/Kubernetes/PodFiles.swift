@@ -3,7 +3,7 @@ import FSRing
 import FSTransport
 import Foundation
 
-/// The files that the containers of a pod share in memory. They are written anew whenever the pod starts.
+/// The files that the containers of a pod share in memory. They are rewritten whenever the pod starts.
 ///
 ///     config.yaml   the node's configuration
 ///     node.pem      its certificate and private key, in one file so that they are replaced together

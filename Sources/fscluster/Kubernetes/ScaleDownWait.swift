@@ -23,7 +23,7 @@ struct ScaleDownWait {
     }
   }
 
-  /// Retries briefly, because pods that stop together without handing over their shards can take a quorum with them.
+  /// Retries briefly, because pods that stop together without moving their replicas can take a quorum with them.
   private func firstReplicas(_ api: KubernetesAPI) throws(CommandError) -> Int {
     let deadline = Monotonic.now() + Self.retrySeconds
     while Monotonic.now() < deadline {
