@@ -66,7 +66,7 @@ import Testing
     let segments = try FileSystem.list(cluster.path(1, "data+/lane-0/log")).filter { $0.hasSuffix(".log") }
     try #require(segments.count >= 2, "two starts took one each")
     // The second boot's segment holds acknowledged writes, and no block in another segment refers to it.
-    let last = try #require(try lastWritten(segments))
+    let last = try #require(try segments.max { try use(of: $0) < use(of: $1) })
     let size = try File(cluster.path(1, "data+/lane-0/log/\(last)"), .read).size()
     for count in scaled([12_345], long: [0, 1, 4096, 12_345, size - 4096]) {
       let text = try startupError { data in try File("\(data)/lane-0/log/\(last)", .write).resize(count) }
@@ -75,7 +75,11 @@ import Testing
     var text = try startupError { data in try FileSystem.remove("\(data)/lane-0/log/\(last)") }
     #expect(
       text.contains("the log is corrupt: \(last) at offset 0 (the start block of this node's last boot"), "\(text)")
-    for name in segments where name != last {
+    // Preallocated files hold nothing, and their number depends on how long the node ran. JournalTests covers the loss
+    // of the one that the last block names.
+    let needed = try segments.filter { try use(of: $0) > 0 && $0 != last }
+    try #require(!needed.isEmpty)
+    for name in needed {
       text = try startupError { data in try FileSystem.remove("\(data)/lane-0/log/\(name)") }
       #expect(text.contains("the log is corrupt: "), "without \(name): \(text)")
     }
@@ -87,14 +91,11 @@ import Testing
     #expect(text.contains("is `boots` an old copy?"), "\(text)")
   }
 
-  /// Returns the segment whose first block has the highest use number.
-  private func lastWritten(_ segments: [String]) throws -> String? {
-    func use(_ name: String) throws -> UInt64 {
-      let file = try File(cluster.path(1, "data+/lane-0/log/\(name)"), .read)
-      var use: UInt64 = 0
-      try withUnsafeMutableBytes(of: &use) { buffer throws(SystemError) in _ = try file.read(into: buffer, at: 40) }
-      return use
-    }
-    return try segments.max { try use($0) < use($1) }
+  /// Returns the use number in a segment's first block, which is zero if the segment was never written.
+  private func use(of name: String) throws -> UInt64 {
+    let file = try File(cluster.path(1, "data+/lane-0/log/\(name)"), .read)
+    var use: UInt64 = 0
+    try withUnsafeMutableBytes(of: &use) { buffer throws(SystemError) in _ = try file.read(into: buffer, at: 40) }
+    return use
   }
 }
