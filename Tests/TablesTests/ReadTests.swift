@@ -36,10 +36,11 @@ import Testing
   }
 
   /// If pages were loaded one at a time, a lookup of many uncached rows would run again for each page.
-  @Test func aLookupRequestsThePagesOfManyKeysTogether() throws {
+  @Test(arguments: [(length: 2_000, roundsMax: 12), (length: 5_000, roundsMax: 30)])
+  func aLookupRequestsThePagesOfManyKeysTogether(length: Int, roundsMax: Int) throws {
     var shard = Shard()
     let table = try shard.create(simple)
-    let text = String(repeating: "x", count: 2_000)
+    let text = String(repeating: "x", count: length)
     for key in 1000..<2000 { _ = try shard.put(table, "\(key)", "{\"v\":\"\(text)\"}") }
     shard.disk.cool()
     let keys = (1000..<2000).map { "\"\($0)\"" }.joined(separator: ",")
@@ -62,7 +63,7 @@ import Testing
         for ahead in shard.disk.store.takeReadAhead() { shard.disk.load(ahead) }
       }
     }
-    #expect(shard.disk.loads > 120 && rounds < 12, "\(shard.disk.loads) pages in \(rounds) rounds")
+    #expect(shard.disk.loads > 120 && rounds < roundsMax, "\(shard.disk.loads) pages in \(rounds) rounds")
     #expect(out.count > 2_000_000)
   }
 

@@ -156,9 +156,12 @@ final class ReadPath {
   private func waitForPage(_ missing: PageMissing, _ handle: RequestHandle) {
     let user = PageUser.shard(router.requests[handle]?.shard ?? system.shard)
     pageLoader.load(missing, for: user)
-    for ahead in store.takeReadAhead() { pageLoader.load(ahead, for: user) }
-    router.setStage(.waitingForPage(missing.page), of: handle)
-    pageLoader.add(handle, to: missing.page)
+    let ahead = store.takeReadAhead()
+    for page in ahead { pageLoader.load(page, for: user) }
+    // Pages arrive roughly in order. Waiting for the last one makes the read run once per group of pages, not per page.
+    let awaited = (ahead.last ?? missing).page
+    router.setStage(.waitingForPage(awaited), of: handle)
+    pageLoader.add(handle, to: awaited)
   }
 
   // MARK: - Execution

@@ -103,13 +103,23 @@ extension Store {
 
   private static let readAheadMax = 64
 
-  /// After a miss, saves the first page that a read of `key` will miss for `takeReadAhead`. Returns false once the list
-  /// is full.
+  /// After a miss, saves the next pages that a read of `key` will miss for `takeReadAhead`: a page on the path to its
+  /// leaf, or else its overflow pages. Returns false once the list is full.
   package func noteReadAhead(_ shard: ShardID, _ key: UnsafeRawBufferPointer) -> Bool {
-    do throws(PageMissing) { _ = try valueCountToWrite(shard, key) } catch {
-      if !readAhead.contains(error) { readAhead.append(error) }
-    }
+    do throws(PageMissing) {
+      guard try valueCountToWrite(shard, key) > 0 else { return true }
+      let (leaf, index) = (path[0].page, state.pointee.walk.index)
+      guard leaf.isOverflow(index) else { return true }
+      let list = OverflowList(checked: UnsafeRawBufferPointer(leaf.stored(index)))
+      for number in 0..<list.pageCount where resident(list.pointer(number), .overflow, level: 0) == nil {
+        noteReadAhead(PageMissing(pointer: list.pointer(number), kind: .overflow, level: 0))
+      }
+    } catch { noteReadAhead(error) }
     return readAhead.count < Store.readAheadMax
+  }
+
+  private func noteReadAhead(_ missing: PageMissing) {
+    if readAhead.count < Store.readAheadMax, !readAhead.contains(missing) { readAhead.append(missing) }
   }
 
   /// Returns and clears the other pages that a read needs besides the one it just missed.
