@@ -90,8 +90,7 @@ package final class Server {
   private var nextMeasurement = Instant.zero
   private var idleDetector = IdleDetector()
   var turns: UInt64 = 0
-  private(set) var checkpoints = CheckpointTimes()
-  private(set) var undecidedDivergences: UInt64 = 0
+  private(set) var notices: NoticeLog
   private(set) var limitMonitor: LimitMonitor
   private var quorumMonitor = QuorumMonitor()
   /// Both are nil unless the server is the whole process.
@@ -116,6 +115,7 @@ package final class Server {
     memoryMonitor = MemoryMonitor(MemoryBudget(parts.configuration))
     ring = parts.ring
     log = parts.log
+    notices = NoticeLog(log: parts.log, ring: parts.ring)
     node = parts.node
     memory = parts.memory
     inbox = parts.inbox
@@ -361,7 +361,7 @@ package final class Server {
     for (peer, payload) in effects.sends { links.link(to: peer)?.send(payload) }
     if publisher.awaitsReply { publisher.takeReply(from: &effects.replies, now) }
     for (id, reply) in effects.replies { clients.reply(id, reply) }
-    for notice in effects.notices { report(notice) }
+    for notice in effects.notices { notices.report(notice, at: now) }
     if let failure = effects.failed {
       log.error("the node has failed and stopped serving", metadata: ["reason": "\(failure.text)"])
     }
@@ -415,105 +415,6 @@ package final class Server {
       log.warning("could not truncate the page file", metadata: ["reason": "\(error)"])
     }
     inbox.put(.checkpoint(.shrunk))
-  }
-
-  private func report(_ notice: Notice) {
-    switch notice {
-    case .becameLeader(let shard, let term):
-      log.log(level: leadership(of: shard), "became leader", metadata: ["shard": "\(shard)", "term": "\(term)"])
-    case .leaderChanged(let shard, let leader, let term):
-      log.log(
-        level: leadership(of: shard), "leader changed",
-        metadata: ["shard": "\(shard)", "leader": "\(leader.map { "\($0)" } ?? "none")", "term": "\(term)"])
-    case .steppedDown(let shard, let term):
-      log.log(level: leadership(of: shard), "stepped down", metadata: ["shard": "\(shard)", "term": "\(term)"])
-    case .removed(let shard, let index):
-      log.info("replica removed from shard", metadata: ["shard": "\(shard)", "index": "\(index)"])
-    case .checkpointBegan: checkpoints.began(at: now, until: ring.now())
-    case .checkpointFinished(let shards, let pages):
-      checkpoints.finished(at: now)
-      log.info("checkpoint finished", metadata: ["shards": "\(shards)", "pages": "\(pages)"])
-    case .checkpointFailed(let text): log.error("checkpoint failed", metadata: ["reason": "\(text)"])
-    case .undecodable(let node, let text):
-      log.error("could not decode a message from a peer", metadata: ["peer": "\(node)", "reason": "\(text)"])
-    case .recoveryBegan(let generation, let survivors):
-      log.warning(
-        "recovering the cluster from quorum loss",
-        metadata: ["generation": "\(generation)", "survivors": "\(survivors)"])
-    case .peerOutdated(let node):
-      log.error("ignoring a peer that runs on a stale copy of its data directory", metadata: ["peer": "\(node)"])
-    case .shortage(.cap): log.warning("the log is full: rejecting writes until a checkpoint truncates it")
-    case .transferringLeadership(let shard, let node, let reason):
-      log.log(
-        level: reason == .mostWrites ? .info : .warning, reason.text,
-        metadata: ["shard": "\(shard)", "to": "\(node)"])
-    case .shortage(.pages): log.warning("disk-limit reached: rejecting writes until rows are deleted")
-    case .shortage(.disk): log.warning("the disk is full: rejecting writes until space is freed")
-    case .shortage(nil): log.info("accepting writes again")
-    case .snapshotMade(let shard, let index, let bytes):
-      log.info(
-        "created a snapshot for a replica that needs entries no longer in the log",
-        metadata: ["shard": "\(shard)", "applied": "\(index)", "bytes": "\(bytes)"])
-    case .snapshotAbandoned(let shard, let index):
-      log.info(
-        "abandoned snapshot; a new one will be created", metadata: ["shard": "\(shard)", "applied": "\(index)"])
-    case .snapshotOffered(let shard, let node, let index, let bytes):
-      log.info(
-        "receiving snapshot",
-        metadata: ["shard": "\(shard)", "from": "\(node)", "applied": "\(index)", "bytes": "\(bytes)"])
-    case .snapshotInstalled(let shard, let index):
-      log.info("installed snapshot", metadata: ["shard": "\(shard)", "applied": "\(index)"])
-    case .snapshotRejected(let shard, let node, let text):
-      log.error(
-        "discarded a snapshot that failed verification",
-        metadata: ["shard": "\(shard)", "from": "\(node)", "reason": "\(text)"])
-    case .snapshotLacksSpace(let shard, let bytes):
-      log.error(
-        "not enough space for a snapshot: free disk space or raise disk-limit",
-        metadata: ["shard": "\(shard)", "bytes": "\(bytes)"])
-    case .pinnedSnapshotReleased(let snapshot, let owner):
-      log.warning(
-        "released a pinned snapshot to free space for writes",
-        metadata: ["snapshot": "\(snapshot.rawValue)", "owner": "\(owner)"])
-    case .stateDiverged(let shard, let node, let index):
-      log.error(
-        "a replica has diverged from the majority; repairing it from the leader",
-        metadata: ["shard": "\(shard)", "peer": "\(node)", "index": "\(index)"])
-    case .replicaCorrupt(let shard, let text):
-      log.error(
-        "replica is corrupt; requesting a snapshot from the leader",
-        metadata: ["shard": "\(shard)", "damage": "\(text)"])
-    case .compacted(let moves): log.info("compacted the page file", metadata: ["moves": "\(moves)"])
-    case .becamePlaceholder(let shard):
-      log.info("dropping the local data of a shard that is stored on other nodes", metadata: ["shard": "\(shard)"])
-    case .split(let shard, let new): log.info("split shard", metadata: ["shard": "\(shard)", "new": "\(new)"])
-    case .job(let id, let text): log.info("\(text)", metadata: ["job": "\(id)"])
-    case .salvage(let shard, let step): log.warning(step.text, metadata: ["shard": "\(shard)"])
-    case .replicaRestored(let shard, let index):
-      log.info("replica repaired", metadata: ["shard": "\(shard)", "applied": "\(index)"])
-    case .statesDiffer(let shard, let index):
-      undecidedDivergences += 1
-      log.error(
-        "replicas have diverged and no majority agrees; bring unavailable nodes back",
-        metadata: ["shard": "\(shard)", "index": "\(index)"])
-    case .scrubFinished(let bytes): log.info("scrub finished", metadata: ["bytes": "\(bytes)"])
-    case .scrubDamage(let text, let outcome): report(damage: text, outcome)
-    }
-  }
-
-  /// Returns the log level for leader changes. A node may have thousands of tables, and a failover should be one event.
-  private func leadership(of shard: ShardID) -> Logger.Level { shard == Node.systemShard ? .info : .debug }
-
-  private func report(damage text: String, _ outcome: ScrubOutcome) {
-    let metadata: Logger.Metadata = ["damage": "\(text)"]
-    switch outcome {
-    case .repairing: log.error("scrub found corruption", metadata: metadata)
-    case .rewritten: log.warning("rewrote a corrupt page from memory to a new location", metadata: metadata)
-    case .gone: log.info("the corrupt data is no longer referenced", metadata: metadata)
-    case .later: log.warning("a corrupt page has moved; leaving it to the next scrub", metadata: metadata)
-    case .replicaCorrupt: log.error("scrub found corruption; rebuilding the local replica", metadata: metadata)
-    case .fatal: log.error("scrub found corruption that this node cannot repair", metadata: metadata)
-    }
   }
 
   // MARK: - Starting and stopping
@@ -638,27 +539,5 @@ final class SignalReader {
   func number(_ result: Int32) -> Int32? {
     guard result > 0 else { return nil }
     return Signals.number(in: UnsafeRawBufferPointer(rebasing: UnsafeRawBufferPointer(buffer)[..<Int(result)]))
-  }
-}
-
-extension TransferReason {
-  fileprivate var text: Logger.Message {
-    switch self {
-    case .noSpace: "transferring leadership: out of space"
-    case .leaving: "transferring leadership: the shard is moving off this node"
-    case .slowDisk: "transferring leadership: the disk is slow"
-    case .corruptReplica: "transferring leadership: the replica is corrupt"
-    case .mostWrites: "transferring leadership: moving the timestamp oracle to the node with the most writes"
-    }
-  }
-}
-
-extension SalvageStep {
-  fileprivate var text: Logger.Message {
-    switch self {
-    case .began: "no replica sent an intact snapshot; salvaging the shard from fragments"
-    case .matched, .matchedAfterReplay: "the salvaged shard passed verification"
-    case .mismatched: "the salvaged shard failed verification; this and other nodes will retry"
-    }
   }
 }

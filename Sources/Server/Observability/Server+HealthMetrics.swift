@@ -38,7 +38,7 @@ extension Server {
       UInt64(replicas.count { $0.leader == nil }))
     page.counter(
       "undecided_divergences_total", "Times that the replicas of a shard differed and no majority agreed.",
-      undecidedDivergences)
+      notices.undecidedDivergences)
   }
 
   private func addJobs(_ page: inout Exposition) {

@@ -151,16 +151,16 @@ extension Server {
   private func addCheckpoints(_ page: inout Exposition) {
     page.histogram(
       "checkpoint_begin_seconds", "Duration of the event loop turns that started a checkpoint.", by: "lane",
-      [("0", checkpoints.turns)])
+      [("0", notices.checkpoints.turns)])
     page.histogram(
-      "checkpoint_seconds", "Duration of checkpoints.", by: "lane", [("0", checkpoints.durations)]
+      "checkpoint_seconds", "Duration of checkpoints.", by: "lane", [("0", notices.checkpoints.durations)]
     )
     page.seconds(
       "checkpoint_begun_uptime_seconds", "Uptime at which the latest checkpoint started; 0 if none has.", kind: "gauge",
-      nanoseconds: uptime(at: checkpoints.begunAt))
+      nanoseconds: uptime(at: notices.checkpoints.begunAt))
     page.seconds(
       "checkpoint_finished_uptime_seconds", "Uptime at which a checkpoint last finished; 0 if none has.",
-      kind: "gauge", nanoseconds: uptime(at: checkpoints.finishedAt))
+      kind: "gauge", nanoseconds: uptime(at: notices.checkpoints.finishedAt))
   }
 
   private func uptime(at time: Instant?) -> UInt64 { time.map { ($0 - startedAt).rawValue } ?? 0 }
