@@ -25,7 +25,7 @@
 // - GRPC/: translation of gRPC calls to and from the JSON API.
 // - Links/: connections between nodes, and the addresses of nodes.
 // - Observability/: logging and metrics.
-// - Supervision/: exhausted limits, quorum loss, and notifications for the service manager.
+// - Supervision/: signals, shutdown, exhausted limits, quorum loss, and notifications for the service manager.
 //
 // # Invariants
 //
@@ -77,7 +77,8 @@ package final class Server {
   var effects = NodeEffects()
   private var events: [NodeEvent] = []
   private var now: Instant
-  private var phase = Phase.opening
+  private let lifecycle: Lifecycle
+  private var phase: Lifecycle.Phase { lifecycle.phase }
   /// Until this time the loop polls before it sleeps, because a turn with client work is usually followed by another.
   private var busyUntil = Instant.zero
   private static let busyTime = Nanoseconds.milliseconds(1)
@@ -97,19 +98,6 @@ package final class Server {
   var logOutput: LogOutput?
   var serviceManager: ServiceManager?
 
-  private enum Phase: Equatable {
-    /// The log's start block is being written.
-    case opening
-    case serving
-    /// After SIGTERM: transferring leadership and finishing pending requests.
-    case draining(until: Instant)
-    /// No requests are pending, and the log is being sealed.
-    case closing(until: Instant)
-    /// Connections are being shut down.
-    case leaving(until: Instant)
-    case stopped
-  }
-
   init(_ parts: ServerParts) {
     configuration = parts.configuration
     memoryMonitor = MemoryMonitor(MemoryBudget(parts.configuration))
@@ -122,6 +110,8 @@ package final class Server {
     clients = parts.clients
     limitMonitor = LimitMonitor(limits: parts.clients.limits)
     links = parts.links
+    lifecycle = Lifecycle(
+      node: parts.node, inbox: parts.inbox, clients: parts.clients, links: parts.links, log: parts.log)
     publisher = AddressPublisher(
       address: parts.configuration.advertise, node: parts.node, inbox: parts.inbox, log: parts.log)
     listenAddress = parts.listenAddress
@@ -178,10 +168,7 @@ package final class Server {
     earliest = min(earliest, nextMeasurement + .seconds(1))
     if let serviceManager { earliest = min(earliest, serviceManager.nextDeadline) }
     if phase != .opening { earliest = min(earliest, links.nextDeadline, publisher.nextDeadline) }
-    switch phase {
-    case .draining(let until), .closing(let until), .leaving(let until): return min(earliest, until)
-    default: return earliest
-    }
+    return min(earliest, lifecycle.nextDeadline)
   }
 
   private func turn() {
@@ -211,7 +198,7 @@ package final class Server {
     step(.turnEnded)
     perform()
     if node.directoryGeneration != links.generation { followDirectory() }
-    continueShutdown()
+    lifecycle.advance(isQuorumLost: quorumMonitor.isLost, at: now)
     // Flush the links first, because responses wait for the followers to persist these entries.
     links.flush()
     clients.flush()
@@ -367,7 +354,7 @@ package final class Server {
     }
     let drained = effects.drained
     effects.clear()
-    if drained, case .draining = phase { beginClosing() }
+    if drained { lifecycle.nodeDrained(at: now) }
   }
 
   private func perform(_ effect: JournalEffect) {
@@ -424,7 +411,7 @@ package final class Server {
     do throws(SystemError) { clients.listen(try ListenerBox(listenAddress)) } catch {
       throw StartupError(error.isAddressInUse ? "\(configuration.listen) is in use\(holder())" : "\(error)")
     }
-    phase = .serving
+    lifecycle.beginServing()
     serviceManager?.report(status: serviceStatus)
     serviceManager?.reportReady()
     log.info(
@@ -445,19 +432,10 @@ package final class Server {
     signals.read(ring)
     guard let number else { return }
     if number == Signals.reload { return reload() }
-    switch phase {
-    case .opening, .draining, .closing, .leaving:
-      log.warning("stopping immediately", metadata: ["signal": "\(number)"])
-      phase = .stopped
-    case .serving:
-      log.info("draining: transferring leadership and finishing requests", metadata: ["signal": "\(number)"])
-      phase = .draining(until: now + .seconds(30))
-      serviceManager?.reportStopping()
-      serviceManager?.report(status: serviceStatus)
-      clients.drain()
-      inbox.put(.drainRequested)
-    case .stopped: break
-    }
+    lifecycle.stop(signal: number, at: now)
+    guard case .draining = phase else { return }
+    serviceManager?.reportStopping()
+    serviceManager?.report(status: serviceStatus)
   }
 
   /// Handles SIGHUP.
@@ -482,28 +460,6 @@ package final class Server {
       log.info("keys rotated", metadata: encryption.metadata)
     } catch { log.error("key rotation failed; the keys are unchanged", metadata: ["reason": "\(error)"]) }
   }
-
-  private func beginClosing() {
-    phase = .closing(until: now + .seconds(5))
-    inbox.put(.closeRequested)
-  }
-
-  private func continueShutdown() {
-    switch phase {
-    case .draining(let until) where now >= until:
-      log.warning("drain timed out after 30 s", metadata: ["waiting": "\(node.waitingRequests)"])
-      beginClosing()
-    case .draining where quorumMonitor.isLost && node.leader == nil:
-      log.warning("ending the drain: requests cannot finish without a quorum")
-      beginClosing()
-    case .closing(let until) where (node.isClosed || node.failure != nil) && !node.isWritingPeerMemory || now >= until:
-      phase = .leaving(until: now + .milliseconds(500))
-      clients.finishAll()
-      links.finish()
-    case .leaving(let until) where clients.count == 0 || now >= until: phase = .stopped
-    default: break
-    }
-  }
 }
 
 extension NodeEffects {
@@ -519,25 +475,5 @@ extension NodeEffects {
     peerMemory = nil
     failed = nil
     drained = false
-  }
-}
-
-/// Reads SIGTERM, SIGINT and SIGHUP through the ring.
-final class SignalReader {
-  private let signals: Signals
-  private let buffer: UnsafeMutableRawBufferPointer
-
-  init() throws(SystemError) {
-    signals = try Signals()
-    buffer = .allocate(byteCount: Signals.recordBytes, alignment: 8)
-  }
-
-  deinit { buffer.deallocate() }
-
-  func read(_ ring: Ring) { ring.read(signals.descriptor, into: buffer, at: nil, token: Token(.signal).rawValue) }
-
-  func number(_ result: Int32) -> Int32? {
-    guard result > 0 else { return nil }
-    return Signals.number(in: UnsafeRawBufferPointer(rebasing: UnsafeRawBufferPointer(buffer)[..<Int(result)]))
   }
 }

@@ -1,0 +1,94 @@
+import FSNode
+import FSPrimitives
+import Logging
+
+/// The phases of a server, and the steps of its shutdown.
+///
+///     opening ─► serving ─► draining ─► closing ─► leaving ─► stopped
+///
+/// Each step of the shutdown has a deadline. A signal in any phase but `serving` stops the server immediately.
+final class Lifecycle {
+  enum Phase: Equatable {
+    /// The log's start block is being written.
+    case opening
+    case serving
+    /// After SIGTERM: transferring leadership and finishing pending requests.
+    case draining(until: Instant)
+    /// No requests are pending, and the log is being sealed.
+    case closing(until: Instant)
+    /// Connections are being shut down.
+    case leaving(until: Instant)
+    case stopped
+  }
+
+  private let node: Node
+  private let inbox: Inbox
+  private let clients: Clients
+  private let links: LinkTable
+  private let log: Logger
+  private(set) var phase = Phase.opening
+
+  init(node: Node, inbox: Inbox, clients: Clients, links: LinkTable, log: Logger) {
+    self.node = node
+    self.inbox = inbox
+    self.clients = clients
+    self.links = links
+    self.log = log
+  }
+
+  /// When the current step of the shutdown times out.
+  var nextDeadline: Instant {
+    switch phase {
+    case .draining(let until), .closing(let until), .leaving(let until): until
+    case .opening, .serving, .stopped: Instant.never
+    }
+  }
+
+  func beginServing() {
+    precondition(phase == .opening, "a server begins to serve once")
+    phase = .serving
+  }
+
+  /// Handles SIGTERM or SIGINT.
+  func stop(signal number: Int32, at now: Instant) {
+    switch phase {
+    case .opening, .draining, .closing, .leaving:
+      log.warning("stopping immediately", metadata: ["signal": "\(number)"])
+      phase = .stopped
+    case .serving:
+      log.info("draining: transferring leadership and finishing requests", metadata: ["signal": "\(number)"])
+      phase = .draining(until: now + .seconds(30))
+      clients.drain()
+      inbox.put(.drainRequested)
+    case .stopped: break
+    }
+  }
+
+  /// Handles the node's report that its drain has finished.
+  func nodeDrained(at now: Instant) {
+    if case .draining = phase { beginClosing(at: now) }
+  }
+
+  /// Takes the next step of the shutdown if it is due. Call at the end of each turn.
+  func advance(isQuorumLost: Bool, at now: Instant) {
+    switch phase {
+    case .draining(let until) where now >= until:
+      log.warning("drain timed out after 30 s", metadata: ["waiting": "\(node.waitingRequests)"])
+      beginClosing(at: now)
+    case .draining where isQuorumLost && node.leader == nil:
+      log.warning("ending the drain: requests cannot finish without a quorum")
+      beginClosing(at: now)
+    case .closing(let until) where (node.isClosed || node.failure != nil) && !node.isWritingPeerMemory || now >= until:
+      phase = .leaving(until: now + .milliseconds(500))
+      clients.finishAll()
+      links.finish()
+    case .leaving(let until) where clients.count == 0 || now >= until: phase = .stopped
+    default: break
+    }
+  }
+
+  private func beginClosing(at now: Instant) {
+    phase = .closing(until: now + .seconds(5))
+    inbox.put(.closeRequested)
+  }
+}
