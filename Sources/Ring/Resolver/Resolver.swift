@@ -1,5 +1,4 @@
 import FSPrimitives
-import Glibc
 
 /// Resolves `HOST:PORT` names without blocking the event loop, and remembers their last known addresses.
 ///
@@ -7,9 +6,8 @@ import Glibc
 ///     … resolver.complete(completion.result) …    // when the ring returns `token`
 ///     resolver.addresses(of: name)                // never waits
 ///
-/// The system resolver cannot be cancelled and may block for a minute, so each lookup runs on its own detached thread.
-/// A stuck lookup delays neither other names, nor the disk threads of an emulated ring, nor the exit of the process.
-/// Numeric addresses need no lookup.
+/// The system resolver cannot be cancelled and may block for a minute, so each lookup is a background task. A stuck
+/// lookup does not delay other names. Numeric addresses need no lookup.
 ///
 /// **Invariants.** A name has at most one lookup in progress. A failed lookup leaves the known addresses unchanged. Only
 /// the ring's thread uses a resolver.
@@ -26,20 +24,28 @@ package final class Resolver {
     var nextLookupAt = Instant.zero
   }
 
+  private struct Answer: Sendable {
+    let name: String
+    let result: Result<[SocketAddress], SocketAddress.ParseError>
+
+    /// Calls the system resolver, which blocks.
+    static func resolving(_ name: String) -> Answer {
+      do throws(SocketAddress.ParseError) {
+        return Answer(name: name, result: .success(try SocketAddress.resolve(name)))
+      } catch { return Answer(name: name, result: .failure(error)) }
+    }
+  }
+
   private let ring: Ring
-  private let token: UInt64
-  private let mailbox: Mailbox
+  private let lookups: BackgroundTasks<Answer>
   private var entries: [String: Entry] = [:]
-  private var pending = 0
-  private var isPolling = false
   /// The number of lookups that have failed.
   package private(set) var failures: UInt64 = 0
 
   /// Creates a resolver that reports finished lookups as a completion with `token`. Throws if no descriptor is free.
   package init(ring: Ring, token: UInt64) throws(SystemError) {
     self.ring = ring
-    self.token = token
-    mailbox = Mailbox(try WakeUp())
+    lookups = try BackgroundTasks<Answer>(ring: ring, token: token)
   }
 
   /// Returns the last known addresses of `name`. There are none until a lookup has succeeded.
@@ -56,21 +62,18 @@ package final class Resolver {
   /// Starts a lookup, unless `name` is numeric, is being looked up or was looked up very recently.
   package func refresh(_ name: String, at now: Instant) {
     if let entry = entries[name], entry.pendingSince != nil || now < entry.nextLookupAt { return }
-    guard pending < Self.lookupsMax, SocketAddress(numeric: name) == nil else { return }
+    guard lookups.count < Self.lookupsMax, SocketAddress(numeric: name) == nil else { return }
     entries[name, default: Entry()].pendingSince = now
-    pending += 1
-    Lookup(name: name, mailbox: mailbox).start()
-    poll()
+    lookups.start(
+      { Answer.resolving(name) },
+      orElse: { Answer(name: name, result: .failure(SocketAddress.ParseError(text: name, reason: $0))) })
   }
 
   /// Takes the results of the finished lookups. Returns the names that have just begun to fail.
   @discardableResult
   package func complete(_ result: Int32) -> [String] {
-    isPolling = false
-    if result > 0 { mailbox.wakeUp.reset() }
     var failing: [String] = []
-    for answer in mailbox.take() {
-      pending -= 1
+    for answer in lookups.complete(result) {
       entries[answer.name]?.pendingSince = nil
       entries[answer.name]?.nextLookupAt = ring.now() + Self.interval
       switch answer.result {
@@ -83,94 +86,11 @@ package final class Resolver {
         entries[answer.name]?.failure = error.reason
       }
     }
-    poll()
     return failing
   }
 
   /// Forgets all other names, except those that are being looked up.
   package func retain(_ names: Set<String>) {
     entries = entries.filter { $0.value.pendingSince != nil || names.contains($0.key) }
-  }
-
-  private func poll() {
-    guard pending > 0, !isPolling else { return }
-    isPolling = true
-    ring.pollReadable(mailbox.wakeUp.descriptor, token: token)
-  }
-}
-
-/// Carries results from the lookup threads to the ring's thread. A running lookup keeps it alive.
-private final class Mailbox: @unchecked Sendable {
-  struct Answer: Sendable {
-    let name: String
-    let result: Result<[SocketAddress], SocketAddress.ParseError>
-  }
-
-  let wakeUp: WakeUp
-  /// Protects `answers`. The thread sanitizer reports false races with Swift's `Mutex`.
-  private let lock: UnsafeMutablePointer<pthread_mutex_t>
-  private var answers: [Answer] = []
-
-  init(_ wakeUp: consuming WakeUp) {
-    self.wakeUp = wakeUp
-    lock = .allocate(capacity: 1)
-    lock.initialize(to: pthread_mutex_t())
-    pthread_mutex_init(lock, nil)
-  }
-
-  deinit {
-    pthread_mutex_destroy(lock)
-    lock.deallocate()
-  }
-
-  func put(_ answer: Answer) {
-    pthread_mutex_lock(lock)
-    answers.append(answer)
-    pthread_mutex_unlock(lock)
-    wakeUp.wake()
-  }
-
-  func take() -> [Answer] {
-    pthread_mutex_lock(lock)
-    defer { pthread_mutex_unlock(lock) }
-    return exchange(&answers, with: [])
-  }
-}
-
-/// One call of the system resolver, on a thread of its own.
-private final class Lookup: Sendable {
-  private let name: String
-  private let mailbox: Mailbox
-
-  init(name: String, mailbox: Mailbox) {
-    self.name = name
-    self.mailbox = mailbox
-  }
-
-  func start() {
-    var thread = pthread_t()
-    let retained = Unmanaged.passRetained(self)
-    let code = pthread_create(
-      &thread, nil,
-      { argument in
-        if let argument { Unmanaged<Lookup>.fromOpaque(argument).takeRetainedValue().run() }
-        return nil
-      }, retained.toOpaque())
-    if code == 0 {
-      pthread_detach(thread)
-    } else {
-      finish(.failure(SocketAddress.ParseError(text: name, reason: "cannot start a thread: \(systemText(code))")))
-      retained.release()
-    }
-  }
-
-  private func run() {
-    do throws(SocketAddress.ParseError) { finish(.success(try SocketAddress.resolve(name))) } catch {
-      finish(.failure(error))
-    }
-  }
-
-  private func finish(_ result: Result<[SocketAddress], SocketAddress.ParseError>) {
-    mailbox.put(Mailbox.Answer(name: name, result: result))
   }
 }
