@@ -178,7 +178,6 @@ package final class Server {
     if node.isOnlyCatchingUp != memory.isInBackground { memory.isInBackground.toggle() }
     monitorMemory()
     if now >= nextMeasurement { measureResources() }
-    if let reloaded = certificates.takeReloaded() { adopt(reloaded) }
     if let serviceManager, now >= serviceManager.nextDeadline { serviceManager.tick(at: now) }
     if now >= memory.preparesAt { memory.prepare(at: now) }
     if now >= node.nextDeadline { step(.tick) }
@@ -228,11 +227,6 @@ package final class Server {
       counts.requests &+ counts.entriesApplied &+ counts.snapshotBytesReceived &+ counts.snapshotBytesSent
       &+ counts.checkpoints
     if idleDetector.hasBeenIdle(work: work, at: now) { Allocator.trim() }
-  }
-
-  private func adopt(_ credentials: NodeCredentials) {
-    clients.adopt(credentials)
-    if let context = credentials.client { links.adopt(context, now) }
   }
 
   private func observeHealth() {
@@ -294,6 +288,7 @@ package final class Server {
     case .pageScrub: scrubbed(pageFile.scrubCompleted(index, result))
     case .logScrub: scrubbed(logFiles.scrubCompleted(index, result))
     case .peersWrite: handlePeersWrite(peersFile.writeCompleted(result))
+    case .certificates: handleCertificateTask(certificates.taskFinished(result))
     case .signal: handleSignal(result)
     case nil: preconditionFailure("a completion carries a known token")
     }
@@ -333,6 +328,15 @@ package final class Server {
       log.warning("could not write the `peers` file", metadata: ["reason": "\(systemText(errno))"])
     }
     if outcome != .inProgress { inbox.put(.peerMemoryWritten(isDurable: outcome == .complete)) }
+  }
+
+  private func handleCertificateTask(_ task: Certificates.Effects) {
+    if let finished = task.reply { clients.respond(finished.reply, to: finished.request) }
+    if let credentials = task.credentials {
+      clients.adopt(credentials)
+      if let context = credentials.client { links.adopt(context, now) }
+    }
+    if task.hasFinishedReloading, phase == .serving { serviceManager?.reportReady() }
   }
 
   // MARK: - Effects
@@ -438,7 +442,7 @@ package final class Server {
     serviceManager?.report(status: serviceStatus)
   }
 
-  /// Handles SIGHUP.
+  /// Handles SIGHUP. The reload ends when the certificates have been loaded in the background.
   private func reload() {
     if phase == .serving { serviceManager?.reportReloading() }
     var isLogRotation = false
@@ -448,7 +452,6 @@ package final class Server {
     log.info(isLogRotation ? "reloading; reopened the log" : "reloading")
     certificates.reload()
     rotateKeys(onlyIfChanged: isLogRotation)
-    if phase == .serving { serviceManager?.reportReady() }
   }
 
   /// Each rotation adds a data key, and their number is limited, so a daily log rotation must not add one.

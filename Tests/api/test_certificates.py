@@ -1,5 +1,6 @@
 """Tests certificate expiry, reloading, renewal, CA rotation and certificates from the operator's own CA."""
 
+import concurrent.futures
 import hashlib
 import http.client
 import json
@@ -277,6 +278,33 @@ class CertificateReloading(CertificateTest):
         made = self.cluster.make_certificate(os.urandom(4).hex(), authority, expired, f"extendedKeyUsage={usage}\n{names}")
         return [pathlib.Path(path).read_bytes() for path in made[:2]]
 
+    def signed_update(self, files, key=None, node="n1", cluster_id=None):
+        """Returns a body for `PUT /v1/certificates`, signed for the current nonce."""
+        nonce = self.cluster.call("GET", "/v1/certificates").json["nonce"]
+        digests = [hashlib.sha256(files[name].encode()).hexdigest() if name in files else "-"
+                   for name in ("certificate", "nodes_authority", "clients_authority")]
+        message = "\n".join(["filestore certificate update 1", cluster_id or self.cluster.id, node, nonce, *digests])
+        return files | {"signature": encode(openssl("dgst", "-sha256", "-sign", key or self.root / "ca/nodes.key", data=message.encode()))}
+
+    def test_a_node_serves_while_its_certificate_files_hang(self):
+        cluster = self.cluster
+        self.start()
+        update, path = self.signed_update({}), cluster.file(1, "node.pem")
+        contents, pipe, writers = path.read_bytes(), cluster.file(1, "pipe"), []
+        os.mkfifo(pipe)
+        pipe.replace(path)
+        # Opening fails until the node has opened the pipe. The node's read then blocks until the pipe is closed.
+        cluster.wait(lambda: writers.append(os.open(path, os.O_WRONLY | os.O_NONBLOCK)) or True, "the node reads the file")
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            try:
+                self.assertEqual(cluster.http1(1, "/healthz")[0], 200)
+                calls = [pool.submit(cluster.call, "PUT", "/v1/certificates", update) for _ in range(2)]
+                self.assertEqual(next(concurrent.futures.as_completed(calls)).result().status, 409, "only one update may wait")
+            finally:
+                replace(path, contents)
+                os.close(writers[0])
+        self.assertEqual(sorted(call.result().status for call in calls), [204, 409])
+
     def test_unusable_files_are_reported_and_the_old_ones_stay_in_use(self):
         cluster = self.cluster
         self.start()
@@ -358,10 +386,8 @@ class CertificateReloading(CertificateTest):
         stranger, stranger_key = cluster.make_authority("stranger")
         bundle = (self.root / "ca/clients.pem").read_text() + pathlib.Path(stranger).read_text()
 
-        def signed(text=bundle, key=self.root / "ca/nodes.key", node="n1", cluster_id=cluster.id):
-            nonce = cluster.call("GET", "/v1/certificates").json["nonce"]
-            lines = ["filestore certificate update 1", cluster_id, node, nonce, "-", "-", hashlib.sha256(text.encode()).hexdigest()]
-            return {"clients_authority": text, "signature": encode(openssl("dgst", "-sha256", "-sign", key, data="\n".join(lines).encode()))}
+        def signed(text=bundle, **options):
+            return self.signed_update({"clients_authority": text}, **options)
 
         def put(body, **options):
             return cluster.call("PUT", "/v1/certificates", body, **options).status

@@ -40,9 +40,12 @@ package enum Boot {
     _ configuration: Configuration, log: Logger, limits: EdgeLimits? = nil
   ) throws(StartupError) -> Server {
     let signals = try reading { () throws(SystemError) in try SignalReader() }
-    let certificates = try Certificates(configuration, log: log)
-    let identity = certificates.current.identity
+    let credentials = try CertificateStore.loadAtStartup(configuration)
+    let identity = credentials.identity
     let ring = try makeRing()
+    let certificates = try reading { () throws(SystemError) in
+      try Certificates(credentials, configuration, ring: ring, log: log)
+    }
     if let setupError = ring.setupError {
       log.warning(
         "io_uring is unavailable; falling back to slower system calls",
@@ -120,7 +123,7 @@ package enum Boot {
 
   /// Runs the checks that `start` performs before it changes anything. Implements `--check`.
   package static func check(_ configuration: Configuration) throws(StartupError) {
-    let identity = try Certificates.load(configuration).identity
+    let identity = try CertificateStore.loadAtStartup(configuration).identity
     _ = try makeRing()
     _ = try resolveListenAddress(configuration)
     let directory = try DataDirectory(path: configuration.data)

@@ -1,4 +1,5 @@
 import FSRing
+import FSTransport
 import Glibc
 import Logging
 
@@ -7,6 +8,7 @@ import Logging
 package func runNode(config: String?, flags: [(Setting, String)], checkOnly: Bool) -> Int32 {
   Signals.prepareIfFirstProcess()
   Allocator.configure()
+  disableOpenSSLCleanupAtExit()
   let configuration: Configuration
   do throws(ConfigurationError) { configuration = try readConfiguration(config, flags) } catch {
     printErrors(error.lines)

@@ -10,23 +10,42 @@ import Logging
 ///
 /// **How it works.** `check` rereads the files about once a second. Comparing their contents works however they are
 /// replaced: in place, by a rename, or by swapping a symbolic link. Changed files are loaded once two checks in a row
-/// have seen the same contents. The server then takes the result with `takeReloaded` and passes it to the connections.
+/// have seen the same contents. Checks, reloads and updates run as background tasks (`CertificateStore`), and
+/// `taskFinished` returns what the server must do with their outcome.
 ///
 /// **Invariants.** `current` always passed validation, and its cluster and node never change. Unusable files leave it
-/// in place and are retried at every check.
-///
-/// **Limitations.** The file operations are synchronous. A check reads a few kilobytes from the page cache, and an
-/// update syncs up to four small files.
+/// in place and are retried at every check. At most one task runs, so a check never sees a half-written update. At most
+/// one update and one reload wait for that task.
 final class Certificates {
+  /// What the server must do after a task.
+  struct Effects {
+    /// New credentials for the connections and the links.
+    var credentials: NodeCredentials?
+    /// The reply to an update.
+    var reply: (request: PendingRequest, reply: Reply)?
+    /// Whether all calls of `reload` have been served, successfully or not.
+    var hasFinishedReloading = false
+  }
+
+  private enum Outcome: Sendable {
+    /// `loaded` is nil unless the previous check found the same change.
+    case checked(Result<CertificateFiles, TLSError>, loaded: Result<NodeCredentials, TLSError>?)
+    case reloaded(Result<NodeCredentials, TLSError>)
+    case installed(Result<NodeCredentials, Problem>)
+  }
+
   /// Files are replaced one by one, so a failure is reported only when it has persisted for this many attempts.
   private static let attemptsBeforeReport = 3
   private static let warningIntervalSeconds: UInt64 = 86400
 
   private let configuration: Configuration
-  private let paths: CertificateFiles.Paths
+  private let store: CertificateStore
+  private let tasks: BackgroundTasks<Outcome>
   private let log: Logger
   private(set) var current: NodeCredentials
-  private var isReloadPending = false
+  private var isReloadWaiting = false
+  /// The update that is waiting or being installed.
+  private var accepted: (update: CertificateUpdate, request: PendingRequest)?
   /// What the last check found, if that differs from `current`, and how often loading it has failed.
   private var changed: Result<CertificateFiles, TLSError>?
   private var failedAttempts = 0
@@ -42,69 +61,109 @@ final class Certificates {
 
   private static var wallSeconds: UInt64 { wallTime() / 1_000_000_000 }
 
-  init(_ configuration: Configuration, log: Logger) throws(StartupError) {
+  init(_ credentials: NodeCredentials, _ configuration: Configuration, ring: Ring, log: Logger) throws(SystemError) {
     self.configuration = configuration
     self.log = log
-    paths = CertificateFiles.Paths(configuration)
-    current = try Self.load(configuration)
+    store = CertificateStore(configuration, clusterID: credentials.identity.clusterID)
+    current = credentials
+    tasks = try BackgroundTasks<Outcome>(ring: ring, token: Token(.certificates).rawValue)
   }
 
-  /// Reads and validates the files as a starting node does.
-  static func load(_ configuration: Configuration) throws(StartupError) -> NodeCredentials {
-    do throws(TLSError) {
-      return try NodeCredentials(
-        CertificateFiles(CertificateFiles.Paths(configuration)), configuration, now: wallSeconds)
-    } catch { throw StartupError("\(error)") }
-  }
+  // MARK: - Starting tasks
 
-  // MARK: - Reloading
-
-  /// Returns the credentials if they were replaced since the last call.
-  func takeReloaded() -> NodeCredentials? {
-    guard isReloadPending else { return nil }
-    isReloadPending = false
-    return current
-  }
-
-  /// Loads the files now, and reports a failure at once. Implements SIGHUP.
+  /// Loads the files without waiting for a second check, and reports a failure at once. Implements SIGHUP.
   func reload() {
-    do throws(TLSError) { use(try validate(CertificateFiles(paths))) } catch { report(error) }
+    isReloadWaiting = true
+    startWaitingTask()
   }
 
-  /// Loads the files if they have changed, and logs expiry warnings. Call about once a second.
+  /// Looks for changed files, and logs expiry warnings. Call about once a second.
   func check() {
-    followFiles()
     warnOfExpiry()
+    guard tasks.count == 0 else { return }
+    let (store, previous) = (self.store, changed)
+    tasks.start(
+      {
+        let found = store.read()
+        return Outcome.checked(found, loaded: found == previous ? store.load(found) : nil)
+      },
+      orElse: { reason in
+        let error = TLSError("check", reason)
+        return Outcome.checked(.failure(error), loaded: .failure(error))
+      })
   }
 
-  private func followFiles() {
-    let found: Result<CertificateFiles, TLSError>
-    do throws(TLSError) { found = .success(try CertificateFiles(paths)) } catch { found = .failure(error) }
+  private func startWaitingTask() {
+    guard tasks.count == 0 else { return }
+    let (store, nextKey) = (self.store, self.nextKey)
+    if let update = accepted?.update {
+      tasks.start(
+        { Outcome.installed(store.install(update, nextKey: nextKey)) },
+        orElse: { Outcome.installed(.failure(Problem.overloaded($0))) })
+    } else if isReloadWaiting {
+      isReloadWaiting = false
+      tasks.start(
+        { Outcome.reloaded(store.load(store.read())) },
+        orElse: { Outcome.reloaded(.failure(TLSError("reload", $0))) })
+    }
+  }
+
+  // MARK: - Finishing tasks
+
+  /// Handles a completion with the token `certificates`.
+  func taskFinished(_ result: Int32) -> Effects {
+    var effects = Effects()
+    for outcome in tasks.complete(result) {
+      switch outcome {
+      case .checked(let found, let loaded): checked(found, loaded, &effects)
+      case .reloaded(let loaded): reloaded(loaded, &effects)
+      case .installed(let loaded): installed(loaded, &effects)
+      }
+    }
+    startWaitingTask()
+    return effects
+  }
+
+  private func checked(
+    _ found: Result<CertificateFiles, TLSError>, _ loaded: Result<NodeCredentials, TLSError>?, _ effects: inout Effects
+  ) {
     if found == .success(current.files) {
       (changed, failure) = (nil, nil)
-    } else if found != changed {
-      (changed, failedAttempts) = (found, 0)
-    } else {
-      do throws(TLSError) { use(try validate(found.get())) } catch {
+    } else if found == changed, let loaded {
+      switch loaded {
+      case .success(let credentials): use(credentials, &effects)
+      case .failure(let error):
         failedAttempts += 1
         if failedAttempts >= Self.attemptsBeforeReport, error != failure { report(error) }
       }
+    } else {
+      (changed, failedAttempts) = (found, 0)
     }
   }
 
-  private func validate(_ files: CertificateFiles) throws(TLSError) -> NodeCredentials {
-    let loaded = try NodeCredentials(files, configuration, now: Self.wallSeconds)
-    let (theirs, ours) = (loaded.identity.clusterID, current.identity.clusterID)
-    guard theirs == ours else {
-      throw TLSError(paths.certificate, "the certificate is for cluster \(theirs), but this is cluster \(ours)")
+  private func reloaded(_ loaded: Result<NodeCredentials, TLSError>, _ effects: inout Effects) {
+    switch loaded {
+    case .success(let credentials): use(credentials, &effects)
+    case .failure(let error): report(error)
     }
-    return loaded
+    effects.hasFinishedReloading = !isReloadWaiting
   }
 
-  private func use(_ loaded: NodeCredentials) {
+  private func installed(_ loaded: Result<NodeCredentials, Problem>, _ effects: inout Effects) {
+    guard let request = accepted?.request else { preconditionFailure("an update keeps its request until it ends") }
+    accepted = nil
+    switch loaded {
+    case .success(let credentials):
+      use(credentials, &effects)
+      effects.reply = (request, Reply(status: 204))
+    case .failure(let problem): effects.reply = (request, Reply(problem))
+    }
+  }
+
+  private func use(_ loaded: NodeCredentials, _ effects: inout Effects) {
     if loaded.files.key != current.files.key { nextKey = nil }
     current = loaded
-    isReloadPending = true
+    effects.credentials = loaded
     (changed, failure) = (nil, nil)
     nonce = Hex.encode(Entropy.bytes(16))
     var fields: Logger.Metadata = [:]
@@ -189,40 +248,21 @@ final class Certificates {
     return json.finish()
   }
 
-  /// Validates an update, writes it to the files and loads it.
+  /// Starts to install an update. The reply to `request` is among the effects of a later `taskFinished`.
   ///
-  /// - Throws: `forbidden` unless the node CA signed the update for the current nonce, `invalid-argument` if the node
-  ///   could not start with the result, and `conflict` if a file cannot be written.
-  func install(_ update: CertificateUpdate, signature: String) throws(Problem) {
+  /// - Throws: `forbidden` unless the node CA signed the update for the current nonce, and `conflict` while another
+  ///   update is in progress.
+  func install(_ update: CertificateUpdate, signature: String, for request: PendingRequest) throws(Problem) {
     let recipient = CertificateUpdate.Recipient(
       cluster: current.identity.clusterID, node: configuration.node, nonce: nonce)
     guard update.hasSignature(signature, for: recipient, by: current.files.nodeAuthority) else {
       throw Problem(
         .forbidden, "The update must be signed with the node CA's key, for this node and its current `nonce`.")
     }
-    let (old, loaded): (CertificateFiles, NodeCredentials)
-    do throws(TLSError) {
-      old = try CertificateFiles(paths)
-      loaded = try validate(applying(update, to: old))
-    } catch { throw Problem(.invalidArgument, "The node could not start with this update: \(error).") }
-    do { try loaded.files.write(to: paths, replacing: old) } catch {
-      throw Problem(.conflict, "The node cannot write its certificate files: \(error). Replace them on its machine.")
+    guard accepted == nil else {
+      throw Problem(.conflict, "The node is still installing another update. Retry with its next `nonce`.")
     }
-    use(loaded)
-  }
-
-  private func applying(_ update: CertificateUpdate, to old: CertificateFiles) throws(TLSError) -> CertificateFiles {
-    var files = old
-    if let bytes = update.nodeAuthority { files.nodeAuthority = .contents(bytes, of: paths.nodeAuthority) }
-    if let bytes = update.clientAuthority { files.clientAuthority = .contents(bytes, of: paths.clientAuthority) }
-    if let bytes = update.certificate { files.certificate = .contents(bytes, of: paths.certificate) }
-    if let nextKey, try Certificate(files.certificate).publicKey == nextKey.publicKey {
-      files.key = .contents(nextKey.privateKey, of: paths.key)
-    }
-    if let bytes = update.certificate, paths.certificate == paths.key {
-      files.key = .contents(bytes + (try KeyPair(files.key).privateKey), of: paths.key)
-      files.certificate = files.key
-    }
-    return files
+    accepted = (update, request)
+    startWaitingTask()
   }
 }

@@ -19,7 +19,9 @@ extension Clients {
 
   /// Serves `/v1/certificates`, which concerns only this node and needs no quorum.
   @inline(never)
-  func serveCertificates(_ view: RequestView, _ handle: StreamHandle, _ session: ServerSession) {
+  func serveCertificates(
+    _ view: RequestView, _ handle: StreamHandle, _ connection: Connection, _ session: ServerSession
+  ) {
     guard let certificates else { preconditionFailure("a serving node has certificates") }
     let head = RequestHead(view)
     do throws(Problem) {
@@ -33,8 +35,10 @@ extension Clients {
       let update = CertificateUpdate(
         certificate: bytes("certificate"), nodeAuthority: bytes("nodes_authority"),
         clientAuthority: bytes("clients_authority"))
-      try certificates.install(update, signature: signature)
-      respond(Reply(status: 204), to: handle, session)
+      let request = PendingRequest(
+        connection: connection.number, slot: Int32(connection.slot), kind: .other, isStream: false, stream: handle,
+        startedAt: view.startedAt)
+      try certificates.install(update, signature: signature, for: request)
     } catch { respond(error, to: handle, session) }
   }
 }

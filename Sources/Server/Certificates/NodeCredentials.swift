@@ -9,7 +9,9 @@ struct NodeIdentity {
 }
 
 /// A validated set of certificate files, and the TLS contexts and token verifier that were made from it.
-struct NodeCredentials {
+///
+/// A background task creates the value and then passes it to the event loop, so two threads never use it at once.
+struct NodeCredentials: @unchecked Sendable {
   /// The files whose expiry is monitored. The raw values label the metric.
   enum Kind: String {
     case node

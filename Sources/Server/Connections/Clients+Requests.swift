@@ -133,7 +133,7 @@ extension Clients {
     case .watchShards(let table): watchShards(of: table, head, handle, connection, session)
     case .probe(let probe): respond(probe, to: handle, session)
     case .openAPI: describeAPI(to: handle, connection, session)
-    case .certificates: serveCertificates(view, handle, session)
+    case .certificates: serveCertificates(view, handle, connection, session)
     case .faults(let change):
       guard let faults else { return respond(.faultsAreOff, to: handle, session) }
       faults.apply(change)
@@ -217,7 +217,7 @@ extension Clients {
     respond(reply, to: request)
   }
 
-  private func respond(_ reply: Reply, to request: PendingRequest) {
+  func respond(_ reply: Reply, to request: PendingRequest) {
     guard let connection = connections[Int(request.slot)], connection.number == request.connection,
       !connection.isEnding, let session = connection.transport.session
     else { return }

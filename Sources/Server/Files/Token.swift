@@ -14,7 +14,8 @@ package enum TokenKind: UInt8 {
   case pageRead, pageWrite, superblockWrite, pageGrow, pageSync
   case pageScrub, logScrub
   case peersWrite
-  case lookup
+  /// Background tasks have finished.
+  case lookup, certificates
 }
 
 package struct Token {
