@@ -1,5 +1,6 @@
 """Tests certificate expiry, reloading, renewal, CA rotation and certificates from the operator's own CA."""
 
+import base64
 import concurrent.futures
 import hashlib
 import http.client
@@ -366,6 +367,30 @@ class CertificateReloading(CertificateTest):
         self.certs("renew", "n1")
         self.assertEqual(self.check(1), "")
         self.assertFalse(self.cluster.file(1, "node.key.next").exists())
+
+    def test_a_node_starts_after_a_failed_update_of_its_certificate_and_its_ca(self):
+        cluster = self.cluster
+        cluster.move(1)
+        self.start()
+        authority, authority_key = cluster.make_authority("next")
+        request = self.fscluster("certs", "request", "n1", directory=cluster.homes[1]).stdout
+        certificate = openssl("x509", "-req", "-CA", authority, "-CAkey", authority_key, "-copy_extensions", "copy", data=request.encode())
+        files = {"certificate": certificate.decode(), "nodes_authority": pathlib.Path(authority).read_text()}
+        # A directory in the place of the temporary file makes the write of the certificate fail.
+        cluster.file(1, "node.pem.new").mkdir()
+        self.assertEqual(cluster.call("PUT", "/v1/certificates", self.signed_update(files)).status, 409)
+        self.assertEqual(self.check(1), "")
+
+    def test_an_update_stores_the_next_key_for_a_certificate_that_is_already_in_place(self):
+        cluster = self.cluster
+        self.start()
+        public_key = self.scratch / "next.der"
+        public_key.write_bytes(base64.urlsafe_b64decode(cluster.call("GET", "/v1/certificates").json["next_public_key"] + "=="))
+        replace(cluster.file(1, "node.pem"), openssl(
+            "x509", "-req", "-CA", self.root / "ca/nodes.pem", "-CAkey", self.root / "ca/nodes.key", "-copy_extensions", "copy",
+            "-force_pubkey", public_key, data=self.fscluster("certs", "request", "n1").stdout.encode()))
+        self.assertEqual(cluster.call("PUT", "/v1/certificates", self.signed_update({})).status, 204)
+        self.assertEqual((self.check(1), cluster.served(1)), ("", cluster.stored(1)))
 
     def test_the_key_may_be_in_the_certificate_file_and_is_never_sent(self):
         cluster = self.cluster

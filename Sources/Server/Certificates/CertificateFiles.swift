@@ -40,15 +40,27 @@ struct CertificateFiles: Equatable {
     clientAuthority = try .reading(paths.clientAuthority)
   }
 
-  /// Writes the files that differ from `old`. A crash at any point leaves a certificate with its key.
+  /// Writes the files that differ from `old`. A crash or an error at any point leaves a certificate with its key and its
+  /// CA.
   func write(to paths: Paths, replacing old: CertificateFiles) throws {
+    if certificate != old.certificate || key != old.key {
+      if nodeAuthority != old.nodeAuthority {
+        // Each certificate may be valid only under its own CA file, so both files apply until it has been replaced.
+        let previous = (try? Certificate.all(in: old.nodeAuthority)) ?? []
+        let both = try Certificate.all(in: nodeAuthority) + previous
+        try FileSystem.replace(paths.nodeAuthority, with: both.flatMap(\.pem), mode: 0o644)
+      }
+      try writeCertificateAndKey(to: paths, replacing: old)
+    }
     if nodeAuthority != old.nodeAuthority {
       try FileSystem.replace(paths.nodeAuthority, with: nodeAuthority.read(), mode: 0o644)
     }
     if clientAuthority != old.clientAuthority {
       try FileSystem.replace(paths.clientAuthority, with: clientAuthority.read(), mode: 0o644)
     }
-    guard certificate != old.certificate else { return }
+  }
+
+  private func writeCertificateAndKey(to paths: Paths, replacing old: CertificateFiles) throws {
     guard paths.certificate != paths.key else {
       return try FileSystem.replace(paths.certificate, with: certificate.read())
     }
