@@ -36,6 +36,11 @@ package struct Certificate: Equatable, Sendable {
     return all
   }
 
+  /// Returns only the certificates of a source, in PEM. Use it to send a file, which may also contain private keys.
+  package static func publicPEM(of source: PEMSource) throws(TLSError) -> [UInt8] {
+    try all(in: source).flatMap(\.pem)
+  }
+
   init(x509: OpaquePointer) throws(TLSError) {
     guard let key = X509_get0_pubkey(x509) else { throw TLSError("certificate", takeOpenSSLError().text) }
     pem = try collect("certificate") { PEM_write_bio_X509($0, x509) }

@@ -526,6 +526,19 @@ class CertificateRotation(CertificateTest):
             openssl("verify", "-CAfile", self.root / "ca/nodes.pem", cluster.file(node, "node.pem"))
         self.assertEqual(self.certs("status")["problems"], [])
 
+    def test_a_key_in_a_ca_file_is_sent_to_no_other_machine(self):
+        cluster = self.cluster
+        cluster.move(3)
+        bundle = self.root / "ca/clients.pem"
+        bundle.write_bytes(bundle.read_bytes() + (self.root / "ca/clients.key").read_bytes())
+        self.start()
+        self.certs("rotate-ca", "--only", "nodes")
+        joined = self.scratch / "joined"
+        subprocess.run(
+            [FSCLUSTER, "join", "--via", f"127.0.0.1:{cluster.ports[0]}", "--token", self.fscluster("token", "--join").stdout.strip(),
+             "--data", joined, "--prepare", "--address", f"127.0.0.1:{free_ports(1)[0]}"], check=True, capture_output=True, timeout=120)
+        self.assertEqual([home.name for home in (cluster.homes[3], joined) if "PRIVATE" in (home / "ca/clients.pem").read_text()], [])
+
     def test_links_with_a_node_of_the_old_ca_are_closed(self):
         cluster = self.cluster
         cluster.move(3)

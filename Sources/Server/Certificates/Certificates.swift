@@ -233,13 +233,12 @@ final class Certificates {
     do throws(TLSError) {
       if nextKey == nil { nextKey = try KeyPair() }
       json.add("node", configuration.node.description)
-      // The files are encoded again, because they may also contain private keys.
       let files = [
         ("certificate", current.files.certificate), ("nodes_authority", current.files.nodeAuthority),
         ("clients_authority", current.files.clientAuthority),
       ]
       for (name, source) in files {
-        json.add(name, String(decoding: try Certificate.all(in: source).flatMap(\.pem), as: UTF8.self))
+        json.add(name, String(decoding: try Certificate.publicPEM(of: source), as: UTF8.self))
       }
     } catch { throw Problem(.internalError, "Could not describe the certificates: \(error).") }
     json.add("next_public_key", nextKey?.publicKey)

@@ -163,8 +163,10 @@ extension Clients {
         join.publicKey, cluster: node.settings.clusterID, id: join.node,
         hosts: Self.host(of: standing.address).map { [$0] } ?? [])
       json.add("certificate", String(decoding: certificate, as: UTF8.self))
-      json.add("nodes_authority", String(decoding: try FileSystem.read(authorities + "/nodes.pem"), as: UTF8.self))
-      json.add("clients_authority", String(decoding: try FileSystem.read(authorities + "/clients.pem"), as: UTF8.self))
+      for kind in ["nodes", "clients"] {
+        let bundle = try Certificate.publicPEM(of: .file("\(authorities)/\(kind).pem"))
+        json.add("\(kind)_authority", String(decoding: bundle, as: UTF8.self))
+      }
     } catch { throw Problem(.internalError, "Could not issue the certificate: \(error).") }
     logThrottled(.info, "issued a certificate to a joining node", ["peer": "\(join.node)", "token": "\(join.token)"])
     return Reply(status: 200, body: json.finish())

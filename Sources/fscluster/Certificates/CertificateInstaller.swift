@@ -68,7 +68,8 @@ struct CertificateInstaller {
         if let files {
           expected = try write(files, of: node.id)
         } else {
-          update = bundles
+          update.nodeAuthority = try bundles.nodeAuthority.map { try Certificate.publicPEM(of: .text($0)) }
+          update.clientAuthority = try bundles.clientAuthority.map { try Certificate.publicPEM(of: .text($0)) }
           update.certificate = try certify(state.nextPublicKey, node.id, replacing: state.certificate)
           expected = try update.certificate.map { try Certificate(.text($0)) } ?? state.certificate
         }
