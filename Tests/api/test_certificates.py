@@ -215,6 +215,14 @@ class CertificateRenewal(CertificateTest):
             context.wrap_socket(socket.create_connection(("127.0.0.1", cluster.ports[1])), server_hostname="10.1.2.3")
         cluster.wait(lambda: "certificate" not in cluster.problems(), "the warning ends")
 
+    def test_a_renewal_does_not_write_through_links_in_the_folder_of_a_node(self):
+        victim = self.scratch / "victim"
+        victim.write_text("unchanged")
+        for name in ("node.pem.staging", "node.pem.staging.new"):
+            self.cluster.file(1, name).symlink_to(victim)
+        self.certs("renew", "n1", "--offline")
+        self.assertEqual((victim.read_text(), self.check(1)), ("unchanged", ""))
+
     def test_host_names_can_be_given_at_creation(self):
         made = self.scratch / "named"
         self.fscluster("init", "--node", "127.0.0.1:1", "--host", "lb.example.com", directory=made)

@@ -132,14 +132,20 @@ extension ClusterDirectory {
 /// that a node can still read it after root has run the command. `mode` applies if there is no such file.
 func replaceCertificateFile(
   _ path: String, with bytes: [UInt8], mode: UInt32 = 0o644, like model: String? = nil
-) throws(SystemError) {
+) throws {
   var previous = stat()
   let exists = stat(model ?? path, &previous) == 0
   let temporary = path + ".staging"
-  try FileSystem.replace(temporary, with: bytes)
+  // The folder may belong to the node's user, so root must not follow a symbolic link that it finds there.
+  _ = unlink(temporary)
+  let file = try FSRing.File(temporary, [.write, .create, .exclusive])
+  try bytes.withUnsafeBytes { try file.write($0, at: 0) }
   // Only root may give a file away. Other users keep it.
-  if exists { _ = chown(temporary, previous.st_uid, previous.st_gid) }
-  guard chmod(temporary, exists ? previous.st_mode & 0o777 : mode) == 0 else { throw SystemError("chmod", temporary) }
+  if exists { _ = fchown(file.descriptor, previous.st_uid, previous.st_gid) }
+  guard fchmod(file.descriptor, exists ? previous.st_mode & 0o777 : mode) == 0 else {
+    throw SystemError("chmod", temporary)
+  }
+  guard fsync(file.descriptor) == 0 else { throw SystemError("fsync", temporary) }
   try FileSystem.rename(temporary, to: path)
   try FileSystem.synchronizeDirectory(FileSystem.parent(of: path))
 }
