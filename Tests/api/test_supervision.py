@@ -209,6 +209,20 @@ class V1_Limits(Case):
                 self.assertEqual(done.returncode, 0, f"{command}: {done.stdout}{done.stderr}")
 
     @slow
+    def test_unfinished_uploads_cannot_hold_the_whole_reserve(self):
+        self.cluster.settings[1] = {"FILESTORED_CONNECTIONS": "16"}
+        self.start_with_table()
+        self.fill(20)
+        for _ in range(64):
+            # The rejected read authenticates the connection, and the upload keeps it open.
+            with contextlib.suppress(OSError):
+                connection = self.http2()
+                connection.send(connection.headers(1, "PUT", ROW, end=False), connection.headers(3, "GET", ROW))
+                connection.read_until(frames.DATA, 3)
+        probe = ("--fail", "--max-time", "5", "--cacert", self.authority, self.cluster.url(1, "/healthz"))
+        self.assertTrue(any(self.cluster.curl(*probe).returncode == 0 for _ in range(3)))
+
+    @slow
     def test_silent_connections_give_way_to_clients(self):
         self.cluster.settings[1] = {"FILESTORED_CONNECTIONS": "1024"}
         self.start_with_table()

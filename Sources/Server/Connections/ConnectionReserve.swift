@@ -44,7 +44,10 @@ struct ConnectionReserve {
   /// Returns the connections that have had their turn. Idle ones are spared while there are silent ones to evict, so
   /// that a slow probe keeps its full time.
   func evictable(at now: Instant) -> [Connection] {
-    let candidates = connections.filter { $0.peer == nil && !$0.isEnding && !$0.awaitsReply }
+    let open = connections.filter { $0.peer == nil && !$0.isEnding }
+    // A request whose body never arrives is not subject to `admitsOperatorRequest`, so the limit applies here too.
+    let unprotected = Array(open.filter(\.awaitsReply).dropFirst(capacity / 2))
+    let candidates: [Connection] = open.filter { !$0.awaitsReply } + unprotected
     let idleMax = candidates.contains(where: \.isSilent) ? Self.totalTime : Self.idleTime
     return candidates.filter {
       now - $0.lastReceived >= ($0.isSilent ? Self.silentTime : idleMax) || now - $0.acceptedAt >= Self.totalTime
