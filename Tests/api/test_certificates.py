@@ -13,14 +13,14 @@ import socket
 import ssl
 import subprocess
 import tempfile
-import threading
 import time
 import unittest
 
 from cluster import FILESTORED, FSCLUSTER, Cluster, encode, free_ports
+from ledger import Ledger
 
 only_with_full = unittest.skipUnless(os.environ.get("FS_FULL"), "only with --full")
-TABLE = {"name": "t", "columns": [{"name": "k", "type": "text"}], "primary_key": ["k"]}
+TABLE = {"name": "t", "columns": [{"name": "k", "type": "text"}, {"name": "r", "type": "int64"}], "primary_key": ["k"]}
 FAILURES = "filestore_certificate_reload_failures_total"
 
 
@@ -94,63 +94,53 @@ def status_of(connection, token=None):
     return response.status
 
 
-class Writers:
+class Writers(Ledger):
     """One writer per node that follows the retry rules. Any other error, including a TLS error, is a failure.
 
     The writers have their own CA file and token, which the test updates when an operator would.
     """
 
     def __init__(self, cluster):
-        self.cluster, self.token = cluster, cluster.token
+        super().__init__(cluster, (1, 2, 3))
+        self.token = cluster.token
         self.authority = pathlib.Path(cluster.directory, "application.pem")
         self.trust_current_bundle()
-        self.acknowledged, self.failures = {node: [] for node in (1, 2, 3)}, []
-        self._stopped = threading.Event()
-        self._threads = [threading.Thread(target=self._run, args=(node,)) for node in (1, 2, 3)]
+        self.counts = dict.fromkeys((1, 2, 3), 0)
 
     def trust_current_bundle(self):
         replace(self.authority, (self.cluster.root / "ca/nodes.pem").read_bytes())
 
-    def _run(self, first):
-        node, connection, written = first, None, self.acknowledged[first]
+    def _write(self, first):
+        node, connection = first, None
         while not self._stopped.wait(0.01):
-            key = f"{first}-{len(written)}"
+            number = self.counts[first] + 1
+            key = f"{first}-{number}"
             try:
                 connection = connection or self.cluster.connect(node, authority=self.authority)
                 headers = {"authorization": f"Bearer {self.token}", "idempotency-key": key}
-                connection.request("PUT", f"/v1/tables/t/rows/{key}", b"{}", headers)
+                connection.request("PUT", f"/v1/tables/t/rows/{key}", json.dumps({"r": number}), headers)
                 response = connection.getresponse()
                 body = response.read()
                 if response.status < 300:
-                    written.append(key)
-                    if len(written) % 20:
+                    self.acknowledged[key] = self.counts[first] = number
+                    if number % 20:
                         continue
                 elif json.loads(body)["retry"] == "never":
-                    self.failures.append(body)
+                    self.wrong.append(AssertionError(body))
             except (ConnectionError, ssl.SSLEOFError, http.client.HTTPException):
                 pass
             except OSError as error:
-                self.failures.append(error)
+                self.wrong.append(error)
             connection.close()
             node, connection = node % 3 + 1, None
         if connection:
             connection.close()
 
-    def __enter__(self):
-        for thread in self._threads:
-            thread.start()
-        return self
-
-    def __exit__(self, *_):
-        self._stopped.set()
-        for thread in self._threads:
-            thread.join()
-
     def advance(self):
         """Waits until every writer has made a new connection and written through it."""
-        wanted = {node: len(keys) + 25 for node, keys in self.acknowledged.items()}
-        self.cluster.wait(lambda: self.failures or all(len(self.acknowledged[node]) >= wanted[node] for node in wanted), "writes continue")
-        assert not self.failures, self.failures[:3]
+        wanted = {node: count + 25 for node, count in self.counts.items()}
+        self.cluster.wait(lambda: self.wrong or all(self.counts[node] >= wanted[node] for node in wanted), "writes continue")
+        assert not self.wrong, self.wrong[:3]
 
 
 class CertificateTest(unittest.TestCase):
@@ -475,10 +465,7 @@ class CertificateRotation(CertificateTest):
             self.assertEqual(self.certs("rotate-ca", "--finish")["phase"], "finished")
             writers.trust_current_bundle()
             writers.advance()
-        self.assertEqual(writers.failures, [])
-        keys = sum(writers.acknowledged.values(), [])
-        for start in range(0, len(keys), 500):
-            self.assertNotIn(None, cluster.call("POST", "/v1/lookup", {"table": "t", "keys": keys[start:start + 500]}).json["rows"])
+        self.assertEqual(writers.missing(1), [])
 
         self.assertEqual(status_of(by_token, old_token), 401, "the token was cached by this connection and by the node")
         self.assertRaises((ConnectionError, ssl.SSLEOFError), status_of, by_certificate)
