@@ -71,8 +71,10 @@ struct CertificateStore: Sendable {
     if let nextKey, try Certificate(files.certificate).publicKey == nextKey.publicKey {
       files.key = .contents(nextKey.privateKey, of: paths.key)
     }
-    if let bytes = update.certificate, paths.certificate == paths.key {
-      files.key = .contents(bytes + (try KeyPair(files.key).privateKey), of: paths.key)
+    if paths.certificate == paths.key, files.certificate != old.certificate || files.key != old.key {
+      let chain = try Certificate.publicPEM(of: files.certificate)
+      let pair = try KeyPair(files.key)
+      files.key = .contents(chain + pair.privateKey, of: paths.key)
       files.certificate = files.key
     }
     return files
