@@ -20,7 +20,7 @@ struct BootstrapClaims {
     case join
   }
 
-  /// The entry that members keep in the ConfigMap. It prevents new claims after the old ones were deleted.
+  /// The entry that every agent keeps in the ConfigMap. It prevents new claims after the old ones were deleted.
   static let formedKey = "formed"
 
   static func key(of ordinal: Int) -> String { "initial-voter-\(ordinal)" }

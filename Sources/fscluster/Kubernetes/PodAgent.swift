@@ -12,6 +12,8 @@ struct PodAgent {
   private static let idleSeconds: UInt32 = 5
   /// How often an idle agent reads the membership, which makes every node report all its replicas.
   private static let resyncSeconds = 60.0
+  /// How often unchanged entries are written again, in case the state ConfigMap was cleared.
+  private static let republishSeconds = 15.0
 
   private let pod: Pod
   private let node: PodNode
@@ -28,6 +30,7 @@ struct PodAgent {
   private var settledAt: Double?
   /// The entries that were last written to the state ConfigMap.
   private var published: [String: String] = [:]
+  private var publishedAt = 0.0
 
   init(pod: Pod) throws(CommandError) {
     let volume = PodVolume()
@@ -44,7 +47,7 @@ struct PodAgent {
     while true {
       do throws(CommandError) { try renewer.step(PodSecret(), log: &log) } catch { log.warning(.credentials, error) }
       _ = readReplicas()
-      if let since = settledAt, Monotonic.now() - since > Self.resyncSeconds { (settledAt, published) = (nil, [:]) }
+      if let since = settledAt, Monotonic.now() - since > Self.resyncSeconds { settledAt = nil }
       do throws(CommandError) { if settledAt == nil { try reconcile() } } catch { log.warning(.membership, error) }
       do throws(CommandError) { try publish() } catch { log.warning(.api, error) }
       sleep(settledAt == nil || renewer.loadedRevision == nil ? Self.busySeconds : Self.idleSeconds)
@@ -70,12 +73,12 @@ struct PodAgent {
   }
 
   private mutating func publish() throws(CommandError) {
-    var entries: [String: String] = [:]
+    // The volume holds a node, so the cluster exists. Without a quorum, this entry matters most.
+    var entries = [BootstrapClaims.formedKey: "true"]
     entries["secret-revision-\(pod.ordinal)"] = renewer.loadedRevision
-    if files.isJoined { entries[BootstrapClaims.formedKey] = "true" }
-    guard !entries.isEmpty, entries != published else { return }
+    guard entries != published || Monotonic.now() - publishedAt > Self.republishSeconds else { return }
     try api.updateState(entries)
-    published = entries
+    (published, publishedAt) = (entries, Monotonic.now())
   }
 
   // MARK: Membership
