@@ -14,6 +14,8 @@ struct PodPreparer {
   private let api: KubernetesAPI
   private let volume = PodVolume()
   private var log = PodLog()
+  /// The node that this process has registered, while the volume is not yet formatted for it.
+  private var registered: Member?
 
   init(pod: Pod) {
     self.pod = pod
@@ -110,19 +112,27 @@ struct PodPreparer {
   }
 
   /// Registers a new node and formats the volume for it. A crash in between leaves an unused name in the node
-  /// directory, which the agents remove.
+  /// directory, which the agents remove. If formatting fails, the next attempt uses the same node.
   private mutating func join(at addresses: [String], _ secret: PodSecret) throws(CommandError) -> PodNode {
     let snapshot: ClusterSnapshot
     do throws(CommandError) { snapshot = try ClusterSnapshot.find(at: addresses, secret: secret) } catch {
       throw .failed(
         "the volume is empty, so this pod waits to join the cluster, but \(error.message)", next: error.next)
     }
-    let (id, incarnation) = (pod.nextNode(after: snapshot.usedNames), DataFormat.freshIncarnation())
-    try snapshot.members.record(id.description, at: NodeAddress(pod.address), incarnation)
+    let member = try register(in: snapshot)
+    let (id, incarnation) = (member.node, member.incarnation)
     let node = PodNode(
       cluster: secret.directory.file.id, number: id.rawValue, peers: snapshot.peers(of: id, at: pod.address))
     try volume.format(node, incarnation, of: secret.directory.file, initialVoters: .unknown)
     log.info(.volume, "formatted the volume as \(node.name), which will join the cluster")
     return node
+  }
+
+  private mutating func register(in snapshot: ClusterSnapshot) throws(CommandError) -> Member {
+    if let registered, snapshot.view.node(registered.node.description) != nil { return registered }
+    let member = Member(node: pod.nextNode(after: snapshot.usedNames), incarnation: DataFormat.freshIncarnation())
+    try snapshot.members.record(member.node.description, at: NodeAddress(pod.address), member.incarnation)
+    registered = member
+    return member
   }
 }
