@@ -38,6 +38,7 @@ struct Fscluster: ParsableCommand {
       try checkArgumentEncoding()
       var command = try parseAsRoot()
       try command.run()
+      try Console.checkOutput()
     } catch let error as CommandError {
       Console.write(Array(error.text.utf8), to: 2)
       exit(withCode: error.outcome.rawValue)

@@ -84,6 +84,14 @@ class Init(CommandTest):
         self.assertIn("1 to 64", self.fscluster("init", "big", *(f"--node=a:{n + 1}" for n in range(65)), code=2).stderr)
         self.assertFalse((self.place / "big").exists())
 
+    def test_a_result_that_cannot_be_written_is_an_error(self):
+        self.init("a:1")
+        with open("/dev/full", "w") as full:
+            done = subprocess.run(
+                [FSCLUSTER, "token", "--user", "a"], stdout=full, stderr=subprocess.PIPE, text=True, cwd=self.place, env=ENVIRONMENT)
+        self.assertEqual(done.returncode, 1)
+        self.assertIn("cannot write standard output: No space left on device", done.stderr)
+
     def test_one_node_serves_and_restarts(self):
         _, (port,) = self.start(1)
         self.assertNotIn("memory", self.settings("n1"))

@@ -18,6 +18,14 @@ enum Console {
 
   @TaskLocal static var capture: Capture?
 
+  private static let outputErrorNumber = Atomic<Int32>(0)
+
+  /// Throws if a write to standard output has failed, so that a truncated result does not pass for a complete one.
+  static func checkOutput() throws(CommandError) {
+    let number = outputErrorNumber.load(ordering: .relaxed)
+    guard number == 0 else { throw .failed("cannot write standard output: \(String(cString: strerror(number)))") }
+  }
+
   static func out(_ line: String) { write(Array((line + "\n").utf8), to: 1) }
   static func note(_ line: String) { write(Array((line + "\n").utf8), to: 2) }
 
@@ -28,6 +36,10 @@ enum Console {
     while done < bytes.count {
       let count = bytes.withUnsafeBytes { Glibc.write(descriptor, $0.baseAddress.map { $0 + done }, $0.count - done) }
       if count < 0, errno == EINTR { continue }
+      if count < 0, descriptor == 1 {
+        let number = errno
+        outputErrorNumber.store(number, ordering: .relaxed)
+      }
       guard count > 0 else { return }
       done += count
     }
