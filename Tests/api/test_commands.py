@@ -84,6 +84,9 @@ class Init(CommandTest):
         self.assertIn("1 to 64", self.fscluster("init", "big", *(f"--node=a:{n + 1}" for n in range(65)), code=2).stderr)
         self.assertFalse((self.place / "big").exists())
 
+    def test_host_names_that_differ_only_in_case_are_duplicates(self):
+        self.assertIn("duplicate", self.fscluster("init", "--node=db:1", "--node=DB:1", code=2).stderr)
+
     def test_a_result_that_cannot_be_written_is_an_error(self):
         self.init("a:1")
         with open("/dev/full", "w") as full:

@@ -85,7 +85,8 @@ struct ClusterPlan {
     var addresses: [NodeAddress] = []
     for text in texts {
       let address = try NodeAddress(text)
-      guard !addresses.contains(address) else { throw .usage("duplicate node address \(address)") }
+      let isDuplicate = addresses.contains { $0.description.lowercased() == address.description.lowercased() }
+      guard !isDuplicate else { throw .usage("duplicate node address \(address)") }
       guard !address.isWildcard else {
         throw .usage(
           "nodes and clients cannot connect to \(address)",
