@@ -71,7 +71,7 @@ class ControlPlane:
             f"--tls-private-key-file={key}", f"--token-auth-file={directory / 'tokens'}", "--authorization-mode=RBAC",
             f"--service-account-key-file={key}", f"--service-account-signing-key-file={key}",
             "--service-account-issuer=https://kubernetes.invalid", "--service-cluster-ip-range=10.96.0.0/24",
-            # Copies a node's zone to its pods. It is on by default from Kubernetes 1.35.
+            # Copies a node's zone to its pods.
             "--feature-gates=PodTopologyLabelsAdmission=true",
             # Without a real kubelet, nothing would remove the taint of a new node.
             "--disable-admission-plugins=TaintNodesByCondition")
