@@ -4,6 +4,7 @@ import http.client
 import json
 import os
 import secrets
+import shutil
 import ssl
 import subprocess
 import time
@@ -19,6 +20,7 @@ def install(prefix):
     """Installs the programs from conda-forge, unless `prefix` already has these versions."""
     stamp = prefix / "packages"
     if not stamp.exists() or stamp.read_text().split() != PACKAGES:
+        assert shutil.which("micromamba"), "Kubernetes comes from conda-forge: install micromamba"
         subprocess.run(["micromamba", "create", "-q", "-y", "-p", prefix, "-c", "conda-forge", *PACKAGES], check=True)
         stamp.write_text(" ".join(PACKAGES))
 
