@@ -102,6 +102,8 @@ class M1_Defaults(MemoryCase):
 
 @unittest.skipUnless(os.environ.get("FS_LONG"), "--long")
 class M2_Limited(MemoryCase):
+    last_success = 0
+
     def start(self, node):
         with open(f"{self.cluster.path}/n{node}/out", "ab") as log:
             self.cluster.processes[node] = subprocess.Popen(
@@ -113,20 +115,27 @@ class M2_Limited(MemoryCase):
             self.assertEqual(group.kills(), 0, f"n{node} was killed for lack of memory")
 
     def call(self, method, path, body=None):
-        """Sends a request to any node, and retries it while that is allowed."""
-        end = time.monotonic() + 180
+        """Sends a request to any node, and retries it as the response advises. Fails if no request succeeds for 180 s.
+
+        The nodes have memory for one of the largest requests at a time, and reject the others rather than queue them. So
+        only the progress of all clients together is guaranteed. On a slow machine, such a request exceeds the default timeout.
+        """
+        began = time.monotonic()
         while True:
             self.check_alive()
+            pause = 0.1
             try:
-                response = self.cluster.call(method, path, body, node=random.choice(NODES))
+                response = self.cluster.call(method, path, body, {"fs-timeout-ms": "45000"}, node=random.choice(NODES))
                 if response.status < 400:
+                    self.last_success = time.monotonic()
                     return response
+                pause = float(response.headers.get("retry-after", pause))
                 self.assertNotEqual(response.json["retry"], "never", response.body)
                 failure = response.body
             except (ConnectionError, subprocess.TimeoutExpired) as error:
                 failure = error
-            self.assertLess(time.monotonic(), end, failure)
-            time.sleep(0.1)
+            self.assertLess(time.monotonic(), max(began, self.last_success) + 180, failure)
+            time.sleep(pause)
 
     def put(self, keys):
         self.call("POST", "/v1/batch", {"operations": [
