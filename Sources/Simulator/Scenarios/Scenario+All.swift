@@ -94,6 +94,13 @@ extension Scenario {
       $0.at(20, .stall(.leader, .seconds(60), isolated: .seconds(62)))
       $0.at(85, .transfer(to: 0))
     },
+    // The leader resumes with replies that arrived before the pause, and clients read the few keys from it at once.
+    Scenario(
+      10, "short-pauses", shows: [.staleLeaderResumed],
+      traits: { ($0.keys, $0.isSteady, $0.hasLeases, $0.hasLulls) = (2, true, true, false) }
+    ) {
+      $0.every(3, .stall(.leader, .milliseconds(1200), isolated: .seconds(2)))
+    },
     // Every run already has drifting clocks with large offsets, and nodes never read the wall clock.
     Scenario(11, "clock-stands-still", shows: [.staleLeaderResumed], traits: { $0.hasLeases = false }) {
       $0.every(4, .suspend(.leader, .seconds(2)))
