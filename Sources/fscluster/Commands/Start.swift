@@ -58,6 +58,9 @@ struct NodeStarter {
     case responding = "/healthz"
   }
 
+  /// How long to wait for a port that is in use without a visible process.
+  private static let portReleaseSeconds = 5.0
+
   let directory: ClusterDirectory
 
   func start(_ nodes: [String], until milestone: Milestone = .serving) throws(CommandError) -> [StartedNode] {
@@ -103,7 +106,19 @@ struct NodeStarter {
       throw .usage(
         "cannot start \(node): \(error)", next: "Set `listen` to an IP address of this machine, or to 0.0.0.0:PORT.")
     }
-    do throws(SystemError) { _ = try Listener(socket) } catch { throw NodeStarter.listenError(node, address, error) }
+    // The kernel releases the io_uring sockets of a killed node asynchronously, when no process holds them any more.
+    let end = Monotonic.now() + NodeStarter.portReleaseSeconds
+    while true {
+      do throws(SystemError) {
+        _ = try Listener(socket)
+        return
+      } catch {
+        guard error.isAddressInUse, Monotonic.now() < end, PortHolder.find(port: address.port) == nil else {
+          throw NodeStarter.listenError(node, address, error)
+        }
+        usleep(50_000)
+      }
+    }
   }
 
   /// Returns the error from listening on `address`; nil if listening succeeds or the host name does not resolve.
