@@ -72,12 +72,27 @@ components:
       in: header
       description: Makes the `idempotency-key` reusable. The value numbers its uses.
       schema: {type: integer, format: int64, minimum: 1, maximum: 999999999999999999}
+    inTransaction:
+      name: fs-transaction
+      in: header
+      description: The transaction in which the call runs. Cannot be combined with `idempotency-key`, or with a snapshot or follower read.
+      schema: &transactionID {type: string, pattern: "^[0-9a-f]{32}$"}
+    lock:
+      name: fs-lock
+      in: header
+      description: Locks the rows that are read until the transaction ends. Requires `fs-transaction`.
+      schema: {type: string, enum: [update, share]}
+    transaction: {name: transaction, in: path, required: true, schema: *transactionID}
+    savepoint:
+      {name: savepoint, in: path, required: true, description: 1 to 63 bytes of UTF-8., schema: {type: string, minLength: 1, maxLength: 63}, example: first}
 
   headers:
-    etag: {description: The row's version., required: true, schema: {type: string, pattern: '^"[0-9]+"$'}}
+    etag:
+      description: The row's version. Absent if the row is an uncommitted write of the caller's transaction.
+      schema: {type: string, pattern: '^"[0-9]+"$'}
     location: {description: The path and query of what was created., required: true, schema: *text}
     replayed: {description: This response is replayed from an earlier request with the same idempotency key., schema: {type: string, enum: ["true"]}}
-    snapshot: {description: The read timestamp., schema: &digits {type: string, pattern: "^[0-9]+$"}}
+    snapshot: {description: The read timestamp. Absent in a transaction., schema: &digits {type: string, pattern: "^[0-9]+$"}}
     staleness: {description: The maximum staleness of a follower read., schema: &count {type: integer, format: int64, minimum: 0}}
 
   responses:
@@ -113,9 +128,11 @@ components:
         code:
           type: string
           enum: [invalid-json, invalid-key, invalid-row, invalid-argument, unknown-column, type-mismatch, unauthenticated, forbidden,
-                 not-found, table-not-found, row-not-found, node-not-found, job-not-found, method-not-allowed, table-exists, cross-shard,
+                 not-found, table-not-found, row-not-found, node-not-found, job-not-found, method-not-allowed, table-exists,
                  conflict, node-in-use, snapshot-too-old, condition-failed, too-large, unsupported-type, wrong-node, idempotency-mismatch, overloaded,
-                 internal, not-supported, no-quorum, not-ready, disk-full, draining, outcome-unknown, deadline-exceeded]
+                 internal, not-supported, no-quorum, not-ready, disk-full, draining, outcome-unknown, deadline-exceeded,
+                 serialization-failure, deadlock, transaction-expired, transaction-not-found, transaction-finished, transaction-busy,
+                 read-only-transaction, savepoint-not-found]
         retry:
           type: string
           enum: [never, later, elsewhere, unknown]
@@ -165,6 +182,32 @@ components:
       type: object
       required: [snapshot, owner, age_seconds, expires_in_seconds]
       properties: {snapshot: *digits, owner: *text, age_seconds: *count, expires_in_seconds: *count}
+    TransactionStatus:
+      type: object
+      required: [state]
+      properties:
+        state: {type: string, enum: [active, committed, aborted]}
+        timestamp: {<<: *digits, description: "The commit timestamp, which is the etag of every written row. Only if committed."}
+    OpenTransaction:
+      type: object
+      required: [id, user, isolation, state, age_ms, locks, written_bytes]
+      properties:
+        id: *transactionID
+        user: {type: string, description: Empty for a batch that spans shards.}
+        isolation: &isolation {type: string, enum: [serializable, repeatable-read, read-committed]}
+        state: {type: string, enum: [idle, running, committing]}
+        age_ms: *count
+        locks: {<<: *count, description: "The locked rows, except those whose writes are already stored in their shards."}
+        written_bytes: *count
+    LockWait:
+      type: object
+      required: [transaction, table, key, blocked_by, wait_ms]
+      properties:
+        transaction: {type: [string, "null"], description: Null for a request outside a transaction.}
+        table: &textOrNull {type: [string, "null"]}
+        key: *textOrNull
+        blocked_by: {type: array, items: *transactionID}
+        wait_ms: *count
     ShardMap:
       type: object
       required: [epoch, shards, nodes]
@@ -180,7 +223,7 @@ components:
         table: *Name
         start: &bound {type: string, description: Base64 of an encoded key or key prefix. Empty if unbounded.}
         end: *bound
-        leader: &textOrNull {type: [string, "null"]}
+        leader: *textOrNull
         replicas: {type: [array, "null"], minItems: 1, items: {type: object, required: [node, role], properties: {node: *text, role: {enum: [voter, learner]}}}}
         epoch: *count
     Job:
@@ -320,8 +363,10 @@ paths:
         - {name: cursor, in: query, description: The cursor from the previous page., schema: *text}
         - &columns {$ref: "#/components/parameters/columns"}
         - &read {$ref: "#/components/parameters/read"}
+        - &inTransaction {$ref: "#/components/parameters/inTransaction"}
+        - &lock {$ref: "#/components/parameters/lock"}
       responses:
-        <<: &readErrors {<<: *errors, "404": *problem, "410": *problem}
+        <<: &readErrors {<<: *errors, "403": *problem, "404": *problem, "409": *problem, "410": *problem}
         "200":
           description: >-
             A page, which may be empty. It has a cursor if there may be more rows.
@@ -344,15 +389,16 @@ paths:
         - {$ref: "#/components/parameters/ifNoneMatch"}
         - &once {$ref: "#/components/parameters/idempotencyKey"}
         - &sequence {$ref: "#/components/parameters/sequence"}
+        - *inTransaction
       requestBody: &row {required: true, content: {application/json: {schema: *Row, example: {size: 7}}}}
       responses:
-        <<: &writeErrors {<<: *errors, "403": *problem, "404": *problem, "409": *problem, "412": *problem, "415": *problem, "422": *problem}
+        <<: &writeErrors {<<: *readErrors, "412": *problem, "415": *problem, "422": *problem}
         "200": &written {description: Written., headers: {etag: &etag {$ref: "#/components/headers/etag"}, fs-replayed: *replayed}}
         "201": {description: Created., headers: {etag: *etag, location: *location, fs-replayed: *replayed}}
     get: &getRow
       operationId: getRow
       summary: Read a row
-      parameters: [*columns, *read, {$ref: "#/components/parameters/cachedVersions"}]
+      parameters: [*columns, *read, *inTransaction, *lock, {$ref: "#/components/parameters/cachedVersions"}]
       responses:
         <<: *readErrors
         "200": {description: The row., headers: {etag: *etag, fs-staleness-ms: *staleness}, content: {application/json: {schema: *Row}}}
@@ -381,8 +427,8 @@ paths:
     parameters: *common
     post:
       operationId: lookup
-      summary: Read up to 10000 rows, at one timestamp per shard
-      parameters: [*read]
+      summary: Read up to 10000 rows of one table at one timestamp
+      parameters: [*read, *inTransaction, *lock]
       requestBody:
         required: true
         content:
@@ -407,8 +453,8 @@ paths:
     parameters: *common
     post:
       operationId: batch
-      summary: Execute operations on one shard atomically
-      parameters: [*once, *sequence]
+      summary: Execute operations on any tables atomically
+      parameters: [*once, *sequence, *inTransaction]
       requestBody:
         required: true
         content:
@@ -422,7 +468,7 @@ paths:
       responses:
         <<: *writeErrors
         "200":
-          description: A result for each operation.
+          description: A result for each operation. Uncommitted writes of a transaction have no etag.
           headers: {fs-replayed: *replayed}
           content:
             application/json:
@@ -430,6 +476,79 @@ paths:
                 type: object
                 required: [results]
                 properties: {results: {type: array, items: {type: object, required: [status], properties: {status: *count, etag: *digits}}}}
+
+  /v1/transactions:
+    parameters: *common
+    post:
+      operationId: beginTransaction
+      summary: Begin a transaction
+      description: Row calls, scans, lookups and batches take part in it with the header `fs-transaction`, through any node.
+      requestBody:
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              properties: {isolation: {<<: *isolation, default: serializable}, read_only: {type: boolean, default: false}}
+            example: {isolation: serializable, read_only: false}
+      responses:
+        <<: *errors
+        "201":
+          description: The transaction.
+          headers: {location: *location}
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [id, expires]
+                properties:
+                  id: *transactionID
+                  expires: {type: string, description: When the transaction is rolled back unless it receives a request (RFC 3339).}
+        "415": *problem
+    get:
+      operationId: listTransactions
+      summary: List the responding node's transactions and lock waits
+      responses:
+        <<: *errors
+        "200":
+          description: The transactions that this node coordinates, and the waits in the shards that it leads.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [node, oldest_snapshot, transactions, lock_waits]
+                properties:
+                  node: *text
+                  oldest_snapshot: {type: [string, "null"], description: The timestamp at which the cluster's oldest open transaction began.}
+                  transactions: {type: array, items: {$ref: "#/components/schemas/OpenTransaction"}}
+                  lock_waits: {type: array, items: {$ref: "#/components/schemas/LockWait"}}
+
+  /v1/transactions/{transaction}:
+    parameters: &ofTransaction [&transaction {$ref: "#/components/parameters/transaction"}, *timeout, *route]
+    get:
+      operationId: getTransaction
+      summary: Get a transaction's status
+      description: If the node that began the transaction is unreachable, this call aborts the transaction unless it has committed.
+      responses: &transactionStatus
+        <<: *readErrors
+        "200": {description: The status., content: {application/json: {schema: {$ref: "#/components/schemas/TransactionStatus"}}}}
+
+  /v1/transactions/{transaction}/commit:
+    parameters: *ofTransaction
+    post: {operationId: commitTransaction, summary: Commit a transaction; safe to repeat, responses: *transactionStatus}
+
+  /v1/transactions/{transaction}/rollback:
+    parameters: *ofTransaction
+    post: {operationId: rollbackTransaction, summary: Roll back a transaction; safe to repeat, responses: *transactionStatus}
+
+  /v1/transactions/{transaction}/savepoints/{savepoint}:
+    parameters: &ofSavepoint [*transaction, {$ref: "#/components/parameters/savepoint"}, *timeout, *route]
+    put: {operationId: setSavepoint, summary: Set a savepoint, responses: &savepointDone {<<: *readErrors, "204": *done}}
+    delete: {operationId: releaseSavepoint, summary: Remove a savepoint and all later ones but keep their writes, responses: *savepointDone}
+
+  /v1/transactions/{transaction}/savepoints/{savepoint}/rollback:
+    parameters: *ofSavepoint
+    post: {operationId: rollbackToSavepoint, summary: Undo the writes and release the locks since a savepoint, responses: *savepointDone}
 
   /v1/snapshots:
     parameters: *common

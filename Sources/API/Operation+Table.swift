@@ -83,6 +83,7 @@ extension Catalog {
     case .idempotent(_, let write): table(of: write)
     case .lookup(let body): body.withBytes { table(ofLookup: $0) }
     case .batch(let body): body.withBytes { table(ofBatch: $0) }
+    case .shard(let request): table(request.table)
     default: nil
     }
   }
@@ -97,6 +98,7 @@ extension Table {
     case .snapshot(_, let inner), .follower(let inner), .idempotent(_, let inner): place(of: inner)
     case .lookup(let body): body.withBytes { place(ofLookup: $0) }
     case .batch(let body): body.withBytes { place(ofBatch: $0) }
+    case .shard(let request): request.place
     default: nil
     }
   }

@@ -64,7 +64,6 @@ extension ErrorCode {
     case .conflict: self = .conflict
     case .internal: self = .internalError
     case .snapshotTooOld: self = .snapshotTooOld
-    case .crossShard: self = .crossShard
     case .idempotencyMismatch: self = .idempotencyMismatch
     case .overloaded: self = .overloaded
     }

@@ -17,10 +17,12 @@ package enum ErrorCode: UInt8, CaseIterable, Sendable {
   case noQuorum, notReady, diskFull, draining, outcomeUnknown
   case deadlineExceeded
   case snapshotTooOld
-  case crossShard
+  case serializationFailure
   case idempotencyMismatch
   case nodeInUse
   case jobNotFound
+  case deadlock, transactionExpired, transactionNotFound, transactionFinished, transactionBusy
+  case readOnlyTransaction, savepointNotFound
 
   package var name: String {
     switch self {
@@ -53,7 +55,14 @@ package enum ErrorCode: UInt8, CaseIterable, Sendable {
     case .outcomeUnknown: "outcome-unknown"
     case .deadlineExceeded: "deadline-exceeded"
     case .snapshotTooOld: "snapshot-too-old"
-    case .crossShard: "cross-shard"
+    case .serializationFailure: "serialization-failure"
+    case .deadlock: "deadlock"
+    case .transactionExpired: "transaction-expired"
+    case .transactionNotFound: "transaction-not-found"
+    case .transactionFinished: "transaction-finished"
+    case .transactionBusy: "transaction-busy"
+    case .readOnlyTransaction: "read-only-transaction"
+    case .savepointNotFound: "savepoint-not-found"
     case .idempotencyMismatch: "idempotency-mismatch"
     case .nodeInUse: "node-in-use"
     case .jobNotFound: "job-not-found"
@@ -66,9 +75,12 @@ package enum ErrorCode: UInt8, CaseIterable, Sendable {
     case .invalidJSON, .invalidKey, .invalidRow, .invalidArgument, .unknownColumn, .typeMismatch: 400
     case .unauthenticated: 401
     case .forbidden: 403
-    case .notFound, .tableNotFound, .rowNotFound, .nodeNotFound, .jobNotFound: 404
+    case .notFound, .tableNotFound, .rowNotFound, .nodeNotFound, .jobNotFound, .transactionNotFound, .savepointNotFound:
+      404
     case .methodNotAllowed: 405
-    case .tableExists, .conflict, .crossShard, .nodeInUse: 409
+    case .tableExists, .conflict, .nodeInUse, .serializationFailure, .deadlock, .transactionExpired,
+      .transactionFinished, .transactionBusy, .readOnlyTransaction:
+      409
     case .snapshotTooOld: 410
     case .conditionFailed: 412
     case .tooLarge: 413
@@ -115,7 +127,14 @@ package enum ErrorCode: UInt8, CaseIterable, Sendable {
     case .outcomeUnknown: "The request may or may not have been executed"
     case .deadlineExceeded: "The deadline was exceeded"
     case .snapshotTooOld: "The snapshot is too old"
-    case .crossShard: "The request spans several shards"
+    case .serializationFailure: "The transaction conflicts with another one"
+    case .deadlock: "The transaction was part of a deadlock"
+    case .transactionExpired: "The transaction has expired"
+    case .transactionNotFound: "Transaction not found"
+    case .transactionFinished: "The transaction has ended"
+    case .transactionBusy: "The transaction has a request in progress"
+    case .readOnlyTransaction: "The transaction is read-only"
+    case .savepointNotFound: "Savepoint not found"
     case .idempotencyMismatch: "The idempotency key belongs to another request"
     case .nodeInUse: "The node name or address is already in use"
     }
@@ -125,6 +144,7 @@ package enum ErrorCode: UInt8, CaseIterable, Sendable {
   package var retry: Retry {
     switch self {
     case .overloaded, .noQuorum, .notReady, .diskFull, .conflict, .deadlineExceeded: .later
+    case .serializationFailure, .deadlock, .transactionExpired, .transactionBusy: .later
     case .wrongNode, .draining: .elsewhere
     case .outcomeUnknown, .internalError: .unknown
     default: .never

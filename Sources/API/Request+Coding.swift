@@ -104,6 +104,12 @@ extension Operation {
       writer.write(UInt8(28))
       writer.writeSized(token)
       step.encode(into: &writer)
+    case .transaction(let call):
+      writer.write(UInt8(30))
+      call.encode(into: &writer)
+    case .shard(let request):
+      writer.write(UInt8(31))
+      request.encode(into: &writer)
     case .follower, .clusterStatus, .nodesStatus, .recover: preconditionFailure("local operations are never forwarded")
     }
   }
@@ -172,6 +178,8 @@ extension Operation {
       let write = try Operation(from: &reader, isInner: true)
       guard write.isRowWrite else { throw .invalid("operation does not support an idempotency key") }
       self = .idempotent(key, write)
+    case 30 where !isInner: self = .transaction(try TransactionCall(from: &reader))
+    case 31: self = .shard(try ShardRequest(from: &reader))
     default: throw .invalid("unknown operation")
     }
   }

@@ -48,6 +48,10 @@ package enum Operation: Equatable, Sendable {
   indirect case follower(Operation)
   /// A put, patch, delete or batch that takes effect once, no matter how often it is sent.
   indirect case idempotent(IdempotencyKey, Operation)
+  /// A call to a transaction's coordinator.
+  indirect case transaction(TransactionCall)
+  /// A transaction's request to a shard. The reply's body is an encoded `ShardResponse`.
+  indirect case shard(ShardRequest)
   /// Returns the version of the last command that the leader has applied.
   case latestVersion
   /// Allocates this many consecutive timestamps. Served by the system shard.
@@ -99,6 +103,8 @@ package enum Operation: Equatable, Sendable {
       .listShards, .listSnapshots, .listJobs, .clusterStatus, .nodesStatus, .recover:
       false
     case .shardAdmin(_, let command): command.isWrite
+    case .transaction(let call): call.isWrite
+    case .shard(let request): request.isWrite
     default: true
     }
   }
@@ -111,7 +117,17 @@ package enum Operation: Equatable, Sendable {
     }
   }
 
-  package var isRowRead: Bool { !isWrite && !isNodeLevel }
+  package var isTransactionCall: Bool { if case .transaction = self { true } else { false } }
+
+  /// Whether a shard's leader can serve the operation from its applied state alone.
+  package var isRowRead: Bool {
+    switch self {
+    case .get: true
+    case .transaction: false
+    case .shard(let request): !request.isWrite && !request.takesLocks
+    default: !isWrite && !isNodeLevel
+    }
+  }
 
   /// Whether the operation can read from a snapshot.
   package var supportsSnapshots: Bool {
@@ -138,6 +154,8 @@ package enum Operation: Equatable, Sendable {
     case .scan(let query): (query.start?.count ?? 0) + (query.end?.count ?? 0) + (query.cursor?.count ?? 0) + 128
     case .snapshot(_, let read), .follower(let read): read.byteCount
     case .idempotent(let key, let write): write.byteCount + key.key.count + 64
+    case .transaction(let call): call.statement?.byteCount ?? 64
+    case .shard(let request): request.byteCount
     case .setNode(let record): record.address.utf8.count + 64
     case .pinSnapshot(let owner, _): owner.utf8.count + 64
     default: 64

@@ -195,9 +195,6 @@ extension Journal {
   /// sees only the newer one. The first checkpoint after startup overwrites the older one.
   private var isNeededByOlderCheckpoint: Bool {
     guard !hasCheckpointed else { return false }
-    #if PLANTED_BUGS
-      if PlantedBug.droppedLogFreedEarly.isPlanted { return segments.live.contains(where: \.isDamaged) }
-    #endif
     return hasDroppedShards || segments.live.contains(where: \.isDamaged)
   }
 

@@ -51,6 +51,7 @@ extension Node {
   package var shortage: Shortage? { spaceBudget.shortage }
   package var isOnlyCatchingUp: Bool { applier.isOnlyCatchingUp }
   package var scrubStatus: ScrubStatus { scrubber.scrubStatus }
+  package var transactionGauges: TransactionGauges { transactions.monitor.gauges }
   package var diskStatus: DiskStatus { statusCollector.diskStatus }
   package func ownStatus() -> NodeStatus { statusCollector.ownStatus() }
   package func knownShardsJSON(table name: String?) -> [UInt8] { renderer.knownShardsJSON(table: name) }

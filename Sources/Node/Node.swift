@@ -14,6 +14,7 @@
 //
 //     Dispatch                      picks the component for a request or a peer message
 //     Cluster, Repair, Storage      background work
+//     Transactions                  coordinators, row locks, the resolution of intents
 //     Replication, Reads, MVCC      the data path
 //     Routing, Peers                pending requests, links
 //     Core                          the lane, its replicas, page reads, free space
@@ -55,10 +56,6 @@
 // 5. After a disk fault, the node sends no message, acknowledgement or reply that could depend on the disk.
 // 6. A checkpoint records an applied index only after the local log is durable up to that index.
 // 7. Commands appear in a shard's log in timestamp order.
-//
-// # Limitations
-//
-// Transactions cannot span shards.
 
 import DequeModule
 import FSAPI
@@ -89,6 +86,7 @@ package final class Node {
   let writePath: WritePath
   let applier: Applier
   let historyGC: HistoryGC
+  let transactions: Transactions
   let catchUpPacer: CatchUpPacer
   let snapshotSender: SnapshotSender
   let checkpointer: Checkpointer
@@ -152,6 +150,9 @@ package final class Node {
     historyGC = HistoryGC(
       lane: lane, spaceBudget: spaceBudget, router: router, timestamps: timestamps, readPath: readPath,
       proposer: proposer)
+    transactions = Transactions(
+      lane: lane, replicaSet: replicaSet, pageLoader: pageLoader, spaceBudget: spaceBudget, peerSet: peerSet,
+      renderer: renderer, router: router, readPath: readPath, proposer: proposer, writePath: writePath)
     catchUpPacer = CatchUpPacer(lane: lane, spaceBudget: spaceBudget, raftDriver: raftDriver)
     snapshotSender = SnapshotSender(
       lane: lane, pageLoader: pageLoader, spaceBudget: spaceBudget, peerSet: peerSet, applier: applier)
@@ -209,13 +210,20 @@ package final class Node {
     requestDispatcher = RequestDispatcher(
       lane: lane, router: router, leadership: leadership, readPath: readPath, proposer: proposer, writePath: writePath,
       historyGC: historyGC, placementAdvisor: placementAdvisor, jobRunner: jobRunner, membership: membership,
-      statusCollector: statusCollector)
+      statusCollector: statusCollector, transactions: transactions)
     peerDispatcher = PeerDispatcher(
       lane: lane, replicaSet: replicaSet, activity: activity, peerSet: peerSet, fencing: fencing, router: router,
       raftDriver: raftDriver, timestamps: timestamps, snapshotSender: snapshotSender, checkpointer: checkpointer,
       salvager: salvager, snapshotReceiver: snapshotReceiver, consistencyChecker: consistencyChecker,
-      lifecycle: lifecycle, reporter: reporter, quorumRecovery: quorumRecovery, statusCollector: statusCollector)
+      lifecycle: lifecycle, reporter: reporter, quorumRecovery: quorumRecovery, statusCollector: statusCollector,
+      transactions: transactions)
     lane.connect(self)
+  }
+
+  deinit {
+    lane.tasks.cancelAll()
+    transactions.client.cancelAll()
+    transactions.coordinator.cancelAll()
   }
 
   /// Handles one event and appends its effects to `output`. The driver performs them after `.turnEnded`.
@@ -259,6 +267,7 @@ package final class Node {
       earliest = min(earliest, checkpointer.checkpoint.paceAt, scrubber.scrub.nextAt, replicaSet.readySet.nextDeadline)
       earliest = min(
         min(earliest, router.routing.dueAt), min(backgroundWorkDeadline, catchUpPacer.catchingUp.turnDueAt))
+      earliest = min(earliest, max(lane.now, lane.tasks.dueAt))
       if !peerSet.peers.isEmpty { earliest = min(earliest, liveness.heartbeats.dueAt, fencing.state.nextDeadline) }
     }
     earliest = min(earliest, spaceManager.hasMoreToReclaim ? lane.now : applier.applyDeadline)
@@ -341,10 +350,12 @@ package final class Node {
     leadSystem()
     if lane.now >= router.routing.dueAt { router.retryRouting() }
     if !router.routing.forwardWindows.isEmpty { router.resumeForwards() }
+    if lane.now >= lane.tasks.dueAt { lane.tasks.run(at: lane.now) }
     if !proposer.staged.isEmpty { proposer.continueStaging() }
     if lane.system.isLeader { replicaSet.prefetchProposing(replicaSet.readySet.touched) }
     replicaSet.forEachTouched {
       proposer.proposeWithinWindow($0)
+      if $0.locks != nil { transactions.participant.passBarriers($0) }
       historyGC.proposeAdvance($0)
       if $0.hasKeysToExpire { proposer.proposeExpiry($0) }
       if $0.membership.membersAt != .never { membership.followMove($0) }
@@ -429,12 +440,14 @@ package final class Node {
     reporter.checkInvariants()
     quorumRecovery.checkInvariants()
     statusCollector.checkInvariants()
+    transactions.coordinator.checkInvariants()
     for replica in walkingLog ? replicaSet.replicas : replicaSet.readySet.settled {
       replica.raft.checkInvariants(walkingLog: walkingLog)
       readPath.checkInvariants(of: replica)
       proposer.checkInvariants(of: replica)
       applier.checkInvariants(of: replica)
       historyGC.checkInvariants(of: replica)
+      transactions.participant.checkInvariants(of: replica)
       snapshotSender.checkInvariants(of: replica)
       checkpointer.checkInvariants(of: replica)
       installer.checkInvariants(of: replica)
@@ -475,9 +488,35 @@ extension Node: NodeHooks {
     case .closing(let shard): tableDropper.shardClosed(shard, reply)
     case .job(let id, let term): jobRunner.handleJobReply(id, term, reply)
     case .whole(let handle): historyGC.handleHoldReply(handle, reply)
+    case .call(let number, _): transactions.client.replied(to: number, reply)
     case .client, .peer, .part: preconditionFailure("the router delivers these replies itself")
     }
   }
+
+  func readAtNewTimestamp(_ handle: RequestHandle) { transactions.client.readAtNewTimestamp(handle) }
+
+  func read(_ replica: Replica, _ request: ShardRequest) throws(PageMissing) -> ShardResponse {
+    try transactions.participant.read(replica, request)
+  }
+
+  func waitForIntents(_ replica: Replica, _ handle: RequestHandle, _ blocker: Blocker) {
+    switch blocker {
+    case .begunAt(let begin): transactions.participant.waitForIntents(replica, handle, of: begin)
+    case .transaction(let other, let key): transactions.participant.blocked(replica, handle, by: other, on: key)
+    }
+  }
+
+  func waitsForLock(_ replica: Replica, _ handle: RequestHandle) -> Bool {
+    transactions.participant.waitsForLock(replica, handle)
+  }
+
+  func runAcrossShards(_ handle: RequestHandle) { transactions.batches.run(handle) }
+
+  var oldestTransaction: Timestamp? { transactions.monitor.oldestBegin }
+
+  func startTransactionTimer() { transactions.monitor.start() }
+
+  func watchIntents(_ replica: Replica) { transactions.resolver.watch(replica) }
 
   func readIndexDecided(_ replica: Replica, _ handle: RequestHandle, at index: LogIndex?) {
     if let index { readPath.readReady(replica, handle, at: index) } else { readPath.readRejected(replica, handle) }
@@ -507,14 +546,22 @@ extension Node: NodeHooks {
 
   func commandApplied(_ replica: Replica, _ handle: RequestHandle?, _ outcome: CommandResult) {
     guard let handle else { return internalCommandApplied(replica, outcome) }
-    if case .jobSet(let id) = outcome { return requestDispatcher.jobApplied(id, handle) }
-    writePath.commandApplied(handle, outcome)
+    switch outcome {
+    case .jobSet(let id): return requestDispatcher.jobApplied(id, handle)
+    case .transaction(let id, let response):
+      transactions.resolver.commandApplied(replica, id, response)
+      return transactions.participant.commandApplied(replica, handle, id, response)
+    case .transactionsPending: transactions.participant.drain(replica)
+    default: break
+    }
+    writePath.commandApplied(replica, handle, outcome)
   }
 
   func configurationApplied(_ replica: Replica, _ entry: Entry) {
     lane.routesGeneration += 1
     activity.noteChanged(replica)
     if replica === lane.system { jobRunner.runSoon() }
+    if replica.isLeader, replica.machine.totals.transactions.participants > 0 { transactions.resolver.watch(replica) }
     // A new generation may unblock splits that wait for their shard to appear in the catalog.
     if replica === lane.system, Generation(of: entry.term) > lane.appliedGeneration { replicaSet.forgetCatalog() }
     if !replica.proposals.appended.isEmpty { membership.membersChanged(replica, entry) }
@@ -569,6 +616,7 @@ extension Node: NodeHooks {
     if replica === lane.system { tableDropper.lostSystem() }
     replica.forgetClock()
     replica.forgetClosing()
+    transactions.participant.lostLeadership(replica)
     proposer.rerouteBatched(of: replica)
     router.rerouteStuck(at: replica)
   }
@@ -578,6 +626,7 @@ extension Node: NodeHooks {
     switch outcome {
     case .advanced(let isFinished): historyGC.advanceApplied(replica, isFinished: isFinished)
     case .expired(let isFinished): replica.proposals.expiry.isUnfinished = !isFinished
+    case .recordsExpired(let isFinished): historyGC.recordsExpired(replica, isFinished: isFinished)
     case .tableRemoved(let table): tableDropper.tableRemoved(table)
     case .jobSet(let id): jobRunner.jobChanged(id)
     case .tableNotFound: tableDropper.forgetClosing()

@@ -3,6 +3,7 @@ import FSJournal
 import FSPrimitives
 import FSRaft
 import FSStore
+import FSTables
 
 /// A fact that the driver reports to a node. The time is passed separately.
 package enum NodeEvent {
@@ -127,6 +128,9 @@ package enum Notice: Equatable, Sendable {
   case scrubFinished(bytes: UInt64)
   /// The scrubber found damage. The string describes and locates it.
   case scrubDamage(String, ScrubOutcome)
+  /// A transaction involved a shard that a quorum recovery has lost. The other shards keep its writes if it is known to
+  /// have committed, and otherwise discard them.
+  case transactionDamaged(TransactionID, lostShard: ShardID, isCommitted: Bool)
 }
 
 package enum SalvageStep: Equatable, Sendable {

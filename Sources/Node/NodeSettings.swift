@@ -28,8 +28,9 @@ package struct NodeSettings: Sendable {
   /// Only the values on the system shard's leader take effect.
   package var placement = PlacementSettings()
   package var labels = NodeLabels()
-  /// How long replaced and deleted versions are retained for historical reads. Zero disables retention. The leader's
-  /// value applies.
+  package var transactions = TransactionSettings()
+  /// How long replaced and deleted versions are retained at least. The leader's value applies. Zero, which is for tests,
+  /// retains none and must then be set on all nodes. Only read committed transactions work without the history.
   package var historyRetention = Nanoseconds.zero
   /// The period in which all data on disk is reread and verified. Zero disables scrubbing.
   package var scrubEvery = Nanoseconds.zero

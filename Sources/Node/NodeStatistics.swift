@@ -19,6 +19,16 @@ package struct NodeStatistics: Sendable {
   package var writesThrottled: UInt64 = 0
   /// Batches that were written to the log in parts.
   package var batchesStaged: UInt64 = 0
+  /// The transactions that this node coordinated, by their end. An abort is a rollback that the client did not ask for.
+  package var transactionsCommitted: UInt64 = 0
+  package var transactionsRolledBack: UInt64 = 0
+  package var transactionsAborted: UInt64 = 0
+  /// Commits that took the protocol for several shards.
+  package var twoPhaseCommits: UInt64 = 0
+  /// How often a shard that this node leads discarded the intents of a transaction whose coordinator was silent.
+  package var transactionsAbandoned: UInt64 = 0
+  package var lockWaits: UInt64 = 0
+  package var deadlocks: UInt64 = 0
   package var deadlinesMissed: UInt64 = 0
   package var leaderChanges: UInt64 = 0
   package var checkpoints: UInt64 = 0

@@ -55,8 +55,27 @@
     case spanIgnored = "span-ignored"
     /// A merge drops the recorded outcomes of writes.
     case mergeForgetsKeys = "merge-forgets-keys"
-    /// After a restart, the log of a dropped or merged shard is freed although the older superblock still needs it.
-    case droppedLogFreedEarly = "dropped-log-freed-early"
+
+    /// A serializable transaction commits without validating the rows that it has read.
+    case readsNotValidated = "reads-not-validated"
+    /// A serializable transaction commits without validating the ranges that it has scanned.
+    case rangesNotValidated = "ranges-not-validated"
+    /// A read does not wait for a prepared transaction's intents.
+    case readIgnoresPrepared = "read-ignores-prepared"
+    /// A participant discards an undecided transaction's intents without asking the anchor.
+    case liveTransactionAborted = "live-transaction-aborted"
+    /// The anchor commits a transaction that it has already aborted.
+    case commitAfterAbort = "commit-after-abort"
+    /// A replica that installs a snapshot forgets that it has prepared transactions.
+    case snapshotLosesIntents = "snapshot-loses-intents"
+    /// A transaction may overwrite a row that has changed since its snapshot.
+    case lostUpdate = "lost-update"
+    /// The commit timestamp is that of the last reply instead of the largest of all prepares.
+    case commitTimestampTooLow = "commit-timestamp-too-low"
+    /// Intents that were rolled back to a savepoint are still read and committed.
+    case savepointIgnored = "savepoint-ignored"
+    /// A row written by a transaction that spans shards is not linked to its previous version.
+    case lateVersionUnlinked = "late-version-unlinked"
 
     /// The bug planted in this process. Set once, before anything runs.
     nonisolated(unsafe) package static var planted: PlantedBug?

@@ -18,7 +18,6 @@ package struct Rejection: Error, Equatable, Sendable {
     case conflict = 14
     case `internal` = 15
     case snapshotTooOld = 16
-    case crossShard = 17
     case idempotencyMismatch = 18
     case overloaded = 19
   }
@@ -80,7 +79,6 @@ extension Rejection.Code {
     case .conflict: "conflict"
     case .internal: "internal"
     case .snapshotTooOld: "snapshot-too-old"
-    case .crossShard: "cross-shard"
     case .idempotencyMismatch: "idempotency-mismatch"
     case .overloaded: "overloaded"
     }
@@ -92,7 +90,7 @@ extension Rejection.Code {
     case .invalidJSON, .invalidKey, .invalidRow, .invalidArgument, .unknownColumn, .typeMismatch: 400
     case .forbidden: 403
     case .tableNotFound, .rowNotFound: 404
-    case .tableExists, .conflict, .crossShard: 409
+    case .tableExists, .conflict: 409
     case .snapshotTooOld: 410
     case .conditionFailed: 412
     case .tooLarge: 413

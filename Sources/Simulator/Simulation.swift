@@ -21,6 +21,7 @@
 // - In two fifths, there are two spare machines, and the operator keeps adding, removing and replacing members. A
 //   machine that knows it was removed may get an empty disk.
 // - In half, shards are split, merged and moved.
+// - In a third, further clients run transactions (Transactions/).
 //
 // A `Scenario` replaces the random plan with one named failure mode. In a build with `PLANTED_BUGS`, `simulate --bug
 // NAME` plants a bug, to verify that the faults are severe enough to reveal it.
@@ -57,6 +58,8 @@ package struct SimulationOptions: Sendable {
   package var scenario: Scenario?
   /// Whether the operator splits, merges and moves shards. If nil, it does so in half of the seeds.
   package var placement: Bool?
+  /// Whether clients run transactions. If nil, they do so in a third of the seeds.
+  package var transactions: Bool?
   /// The indexes of the planned faults to inject, or nil for all. See Shrinking.swift.
   package var faults: Set<Int>?
   package init(seed: UInt64) { self.seed = seed }
@@ -83,6 +86,7 @@ final class Simulation {
   var machines: [Machine] = []
   var clients: [Client] = []
   var history = History()
+  var transactions: TransactionClients?
   var trace: Trace
   var trackers: [ShardID: InvariantTracker] = [:]
   var equality = ReplicaEquality()
@@ -176,10 +180,14 @@ final class Simulation {
       queue.add(.fault(fault), at: time)
     }
     for client in clients.indices { queue.add(.clientActs(client), at: .zero + .milliseconds(1500)) }
+    if traits.hasTransactions { transactions = TransactionClients(self) }
+    transactions?.start()
+    defer { transactions?.stop() }
     let end = max(.zero + options.duration, plan.faults.last?.time ?? .zero)
     runWhile { self.now < end || self.counters.operations < self.options.operationsMin }
     checkOutage()
     healAndSettle()
+    if violation == nil { transactions?.finish() }
     if violation == nil { checkAtTheEnd() }
   }
 
@@ -212,6 +220,7 @@ final class Simulation {
     case .requestArrives(let request): requestArrives(request)
     case .replyArrives(let reply): replyArrives(reply)
     case .connectionLost(let number): connectionLost(number)
+    case .transactionTimer(let number): transactions?.resume(number, nil)
     case .fault(let fault): inject(fault)
     case .restart(let index): restart(machines[index])
     case .resume(let index): resume(machines[index])

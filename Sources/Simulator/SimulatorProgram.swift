@@ -54,7 +54,9 @@ package enum SimulatorProgram {
     }
     if name == nil || count == 1 { for line in total.lines { print("  \(line)") } }
     let (missing, label) = (
-      total.missing(in: options.scenario, hasPlacement: options.placement != false), name.map { "\($0): " } ?? ""
+      total.missing(
+        in: options.scenario, hasPlacement: options.placement != false, hasTransactions: options.transactions != false),
+      name.map { "\($0): " } ?? ""
     )
     if needsCoverage, count >= options.scenario?.seeds ?? seedsForCoverage, !missing.isEmpty {
       print("\(label)never happened in \(count) seeds: \(missing.joined(separator: ", "))")
@@ -71,6 +73,7 @@ extension SimulationOptions {
     let usual = SimulationOptions(seed: seed)
     var words = ["simulate --seed \(seed)"]
     if let placement { words.append(placement ? "--placement" : "--no-placement") }
+    if let transactions { words.append(transactions ? "--transactions" : "--no-transactions") }
     if let scenario { words.append("--scenario \(scenario.name)") }
     if duration != usual.duration { words.append("--seconds \(duration.rawValue / 1_000_000_000)") }
     if operationsMin != usual.operationsMin { words.append("--operations \(operationsMin)") }

@@ -1,3 +1,4 @@
+import FSAPI
 import FSPrimitives
 
 /// The configuration of a run. It is derived from remainders of the seed, so that any hundred consecutive seeds cover
@@ -30,6 +31,9 @@ struct Traits {
   var readsHistory = true
   /// Whether half of the clients retry writes with idempotency keys.
   var hasIdempotencyKeys: Bool
+  /// Whether further clients run transactions, and the level of those that append to lists.
+  var hasTransactions: Bool
+  var isolation: Isolation
 
   // Nodes
   /// Whether a turn applies only one command, so that checkpoints start in the middle of entries.
@@ -76,6 +80,8 @@ struct Traits {
     autoSplits = seed % 19 < 6
     tablesMax = seed % 25 == 7 ? 300 : seed % 3 == 2 ? 5 : 0
     hasIdempotencyKeys = seed % 11 < 5
+    hasTransactions = (options.transactions ?? (seed % 47 % 3 == 1)) && !options.killsLeaders && options.scenario == nil
+    isolation = [.serializable, .repeatableRead, .serializable, .readCommitted][Int(seed % 53 % 4)]
     hasLulls = seed % 4 == 2
     appliesSlowly = seed % 7 == 3
     hasNarrowWindow = seed % 37 % 4 == 1
@@ -86,8 +92,8 @@ struct Traits {
     missChance = seed % 4 == 0 ? 0 : 20 + seed % 7 * 20
     checkpointLogBytes = seed % 5 == 2 || appliesSlowly ? 16 << 10 : 192 << 10
     historyRetention = .seconds([2, 0, 10, 60][Int(seed % 4)])
-    // Shards with MVCC history are not merged.
     if hasPlacement, seed % 23 % 2 == 0 { (readsHistory, historyRetention) = (false, .zero) }
+    if hasTransactions, historyRetention == .zero { historyRetention = .seconds(1) }
     if hasPlacement, seed % 29 < 8 { keys = 150 }
     if options.killsLeaders { (hasChurn, tablesMax, hasLulls, isSteady) = (false, 0, false, true) }
     guard let scenario = options.scenario else { return }

@@ -28,6 +28,7 @@
 // - *MVCC history*: retained row versions, their garbage collection, and pinned snapshots. (`MVCC/`)
 // - *Span*: the keys that a shard owns. *Job*: the catalog's record of a split, merge or move. (`Shards/`)
 // - *Idempotency record*: the outcome of a write that may be retried. (`Idempotency/`)
+// - *Intent*, *participant* and *transaction record*: a shard's part in transactions. (`Transactions/`)
 // - *Staged batch*: a batch that is too large for one command, divided into parts. (`Batches/`)
 //
 // Docs/Formats-tables.md documents the byte layouts, and golden tests fail when they change.

@@ -4,7 +4,7 @@ import Glibc
 @usableFromInline package enum KnownHeader: Int, CaseIterable, Sendable {
   case te, accept, expect, fsRead, ifMatch, fsRoute, userAgent, traceparent, contentType, requestID, grpcTimeout,
     authorization, ifNoneMatch, fsTimeout, grpcEncoding, contentLength, fsTransaction, idempotencyKey, acceptEncoding,
-    grpcAcceptEncoding, fsSequence
+    grpcAcceptEncoding, fsSequence, fsLock
 
   package var name: StaticString {
     switch self {
@@ -27,6 +27,7 @@ import Glibc
     case .fsTransaction: "fs-transaction"
     case .idempotencyKey: "idempotency-key"
     case .fsSequence: "fs-sequence"
+    case .fsLock: "fs-lock"
     case .acceptEncoding: "accept-encoding"
     case .grpcAcceptEncoding: "grpc-accept-encoding"
     }
@@ -45,7 +46,7 @@ import Glibc
       switch count {
       case 2: first(.te)
       case 6: first(.accept, .expect)
-      case 7: first(.fsRead)
+      case 7: first(.fsRead, .fsLock)
       case 8: first(.ifMatch, .fsRoute)
       case 10: first(.userAgent)
       case 11: first(.traceparent, .fsSequence)

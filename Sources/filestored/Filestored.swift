@@ -37,7 +37,11 @@ struct Filestored: ParsableCommand {
   @Option(help: "Serve reads under the leader lease: on or off.") var leases: String?
   @Option(help: "How long the event loop polls before sleeping under load, such as 200us, or off.")
   var busyPoll: String?
-  @Option(help: "How long old row versions are retained, such as 1m, or off.") var historyRetention: String?
+  @Option(help: "How long old row versions are retained at least, such as 1m.") var historyRetention: String?
+  @Option(help: "Roll back a transaction after this time without a request, such as 60s.") var transactionIdleTimeout:
+    String?
+  @Option(help: "Roll back a transaction that has been open for this long, such as 1h.") var transactionTimeout: String?
+  @Option(help: "Maximum size of the rows that one transaction writes, such as 1GiB.") var transactionSize: String?
   @Option(help: "Period in which all data on disk is read and verified, such as 168h, or off.")
   var scrubEvery: String?
   @Option(help: "Rate limit for copying replicas while no write waits for them, such as 32MiB/s.") var catchUpRate:
@@ -68,7 +72,8 @@ struct Filestored: ParsableCommand {
       (.diskLimit, diskLimit), (.encryptionKeyFile, encryptionKeyFile), (.faults, faults), (.insecure, insecure),
       (.datacenter, datacenter), (.zone, zone), (.preferLeading, preferLeading), (.balance, balance), (.log, log),
       (.catchUpRate, catchUpRate), (.deadAfter, deadAfter), (.listen, listen), (.advertise, advertise),
-      (.connections, connections), (.logFormat, logFormat),
+      (.connections, connections), (.logFormat, logFormat), (.transactionIdleTimeout, transactionIdleTimeout),
+      (.transactionTimeout, transactionTimeout), (.transactionSize, transactionSize),
     ]
     return given.compactMap { setting, text in text.map { (setting, $0) } }
   }

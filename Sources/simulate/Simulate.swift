@@ -23,6 +23,8 @@ struct Simulate: ParsableCommand {
   @Flag(
     inversion: .prefixedNo, help: "Split, merge and move shards in every seed or in none (default: in half).")
   var placement: Bool?
+  @Flag(inversion: .prefixedNo, help: "Run transactions in every seed or in none (default: in a third).")
+  var transactions: Bool?
   @Flag(help: "List the scenarios: failure mode, name and number of seeds.") var listScenarios =
     false
   @Flag(help: "Print the trace of each run.") var trace = false
@@ -67,7 +69,7 @@ struct Simulate: ParsableCommand {
     var options = SimulationOptions(seed: seed ?? firstSeed)
     (options.duration, options.operationsMin, options.recordsTrace) = (.seconds(seconds), operations, trace)
     options.faults = try faults.map(numbers)
-    options.placement = placement
+    (options.placement, options.transactions) = (placement, transactions)
     options.scenario = Scenario.all.first { $0.name == scenario }
     if let scenario, options.scenario == nil {
       throw usageError("unknown scenario \(scenario); see --list-scenarios")

@@ -270,7 +270,7 @@ private func encoded(_ messages: [PeerMessage]) -> [UInt8] {
 
   /// Covers the kinds of message that have no golden test of their own.
   @Test func allSamplesHaveTheirGoldenChecksum() {
-    #expect(crc32c(encoded(PeerSamples.all)) == 0x3B6F_7829)
+    #expect(crc32c(encoded(PeerSamples.all)) == 0xEB9C_1702)
   }
 
   @Test func aTruncatedPayloadIsRejectedAtEveryLength() {

@@ -111,7 +111,7 @@ import Testing
 
   @Test func aShardRecordHasItsGoldenBytes() {
     let configuration = record.configuration.encoded()
-    var expected: [UInt8] = [4, 9, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 4, 0, 0, 0, 0, 0, 0, 0]
+    var expected: [UInt8] = [5, 9, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 4, 0, 0, 0, 0, 0, 0, 0]
     expected += [0x99, 0, 0, 0, 0, 0, 0, 0]
     expected += [0x55, 0, 0, 0, 0, 0, 0, 0, 3, 0, 0, 0, 0, 0, 0, 0]
     expected += [1, 0x66, 0, 0, 0, 0, 0, 0, 0, 0x77, 0, 0, 0, 0, 0, 0, 0] + [UInt8](repeating: 0, count: 48)
@@ -119,6 +119,22 @@ import Testing
     expected += [UInt8(configuration.count), 0, 0, 0] + configuration
     expected += [0, 5, 0, 0, 0, 0, 0, 0, 0, 1, 2, 0, 0, 0, 0x22, 0, 0, 0, 0, 0, 0, 0]
     #expect(record.encoded() == expected)
+  }
+
+  @Test func transactionTotalsHaveTheirGoldenBytes() throws {
+    var changed = record
+    changed.totals.transactions.participants = 1
+    changed.totals.transactions.records = 2
+    changed.totals.transactions.bytes = 3
+    var expected = record.encoded()
+    // The flags precede the term and the vote.
+    let flags = expected.count - 22
+    expected[flags] = 64
+    expected += [1, 0, 0, 0, 0, 0, 0, 0, 2, 0, 0, 0, 0, 0, 0, 0, 3, 0, 0, 0, 0, 0, 0, 0]
+    #expect(changed.encoded() == expected)
+    #expect(try ReplicaRecord(decoding: expected) == changed)
+    expected[flags] = 192
+    #expect(throws: DecodeError.self) { try ReplicaRecord(decoding: expected) }
   }
 
   @Test func aRecordRoundTripsWithAndWithoutAVote() throws {

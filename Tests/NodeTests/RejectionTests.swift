@@ -17,7 +17,9 @@ import Testing
   }
 
   private func problem(_ operation: Operation) throws -> Problem {
-    try #require(world.reply(world.request(node, operation))?.problem)
+    let id = world.request(node, operation)
+    world.pass(.milliseconds(50))
+    return try #require(world.reply(id)?.problem)
   }
 
   private func batch(_ operations: String) throws -> Problem {

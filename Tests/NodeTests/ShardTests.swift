@@ -102,15 +102,14 @@ import Testing
       #expect(
         try world.execute(operation, at: 1).body == Array(#"{"rows":[{"k":59},{"k":10},null,{"k":0},{"k":31}]}"#.utf8))
     }
-    let rejected = try world.execute(World.batch([1, 2, 40])).problem
-    #expect(
-      rejected?.code == .crossShard && rejected?.operation == 2 && rejected?.detail.hasSuffix("105 and 101.") == true)
+    #expect(try world.execute(World.batch([-9, 2, 200])).status == 200)
+    #expect(try world.keys().count == 62)
     #expect(try world.execute(.dropTable("t")).status == 204)
     world.harness.pass(.seconds(1))
     #expect(world.harness.machines.allSatisfy { $0.node.shards == [Node.systemShard] })
   }
 
-  @Test func aSplitRewritesNoRowsAndBothShardsRetainHistory() throws {
+  @Test func aSplitRewritesNoRowsAndHistorySurvivesSplitsAndMerges() throws {
     let world = try World(nodes: 1, retention: .seconds(600))
     try world.fill(1500, bytes: 2000)
     let timestamp = try world.execute(.get(path(1499), columns: nil)).etag
@@ -122,7 +121,10 @@ import Testing
     #expect(world.harness.machines[0].pagesWritten - before < 20, "150 pages of rows have changed shards")
     #expect(try world.keys(at: timestamp) == Array(0..<1500))
     #expect(try world.keys().count == 1498)
-    #expect(try world.run(.merge(world.shards[1])) == .cancelled, "the shard retains old versions")
+    try world.execute(.delete(path(1495), .none))
+    #expect(try world.run(.merge(world.shards[1])) == .done)
+    #expect(try world.keys(at: timestamp) == Array(0..<1500))
+    #expect(try world.keys().count == 1497)
   }
 
   @Test func idempotencyKeysSurviveSplitAndMerge() throws {

@@ -113,15 +113,21 @@ import Testing
     #expect(etags == etags.sorted() && Set(etags).count == etags.count)
   }
 
-  @Test func aBatchCannotSpanTables() {
+  @Test func aBatchOverTwoTablesIsAppliedEntirelyOrNotAtAll() {
     create("a")
     create("b")
-    let body =
-      #"{"operations":[{"op":"put","table":"a","key":"x","row":{"v":1}},{"op":"put","table":"b","key":"x","row":{"v":1}}]}"#
-    let id = world.request(world.machines[1], .batch(body: Array(body.utf8)))
-    let problem = world.reply(id)?.problem
-    #expect(problem?.code == .crossShard && problem?.table == "b" && problem?.operation == 1)
+    func batch(endingWith second: String) -> NodeReply? {
+      let body = #"{"operations":[{"op":"put","table":"a","key":"a","row":{"v":1}},\#(second)]}"#
+      let id = world.request(world.machines[1], .batch(body: Array(body.utf8)))
+      world.pass(.milliseconds(200))
+      return world.reply(id)
+    }
+    let problem = batch(endingWith: #"{"op":"delete","table":"b","key":"a"}"#)?.problem
+    #expect(problem?.code == .rowNotFound && problem?.table == "b" && problem?.operation == 1)
     #expect(get("a")?.problem?.code == .rowNotFound)
+    #expect(batch(endingWith: #"{"op":"put","table":"b","key":"a","row":{"v":1}}"#)?.status == 200)
+    let (first, second) = (get("a")?.etag, get("b")?.etag)
+    #expect(first != nil && first == second)
   }
 
   // MARK: Quiescence

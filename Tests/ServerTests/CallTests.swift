@@ -82,6 +82,15 @@ private func code<T>(_ bytes: [UInt8], _ read: (UnsafeRawBufferPointer) throws -
     #expect(CallStatus(Problem(.noQuorum, "")) == .unavailable)
   }
 
+  @Test func onlyATransactionThatMustRunAgainIsReportedAsAborted() {
+    for code in [ErrorCode.serializationFailure, .deadlock, .transactionExpired] {
+      #expect(CallStatus(Problem(code, "")) == .aborted)
+    }
+    for code in [ErrorCode.transactionBusy, .transactionFinished, .readOnlyTransaction] {
+      #expect(CallStatus(Problem(code, "")) == .failedPrecondition)
+    }
+  }
+
   @Test func reflectionKnowsEachMethod() {
     for method in CallMethod.allCases {
       #expect(ProtoFile.all[0].symbols.contains(method.rawValue.split(separator: "/").joined(separator: ".")))
@@ -93,6 +102,7 @@ private func code<T>(_ bytes: [UInt8], _ read: (UnsafeRawBufferPointer) throws -
 private final class Caller {
   typealias CallResponse = (error: String?, body: [UInt8])
   var token: String
+  var transaction: String?
   private let cluster: TestCluster
   private let socket: Int32
   private let session = HTTP2ClientSession()
@@ -122,6 +132,7 @@ private final class Caller {
     head.add("content-type", "application/grpc")
     head.add("authorization", "Bearer \(token)")
     head.add("grpc-timeout", timeout)
+    if let transaction { head.add("fs-transaction", transaction) }
     let handle = try #require(body.withUnsafeBytes { session.submit(head, body: $0) })
     defer { session.release(handle) }
     while session.nextEvent() != .response(handle) { try exchange() }
@@ -168,6 +179,33 @@ private final class Caller {
     #expect(try node.call(.delete, table, key("b"), timeout: "0n").error == "deadline-exceeded")
     let found = try node.call(.lookup, table, key("a,/"), key("b"), field(3, "k"))
     #expect(found.body.contains(field(1, "") + field(1, of: field(1, of: b))))
+  }
+
+  @Test func aTransactionCommitsTheWritesThatWereNotRolledBack() throws {
+    let node = try Caller()
+    #expect(try node.call(.createTable, table, columns, field(3, "k")).error == nil)
+    #expect(try node.call(.begin, field(1, is: 4)).error == "invalid-argument")
+    let began = try node.call(.begin, field(1, is: 2))
+    // The ID follows the frame's prefix, and its field's tag and length.
+    let text = String(decoding: began.body.dropFirst(7).prefix(32), as: UTF8.self)
+    let (id, name) = (field(1, text), field(2, "a/b"))
+    func put(_ row: String) throws -> String? {
+      node.transaction = text
+      defer { node.transaction = nil }
+      return try node.call(.put, table, key(row)).error
+    }
+    #expect(try put("kept") == nil)
+    #expect(try node.call(.savepoint, id, name).body == framed([]))
+    #expect(try put("undone") == nil)
+    #expect(try node.call(.rollbackToSavepoint, id, name).error == nil)
+    #expect(try node.call(.releaseSavepoint, id, name).error == nil)
+    #expect(try node.call(.releaseSavepoint, id, name).error == "savepoint-not-found")
+    #expect(try node.call(.transactionStatus, id).body == framed(field(1, "active")))
+    #expect(try node.call(.get, table, key("kept")).error == "row-not-found")
+    #expect(try node.call(.commit, id).body.contains(field(1, "committed")))
+    #expect(try node.call(.rollback, id).error == "transaction-finished")
+    #expect(try node.call(.get, table, key("kept")).error == nil)
+    #expect(try node.call(.get, table, key("undone")).error == "row-not-found")
   }
 
   @Test func tablesAndTheClusterAreDescribed() throws {

@@ -1,3 +1,4 @@
+import FSNode
 import FSPrimitives
 import FSRing
 import Testing
@@ -40,6 +41,7 @@ private func lines(_ yaml: String, environment: [(String, String)] = []) -> [Str
     #expect(settings.ca == "/etc/fs/n1/../ca")
     #expect(settings.peers.map(\.node) == [NodeID(1), NodeID(2), NodeID(3)])
     #expect(settings.memory == MemoryBudget.defaultTotal(.current))
+    #expect(settings.historyRetention == .seconds(10))
     #expect(settings.leases && !settings.insecure && settings.log == .init(level: .info, file: nil))
   }
 
@@ -151,7 +153,7 @@ private func lines(_ yaml: String, environment: [(String, String)] = []) -> [Str
     #expect(found.count == 1 && found[0].contains("from 1us to 1000us"), "\(found)")
   }
 
-  @Test(arguments: [("off", 0), ("1s", 1), ("90s", 90), ("5m", 300), ("168h", 604_800)])
+  @Test(arguments: [("1s", 1), ("90s", 90), ("5m", 300), ("168h", 604_800)])
   func historyRetentionIsParsed(text: String, seconds: UInt64) throws {
     var raw = RawSettings()
     try raw.readYAML(good + "\nhistory-retention: \(text)", path: "c.yaml")
@@ -160,10 +162,20 @@ private func lines(_ yaml: String, environment: [(String, String)] = []) -> [Str
     #expect(configuration.text.contains("history-retention: \(text) "))
   }
 
-  @Test(arguments: ["0s", "169h", "1000001s", "5", "m", "-1s", "1d", "on", "18446744073709551615h"])
+  @Test(arguments: ["0s", "169h", "1000001s", "5", "m", "-1s", "1d", "on", "off", "18446744073709551615h"])
   func anInvalidHistoryRetentionIsRejected(text: String) {
     let found = lines(good + "\nhistory-retention: \(text)")
     #expect(found.count == 1 && found[0].contains("from 1s to 168h"), "\(found)")
+  }
+
+  @Test func theLimitsOfTransactionsAreParsed() throws {
+    let given = ["transaction-idle-timeout: 5s", "transaction-timeout: 2h", "transaction-size: 3MiB"]
+    let configuration = try read(good + "\n" + given.joined(separator: "\n")).get()
+    let limits = configuration.transactions
+    #expect(limits.idleTimeout == .seconds(5) && limits.timeout == .seconds(7200))
+    #expect(limits.writtenBytesMax == 3 << 20)
+    for line in given { #expect(configuration.text.contains(line + " ")) }
+    #expect(lines(good + "\ntransaction-timeout: off").count == 1)
   }
 
   @Test(arguments: [("off", 0), ("1s", 1), ("12h", 43_200), ("168h", 604_800), ("8760h", 31_536_000)])

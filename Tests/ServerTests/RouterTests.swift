@@ -207,12 +207,25 @@ import Testing
     #expect(errorCode(.get, "/v1/tables", [.fsRoute: "any"]) == .invalidArgument)
     #expect(route(.get, "/v1/shards?watch=true&table=t") == .watchShards(table: "t"))
     #expect(errorCode(.get, "/v1/shards?watch=1") == .invalidArgument)
-    #expect(errorCode(.get, "/v1/tables", [.fsTransaction: "1"]) == .notSupported)
     #expect(errorCode(.get, "/v1/tables", unknown: "fs-nonsense") == .invalidArgument)
     #expect(errorCode(.patch, "/v1/tables/t", body: "{}") == .notSupported)
-    for path in ["/v1/transactions", "/v1/sql"] {
-      #expect(errorCode(.get, path) == .notSupported, "\(path)")
-    }
+    #expect(errorCode(.get, "/v1/sql") == .notSupported)
+  }
+
+  @Test func onlyRowCallsJoinATransactionAndOnlyReadsTakeALock() throws {
+    let (text, row) = (String(repeating: "0a", count: 16), "/v1/tables/t/rows/a")
+    let id = try #require(TransactionID(text: text.utf8))
+    let locking: [KnownHeader: String] = [.fsTransaction: text, .fsLock: "share"]
+    let call = TransactionCall(user: "", .on(id, .execute(.get(path("t", "a"), columns: nil), lock: .share)))
+    #expect(route(.get, row, locking) == .operation(.transaction(call)))
+    #expect(errorCode(.delete, row, locking) == .invalidArgument)
+    #expect(errorCode(.delete, row, [.fsTransaction: text]) == nil)
+    #expect(errorCode(.delete, row, [.fsTransaction: text, .idempotencyKey: "x"]) == .invalidArgument)
+    #expect(errorCode(.get, row, [.fsLock: "share"]) == .invalidArgument)
+    #expect(errorCode(.get, row, [.fsTransaction: "1"]) == .transactionNotFound)
+    #expect(errorCode(.get, "/v1/tables", [.fsTransaction: text]) == .invalidArgument)
+    #expect(errorCode(.get, "/v1/transactions") == nil)
+    #expect(errorCode(.get, "/v1/transactions/\(text)/commit") == .methodNotAllowed)
   }
 
   @Test func unknownPathsAndMethodsAreRejected() {

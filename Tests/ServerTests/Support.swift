@@ -37,6 +37,7 @@ func withRequest<R>(
   head.read = value(.fsRead)
   head.route = value(.fsRoute)
   head.transaction = value(.fsTransaction)
+  head.lock = value(.fsLock)
   head.idempotencyKey = value(.idempotencyKey)
   head.sequence = value(.fsSequence)
   return use(head)

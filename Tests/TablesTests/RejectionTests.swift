@@ -9,7 +9,7 @@ import Testing
       "invalid-json": 400, "invalid-key": 400, "invalid-row": 400, "invalid-argument": 400, "unknown-column": 400,
       "type-mismatch": 400, "table-not-found": 404, "row-not-found": 404, "too-large": 413, "table-exists": 409,
       "condition-failed": 412, "forbidden": 403, "not-supported": 501, "conflict": 409, "internal": 500,
-      "snapshot-too-old": 410, "cross-shard": 409, "idempotency-mismatch": 422, "overloaded": 429,
+      "snapshot-too-old": 410, "idempotency-mismatch": 422, "overloaded": 429,
     ]
     for code in Rejection.Code.allCases { #expect(expected[code.name] == code.status) }
     #expect(expected.count == Rejection.Code.allCases.count)

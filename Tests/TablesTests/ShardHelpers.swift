@@ -23,8 +23,8 @@ struct Shard {
   var random: SeededRandom
 
   /// Creates the system shard, or a user shard for a table.
-  init(of table: Table? = nil, coolPercent: UInt64 = 0, seed: UInt64 = 1) {
-    machine = table.map { ShardMachine($0, shard: shardID) } ?? ShardMachine(shard: shardID)
+  init(of table: Table? = nil, span: ShardSpan = ShardSpan(), coolPercent: UInt64 = 0, seed: UInt64 = 1) {
+    machine = table.map { ShardMachine($0, shard: shardID, span: span) } ?? ShardMachine(shard: shardID)
     self.coolPercent = coolPercent
     random = SeededRandom(seed: seed)
   }
@@ -170,7 +170,11 @@ struct Shard {
         totals.history.records += 1
         totals.history.bytes += UInt64(key.count + value.count)
       }
-      if key[0] >= IdempotencyRecord.rowRecordKind { totals.idempotency.bytes += UInt64(key.count + value.count) }
+      if key[0] == TransactionKey.recordKind || key[0] >= TransactionKey.intentKind {
+        totals.transactions.count(key: key, valueBytes: value.count)
+      } else if key[0] >= IdempotencyRecord.rowRecordKind {
+        totals.idempotency.bytes += UInt64(key.count + value.count)
+      }
       totals.stateHash &+= key.withBytes { key in value.withBytes { entryHash(key: key, value: $0) } }
     }
     #expect(totals == machine.totals)

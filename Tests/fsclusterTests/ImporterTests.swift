@@ -18,6 +18,7 @@ private final class FakeCluster: ImportClient {
   var failsAfter = Int.max
   /// The first key of the second shard.
   var cut = Int.max
+  /// The number of batches with rows of both shards.
   private(set) var crossings = 0
   private var answered = 0
 
@@ -48,10 +49,7 @@ private final class FakeCluster: ImportClient {
       return (text("key"), text("row"))
     }
     let sides = rows.map { (Int($0.key) ?? 0) < cut }
-    if let stranger = sides.firstIndex(of: !sides[0]) {
-      crossings += 1
-      return problem(409, "cross-shard", #","operation":\#(stranger)"#)
-    }
+    if sides.contains(!sides[0]) { crossings += 1 }
     if let bad = rows.firstIndex(where: { $0.body.contains("bad") }) {
       return problem(400, "type-mismatch", #","operation":\#(bad)"#)
     }
@@ -144,8 +142,10 @@ private final class FakeCluster: ImportClient {
 
   @Test(arguments: 1...20) func batchesOverTwoShardsAreDividedAndKeepTheOrderOfEachKey(seed: Int) throws {
     let lines = (1...110).map { #"{"id":\#($0 * 4 % 11),"v":"\#($0)"}"# }
-    let outcome = try run(lines, batch: 8, seed: UInt64(seed), cut: 5)
-    #expect(outcome.error == nil)
+    var ranges = KeyRanges()
+    ranges.cuts = [[0x80, 0, 0, 0, 0, 0, 0, 5]]
+    let outcome = try run(lines, batch: 8, seed: UInt64(seed), cut: 5, ranges: ranges)
+    #expect(outcome.error == nil && outcome.cluster.crossings == 0)
     #expect(outcome.acked.count == 110)
     #expect(Set(outcome.cluster.rows.values) == Set((100...110).map { #"{"v":"\#($0)"}"# }))
   }

@@ -284,12 +284,12 @@ final class JobRunner {
       return span.end == job.key
         ? .end(.saving, why: nil)
         : cancelledStep(
-          "the shard's members changed, or it has too many retained versions and idempotency keys to copy")
+          "the shard's members changed, or there is too much history or too many idempotency keys to copy")
     }
     return span.isFrozen
       ? .read(from: [])
       : cancelledStep(
-        "shard \(job.other.rawValue) has retained versions or is too large, or the other shard cannot take its rows")
+        "shard \(job.other.rawValue) is too large, or the other shard cannot take its rows")
   }
 
   private func schedule(_ nodes: [NodeView], beside running: [Job]) {

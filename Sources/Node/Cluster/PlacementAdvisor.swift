@@ -129,7 +129,8 @@ final class PlacementAdvisor {
     return job
   }
 
-  /// The maximum size of the retained versions and idempotency records that a split copies while the shard is blocked.
+  /// The maximum size of the idempotency records that a split copies while the shard is blocked. The history is copied
+  /// too, but it is not limited: a busy shard always has some, and needs the split most.
   private static let copiedBytesMax: UInt64 = 128 << 20
 
   /// Returns the command to propose for `request`: the request itself, or a fence if it would be unsafe.
@@ -142,7 +143,8 @@ final class PlacementAdvisor {
         throw Rejection(.conflict, "The new shard is not in the leader's catalog yet.")
       }
       // The rows can go only to replicas on the same nodes.
-      if configuration == Configuration(voters: initialVoters.map(Member.init)), size.rest <= Self.copiedBytesMax,
+      if configuration == Configuration(voters: initialVoters.map(Member.init)),
+        replica.machine.totals.idempotency.bytes <= Self.copiedBytesMax,
         !spaceBudget.lacksSpace(for: 4 * size.rest)
       {
         return request
@@ -208,7 +210,7 @@ final class PlacementAdvisor {
     if !report.splitKey.isEmpty, record.span.canSplit(at: report.splitKey), areStaying(view.voters) {
       view.splitKey = report.splitKey
     }
-    view.mayMerge = table.description.autoSplits && !record.isFirst && !report.hasHistory
+    view.mayMerge = table.description.autoSplits && !record.isFirst
     if table.description.shards > 1, case let bounds = table.plannedBounds {
       let missing = bounds.filter(record.span.canSplit)
       if !missing.isEmpty, areStaying(view.voters) { view.plannedKey = missing[missing.count / 2] }

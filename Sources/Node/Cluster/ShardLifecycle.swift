@@ -130,12 +130,13 @@ final class ShardLifecycle {
     store.createShard(shard)
     store.endWrite()
     let log = logs.removeValue(forKey: shard)
-    var record = ReplicaRecord.bootstrap(shardRecord, on: lane.settings.me)
+    var record = ReplicaRecord.bootstrap(shardRecord, lane.settings)
     // The members are usually those of the previous replica, so share the array.
     if let last = replicaSet.replicas.last?.raft.configuration, last == record.configuration {
       record.configuration = last
     }
-    let state = RestoredState(record: record, machine: ShardMachine(table, shard: shard, beside: system.machine))
+    let machine = ShardMachine(table, shard: shard, totals: record.totals, beside: system.machine)
+    let state = RestoredState(record: record, machine: machine)
     let replica = Startup.makeReplica(lane.settings, shard, state, log, checkpointed: nil, lane.now)
     replicaSet.add(replica)
     if let early = early.removeValue(forKey: shard) { take(early.report, of: replica, by: early.leader) }
@@ -334,10 +335,11 @@ extension TableID {
 
 extension ReplicaRecord {
   /// Returns the initial record of a new shard on a node that has applied the shard's creation.
-  static func bootstrap(_ shardRecord: ShardRecord, on me: Member) -> ReplicaRecord {
-    let initialVoters = shardRecord.initialVoters.map(Member.init)
+  static func bootstrap(_ shardRecord: ShardRecord, _ settings: NodeSettings) -> ReplicaRecord {
+    let (me, initialVoters) = (settings.me, shardRecord.initialVoters.map(Member.init))
+    let totals = ShardTotals(retainsHistory: shardRecord.isFirst && settings.historyRetention > .zero)
     var record = ReplicaRecord(
-      appliedIndex: .zero, appliedTerm: .zero, totals: ShardTotals(), configurationIndex: .zero,
+      appliedIndex: .zero, appliedTerm: .zero, totals: totals, configurationIndex: .zero,
       configuration: initialVoters.contains(me) ? Configuration(voters: initialVoters) : .unknown,
       hardState: HardState())
     record.isPlaceholder = !shardRecord.isFirst

@@ -80,7 +80,7 @@ final class ShardReporter {
       configurationIndex: raft.configurationIndex,
       isCommitted: raft.configurationIndex <= raft.commitIndex, bytes: size.rows,
       load: UInt64(replica.place.load), retainedBytes: size.rest,
-      epoch: replica.machine.span.epoch, hasHistory: replica.machine.totals.history.records > 0)
+      epoch: replica.machine.span.epoch)
     guard !replica.lacksState, let table = replica.machine.catalog.allTables.first, table.description.autoSplits
     else { return report }
     var key = report.bytes >= lane.settings.placement.splitBytes ? middleKey(of: replica).map(table.splitKey) : nil

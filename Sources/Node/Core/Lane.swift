@@ -37,6 +37,7 @@ final class Lane {
   var routesGeneration: UInt64 = 1
   /// The command that is being built. A component writes it and then calls `Proposer` in the same step.
   var commands = CommandWriter()
+  let tasks = TaskQueue()
 
   /// Not retained: the owner holds the lane and outlives every call into a component.
   private unowned(unsafe) var owner: (any NodeHooks)?

@@ -25,6 +25,8 @@ protocol NodeHooks: AnyObject {
   func dispatch(_ replica: Replica, _ handle: RequestHandle, _ request: PendingRequest)
   /// Delivers the reply to a request that a component has made.
   func internalReply(_ origin: Origin, _ reply: Reply)
+  /// Runs a read of several rows at a new timestamp instead of at the latest version.
+  func readAtNewTimestamp(_ handle: RequestHandle)
 
   // MARK: From RaftDriver
 
@@ -52,6 +54,24 @@ protocol NodeHooks: AnyObject {
   /// Raft has rejected an entry that contained internal commands.
   func internalCommandsRejected()
 
+  /// Runs a transaction's read on the applied state.
+  func read(_ replica: Replica, _ request: ShardRequest) throws(PageMissing) -> ShardResponse
+  /// Makes a request wait until another transaction's intents are resolved.
+  func waitForIntents(_ replica: Replica, _ handle: RequestHandle, _ blocker: Blocker)
+  /// Makes the write in `Lane.commands` wait if one of its rows is locked. Returns true if it waits.
+  func waitsForLock(_ replica: Replica, _ handle: RequestHandle) -> Bool
+  /// Runs a batch whose rows are in several shards.
+  func runAcrossShards(_ handle: RequestHandle)
+
+  // MARK: From HistoryGC and the components of transactions
+
+  /// The begin of the oldest active transaction in the cluster, as far as this node knows.
+  var oldestTransaction: Timestamp? { get }
+  /// There is periodic work for transactions.
+  func startTransactionTimer()
+  /// A request waits for an intent in this shard.
+  func watchIntents(_ replica: Replica)
+
   // MARK: From Applier
 
   /// A command that this leader proposed has been applied. `handle` is nil for an internal command.
@@ -63,4 +83,11 @@ protocol NodeHooks: AnyObject {
   /// Continues the split that is the parent's next command. Returns false if the split is not finished.
   func applySplit(_ parent: Replica, _ command: UnsafeRawBufferPointer, _ version: Timestamp) throws(PrepareFailure)
     -> Bool
+}
+
+/// The transaction whose intent a request has met.
+enum Blocker {
+  /// A request outside a transaction learns only when the other one began.
+  case begunAt(Timestamp)
+  case transaction(TransactionID, key: [UInt8])
 }

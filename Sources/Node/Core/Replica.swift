@@ -43,6 +43,8 @@ final class Replica {
   var checkpoints = ReplicaCheckpoints()
   var sending = SnapshotSending()
   var receiving = SnapshotReceiving()
+  /// Set while transactions use the shard through this leader.
+  var locks: LockTable?
   /// Set while the replica is corrupt. Its tree is then neither read nor modified.
   @Boxed var corruption: ReplicaCorruption?
 
@@ -212,8 +214,23 @@ final class Replica {
     proposals.batch = EntryBuilder()
     proposals.batchHandles.removeAll()
     proposals.unstamped.removeAll()
-    (proposals.unstampedBytes, proposals.isThrottled) = (0, false)
+    (proposals.unstampedBytes, proposals.isThrottled, proposals.unlockedWrites) = (0, false, WriteBarrier())
     return handles
+  }
+
+  /// Makes lock requests wait for all commands that are not applied yet.
+  func noteUnlockedWrites() {
+    proposals.unlockedWrites = WriteBarrier(
+      batch: proposals.finishedBatches + (proposals.batch.isEmpty ? 0 : 1), index: raft.lastIndex)
+  }
+
+  /// Returns whether the writes before a copy of `ReplicaProposals.unlockedWrites` are applied or were dropped.
+  func hasPassed(_ barrier: inout WriteBarrier) -> Bool {
+    if barrier.batch > 0 {
+      guard proposals.proposedBatches >= barrier.batch else { return false }
+      barrier = WriteBarrier(batch: 0, index: proposals.unlockedWrites.index)
+    }
+    return appliedIndex >= min(barrier.index, raft.lastIndex)
   }
 
   /// Returns the milliseconds since the previous call. A leader calls this regularly, so the age of retained versions

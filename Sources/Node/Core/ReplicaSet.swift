@@ -252,7 +252,7 @@ final class ReplicaSet {
   /// Returns the key and value bytes in the shard's tree, split into rows and everything else.
   func bytes(of replica: Replica) -> (rows: UInt64, rest: UInt64) {
     let (all, totals) = ((try? lane.store.statistics(of: replica.shard))?.bytes ?? 0, replica.machine.totals)
-    let rest = min(all, totals.history.bytes + totals.idempotency.bytes)
+    let rest = min(all, totals.history.bytes + totals.idempotency.bytes + totals.transactions.bytes)
     return (all - rest, rest)
   }
 

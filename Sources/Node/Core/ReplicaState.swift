@@ -69,6 +69,21 @@ struct ReplicaProposals {
   var awaitsTimestamps = false
   /// Whether commands are waiting for credit in the proposal window.
   var isThrottled = false
+  /// The number of batches finished so far, which is also the number of the last one.
+  var finishedBatches: UInt64 = 0
+  /// The last write that holds no row locks. A lock request has to wait for it.
+  var unlockedWrites = WriteBarrier()
+
+  /// The number of batches that have left `unstamped`.
+  var proposedBatches: UInt64 { finishedBatches - UInt64(unstamped.count) }
+}
+
+/// A position in the sequence of a leader's commands.
+struct WriteBarrier {
+  /// The number of the batch; zero for none.
+  var batch: UInt64 = 0
+  /// The index of that batch's entry, once it is proposed.
+  var index = LogIndex.zero
 }
 
 /// The state of `ReadPath` for one replica.
@@ -91,6 +106,10 @@ struct ReplicaHistory {
   var advanceInFlight = false
   var advanceAt = Instant.zero
   var clockAt: Instant?
+  /// When expired transaction records are removed next.
+  var recordsAt = Instant.zero
+  /// Whether advance commands were skipped, because only transaction records are aging.
+  var isClockLagging = false
 }
 
 /// The values that `SpaceManager` and `RaftDriver` have passed to the journal for one replica.

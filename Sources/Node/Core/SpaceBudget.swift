@@ -154,6 +154,13 @@ final class SpaceBudget {
       && pages.totalForDeletes >= pages.lowest + CommandWriter.internalCommandPagesMax
   }
 
+  /// The number of intents that one command can resolve in the space that is left for deletes; at least one.
+  var resolvableIntents: Int {
+    let pages = store.freeSpace
+    let left = pages.totalForDeletes - pagesUnapplied - pages.lowest - CommandWriter.internalCommandPagesMax
+    return max(1, left / CommandWriter.resolvedIntentPages)
+  }
+
   /// Returns whether a snapshot of this size would fill the page file without finishing, blocking writes to all tables.
   /// A small snapshot passes, because space may become free.
   func lacksSpace(for bytes: UInt64) -> Bool {

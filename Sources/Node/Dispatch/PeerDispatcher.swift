@@ -24,13 +24,14 @@ final class PeerDispatcher {
   private let reporter: ShardReporter
   private let quorumRecovery: QuorumRecovery
   private let statusCollector: StatusCollector
+  private let transactions: Transactions
 
   init(
     lane: Lane, replicaSet: ReplicaSet, activity: ShardActivity, peerSet: PeerSet, fencing: DiskFencing,
     router: RequestRouter, raftDriver: RaftDriver, timestamps: TimestampClient, snapshotSender: SnapshotSender,
     checkpointer: Checkpointer, salvager: Salvager, snapshotReceiver: SnapshotReceiver,
     consistencyChecker: ConsistencyChecker, lifecycle: ShardLifecycle, reporter: ShardReporter,
-    quorumRecovery: QuorumRecovery, statusCollector: StatusCollector
+    quorumRecovery: QuorumRecovery, statusCollector: StatusCollector, transactions: Transactions
   ) {
     self.lane = lane
     self.replicaSet = replicaSet
@@ -49,6 +50,7 @@ final class PeerDispatcher {
     self.reporter = reporter
     self.quorumRecovery = quorumRecovery
     self.statusCollector = statusCollector
+    self.transactions = transactions
   }
 
   func linkOpened(_ node: NodeID) {
@@ -123,6 +125,9 @@ final class PeerDispatcher {
       replicaSet.replica(shard).map { consistencyChecker.stateHashReceived($0, state, by: node) }
     case .alive, .recovery: break
     case .report(let report): reporter.reported(report, by: node)
+    case .transactions(.report(let report)): transactions.monitor.received(report, from: node)
+    case .transactions(.unlock(let shard, let id, let generations)):
+      replicaSet.replica(shard).map { transactions.participant.unlock($0, id, generations: generations) }
     case .fencing(let message): fencing.handleMessage(message, by: node)
     case .checkpointing(let time): checkpointer.peerIsCheckpointing(node, for: time)
     }
@@ -157,7 +162,7 @@ final class PeerDispatcher {
   ) {
     let origin = Origin.peer(node, id: id)
     guard let replica = replicaSet.replica(shard),
-      replica.isLeader || lane.fault != nil || router.relays(operation, of: node)
+      replica.isLeader || lane.fault != nil || operation.isTransactionCall || router.relays(operation, of: node)
     else {
       return peerSet.send(.forwardReply(id: id, .notLeader(replicaSet.replica(shard)?.leader)), to: node)
     }

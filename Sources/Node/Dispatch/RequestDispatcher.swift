@@ -18,11 +18,12 @@ final class RequestDispatcher {
   private let jobRunner: JobRunner
   private let membership: Membership
   private let statusCollector: StatusCollector
+  private let transactions: Transactions
 
   init(
     lane: Lane, router: RequestRouter, leadership: LeadershipTransfer, readPath: ReadPath, proposer: Proposer,
     writePath: WritePath, historyGC: HistoryGC, placementAdvisor: PlacementAdvisor, jobRunner: JobRunner,
-    membership: Membership, statusCollector: StatusCollector
+    membership: Membership, statusCollector: StatusCollector, transactions: Transactions
   ) {
     self.lane = lane
     self.router = router
@@ -35,6 +36,7 @@ final class RequestDispatcher {
     self.jobRunner = jobRunner
     self.membership = membership
     self.statusCollector = statusCollector
+    self.transactions = transactions
   }
 
   /// Executes a request on this node, which leads the shard unless any node can serve the operation.
@@ -42,6 +44,8 @@ final class RequestDispatcher {
     switch request.operation {
     case .clusterStatus, .nodesStatus, .recover: return statusCollector.startStatusRound(handle)
     case .follower: return readPath.readHere(replica, handle)
+    case .transaction(let call): return transactions.calls.handle(handle, request, call)
+    case .shard(let request): return transactions.participant.execute(replica, handle, request)
     case .transferLeadership(let shard, let target):
       guard shard == replica.shard else {
         let text = "There is no shard \(shard.rawValue). GET /v1/shards lists all shards."

@@ -8,7 +8,8 @@ import FSTables
 //
 //     request ─► every user shard holds, retaining replaced versions from now on ─► pin at a later timestamp
 //
-// From then on, each shard's leader includes the oldest pinned timestamp in its advance commands.
+// From then on, each shard's leader includes the oldest pinned timestamp in its advance commands. The snapshots of
+// transactions need no log entry: coordinators report them (`TransactionMonitor`), and the same commands carry the oldest.
 
 /// Garbage-collects old MVCC versions through the log, and protects the versions that pinned snapshots need.
 ///
@@ -106,6 +107,9 @@ final class HistoryGC {
       _ = replica.takeElapsed(lane.now)
       return
     }
+    guard hasAgingVersions(replica) || lane.now >= replica.history.recordsAt else {
+      return replica.history.isClockLagging = true
+    }
     // Garbage collection relies on the local list of pins, which may be stale after a restart or during a partition.
     guard replica === system || readPath.staleness(of: system) != nil else {
       replica.history.advanceAt = lane.now + .seconds(1)
@@ -116,18 +120,50 @@ final class HistoryGC {
 
   private func proposeAdvanceNow(_ replica: Replica) {
     replica.history.advanceInFlight = true
+    // The time that has accumulated may precede a new pin or hold, and must not count against it.
+    if replica.history.isClockLagging, hasAgingVersions(replica) || replica.machine.totals.history.isHeld {
+      _ = replica.takeElapsed(lane.now)
+    }
+    replica.history.isClockLagging = false
     if replica.machine.totals.history.isHeld, isShortOfPages(replica), lane.catalog.pins.isEmpty {
       lane.commands.hold(milliseconds: 0)
       proposer.proposeInternal(replica)
     }
     lane.commands.advance(
       elapsed: replica.takeElapsed(lane.now), retention: lane.settings.historyRetention.wholeMilliseconds,
-      pinned: replica === system ? nil : lane.catalog.pins.first?.version)
+      pinned: oldestSnapshot(for: replica))
+    proposer.proposeInternal(replica)
+    if lane.now >= replica.history.recordsAt { proposeRecordExpiry(replica) }
+  }
+
+  /// Returns the oldest timestamp that must stay readable, besides the pins that the system shard knows itself. Accepting
+  /// writes takes priority over a transaction's snapshot.
+  private func oldestSnapshot(for replica: Replica) -> Timestamp? {
+    let isProtected = lane.settings.historyRetention > .zero && !isShortOfPages(replica)
+    let pinned = replica === system ? nil : lane.catalog.pins.first?.version
+    return [pinned, isProtected ? lane.hooks.oldestTransaction : nil].compactMap { $0 }.min()
+  }
+
+  private func proposeRecordExpiry(_ replica: Replica) {
+    let retention = lane.settings.transactions.statusRetention
+    guard replica.machine.totals.transactions.records > 0, replica.isLeader else { return }
+    replica.history.recordsAt = lane.now + Nanoseconds(retention.rawValue / 20)
+    lane.commands.expireRecords(retention: retention.wholeMilliseconds, oldestActive: lane.hooks.oldestTransaction)
     proposer.proposeInternal(replica)
   }
 
-  /// Returns whether the shard has old versions, or its retention state needs to change.
+  /// Continues with the next expired transaction records if the last command left some.
+  func recordsExpired(_ replica: Replica, isFinished: Bool) {
+    if !isFinished { (replica.history.recordsAt, replica.history.advanceAt) = (lane.now, lane.now) }
+  }
+
+  /// Returns whether the shard's clock has to advance.
   func isHistoryAging(_ replica: Replica) -> Bool {
+    hasAgingVersions(replica) || replica.machine.totals.transactions.records > 0
+  }
+
+  /// Returns whether the shard has old versions, or its retention state needs to change.
+  private func hasAgingVersions(_ replica: Replica) -> Bool {
     // The log of a new shard must have no command that is older than its rows.
     guard !replica.isPlaceholder else { return false }
     let history = replica.machine.totals.history

@@ -33,6 +33,8 @@ final class ReadPath {
   private let timestamps: TimestampClient
 
   private var reads = ReadWriter()
+  /// Set by a read that has met an intent, until its caller has taken it.
+  private var blocker: Blocker?
 
   init(
     lane: Lane, replicaSet: ReplicaSet, pageLoader: PageLoader, activity: ShardActivity, renderer: ReplyRenderer,
@@ -51,13 +53,16 @@ final class ReadPath {
   }
 
   /// Serves a read without entering it in the request table. Returns false if a page is missing, a staged batch is
-  /// partly written, or the rows are in another shard.
+  /// partly written, a transaction is in the way, or the rows are in another shard.
   private func serveNow(_ replica: Replica, _ request: PendingRequest) -> Bool {
     guard !replica.apply.isInBatch else { return false }
     var partial = PartialRead()
     do throws(PageMissing) {
       let reply = try perform(replica, request.operation, bytesMax: request.responseBytesMax, &partial)
-      guard !reply.isStaleRoute else { return false }
+      guard !reply.isStaleRoute else {
+        blocker = nil
+        return false
+      }
       lane.statistics.reads += 1
       router.deliver(request.origin, reply)
       return true
@@ -84,8 +89,13 @@ final class ReadPath {
   /// Returns whether the read's timestamp is newer than the applied state, so that commands at or before it may still
   /// arrive.
   private func needsTimestampCheck(_ replica: Replica, _ request: PendingRequest) -> Bool {
-    guard case .snapshot(let timestamp, _) = request.operation else { return false }
-    return !request.isPrepared && timestamp > replica.latestTimestamp()
+    let timestamp: Timestamp?
+    switch request.operation {
+    case .snapshot(let snapshot, _): timestamp = snapshot
+    case .shard(let request): timestamp = request.readTimestamp
+    default: return false
+    }
+    return !request.isPrepared && timestamp ?? .zero > replica.latestTimestamp()
   }
 
   /// Runs a queued read or catalog lookup, after Raft has confirmed the leadership if necessary.
@@ -145,11 +155,23 @@ final class ReadPath {
     var partial = router.takePartial(of: handle) ?? PartialRead()
     do throws(PageMissing) {
       let reply = try perform(replica, request.operation, bytesMax: request.responseBytesMax, &partial)
+      if let blocker = blocker.take() { return wait(for: blocker, replica, handle, request) }
       lane.statistics.reads += 1
       router.finish(handle, reply)
     } catch {
       router.setPartial(partial, of: handle)
       waitForPage(error, handle)
+    }
+  }
+
+  /// Handles a read whose result depends on the outcome of a prepared transaction.
+  private func wait(for blocker: Blocker, _ replica: Replica, _ handle: RequestHandle, _ request: PendingRequest) {
+    switch request.operation {
+    case .follower(let read): router.gather(handle, request, nil) { _ in read }
+    // At the latest version, further transactions could block the read for ever.
+    case .lookup where lane.settings.historyRetention > .zero, .scan where lane.settings.historyRetention > .zero:
+      lane.hooks.readAtNewTimestamp(handle)
+    default: lane.hooks.waitForIntents(replica, handle, blocker)
     }
   }
 
@@ -181,6 +203,7 @@ final class ReadPath {
     if case .shardAdmin(let shard, .readChunk(let start)) = operation {
       return try mergeChunk(of: shard, replica, from: start)
     }
+    if case .shard(let request) = operation { return try perform(replica, request) }
     do throws(Rejection) {
       switch operation {
       case .listTables:
@@ -214,6 +237,20 @@ final class ReadPath {
       return Reply(Problem(error, of: operation))
     }
     return try performEncoded(replica, operation, bytesMax: bytesMax, &partial)
+  }
+
+  @inline(never) private func perform(_ replica: Replica, _ request: ShardRequest) throws(PageMissing) -> Reply {
+    if replicaSet.isUnrecoverable(replica) { return Reply(.unrecoverable(replica.shard)) }
+    let response = try lane.hooks.read(replica, request)
+    guard case .blocked(let other, let key) = response else { return Reply(response) }
+    blocker = .transaction(other, key: key)
+    return .staleRoute
+  }
+
+  /// Parses a get, lookup or scan with the local catalog, for a transaction's coordinator.
+  func query(_ operation: Operation) throws(Rejection) -> RowQuery {
+    try encodeRead(system, operation)
+    return reads.query(in: lane.catalog)
   }
 
   /// Encodes the read into `reads.bytes`.
@@ -275,6 +312,10 @@ final class ReadPath {
     if case .overBudget = outcome { return bytesMax < budget ? .lookupTooLarge(for: bytesMax) : rejectOverBudget() }
     if case .rowTooLong(let bytes) = outcome { return Reply(responseBytesNeeded: bytes) }
     if case .wrongShard = outcome { return .staleRoute }
+    if case .blocked(let begin) = outcome {
+      blocker = .begunAt(begin)
+      return .staleRoute
+    }
     var reply = Reply(status: 200, body: partial.body)
     if let rejection = outcome.rejection(table: operation.table) { return Reply(Problem(rejection, of: operation)) }
     switch outcome {
@@ -362,7 +403,7 @@ final class ReadPath {
   }
 
   func checkInvariants() {
-    precondition(reads.snapshot == nil, "no snapshot timestamp is left from an earlier read")
+    precondition(reads.snapshot == nil && blocker == nil, "nothing is left from an earlier read")
   }
 
   func checkInvariants(of replica: Replica) {
@@ -376,6 +417,7 @@ extension Operation {
   var isScan: Bool {
     switch self {
     case .scan: true
+    case .shard(let request): if case .scan = request.action { true } else { false }
     case .snapshot(_, let read), .follower(let read): read.isScan
     default: false
     }

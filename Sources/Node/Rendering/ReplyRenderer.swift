@@ -103,7 +103,7 @@ final class ReplyRenderer {
       reply.isReplayed = true
       return reply
     case .wrongShard: return .staleRoute
-    case .keyMismatch, .superseded, .tooManyKeys, .jobRejected, .joinRejected, .notStaged:
+    case .keyMismatch, .superseded, .tooManyKeys, .jobRejected, .joinRejected, .notStaged, .transactionsPending:
       guard let rejection = outcome.rejection(table: operation.table) else {
         preconditionFailure("these outcomes are rejections")
       }
@@ -129,7 +129,8 @@ final class ReplyRenderer {
     case .tooManyTables: return Reply(Problem(.tooLarge, "The maximum number of tables is reached. Drop one first."))
     case .tooManyNodes:
       return Reply(Problem(.tooLarge, "The node directory is full. Reuse the number of a removed node."))
-    case .advanced, .expired, .splitMergeApplied, .splitPending, .jobSet, .partStaged, .partApplied, .malformed:
+    case .advanced, .expired, .splitMergeApplied, .splitPending, .jobSet, .partStaged, .partApplied, .malformed,
+      .transaction, .recordsExpired, .unknownCommand:
       return Reply(Problem(.internalError, "The command was not understood. Please report this with the request id."))
     }
   }
@@ -167,12 +168,6 @@ final class ReplyRenderer {
     var problem = Problem(rejection, of: operation)
     guard let position = rejection.operation, let place = place(position, in: operation) else { return problem }
     problem.table = place.table
-    if rejection.code == .crossShard, rejection.table == nil, let key = place.key {
-      let other = replicaSet.shard(of: .get(RowPath(table: place.table, key: key), columns: nil))
-      if other != replicaSet.shard(of: operation) {
-        problem.detail += " The shards are \(replicaSet.shard(of: operation).rawValue) and \(other.rawValue)."
-      }
-    }
     problem.key = place.key.map { String(decoding: $0, as: UTF8.self) }
     return problem
   }

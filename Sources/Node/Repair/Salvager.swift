@@ -239,7 +239,7 @@ final class Salvager {
         let outcome = try entry.payload.withBytes { raw throws(PrepareFailure) in
           try replay.machine.apply(UnsafeRawBufferPointer(rebasing: raw[range]), version: version, store: lane.store)
         }
-        if outcome == .splitPending {
+        if outcome == .splitPending || outcome == .unknownCommand {
           abortSalvage(replica)
           return false
         }

@@ -82,6 +82,9 @@ final class SnapshotInstaller {
     }
     var record = ready.offer.record
     record.hardState = replica.raft.hardState
+    #if PLANTED_BUGS
+      if PlantedBug.snapshotLosesIntents.isPlanted { record.totals.transactions.participants = 0 }
+    #endif
     let machine = replicaSet.machine(of: replica.shard, record)
     do throws(PageMissing) { try machine.restore(lane.store, from: replica.shard.incoming) } catch {
       return stall(replica, by: .missing(error))

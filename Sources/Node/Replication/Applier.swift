@@ -228,7 +228,10 @@ final class Applier {
         if replica.apply.awaitedPage != nil { loadAhead(replica, entry, cursor) }
         return false
       }
-      count(outcome, replica)
+      guard count(outcome, replica) else {
+        replica.apply.cursor = cursor
+        throw .invalid("it has a command that this version does not know; upgrade this node")
+      }
       applyBudget -= range.count + Self.commandCost
       if !replica.proposals.appended.isEmpty { replyToApplied(replica, entry, cursor.ordinal, outcome) }
       cursor.advance(over: range)
@@ -241,10 +244,16 @@ final class Applier {
     return true
   }
 
-  /// Counts an applied command as either internal or a client's.
-  private func count(_ outcome: CommandResult, _ replica: Replica) {
+  /// Counts an applied command as either internal or a client's. Returns false if the command was unknown.
+  private func count(_ outcome: CommandResult, _ replica: Replica) -> Bool {
     switch outcome {
-    case .advanced, .expired, .tableRemoved, .jobSet, .jobRejected, .splitMergeApplied, .splitPending, .partStaged:
+    case .unknownCommand: return false
+    case .transaction:
+      lane.statistics.commandsApplied += 1
+      // The command may be small although it resolves many intents.
+      applyBudget -= 8 * Self.commandCost
+    case .advanced, .expired, .recordsExpired, .tableRemoved, .jobSet, .jobRejected, .splitMergeApplied, .splitPending,
+      .partStaged:
       lane.statistics.internalCommandsApplied += 1
     case .partApplied:
       lane.statistics.internalCommandsApplied += 1
@@ -253,6 +262,7 @@ final class Applier {
       applyBudget -= TableLimits.partBytesMax
     default: lane.statistics.commandsApplied += 1
     }
+    return true
   }
 
   private func startedCursor(_ replica: Replica, _ entry: Entry) throws(DecodeError) -> EntryCursor {

@@ -77,15 +77,36 @@ final class Proposer {
 
   func append(_ replica: Replica, _ handle: RequestHandle) {
     // Applying makes the final decision. This check only keeps commands that are certain to fail out of the log.
-    if !replica.machine.span.isPristine, lane.commands.bytes.withBytes({ replica.machine.belongsToAnotherShard($0) }) {
-      return router.finish(handle, .staleRoute)
-    }
+    if !replica.machine.span.isPristine, leavesShard(replica, handle) { return }
+    if replica.locks != nil, lane.hooks.waitsForLock(replica, handle) { return }
     activity.countLoad(replica, bytes: lane.commands.bytes.count)
     let patchedPages = lane.commands.hasPatches ? spaceBudget.patchedPages(replica) : 0
     if lane.commands.needsStaging(partOperations: lane.settings.limits.partOperations) {
       return queueToStage(replica, handle, patchedPages)
     }
     if admitCommand(replica, handle, patchedPages) { batchCommand(replica, handle, patchedPages) }
+  }
+
+  /// Passes on a request whose rows are not all in this shard. Returns false if they are.
+  private func leavesShard(_ replica: Replica, _ handle: RequestHandle) -> Bool {
+    let (machine, span) = (replica.machine, replica.machine.span)
+    if lane.commands.bytes.withBytes({ machine.belongsToAnotherShard($0) }) {
+      router.finish(handle, .staleRoute)
+    } else if lane.commands.isBatch,
+      lane.commands.firstRowKey(where: { !span.holds($0.dropFirst(StateKey.rowPrefixBytes)) }) != nil
+    {
+      lane.hooks.runAcrossShards(handle)
+    } else {
+      return false
+    }
+    return true
+  }
+
+  /// Like `append`, for a transaction's command. Its rows are locked, so lock requests need not wait for it.
+  func appendLocked(_ replica: Replica, _ handle: RequestHandle) {
+    activity.countLoad(replica, bytes: lane.commands.bytes.count)
+    guard admitCommand(replica, handle, 0) else { return }
+    batchCommand(replica, handle, 0, holdsLocks: true)
   }
 
   /// Returns whether there is capacity for the command in `Lane.commands`. If not, rejects its request.
@@ -100,8 +121,10 @@ final class Proposer {
     return false
   }
 
-  private func batchCommand(_ replica: Replica, _ handle: RequestHandle, _ patchedPages: Int) {
+  private func batchCommand(_ replica: Replica, _ handle: RequestHandle, _ patchedPages: Int, holdsLocks: Bool = false)
+  {
     if !replica.proposals.batch.canAppend(lane.commands.bytes) { proposeBatch(replica) }
+    if !holdsLocks { replica.proposals.unlockedWrites.batch = replica.proposals.finishedBatches &+ 1 }
     replica.proposals.batch.append(lane.commands.bytes)
     replica.proposals.batchHandles.append(handle)
     replica.proposals.batchPatchedPages += patchedPages
@@ -113,6 +136,7 @@ final class Proposer {
   /// Finishes the open batch and appends the batches that can get timestamps. Their requests become `.appended`.
   func proposeBatch(_ replica: Replica) {
     if !replica.proposals.batch.isEmpty {
+      replica.proposals.finishedBatches &+= 1
       replica.proposals.unstampedBytes += replica.proposals.batch.byteCount
       replica.proposals.unstamped.append(
         UnstampedBatch(
@@ -144,6 +168,9 @@ final class Proposer {
     timestamps.countOwnDemand(batch.handles.count)
     do throws(ProposalError) {
       let proposal = try raftDriver.propose(batch.payload, to: replica)
+      if replica.proposals.proposedBatches <= replica.proposals.unlockedWrites.batch {
+        replica.proposals.unlockedWrites.index = proposal.index
+      }
       for case .some(let handle) in batch.handles { router.setStage(.appended(proposal.index), of: handle) }
       replica.proposals.appended.append(
         AppendedEntry(

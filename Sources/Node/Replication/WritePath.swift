@@ -40,6 +40,7 @@ final class WritePath {
       try encode(replica, request.operation)
       proposer.append(replica, handle)
     } catch {
+      if namesOtherTable(error, replica) { return lane.hooks.runAcrossShards(handle) }
       guard replica.canRead(at: lane.now) else { return readPath.read(replica, handle) }
       router.finish(handle, Reply(renderer.problem(error, of: request.operation)))
     }
@@ -51,12 +52,13 @@ final class WritePath {
       try encode(replica, request.operation)
       proposer.append(replica, handle)
     } catch {
+      if namesOtherTable(error, replica) { return lane.hooks.runAcrossShards(handle) }
       router.finish(handle, Reply(renderer.problem(error, of: request.operation)))
     }
   }
 
-  /// Encodes the operation into `Lane.commands`.
-  private func encode(_ replica: Replica, _ operation: Operation) throws(Rejection) {
+  /// Encodes the operation into `Lane.commands`, with the tables of the replica's catalog.
+  func encode(_ replica: Replica, _ operation: Operation) throws(Rejection) {
     let catalog = replica.machine.catalog
     switch operation {
     case .put(let path, let body, let condition):
@@ -75,9 +77,7 @@ final class WritePath {
         try lane.commands.delete(table, path: key, condition: condition)
       }
     case .batch(let body):
-      do throws(Rejection) {
-        try withBytes(body, []) { (body, _) throws(Rejection) in try lane.commands.batch(json: body, catalog: catalog) }
-      } catch { throw crossShard(replica, error) ?? error }
+      try withBytes(body, []) { (body, _) throws(Rejection) in try lane.commands.batch(json: body, catalog: catalog) }
     case .idempotent(let key, let write):
       try encode(replica, write)
       proposer.makeIdempotent(key)
@@ -85,33 +85,24 @@ final class WritePath {
     }
   }
 
-  /// Returns a more precise error if a batch names a table that exists but is not the table of its first operation.
-  private func crossShard(_ replica: Replica, _ rejection: Rejection) -> Rejection? {
-    guard rejection.code == .tableNotFound, let name = rejection.table, replica !== lane.system,
-      let other = lane.catalog.table(named: name)
-    else { return nil }
-    if other.id.isSystem {
-      return Rejection(
-        .forbidden, "Table \(name) is a system table and is read-only.", table: name,
-        operation: rejection.operation)
-    }
-    return Rejection(
-      .crossShard,
-      "Table \(name) is in shard \(other.id.shard.rawValue), but the first operation's table is in shard "
-        + "\(replica.shard.rawValue). Send a separate batch for each table.", table: name,
-      operation: rejection.operation)
+  /// Whether a batch failed to encode only because a later operation's table is not in the first one's shard.
+  private func namesOtherTable(_ rejection: Rejection, _ replica: Replica) -> Bool {
+    rejection.code == .tableNotFound && rejection.operation ?? 0 > 0 && replica !== lane.system
   }
 
   // MARK: - Replies
 
   /// Continues or finishes a request whose command was applied.
-  func commandApplied(_ handle: RequestHandle, _ outcome: CommandResult) {
+  func commandApplied(_ replica: Replica, _ handle: RequestHandle, _ outcome: CommandResult) {
     guard let request = router.requests[handle] else { return }
     switch outcome {
     case .row(.schemaChanged), .batchFailed(_, .schemaChanged):
       // The schema changed and nothing was written, so encode the request again.
       router.setStage(.waitingForLeader, of: handle)
       router.route(handle)
+    case .row(.locked(let begin)), .batchFailed(_, .locked(let begin)):
+      lane.hooks.waitForIntents(replica, handle, .begunAt(begin))
+    case .batchFailed(_, .otherShard): lane.hooks.runAcrossShards(handle)
     case .partStaged: router.setStage(.waitingToStage, of: handle)
     case .held, .splitMergeApplied, .splitPending: router.finish(handle, shardCommandReply(request))
     case .tableCreated(let description): router.setStage(.waitingForTable(description.id), of: handle)

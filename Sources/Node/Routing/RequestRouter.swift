@@ -136,6 +136,7 @@ final class RequestRouter {
   /// Runs a request locally, forwards it, or makes it wait for a leader. The request must not have been executed.
   func route(_ handle: RequestHandle) {
     guard var request = requests[handle] else { return }
+    if request.operation.isTransactionCall { return lane.hooks.dispatch(system, handle, request) }
     if request.shard == system.shard || replicaSet.replica(request.shard) == nil {
       // The table may have been created or dropped since the request was last routed.
       let shard = replicaSet.shard(of: request.operation)
@@ -176,7 +177,21 @@ final class RequestRouter {
     forward(handle, request, to: leader)
   }
 
-  private func forward(_ handle: RequestHandle, _ request: PendingRequest, to leader: NodeID) {
+  /// Hands a request to a flow on this node, so that nothing that happens to its shard reroutes it. Returns nil if the
+  /// request has finished.
+  func detach(_ handle: RequestHandle) -> PendingRequest? {
+    requests.move(handle, to: system.shard)
+    requests.setStage(.coordinating(mayTakeEffect: false), of: handle)
+    return requests[handle]
+  }
+
+  /// Routes a detached request again, as another form of its operation.
+  func route(_ handle: RequestHandle, as operation: Operation) {
+    requests.setOperation(operation, of: handle)
+    route(handle)
+  }
+
+  func forward(_ handle: RequestHandle, _ request: PendingRequest, to leader: NodeID) {
     let bytes = request.operation.byteCount
     if bytes > lane.settings.limits.smallForwardBytes, !request.origin.isInternal,
       !routing.window(to: leader, bytesMax: lane.settings.limits.forwardWindowBytes).acquire(
@@ -226,7 +241,7 @@ final class RequestRouter {
     case .client(let id): lane.effects.replies.append((id, reply))
     case .peer(_, let id): send(.forwardReply(id: id, .replied(reply.limitedForForwarding)), to: origin)
     case .part(let handle, let number): gathered(handle, number, reply)
-    case .freshness, .timestamps, .closing, .job, .whole: lane.hooks.internalReply(origin, reply)
+    case .freshness, .timestamps, .closing, .job, .whole, .call: lane.hooks.internalReply(origin, reply)
     }
   }
 
@@ -258,6 +273,12 @@ final class RequestRouter {
 
   private func expired(_ request: PendingRequest, executed: Bool) -> Problem {
     if request.stage == .waitingForLeader { return .noQuorum }
+    if request.stage == .waitingForLock {
+      return Problem(
+        .deadlineExceeded,
+        "The request waited for a row that a transaction has locked, and was not executed. Retry it, or run "
+          + "`fscluster transactions` to find that transaction.")
+    }
     return .deadlinePassed(executed: executed)
   }
 
@@ -298,6 +319,7 @@ final class RequestRouter {
     guard requests.count > 0 else { return }
     routeWaiting(replica)
     let handles = requests.handles { request in
+      if request.operation.isTransactionCall { return false }
       if request.shard == replica.shard, case .forwarded(let node) = request.stage { return node != leader }
       return false
     }
@@ -359,6 +381,10 @@ final class RequestRouter {
     guard let table = catalog.table(of: request.operation), catalog.isSplit(table.id),
       let lookup = body.withBytes({ ScatteredLookup($0, of: table, catalog) })
     else { return false }
+    if case .lookup = request.operation, lane.settings.historyRetention > .zero {
+      lane.hooks.readAtNewTimestamp(handle)
+      return true
+    }
     gather(handle, request, lookup) { request.operation.withLookup(lookup.body($0)) }
     return true
   }
@@ -409,7 +435,7 @@ final class RequestRouter {
     guard let body = lookup.gathered(gathering.bodies) else {
       return finish(handle, Reply(Problem(.internalError, "A shard's rows could not be read.")))
     }
-    // Unless the request named a snapshot, each shard was read at its own timestamp.
+    // The parts of a follower read each have their own timestamp.
     reply.snapshot = if case .snapshot(let timestamp, _) = request.operation { timestamp } else { nil }
     reply.body = body
     finish(handle, reply)
@@ -423,7 +449,8 @@ final class RequestRouter {
     let stuck = requests.handles { request in
       guard request.shard == replica.shard else { return false }
       return switch request.stage {
-      case .waitingForRead, .waitingForApply, .waitingForPage, .waitingForTimestamp, .waitingForParts, .transferring:
+      case .waitingForRead, .waitingForApply, .waitingForPage, .waitingForTimestamp, .waitingForParts, .transferring,
+        .waitingForLock:
         true
       default: false
       }

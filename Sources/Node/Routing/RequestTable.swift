@@ -22,10 +22,14 @@ enum Origin: Equatable, Sendable {
   case part(of: RequestHandle, Int)
   /// A request that continues once all its sub-requests have finished.
   case whole(RequestHandle)
+  /// The numbered call of `ShardClient`. An essential call ends a transaction or is needed by all of them, so it is not
+  /// subject to the limits on clients' requests.
+  case call(UInt64, isEssential: Bool)
 
   var isInternal: Bool {
     switch self {
     case .client, .peer, .part: false
+    case .call(_, let isEssential): isEssential
     default: true
     }
   }
@@ -65,6 +69,10 @@ enum RequestStage: Equatable {
   case waitingForParts(Int)
   /// A read whose timestamp may be newer than the applied state waits for a timestamp from the oracle.
   case waitingForTimestamp
+  /// Waits for a row lock, or for another transaction's intent to be resolved. Nothing was executed.
+  case waitingForLock
+  /// A flow on this node is handling the request, and will finish or reroute it.
+  case coordinating(mayTakeEffect: Bool)
   /// The table was created but has no leader yet.
   case waitingForTable(TableID)
   /// The table was dropped but is not removed yet.
@@ -82,6 +90,7 @@ enum RequestStage: Equatable {
     switch self {
     case .appended, .waitingForTable, .waitingForRemoval: true
     case .forwarded: write
+    case .coordinating(let mayTakeEffect): mayTakeEffect
     default: false
     }
   }
@@ -205,6 +214,13 @@ struct RequestTable {
   mutating func setPrepared(_ handle: RequestHandle, _ isPrepared: Bool = true) {
     guard holds(handle) else { return }
     slots[handle.slot].request?.isPrepared = isPrepared
+  }
+
+  /// Replaces the operation with one of the same size.
+  mutating func setOperation(_ operation: Operation, of handle: RequestHandle) {
+    guard holds(handle) else { return }
+    precondition(operation.byteCount == self[handle]?.operation.byteCount, "a request's size does not change")
+    slots[handle.slot].request?.operation = operation
   }
 
   mutating func setResent(_ handle: RequestHandle) {

@@ -42,7 +42,7 @@ final class EarlyApply {
 
   private(set) var shards: [ShardID: EarlyShard]
   private let system: EarlyShard
-  private let me: Member
+  private let settings: NodeSettings
   private let store: Store
   private let load: (PageMissing) -> Bool
   private let lookahead = Lookahead()
@@ -50,12 +50,12 @@ final class EarlyApply {
 
   /// `load` reads a page into memory and returns false if it fails.
   init(
-    _ shards: [ShardID: EarlyShard], _ system: EarlyShard, _ me: Member, _ store: Store,
+    _ shards: [ShardID: EarlyShard], _ system: EarlyShard, _ settings: NodeSettings, _ store: Store,
     load: @escaping (PageMissing) -> Bool
   ) {
     self.shards = shards
     self.system = system
-    self.me = me
+    self.settings = settings
     self.store = store
     self.load = load
   }
@@ -83,8 +83,8 @@ final class EarlyApply {
       store.createShard(id)
     }
     guard isReady else { return nil }
-    let shard = EarlyShard(
-      ShardMachine(table, shard: id, beside: system.machine), ReplicaRecord.bootstrap(shardRecord, on: me))
+    let record = ReplicaRecord.bootstrap(shardRecord, settings)
+    let shard = EarlyShard(ShardMachine(table, shard: id, totals: record.totals, beside: system.machine), record)
     shards[id] = shard
     return shard
   }
@@ -100,13 +100,14 @@ final class EarlyApply {
           let ahead = try lookahead.prefetch(from: cursor.ordinal, shard.machine.shard, store)
           let version = cursor.version
           let command = UnsafeRawBufferPointer(rebasing: raw[range])
-          var isSplit = false
+          var isDeferred = false
           let isApplied = preparing { () throws(PrepareFailure) in
-            if case .splitPending = try shard.machine.apply(command, version: version, store: store, ahead: ahead) {
-              isSplit = true
+            switch try shard.machine.apply(command, version: version, store: store, ahead: ahead) {
+            case .splitPending, .unknownCommand: isDeferred = true
+            default: break
             }
           }
-          guard isApplied, !isSplit else { return false }
+          guard isApplied, !isDeferred else { return false }
           cursor.advance(over: range)
           shard.applied(cursor.ordinal, version)
         }

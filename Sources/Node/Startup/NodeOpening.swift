@@ -109,7 +109,7 @@ enum Startup {
     settings.me = Member(node: settings.me.node, incarnation: identity.incarnation)
     let stored = try StoredShards(store, files)
     let journalIdentity = JournalIdentity(directory: identity.directory, lane: identity.lane, boot: start.boot.number)
-    let early = EarlyApply(stored.shards, stored.system, settings.me, store) { missing in
+    let early = EarlyApply(stored.shards, stored.system, settings, store) { missing in
       do throws(OpenError) { try loadPage(missing, store, files) } catch { return false }  // reported by the event loop
       return true
     }

@@ -6,7 +6,7 @@ import FSTables
 /// The metadata that a checkpoint stores for a shard in addition to its rows.
 ///
 ///     offset  size  field
-///          0     1  format, 4
+///          0     1  format, 5
 ///          1     8  applied index
 ///          9     4  applied ordinal: the number of applied commands of the next entry
 ///         13     8  term of the applied index
@@ -15,11 +15,12 @@ import FSTables
 ///        118     8  index of the configuration
 ///        126     4  length of the configuration, then the configuration
 ///          …     1  flags: 1 closed (its table was dropped); 2 divergent; 4 has a promise;
-///                        8 has had idempotency keys; 16 placeholder; 32 has a span
+///                        8 has had idempotency keys; 16 placeholder; 32 has a span; 64 has transaction entries
 ///          …     8  term of the hard state
 ///          …     1  1 if a vote was cast; then node u32, incarnation u64
 ///          …    16  a promise: index, term (see `HardState`)
 ///          …     …  a `ShardSpan`
+///          …    24  transaction totals: participants, records, bytes
 ///          …    16  idempotency key totals: clock, bytes
 package struct ReplicaRecord: Equatable, Sendable {
   package var appliedIndex: LogIndex
@@ -40,7 +41,7 @@ package struct ReplicaRecord: Equatable, Sendable {
   package var span = ShardSpan()
   package var hardState: HardState
 
-  private static let formatVersion: UInt8 = 4
+  private static let formatVersion: UInt8 = 5
 
   package func encoded() -> [UInt8] {
     let configuration = configuration.encoded()
@@ -55,8 +56,10 @@ package struct ReplicaRecord: Equatable, Sendable {
     writer.write(UInt32(configuration.count))
     writer.writeBytes(configuration)
     let hasKeys = totals.idempotency != IdempotencyTotals()
+    let hasTransactions = totals.transactions != TransactionTotals()
     let flags = UInt8((isClosed ? 1 : 0) | (isDivergent ? 2 : 0) | (hardState.promised == nil ? 0 : 4))
-    writer.write(flags | (hasKeys ? 8 : 0) | (isPlaceholder ? 16 : 0) | (span.isPristine ? 0 : 32))
+    let parts = UInt8((hasKeys ? 8 : 0) | (span.isPristine ? 0 : 32) | (hasTransactions ? 64 : 0))
+    writer.write(flags | parts | (isPlaceholder ? 16 : 0))
     writer.write(hardState.term.rawValue)
     writer.write(UInt8(hardState.vote == nil ? 0 : 1))
     if let vote = hardState.vote {
@@ -68,6 +71,10 @@ package struct ReplicaRecord: Equatable, Sendable {
       writer.write(promised.term.rawValue)
     }
     if !span.isPristine { span.encode(into: &writer) }
+    if hasTransactions {
+      let transactions = totals.transactions
+      for number in [transactions.participants, transactions.records, transactions.bytes] { writer.write(number) }
+    }
     if hasKeys {
       writer.write(totals.idempotency.clock)
       writer.write(totals.idempotency.bytes)
@@ -95,7 +102,8 @@ package struct ReplicaRecord: Equatable, Sendable {
 
   private init(from reader: inout ByteReader) throws(DecodeError) {
     guard try reader.read(UInt8.self) == ReplicaRecord.formatVersion else {
-      throw .invalid("unknown shard record format")
+      throw .invalid(
+        "it is from an incompatible version; export the data with that version, and import it into a new cluster")
     }
     appliedIndex = try ReplicaRecord.index(&reader)
     appliedOrdinal = try reader.read()
@@ -106,7 +114,7 @@ package struct ReplicaRecord: Equatable, Sendable {
     let count: UInt32 = try reader.read()
     configuration = try Configuration(decoding: [UInt8](try reader.readBytes(Int(count))))
     let flags: UInt8 = try reader.read()
-    guard flags <= 63 else { throw .invalid("unknown flags in shard record") }
+    guard flags <= 127 else { throw .invalid("unknown flags in shard record") }
     (isClosed, isDivergent, isPlaceholder) = (flags & 1 != 0, flags & 2 != 0, flags & 16 != 0)
     let term = try ReplicaRecord.term(&reader)
     let voted = try reader.readFlag()
@@ -122,6 +130,11 @@ package struct ReplicaRecord: Equatable, Sendable {
     if flags & 32 != 0 {
       span = try ShardSpan(from: &reader)
       guard !span.isPristine else { throw .invalid("shard record has a span although the shard was never split") }
+    }
+    if flags & 64 != 0 {
+      (totals.transactions.participants, totals.transactions.records) = (try reader.read(), try reader.read())
+      totals.transactions.bytes = try reader.read()
+      guard totals.transactions != TransactionTotals() else { throw .invalid("invalid transaction totals") }
     }
     guard flags & 8 != 0 else { return }
     (totals.idempotency.clock, totals.idempotency.bytes) = (try reader.read(), try reader.read())

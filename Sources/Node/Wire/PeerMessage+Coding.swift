@@ -8,7 +8,7 @@ import FSRaft
 private enum Kind: UInt8 {
   case raft = 1
   case forward, forwardReply, statusRequest, statusReply, snapshot, stateHash, checkpointing, alive, fencing, recovery
-  case report
+  case report, transactions
 }
 
 extension ForwardOutcome {
@@ -65,6 +65,7 @@ extension PeerMessage {
     case .checkpointing(let time): writer.write(time.rawValue)
     case .alive: break
     case .report(let report): report.encode(into: &writer)
+    case .transactions(let message): message.encode(into: &writer)
     case .recovery(let survivors): writer.writeSized(survivors.encoded())
     case .fencing(let message): message.encode(into: &writer)
     }
@@ -82,6 +83,7 @@ extension PeerMessage {
     case .checkpointing: .checkpointing
     case .alive: .alive
     case .report: .report
+    case .transactions: .transactions
     case .recovery: .recovery
     case .fencing: .fencing
     }
@@ -150,6 +152,7 @@ extension PeerMessage {
     case .checkpointing: return .checkpointing(Nanoseconds(try body.read()))
     case .alive: return .alive
     case .report: return .report(try NodeReport(from: &body))
+    case .transactions: return .transactions(try TransactionMessage(from: &body))
     case .recovery:
       return .recovery(survivors: try Configuration(decoding: body.readOwned(limit: Configuration.encodedBytesMax)))
     case .fencing: return .fencing(try FencingMessage(from: &body))

@@ -27,6 +27,7 @@ package enum PeerMessage: Equatable, Sendable {
   /// The members of the sender's generation, sent to a node of an earlier generation.
   case recovery(survivors: Configuration)
   indirect case report(NodeReport)
+  indirect case transactions(TransactionMessage)
 }
 
 extension PeerMessage {

@@ -20,7 +20,6 @@ package struct ShardReport: Equatable, Sendable {
   var retainedBytes: UInt64 = 0
   /// The epoch of the shard's span.
   var epoch: UInt64 = 1
-  var hasHistory = false
   /// Whether the shard is busy enough to be split, but no key divides its load.
   var hasHotKey = false
   /// The key at which the shard should be split; empty if it should not be.
@@ -56,7 +55,7 @@ extension NodeReport {
         report.shard.rawValue, report.term.rawValue, report.configurationIndex.rawValue, report.bytes, report.load,
         report.retainedBytes, report.epoch,
       ] { writer.writeVarint(number) }
-      for flag in [report.isCommitted, report.hasHistory, report.hasHotKey] { writer.write(flag) }
+      for flag in [report.isCommitted, report.hasHotKey] { writer.write(flag) }
       writer.writeSized(report.splitKey)
       writer.writeSized(report.configuration == last ? [] : report.configuration.encoded())
       last = report.configuration
@@ -80,7 +79,6 @@ extension NodeReport {
       var report = ShardReport(
         shard: shard, term: term, configuration: shards.last?.configuration ?? .unknown, configurationIndex: index,
         isCommitted: try reader.readFlag(), bytes: bytes, load: load, retainedBytes: retained, epoch: epoch,
-        hasHistory: try reader.readFlag(),
         hasHotKey: try reader.readFlag(),
         splitKey: try reader.readOwned(limit: ShardSpan.keyBytesMax))
       let members = try reader.readOwned(limit: Configuration.encodedBytesMax)

@@ -57,7 +57,7 @@ package struct DateTime: Hashable, Comparable, Sendable {
   }
 
   /// `2025-01-31T12:00:00.500000Z`: always UTC, always six digits of fraction.
-  func appendText(to out: inout [UInt8]) {
+  package func appendText(to out: inout [UInt8]) {
     let dayLength: Int64 = 86_400_000_000
     var day = microseconds / dayLength
     var rest = microseconds % dayLength

@@ -41,8 +41,9 @@ package struct Configuration: Sendable {
   package var deadAfter = PlacementSettings().deadAfter
   /// How long the event loop polls before it sleeps while clients are active. Zero disables polling.
   package var busyPoll = Nanoseconds.microseconds(200)
-  /// How long overwritten and deleted row versions remain readable. Zero disables the MVCC history.
-  package var historyRetention = Nanoseconds.zero
+  /// How long overwritten and deleted row versions remain readable, at least.
+  package var historyRetention = Nanoseconds.seconds(10)
+  package var transactions = TransactionSettings()
   /// The period in which all data on disk is scrubbed. Zero disables scrubbing.
   package var scrubEvery = Nanoseconds.seconds(168 * 3600)
   /// The rate limit for snapshots, in bytes per second. The other catch-up rates are derived from it.
@@ -76,7 +77,7 @@ package struct Configuration: Sendable {
   static let busyPollRange: ClosedRange<UInt64> = 1...1000
   static let catchUpRateRange: ClosedRange<UInt64> = 1 << 20...16 << 30
   static let deadAfterRange: ClosedRange<Nanoseconds> = .seconds(5) ... .seconds(168 * 3600)
-  static let historyRetentionRange: ClosedRange<Nanoseconds> = .seconds(1) ... .seconds(168 * 3600)
+  static let longTimeRange: ClosedRange<Nanoseconds> = .seconds(1) ... .seconds(168 * 3600)
   static let scrubEveryRange: ClosedRange<Nanoseconds> = .seconds(1) ... .seconds(8760 * 3600)
 
   /// Validates everything that can be checked without opening a file, and reports all errors together. The
@@ -156,7 +157,10 @@ package struct Configuration: Sendable {
     case .balance: balance = try parseSwitch(text)
     case .deadAfter: deadAfter = try parseDeadTime(text)
     case .busyPoll: busyPoll = try parseBusyPoll(text)
-    case .historyRetention: historyRetention = try parseRetention(text)
+    case .historyRetention: historyRetention = try parseLongTime(text)
+    case .transactionIdleTimeout: transactions.idleTimeout = try parseLongTime(text)
+    case .transactionTimeout: transactions.timeout = try parseLongTime(text)
+    case .transactionSize: transactions.writtenBytesMax = Int(clamping: try parseSize(text))
     case .scrubEvery: scrubEvery = try parseScrubTime(text)
     case .catchUpRate: catchUpRate = try parseRate(text)
     case .diskLimit: diskLimit = text == "none" ? nil : try parseSize(text)
@@ -214,11 +218,9 @@ extension Configuration {
     return .microseconds(time)
   }
 
-  /// Parses `off` or a duration of at least one second.
-  private func parseRetention(_ text: String) throws(ValueError) -> Nanoseconds {
-    if text == "off" { return .zero }
-    if let time = parseTime(text), Self.historyRetentionRange.contains(time) { return time }
-    throw ValueError("expected `off` or a duration from 1s to 168h, such as 30s, 5m or 2h")
+  private func parseLongTime(_ text: String) throws(ValueError) -> Nanoseconds {
+    if let time = parseTime(text), Self.longTimeRange.contains(time) { return time }
+    throw ValueError("expected a duration from 1s to 168h, such as 30s, 5m or 2h")
   }
 
   private func parseDeadTime(_ text: String) throws(ValueError) -> Nanoseconds {
@@ -370,7 +372,10 @@ extension Configuration {
       case .balance: balance ? "on" : "off"
       case .deadAfter: formatTime(deadAfter)
       case .busyPoll: busyPoll == .zero ? "off" : "\(busyPoll.rawValue / 1000)us"
-      case .historyRetention: historyRetention == .zero ? "off" : formatTime(historyRetention)
+      case .historyRetention: formatTime(historyRetention)
+      case .transactionIdleTimeout: formatTime(transactions.idleTimeout)
+      case .transactionTimeout: formatTime(transactions.timeout)
+      case .transactionSize: formatSize(UInt64(transactions.writtenBytesMax))
       case .scrubEvery: scrubEvery == .zero ? "off" : formatTime(scrubEvery)
       case .catchUpRate: formatSize(catchUpRate) + "/s"
       case .diskLimit: diskLimit.map(formatSize) ?? "none"

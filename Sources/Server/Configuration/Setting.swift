@@ -4,6 +4,9 @@ package enum Setting: String, CaseIterable, Sendable {
     connections, leases
   case busyPoll = "busy-poll"
   case historyRetention = "history-retention"
+  case transactionIdleTimeout = "transaction-idle-timeout"
+  case transactionTimeout = "transaction-timeout"
+  case transactionSize = "transaction-size"
   case scrubEvery = "scrub-every"
   case catchUpRate = "catch-up-rate"
   case diskLimit = "disk-limit"

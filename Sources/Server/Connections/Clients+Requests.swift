@@ -1,6 +1,7 @@
 import FSAPI
 import FSNode
 import FSPrimitives
+import FSSchema
 import FSTransport
 
 // Converts connection events to requests for the node, and the node's replies to responses.
@@ -120,15 +121,25 @@ extension Clients {
     case .operation(.idempotent(var key, let write)):
       key.user = authenticator.user(view.header(.authorization), connection.transport.identity, connection.cachedToken)
       submit(.idempotent(key, write), head, view.startedAt, handle, connection, session)
+    case .operation(.transaction(var call)):
+      call.user = authenticator.user(view.header(.authorization), connection.transport.identity, connection.cachedToken)
+      if case .begin(let isolation, let isReadOnly, _) = call.action {
+        call.action = .begin(
+          isolation, isReadOnly: isReadOnly, now: DateTime(microseconds: Int64(wallSeconds) * 1_000_000))
+      }
+      submit(.transaction(call), head, view.startedAt, handle, connection, session)
     case .operation(let operation):
       submit(operation, head, view.startedAt, handle, connection, session)
     case .stream where !view.allowsStreaming, .watchShards where !view.allowsStreaming:
       respond(.streamOverHTTP10, to: handle, session)
-    case .stream(let query, let rowsMax, let snapshot):
+    case .stream(let query, let rowsMax, let snapshot, var transaction):
       if let problem = overload(.scan, connection) { return respond(problem, to: handle, session) }
+      transaction?.user = authenticator.user(
+        view.header(.authorization), connection.transport.identity, connection.cachedToken)
       let timeout = Nanoseconds.milliseconds(Router.timeoutMilliseconds(head) ?? Router.timeoutDefault)
       connection.streams[handle.rawValue] = RowStream(
-        query: query, rowsLeft: rowsMax, timeout: timeout, snapshot: snapshot, isDirect: head.route != nil)
+        query: query, rowsLeft: rowsMax, timeout: timeout, snapshot: snapshot, transaction: transaction,
+        isDirect: head.route != nil)
       fetch(handle, connection, session)
     case .watchShards(let table): watchShards(of: table, head, handle, connection, session)
     case .probe(let probe): respond(probe, to: handle, session)

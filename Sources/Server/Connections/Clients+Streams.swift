@@ -13,14 +13,16 @@ extension Clients {
     stream.isFetching = true
     stream.fullSince = .zero
     connection.streams[handle.rawValue] = stream
+    let read = stream.nextRead
+    let kind = RequestKind(read)
     let id = pending.insert(
       PendingRequest(
-        connection: connection.number, slot: Int32(connection.slot), kind: .scan, isStream: true, stream: handle,
+        connection: connection.number, slot: Int32(connection.slot), kind: kind, isStream: true, stream: handle,
         startedAt: now))
     passToNode(
       Request(
-        id: id, deadline: now + stream.timeout, operation: stream.nextRead,
-        isDirect: stream.isDirect && !stream.hasBegun), .scan, slot: connection.slot)
+        id: id, deadline: now + stream.timeout, operation: read,
+        isDirect: stream.isDirect && !stream.hasBegun), kind, slot: connection.slot)
   }
 
   /// Fetches the next page after the client has read most of the buffered data.

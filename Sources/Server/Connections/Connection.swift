@@ -81,6 +81,7 @@ struct RowStream {
 
   /// The read timestamp. If nil, each page reads the latest version.
   var snapshot: Timestamp?
+  var transaction: StreamTransaction?
   /// If true, the first page is not forwarded. Later pages always are, so that a leader change does not abort the
   /// stream.
   var isDirect = false
@@ -90,7 +91,7 @@ struct RowStream {
   /// The operation that reads the next page.
   var nextRead: Operation {
     let read = Operation.scan(nextPage)
-    return snapshot.map { .snapshot($0, read) } ?? read
+    return transaction?.call(read) ?? snapshot.map { .snapshot($0, read) } ?? read
   }
 
   private var nextPage: ScanQuery {
@@ -138,6 +139,13 @@ enum RequestKind: UInt8, CaseIterable {
     case .snapshot(_, let read), .follower(let read): self = RequestKind(read)
     case .idempotent(_, let write): self = RequestKind(write)
     case .batch: self = .batch
+    case .transaction(let call):
+      // A scan that waits for a lock must not occupy one of the few slots for scans, which the lock's holder may need.
+      if case .on(_, .execute(_, lock: .some)) = call.action {
+        self = .read
+      } else {
+        self = call.statement.map(RequestKind.init) ?? .other
+      }
     default: self = .other
     }
   }

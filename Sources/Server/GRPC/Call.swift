@@ -34,9 +34,19 @@ struct Call {
       case .jobs: return MessageShape.jobList.message(json)
       case .events: return MessageShape.eventList.message(json)
       case .getJob, .cancelJob, .drain: return MessageShape.job.message(json)
-      case .delete, .dropTable, .transferLeadership: return ProtoWriter()
+      case .begin: return transaction(json)
+      case .commit, .rollback, .transactionStatus: return MessageShape.transactionStatus.message(json)
+      case .delete, .dropTable, .transferLeadership, .savepoint, .rollbackToSavepoint, .releaseSavepoint:
+        return ProtoWriter()
       }
     }
+  }
+
+  private func transaction(_ json: JSONPart) -> ProtoWriter {
+    var message = ProtoWriter()
+    if let id = json["id"]?.string { message.add(1, id) }
+    if case .timestamp(let time)? = json["expires"]?.value(.timestamp) { message.add(2, signed: time.microseconds) }
+    return message
   }
 
   private func row(_ json: JSONPart, _ reply: Reply) throws(Problem) -> ProtoWriter {

@@ -23,6 +23,13 @@ enum CallMethod: String, CaseIterable {
   case getJob = "/filestore.v1.Cluster/GetJob"
   case cancelJob = "/filestore.v1.Cluster/CancelJob"
   case drain = "/filestore.v1.Cluster/Drain"
+  case begin = "/filestore.v1.Transactions/Begin"
+  case commit = "/filestore.v1.Transactions/Commit"
+  case rollback = "/filestore.v1.Transactions/Rollback"
+  case transactionStatus = "/filestore.v1.Transactions/Status"
+  case savepoint = "/filestore.v1.Transactions/Savepoint"
+  case rollbackToSavepoint = "/filestore.v1.Transactions/RollbackToSavepoint"
+  case releaseSavepoint = "/filestore.v1.Transactions/ReleaseSavepoint"
 
   init(path: UnsafeRawBufferPointer) throws(Problem) {
     guard let method = CallMethod(rawValue: path.text) else {
@@ -35,8 +42,8 @@ enum CallMethod: String, CaseIterable {
   var knownFields: Int {
     switch self {
     case .listTables, .status, .nodes, .jobs, .events: 0
-    case .getTable, .dropTable, .shards, .getJob, .cancelJob, .drain: 1
-    case .batch, .transferLeadership: 2
+    case .getTable, .dropTable, .shards, .getJob, .cancelJob, .drain, .commit, .rollback, .transactionStatus: 1
+    case .batch, .transferLeadership, .begin, .savepoint, .rollbackToSavepoint, .releaseSavepoint: 2
     case .get, .lookup: 3
     case .delete: 4
     case .put, .update: 5

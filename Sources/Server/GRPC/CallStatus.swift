@@ -17,6 +17,8 @@ enum CallStatus: UInt64 {
       case 403: .permissionDenied
       case 404: .notFound
       case 409 where problem.code == .tableExists: .alreadyExists
+      // `aborted` tells a client to run its transaction again, but a busy transaction is still open.
+      case 409 where problem.code == .transactionBusy: .failedPrecondition
       case 409 where problem.retry == .later: .aborted
       case 409, 412, 421: .failedPrecondition
       case 410: .outOfRange

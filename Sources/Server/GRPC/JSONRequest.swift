@@ -43,6 +43,13 @@ struct JSONRequest {
     case .getJob: target = "/v1/jobs/\(try message.unsigned(1))"
     case .cancelJob: (method, target) = (.delete, "/v1/jobs/\(try message.unsigned(1))")
     case .drain: post("/v1/nodes/\(URLText.encoded(try message.string(1)))/drain", [])
+    case .begin: post("/v1/transactions", try Self.begin(message))
+    case .commit: post(try Self.transactionPath(message) + "/commit", [])
+    case .rollback: post(try Self.transactionPath(message) + "/rollback", [])
+    case .transactionStatus: target = try Self.transactionPath(message)
+    case .savepoint: (method, target) = (.put, try Self.savepointPath(message))
+    case .rollbackToSavepoint: post(try Self.savepointPath(message) + "/rollback", [])
+    case .releaseSavepoint: (method, target) = (.delete, try Self.savepointPath(message))
     }
     guard target.utf8.count <= Self.targetBytesMax else {
       throw Problem(.tooLarge, "Keys, columns and cursor exceed \(Self.targetBytesMax) bytes when percent-encoded.")
@@ -97,6 +104,16 @@ struct JSONRequest {
 
   private static func tablePath(_ message: ProtoMessage) throws(Problem) -> String {
     URLText.tablePath(try message.string(1))
+  }
+
+  private static func transactionPath(_ message: ProtoMessage) throws(Problem) -> String {
+    let id = try message.string(1)
+    return "/v1/transactions/" + URLText.encoded(id)
+  }
+
+  private static func savepointPath(_ message: ProtoMessage) throws(Problem) -> String {
+    let name = try message.string(2)
+    return try transactionPath(message) + "/savepoints/" + URLText.encoded(name)
   }
 
   /// No proxy sees this target, so it uses the shorter path form wherever the router accepts that.
@@ -201,6 +218,20 @@ struct JSONRequest {
     let condition = try condition(message)
     if case .ifMatch(let version) = condition { json.add("if_match", String(version.rawValue)) }
     if case .ifNoneMatch = condition { json.add("if_none_match", json: Array("true".utf8)) }
+    return json.finish()
+  }
+
+  private static func begin(_ message: ProtoMessage) throws(Problem) -> [UInt8] {
+    let isolation: Isolation
+    switch try message.unsigned(1) {
+    case 0, 1: isolation = .serializable
+    case 2: isolation = .repeatableRead
+    case 3: isolation = .readCommitted
+    default: throw Problem(.invalidArgument, "`isolation` must be SERIALIZABLE, REPEATABLE_READ or READ_COMMITTED.")
+    }
+    var json = JSONObjectWriter()
+    json.add("isolation", isolation.rawValue)
+    if try message.bool(2) { json.add("read_only", json: Array("true".utf8)) }
     return json.finish()
   }
 

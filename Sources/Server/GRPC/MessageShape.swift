@@ -41,6 +41,8 @@ struct MessageShape: ExpressibleByDictionaryLiteral, Sendable {
   ]
   static let tableList: Self = ["tables": .message(table)]
 
+  static let transactionStatus: Self = ["state": .string, "timestamp": .unsigned]
+
   static let clusterStatus: Self = [
     "name": .string, "id": .string, "version": .string, "health": .string, "failures_tolerated": .unsigned,
     "limits": .string, "leader": .string, "generation": .unsigned,

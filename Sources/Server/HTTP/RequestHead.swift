@@ -16,6 +16,7 @@ package struct RequestHead {
   package var read: UnsafeRawBufferPointer?
   package var route: UnsafeRawBufferPointer?
   package var transaction: UnsafeRawBufferPointer?
+  package var lock: UnsafeRawBufferPointer?
   package var idempotencyKey: UnsafeRawBufferPointer?
   package var sequence: UnsafeRawBufferPointer?
   package var unknownHeader: UnsafeRawBufferPointer?
@@ -36,6 +37,7 @@ package struct RequestHead {
     read = view.header(.fsRead)
     route = view.header(.fsRoute)
     transaction = view.header(.fsTransaction)
+    lock = view.header(.fsLock)
     idempotencyKey = view.header(.idempotencyKey)
     sequence = view.header(.fsSequence)
     unknownHeader = view.unknownFSHeader

@@ -4,7 +4,7 @@ import FSPrimitives
 import FSTables
 import FSTransport
 
-// Strict header parsing. Planned but unimplemented headers are rejected as not supported, unknown ones as invalid.
+// Strict header parsing. Unknown `fs-` headers are rejected.
 
 extension Router {
   /// The default and the maximum request timeout, in milliseconds.
@@ -22,7 +22,6 @@ extension Router {
     if let route = head.route, !route.equals("direct") {
       return Problem(.invalidArgument, "`fs-route` must be `direct`, not `\(route.text)`. Omit it to allow forwarding.")
     }
-    if head.transaction != nil { return notSupported("fs-transaction") }
     if head.sequence != nil, head.idempotencyKey == nil {
       return Problem(.invalidArgument, "`fs-sequence` requires an `idempotency-key`.")
     }
@@ -43,7 +42,7 @@ extension Router {
   private static func isMeaningful(_ name: KnownHeader) -> Bool {
     switch name {
     case .ifMatch, .ifNoneMatch, .fsTimeout, .fsRead, .fsRoute, .fsTransaction, .idempotencyKey, .authorization,
-      .contentType, .fsSequence:
+      .contentType, .fsSequence, .fsLock:
       true
     default: false
     }
@@ -93,15 +92,11 @@ extension Router {
     guard let snapshot = snapshot(read) else { return route }
     switch route {
     case .operation(let operation) where operation.supportsSnapshots: return .operation(.snapshot(snapshot, operation))
-    case .stream(let query, let rowsMax, _): return .stream(query, rowsMax: rowsMax, snapshot: snapshot)
+    case .stream(let query, let rowsMax, _, _): return .stream(query, rowsMax: rowsMax, snapshot: snapshot)
     case .rejected: return route
     default:
       return .rejected(Problem(.invalidArgument, "`fs-read: snapshot` applies only to gets, lookups and scans."))
     }
-  }
-
-  private static func notSupported(_ header: String) -> Problem {
-    Problem(.notSupported, "`\(header)` is not supported by this version. Remove it.")
   }
 
   /// Returns the request's timeout, or nil if the header is not a number in the allowed range.

@@ -9,7 +9,7 @@ import FSTransport
 package enum Route: Equatable {
   case operation(Operation)
   /// A scan that streams its rows as lines, up to `rowsMax` if that is set.
-  case stream(ScanQuery, rowsMax: UInt64?, snapshot: Timestamp? = nil)
+  case stream(ScanQuery, rowsMax: UInt64?, snapshot: Timestamp? = nil, transaction: StreamTransaction? = nil)
   /// A stream of shard lists for one table or all tables: one line now and one after each change.
   case watchShards(table: String?)
   case probe(Probe)
@@ -46,6 +46,7 @@ package enum Router {
     }
     let target = Target(head.target)
     guard target.isWellFormed, target.count >= 2, target[0].equals("v1") else { return unknownPath(head) }
+    if head.transaction != nil || head.lock != nil { return TransactionRoutes.join(head, routePath(head, target)) }
     guard let key = head.idempotencyKey else { return routeWithReadMode(head, target) }
     return once(key, head, routeWithReadMode(head, target))
   }
@@ -59,6 +60,7 @@ package enum Router {
     let collection = target[1]
     if collection.equals("tables") { return tables(head, target) }
     if collection.equals("snapshots") { return SnapshotRoutes.route(head, target) }
+    if collection.equals("transactions") { return TransactionRoutes.route(head, target) }
     if collection.equals("join") {
       return .rejected(Problem(.forbidden, "This path requires a token from `fscluster token --join`."))
     }
@@ -190,7 +192,7 @@ package enum Router {
 
   /// Returns whether a part of the API is planned but not implemented.
   private static func isPlanned(_ collection: UnsafeRawBufferPointer) -> Bool {
-    collection.equals("transactions") || collection.equals("sql")
+    collection.equals("sql")
   }
 
   static func bodiless(_ head: RequestHead, _ target: Target, _ operation: Operation) -> Route {

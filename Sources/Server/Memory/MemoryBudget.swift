@@ -23,6 +23,8 @@ struct MemoryBudget: Equatable {
   static let minimum: UInt64 = 128 << 20
   /// The size of an idle connection with its TLS and HTTP/2 state and buffers.
   static let connectionBytes: UInt64 = 128 << 10
+  /// The size of a row lock with a short key.
+  private static let lockBytes: UInt64 = 256
   private static let programBytes: UInt64 = 32 << 20
   /// The working memory that lets every limit reach its maximum. Larger budgets add a sixteenth, for the page table.
   private static let ampleWorkingBytes: UInt64 = 768 << 20
@@ -81,6 +83,8 @@ struct MemoryBudget: Equatable {
     settings.limits.requestBytesMax = Int(requestBytes)
     settings.limits.replyBytesMax = Int(share)
     settings.limits.outboxBytesMax = Int(linkBytes)
+    settings.transactions.memoryBytes = Int(share)
+    settings.transactions.locksMax = Int(share / Self.lockBytes)
   }
 
   func apply(to settings: inout JournalSettings) { settings.waitingBytesMax = Int(logWaitingBytes) }

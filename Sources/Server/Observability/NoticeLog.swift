@@ -29,6 +29,12 @@ struct NoticeLog {
       log.log(level: leadership(of: shard), "stepped down", metadata: ["shard": "\(shard)", "term": "\(term)"])
     case .removed(let shard, let index):
       log.info("replica removed from shard", metadata: ["shard": "\(shard)", "index": "\(index)"])
+    case .transactionDamaged(let id, let shard, let isCommitted):
+      log.error(
+        isCommitted
+          ? "a committed transaction's writes were lost with a shard"
+          : "rolling back a transaction whose outcome was lost with a shard",
+        metadata: ["transaction": "\(id)", "shard": "\(shard)"])
     case .checkpointBegan: checkpoints.began(at: now, until: ring.now())
     case .checkpointFinished(let shards, let pages):
       checkpoints.finished(at: now)

@@ -8,6 +8,7 @@ extension Server {
   func metricsText() -> [UInt8] {
     var page = Exposition()
     addNode(&page)
+    addTransactions(&page)
     let replicas = node.ownStatus().replicas
     addHealth(&page, replicas: replicas)
     addReplica(&page, replicas: replicas)
@@ -57,6 +58,30 @@ extension Server {
     page.counter(
       "payloads_undecodable_total", "Peer messages that could not be decoded.", statistics.payloadsUndecodable)
     page.gauge("requests_waiting", "Requests waiting inside the node.", UInt64(node.waitingRequests))
+  }
+
+  private func addTransactions(_ page: inout Exposition) {
+    let (statistics, gauges) = (node.statistics, node.transactionGauges)
+    page.gauge("transactions_active", "Open transactions that this node coordinates.", UInt64(gauges.active))
+    page.gauge(
+      "transaction_oldest_age_seconds", "Age of the oldest of them, whose snapshot holds back garbage collection.",
+      UInt64(gauges.oldestAge.wholeMilliseconds / 1000))
+    page.counter("transactions_committed_total", "Transactions committed.", statistics.transactionsCommitted)
+    page.counter(
+      "transactions_rolled_back_total", "Transactions rolled back on request.", statistics.transactionsRolledBack)
+    page.counter(
+      "transactions_aborted_total", "Transactions rolled back because of a conflict, a timeout or a failure.",
+      statistics.transactionsAborted)
+    page.counter(
+      "two_phase_commits_total", "Commits that used the protocol for several shards.", statistics.twoPhaseCommits)
+    page.counter(
+      "transactions_abandoned_total",
+      "Times that a shard discarded the writes of a transaction whose coordinator was silent.",
+      statistics.transactionsAbandoned)
+    page.gauge("row_locks", "Row locks in the shards that this node leads.", UInt64(gauges.locks))
+    page.gauge("lock_waiters", "Requests that are waiting for a transaction.", UInt64(gauges.lockWaits))
+    page.counter("lock_waits_total", "Times that a request had to wait for a transaction.", statistics.lockWaits)
+    page.counter("deadlocks_total", "Deadlocks that this node ended.", statistics.deadlocks)
   }
 
   private func addReplica(_ page: inout Exposition, replicas: [ReplicaStatus]) {

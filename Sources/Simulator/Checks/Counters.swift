@@ -35,6 +35,11 @@ enum InterestingState: Int, CaseIterable {
   case shardSplit, shardsMerged, shardMoved, splitOrMergeAborted, jobResumed, rowsVacated, staleRoute, splitMissed
   case oldCopyRejected, leadersDiffer, staleLeaderResumed, slowLeaderTransferred
   case stateSalvaged, stateReplayed, superblockRotted, snapshotDamaged, divergenceFound, majorityDiedInJoint, overloaded
+  case transactionCommitted, twoPhaseCommit, crossShardBatch, serializationFailure, deadlock, transactionAbandoned
+  case statusFound, statusForgotten, readSkew, writeSkew
+
+  /// States that only seeds with transactions reach. The two skews show that the checker can find anomalies.
+  static let ofTransactions = allCases.filter { $0.rawValue >= transactionCommitted.rawValue }
 
   /// States that random fault plans rarely or never reach.
   static let ofScenarios: [InterestingState] = [
@@ -49,6 +54,16 @@ enum InterestingState: Int, CaseIterable {
 
   var name: String {
     switch self {
+    case .transactionCommitted: "transaction committed"
+    case .twoPhaseCommit: "two-phase commit"
+    case .crossShardBatch: "batch across tables"
+    case .serializationFailure: "serialization failure"
+    case .deadlock: "deadlock"
+    case .transactionAbandoned: "intents of a silent coordinator discarded"
+    case .statusFound: "transaction status queried"
+    case .statusForgotten: "transaction status no longer known"
+    case .readSkew: "G-single at read committed"
+    case .writeSkew: "G2-item at repeatable read"
     case .olderSuperblockOpened: "start from the older superblock"
     case .pageFileCompacted: "page file compacted"
     case .shardSplit: "shard split"
@@ -157,11 +172,11 @@ extension SimulationCounters {
 
   /// Returns what never occurred, out of the scenario's required states or, without a scenario, everything that random
   /// plans reach.
-  package func missing(in scenario: Scenario?, hasPlacement: Bool = true) -> [String] {
+  package func missing(in scenario: Scenario?, hasPlacement: Bool = true, hasTransactions: Bool = true) -> [String] {
     if let scenario { return scenario.shows.filter { states[$0.rawValue] == 0 }.map(\.name) }
-    let excused = (InterestingState.ofScenarios + (hasPlacement ? [] : InterestingState.ofPlacement)).map {
-      "state: \($0.name)"
-    }
+    let excluded =
+      (hasPlacement ? [] : InterestingState.ofPlacement) + (hasTransactions ? [] : InterestingState.ofTransactions)
+    let excused = (InterestingState.ofScenarios + excluded).map { "state: \($0.name)" }
     return named.filter { $0.count == 0 && !excused.contains($0.name) }.map(\.name)
   }
 }

@@ -176,6 +176,8 @@ extension Simulation {
     counters.states[InterestingState.staleRoute.rawValue] += statistics.staleRoutes
     counters.states[InterestingState.heldBack.rawValue] += statistics.writesThrottled
     counters.states[InterestingState.batchStaged.rawValue] += statistics.batchesStaged
+    counters.states[InterestingState.twoPhaseCommit.rawValue] += statistics.twoPhaseCommits
+    counters.states[InterestingState.transactionAbandoned.rawValue] += statistics.transactionsAbandoned
     counters.forwarded += statistics.forwarded
     counters.readRounds += statistics.readRounds
     counters.scrubbedPages += statistics.scrubbedPages

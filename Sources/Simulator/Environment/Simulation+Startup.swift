@@ -194,6 +194,19 @@ extension Simulation {
     }
     settings.historyRetention = traits.historyRetention
     settings.scrubEvery = .seconds(1 + options.seed % 3)
+    settings.transactions = transactionSettings()
+    return settings
+  }
+
+  /// Small limits make small transactions take the paths of large ones. No guarantee may depend on a timeout.
+  private func transactionSettings() -> TransactionSettings {
+    var settings = TransactionSettings()
+    let variant = options.seed % 59
+    settings.idleTimeout = .milliseconds(1500)
+    if variant % 3 == 0 { settings.bufferBytes = variant % 2 == 0 ? 0 : 500 }
+    if variant % 4 == 1 { (settings.commandRows, settings.readSetMax) = (1, 2) }
+    if variant % 5 < 2 { settings.silentChecksMax = variant % 5 == 0 ? 1 : 4 }
+    if variant % 7 < 3 { settings.statusRetention = .seconds(variant % 7 == 0 ? 1 : 15) }
     return settings
   }
 

@@ -22,10 +22,11 @@ struct ClientReply {
 
 /// A simulated client. It sends one request at a time for random keys and remembers versions for conditional writes.
 struct Client {
-  /// Pseudo client indexes for the table's creator, the final probes and the operator.
+  /// Pseudo client indexes for the table's creator, the final probes, the operator and `TransactionClients`.
   static let creatorIndex = -1
   static let probeIndex = -2
   static let operatorIndex = -3
+  static let transactionsIndex = -4
 
   let index: Int
   var random: SeededRandom

@@ -109,6 +109,7 @@ extension Simulation {
   private func finish(_ number: UInt64, _ index: Int, _ reply: NodeReply?, executed: Bool?) {
     guard index >= 0 else {
       if index == Client.creatorIndex { createTable() }
+      if index == Client.transactionsIndex { transactions?.resume(number, reply) }
       return
     }
     guard let waiting = clients[index].waiting, waiting.number == number else { return }

@@ -69,8 +69,6 @@ extension Simulation {
     }
     guard var first = write.ignored else { return }
     first.isReplayed = true
-    // The detail names the current shards, which may have changed.
-    if first.problem?.code == .crossShard { first.problem?.detail = reply.problem?.detail ?? "" }
     if reply != first { fail("exactly once", "a retry got \(reply), the first attempt \(first)") }
   }
 }

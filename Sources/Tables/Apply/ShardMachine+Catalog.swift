@@ -84,6 +84,8 @@ extension ShardMachine {
       !record.isFirst || !catalog.isSplit(id)
     else { return .tableNotFound }
     try stageRemoval(of: record, version, store)
+    // The shard's transaction records are lost, so a missing record no longer proves that a transaction was aborted.
+    try raiseRecordHorizon(to: version, store)
     guard record.isFirst else { return .tableRemoved(id) }
     try stageDelete(SystemTables.tables, [.text(table.nameBytes)], version, store)
     buffers.staging.catalogChanges.append(.removed(id))
@@ -93,6 +95,7 @@ extension ShardMachine {
   /// Closes a user shard. Later commands and reads find no table in it.
   func close(_ reader: ByteReader) -> CommandResult {
     guard !catalog.isSystemCatalog, reader.isAtEnd else { return .malformed }
+    guard totals.transactions.participants == 0 else { return .transactionsPending }
     for table in catalog.allTables { buffers.staging.catalogChanges.append(.removed(table.id)) }
     return .closed
   }

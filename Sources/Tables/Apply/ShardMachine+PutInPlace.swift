@@ -14,23 +14,45 @@ extension ShardMachine {
     let table: Unmanaged<Table>
   }
 
-  /// Applies a single-row put if no old version must be retained, the put is valid, its condition holds, and the leaf
-  /// can be written in place. Otherwise returns nil and changes nothing.
+  /// Applies a single-row put if it is valid, its condition holds, and its leaf and the history's last leaf can be
+  /// written in place. Otherwise returns nil and changes nothing.
   func putInPlace(
     _ command: UnsafeRawBufferPointer, _ version: Timestamp, _ store: Store, _ ahead: LeafHint
   ) throws(PrepareFailure) -> CommandResult? {
-    guard let view = OperationView(single: command), view.kind == .put, isValid(view) else { return nil }
+    guard let view = OperationView(single: command), view.kind == .put, isValid(view),
+      totals.transactions.participants == 0
+    else { return nil }
     let place: LeafPosition?
     do throws(PageMissing) { place = try store.fastPathPosition(shard, view.stateKey, ahead: ahead) } catch {
       throw .missing(error)
     }
-    guard let place, case let value = place.value, value == nil || !totals.history.isRetained,
-      admits(view.condition, value), case let old = value.map({ entryHash(key: view.stateKey, value: $0) }),
+    guard let place, case let value = place.value, admits(view.condition, value),
+      case let old = value.map({ entryHash(key: view.stateKey, value: $0) }),
       let target = store.open(place, view.stateKey, valueCount: StoredValue.headerBytes + view.body.count)
     else { return nil }
-    StoredValue.write(version, previous: StoredValue.noPrevious, view.body, to: target)
+    let isRetained = old != nil && totals.history.isRetained
+    // Opening an existing row has not changed it, so the slow path can still take over.
+    if isRetained, !retainInPlace(UnsafeRawBufferPointer(target), until: version, store) { return nil }
+    StoredValue.write(version, previous: isRetained ? 0 : StoredValue.noPrevious, view.body, to: target)
     count(old: old, new: entryHash(key: view.stateKey, value: UnsafeRawBufferPointer(target)))
     return .row(old == nil ? .created(version) : .replaced(version))
+  }
+
+  /// Copies a value into the history, as the only one that the command `version` supersedes. Returns false, and changes
+  /// nothing, unless the history's leaf is dirty and has space. An insertion moves no record, so `value` stays valid.
+  private func retainInPlace(_ value: UnsafeRawBufferPointer, until version: Timestamp, _ store: Store) -> Bool {
+    withUnsafeTemporaryAllocation(byteCount: 11, alignment: 1) { bytes in
+      bytes[0] = HistoryKey.retainedKind
+      bytes.storeBytes(of: version.rawValue.bigEndian, toByteOffset: 1, as: UInt64.self)
+      bytes.storeBytes(of: 0, toByteOffset: 9, as: UInt16.self)
+      let key = UnsafeRawBufferPointer(bytes)
+      guard let place = try? store.fastPathPosition(shard, key, ahead: .none), place.value == nil,
+        let copy = store.open(place, key, valueCount: value.count)
+      else { return false }
+      copy.copyMemory(from: value)
+      countRetained(entryHash(key: key, value: value), bytes: key.count + value.count)
+      return true
+    }
   }
 
   private func isValid(_ view: OperationView) -> Bool {

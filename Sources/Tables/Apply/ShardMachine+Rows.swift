@@ -57,6 +57,7 @@ extension ShardMachine {
     guard table.schema == view.schema else { return .schemaChanged }
     guard table.isValidKey(view.key) else { return .malformed }
     if isReplaying, let outcome = try outcomeIfAhead(view, version, store) { return outcome }
+    if totals.transactions.participants > 0, let outcome = try outcomeIfLocked(view, store) { return outcome }
     if buffers.staging.isBatch, try !isWithinBatch(view, store) { return .batchTooLarge }
     let found = try find(view.stateKey, store)
     switch view.condition {
@@ -75,6 +76,11 @@ extension ShardMachine {
       if found == nil, view.condition == .none { return .rowNotFound }
       return .checked(found?.version)
     }
+  }
+
+  @inline(never)
+  private func outcomeIfLocked(_ view: OperationView, _ store: Store) throws(PrepareFailure) -> RowOutcome? {
+    try staging { () throws(PageMissing) in try writer(of: view.stateKey, store) }.map { .locked(by: $0.id.begin) }
   }
 
   /// Checks the batch's size limit before the old row is loaded, using the length stored in the leaf.

@@ -116,7 +116,7 @@ package final class ShardMachine {
     _ command: UnsafeRawBufferPointer, _ version: Timestamp, _ store: Store
   ) throws(PrepareFailure) -> CommandResult {
     var reader = ByteReader(command)
-    guard let kind = commandKind(&reader) else { return .malformed }
+    guard let kind = commandKind(&reader) else { return command.count < 2 ? .malformed : .unknownCommand }
     switch kind {
     case .operation: return try operation(&reader, version, store)
     case .batch: return try batch(&reader, version, store)
@@ -142,6 +142,8 @@ package final class ShardMachine {
     case .pin: return try pin(&reader, version, store)
     case .renew: return try renew(&reader, version, store)
     case .release: return try release(&reader, version, store)
+    case .transaction: return try transaction(&reader, version, store)
+    case .expireRecords: return try expireRecords(&reader, store)
     }
   }
 
@@ -158,6 +160,12 @@ package final class ShardMachine {
     totals.stateHash &+= new
     if let old { totals.stateHash &-= old } else { totals.rows += 1 }
     changes += 1
+  }
+
+  /// Updates the totals after a version was added to the history.
+  func countRetained(_ hash: UInt64, bytes: Int) {
+    totals.stateHash &+= hash
+    totals.history.count(hash, bytes: bytes)
   }
 
   // MARK: Commit
@@ -193,7 +201,7 @@ extension Staging {
       }
     }
     totals.stateHash &+= retainedHash
-    (totals.history, totals.idempotency) = (history, idempotency)
+    (totals.history, totals.idempotency, totals.transactions) = (history, idempotency, transactions)
   }
 
   private static func applyChanges(_ step: Step, _ bytes: UnsafeRawBufferPointer, _ shard: ShardID, _ store: Store) {

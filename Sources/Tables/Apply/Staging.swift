@@ -56,6 +56,7 @@ struct Staging {
   /// The MVCC history totals after the command.
   var history = HistoryTotals()
   var idempotency = IdempotencyTotals()
+  var transactions = TransactionTotals()
   /// Whether more history is due for garbage collection.
   var isHistoryUnfinished = false
   /// The ordinal of the next version that this command retains, and the state hash contribution of the earlier ones.
@@ -75,7 +76,7 @@ struct Staging {
   var isNew: Bool { steps.capacity + bytes.capacity + catalogChanges.capacity == 0 }
 
   mutating func begin(_ totals: ShardTotals) {
-    (history, idempotency) = (totals.history, totals.idempotency)
+    (history, idempotency, transactions) = (totals.history, totals.idempotency, totals.transactions)
     isHistoryUnfinished = false
     retainedCount = 0
     retainedHash = 0
@@ -134,16 +135,15 @@ struct Staging {
   }
 
   /// Prepares and stages a put of the bytes appended since `valueStart`. A non-row entry may be part of a deletion, so
-  /// it can use the space reserved for deletions.
+  /// it can use the space reserved for deletions. So can a row with `mayUseReserve`.
   mutating func put(
     _ key: UnsafeRawBufferPointer, valueStart: Int, old: UInt64?, retaining retained: RetainedVersion? = nil,
-    isRow: Bool = true,
-    shard: ShardID, store: Store
+    isRow: Bool = true, mayUseReserve: Bool = false, shard: ShardID, store: Store
   ) throws(PrepareFailure) {
     let value = valueStart..<bytes.count
     isStoreTouched = true
-    try store.prepareWrite(shard, key, valueCount: value.count, forDelete: !isRow)
-    let retainedKey = try prepare(retained, forDelete: false, shard, store)
+    try store.prepareWrite(shard, key, valueCount: value.count, forDelete: !isRow || mayUseReserve)
+    let retainedKey = try prepare(retained, forDelete: mayUseReserve, shard, store)
     let hash = bytes.withBytes { entryHash(key: key, value: $0.part(value.lowerBound, value.count)) }
     add(
       key,

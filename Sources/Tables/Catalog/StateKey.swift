@@ -8,8 +8,8 @@ import FSStore
 //     stored value  version 8 | previous 2 | row                      little-endian
 //
 // The first byte is the kind. Old versions (MVCC/HistoryKey.swift) and idempotency records
-// (Idempotency/IdempotencyRecord.swift) have their own kinds, and future entries (locks, transaction records, floors)
-// will too. 00 and FF are unused, so that some key sorts before and after every kind.
+// (Idempotency/IdempotencyRecord.swift) have their own kinds, and so do the entries of transactions
+// (Transactions/TransactionEntries.swift). 00 and FF are unused, so that some key sorts before and after every kind.
 //
 // *previous* links to the preceding version, which is stored in the history under (version, previous). FFFF means that
 // none is retained.
@@ -78,10 +78,13 @@ package struct ShardTotals: Equatable, Sendable {
   package var history = HistoryTotals()
   /// Empty in most shards, so `encode` omits it. The shard record stores it as an optional field.
   package var idempotency = IdempotencyTotals()
+  /// Stored like `idempotency`.
+  package var transactions = TransactionTotals()
 
   package static let encodedBytes = 16 + HistoryTotals.encodedBytes
 
-  package init() {}
+  /// Creates the totals of an empty shard, which with `retainsHistory` can be read at any timestamp from the start.
+  package init(retainsHistory: Bool = false) { history.isRetained = retainsHistory }
 
   package func encode(into writer: inout ByteWriter) {
     writer.write(stateHash)

@@ -18,6 +18,7 @@ extension RowOutcome {
     case .malformed: writer.write(12 as UInt8)
     case .batchTooLarge: writer.write(13 as UInt8)
     case .otherShard: writer.write(14 as UInt8)
+    case .locked(let begin): writer.write(15 as UInt8, begin.rawValue)
     }
   }
 
@@ -38,6 +39,7 @@ extension RowOutcome {
     case 12: self = .malformed
     case 13: self = .batchTooLarge
     case 14: self = .otherShard
+    case 15: self = .locked(by: Timestamp(try reader.read()))
     default: throw .invalid("an unknown outcome")
     }
   }
@@ -116,6 +118,13 @@ extension CommandResult {
     case .partStaged: writer.write(34 as UInt8)
     case .partApplied: writer.write(35 as UInt8)
     case .notStaged: writer.write(36 as UInt8)
+    case .transaction(let id, let response):
+      writer.write(38 as UInt8)
+      id.encode(into: &writer)
+      response.encode(into: &writer)
+    case .transactionsPending: writer.write(39 as UInt8)
+    case .recordsExpired(let isFinished): writer.write(UInt8(isFinished ? 40 : 41))
+    case .unknownCommand: writer.write(42 as UInt8)
     }
   }
 
@@ -125,7 +134,8 @@ extension CommandResult {
     return writer.bytes
   }
 
-  package init(from reader: inout ByteReader, isReplayed: Bool = false) throws(DecodeError) {
+  /// `isReplayed` and `isNested` say what contains the result, which bounds the recursion.
+  package init(from reader: inout ByteReader, isReplayed: Bool = false, isNested: Bool = false) throws(DecodeError) {
     let version: UInt8 = try reader.read()
     guard version == CommandResult.formatVersion else { throw .invalid("an unsupported reply format") }
     let tag: UInt8 = try reader.read()
@@ -174,6 +184,11 @@ extension CommandResult {
     case 35: self = .partApplied
     case 36: self = .notStaged
     case 37: self = .renewed
+    case 38 where !isReplayed && !isNested:
+      self = .transaction(try TransactionID(from: &reader), try ShardResponse(from: &reader))
+    case 39: self = .transactionsPending
+    case 40, 41: self = .recordsExpired(isFinished: tag == 40)
+    case 42: self = .unknownCommand
     default: throw .invalid("an unknown reply")
     }
   }

@@ -25,6 +25,8 @@ package enum RowOutcome: Hashable, Sendable {
   case batchTooLarge
   /// The row is in a different shard than the batch's first row.
   case otherShard
+  /// The transaction that began at this timestamp has an intent on the row. Retry when it is resolved.
+  case locked(by: Timestamp)
   /// The operation cannot be decoded, which indicates a bug in the sender.
   case malformed
 
@@ -64,9 +66,8 @@ package enum RowOutcome: Hashable, Sendable {
     case .rowNotFound: .rowNotFound
     case .conditionFailed: .conditionFailed
     case .tableNotFound: .tableNotFound
-    case .schemaChanged: .conflict
+    case .schemaChanged, .otherShard, .locked: .conflict
     case .reserved: .forbidden
-    case .otherShard: .crossShard
     case .rowTooLarge, .batchTooLarge: .tooLarge
     default: .internal
     }
@@ -86,7 +87,8 @@ package enum RowOutcome: Hashable, Sendable {
         "The condition failed: a row with this key exists. To change it, read it and retry with its current etag."
       case .tableNotFound: "The table was dropped: create it with POST /v1/tables, or correct the name."
       case .schemaChanged: "The table's schema changed concurrently: retry the request."
-      case .otherShard: "The row is not in the first operation's shard: send one batch per shard."
+      case .otherShard: "The shards changed concurrently: retry the request."
+      case .locked: "A transaction is writing the row: retry the request."
       case .reserved: "Tables whose names begin with fs_ are read-only system tables."
       case .rowTooLarge(let count):
         "The row would be \(count) bytes, but the limit is \(TableLimits.rowBytesMax): reduce its size."
@@ -154,6 +156,15 @@ package enum CommandResult: Hashable, Sendable {
   case jobRejected
   /// The join token, node number or address is already in use.
   case joinRejected
+  /// The response to a transaction's command.
+  indirect case transaction(TransactionID, ShardResponse)
+  /// The shard cannot be split, frozen or closed before its transactions are resolved. Nothing was changed.
+  case transactionsPending
+  /// If `isFinished` is false, more transaction records may be due.
+  case recordsExpired(isFinished: Bool)
+  /// The command has a format or a kind that this version does not know. The replica must not continue, or it would
+  /// diverge from those that know it.
+  case unknownCommand
   /// The command cannot be decoded, which indicates a bug in the sender.
   case malformed
 
@@ -164,8 +175,11 @@ package enum CommandResult: Hashable, Sendable {
     case .batchFailed(let operation, let outcome): outcome.rejection(table: table, operation: operation)
     case .batch, .tableCreated, .tableDropped, .tableRemoved, .revoked, .advanced, .nodeSet, .pinned, .renewed,
       .released,
-      .closed, .held, .expired, .splitMergeApplied, .splitPending, .jobSet, .partStaged, .partApplied:
+      .closed, .held, .expired, .splitMergeApplied, .splitPending, .jobSet, .partStaged, .partApplied, .transaction,
+      .recordsExpired:
       nil
+    case .transactionsPending:
+      Rejection(.conflict, "Transactions are writing to the shard: waiting for them to end.", table: table)
     case .notStaged:
       Rejection(
         .overloaded, "A part of the batch did not reach the log, and nothing was changed: retry.", table: table)
@@ -206,17 +220,18 @@ package enum CommandResult: Hashable, Sendable {
       Rejection(
         .tooLarge, "The limit of \(TableLimits.pinsMax) pinned snapshots is reached: release one first.", table: table,
         limit: TableLimits.pinsMax)
-    case .malformed: RowOutcome.malformed.rejection(table: table)
+    case .malformed, .unknownCommand: RowOutcome.malformed.rejection(table: table)
     }
   }
 
-  /// Appends `{"results":[{"status":201,"etag":"7"},…]}` for a successful batch.
+  /// Appends `{"results":[{"status":201,"etag":"7"},…]}` for a successful batch. A write that is not committed yet
+  /// has no etag.
   package static func appendResults(_ outcomes: [RowOutcome], to out: inout [UInt8]) {
     append("{\"results\":[", to: &out)
     for (i, outcome) in outcomes.enumerated() {
       append(i == 0 ? "{\"status\":" : ",{\"status\":", to: &out)
       appendDecimalDigits(UInt64(outcome.status), to: &out)
-      if let etag = outcome.etag {
+      if let etag = outcome.etag, etag > .zero {
         append(",\"etag\":\"", to: &out)
         appendDecimalDigits(etag.rawValue, to: &out)
         out.append(UInt8(ascii: "\""))

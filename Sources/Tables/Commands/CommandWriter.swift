@@ -18,7 +18,7 @@ package struct CommandWriter {
   /// an idempotency key, even a delete takes space.
   private var recordPages = 0
   private static let recordPagesMax = 20 + internalCommandPagesMax
-  private var isBatch = false
+  package private(set) var isBatch = false
   private var hasDeletes = false
 
   package init() {}
@@ -230,6 +230,36 @@ package struct CommandWriter {
   package mutating func expire(elapsed: UInt32) {
     begin(.expire)
     bytes.appendLittleEndian(elapsed)
+  }
+
+  // MARK: Transactions
+
+  /// Encodes a request that is a write.
+  package mutating func transaction(_ request: ShardRequest) {
+    begin(.transaction)
+    var writer = ByteWriter(continuing: bytes)
+    request.encode(into: &writer)
+    bytes = writer.bytes
+    switch request.action {
+    case .write(let write): (operations, addsData) = (2 * write.rows.count + 1, write.rows.contains { $0.row != nil })
+    case .commit(let writes, _):
+      (operations, addsData) = (writes.count + 1, writes.contains { $0.row != nil })
+      hasDeletes = writes.contains { $0.row == nil }
+    case .forget: operations = 1
+    default: operations = 2 * request.intentsMax
+    }
+  }
+
+  /// The pages that `pagesMax` allows for each intent that a command may resolve.
+  package static let resolvedIntentPages = 40
+
+  /// Removes a bounded number of transaction records that are older than `retention` milliseconds and than the transaction
+  /// that began at `oldestActive`. Propose it again while the reply reports more work.
+  package mutating func expireRecords(retention: UInt32, oldestActive: Timestamp?) {
+    begin(.expireRecords)
+    bytes.appendLittleEndian(retention)
+    bytes.appendLittleEndian(oldestActive?.rawValue ?? .max)
+    bytes.appendLittleEndian(UInt16(TransactionLimits.expiredRecordsMax))
   }
 
   // MARK: The catalog

@@ -101,20 +101,23 @@ extension IdempotencyRecord {
     }
   }
 
-  private static func isKey(_ key: UnsafeRawBufferPointer) -> Bool {
+  static func isKey(_ key: UnsafeRawBufferPointer) -> Bool {
     (1...StateKey.bytesMax).contains(key.count - IdempotencyKey.nameBytes)
       && (rowRecordKind...slotRecordKind).contains(key[0])
   }
 }
 
 extension CommandResult {
-  /// Whether the reply was determined by the rows. False if the command must be encoded again or its table no longer
+  /// Whether the reply was determined by the rows. False if the command must be tried again or its table no longer
   /// exists.
-  var isRowOutcome: Bool {
+  package var isRowOutcome: Bool {
     switch self {
     case .batch: true
     case .row(let outcome), .batchFailed(_, let outcome):
-      outcome != .schemaChanged && outcome != .tableNotFound && outcome != .reserved && outcome != .malformed
+      switch outcome {
+      case .schemaChanged, .otherShard, .locked, .tableNotFound, .reserved, .malformed: false
+      default: true
+      }
     default: false
     }
   }
@@ -153,5 +156,11 @@ struct IdempotentWriteView {
     if sequence == 0 { key.append(contentsOf: firstRow.rest(1)) }
     key.append(contentsOf: name)
     return key
+  }
+
+  func recordedResult(_ reply: CommandResult) -> RecordedResult {
+    RecordedResult(
+      key: recordKey, sequence: sequence, fingerprint: stableHash(write), ttlMilliseconds: ttlMilliseconds,
+      bytesMax: bytesMax, reply: reply)
   }
 }

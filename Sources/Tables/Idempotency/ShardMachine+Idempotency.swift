@@ -9,26 +9,42 @@ extension ShardMachine {
   func idempotent(_ view: IdempotentWriteView, _ version: Timestamp, _ store: Store) throws(PrepareFailure)
     -> CommandResult
   {
-    let (key, fingerprint) = (view.recordKey, stableHash(view.write))
-    let old = try record(key, store)
+    var result = view.recordedResult(.malformed)
+    let old = try record(result.key, store)
     if isReplaying, let known = old?.record, known.version == version || known.version > version && view.sequence > 0 {
       return try replayIdempotentWrite(view, version, recordedAs: known, store)
     }
-    if let known = old?.record, view.sequence <= known.sequence {
-      guard view.sequence == known.sequence else { return .superseded }
-      return known.fingerprint == fingerprint ? .replayed(known.reply) : .keyMismatch
-    }
-    guard old != nil || totals.idempotency.bytes < view.bytesMax else { return .tooManyKeys }
-    let reply = try decide(view.write, version, store)
-    guard reply.isRowOutcome else { return reply }
+    if let earlier = obstacle(to: result, old?.record) { return earlier }
+    result.reply = try decide(view.write, version, store)
+    if result.reply.isRowOutcome { try remember(result, version, inPlaceOf: old?.entry, store) }
+    return result.reply
+  }
+
+  /// Returns the reply to a write that must not be executed, because of an earlier use of its key or for lack of space.
+  func obstacle(to write: RecordedResult, _ store: Store) throws(PrepareFailure) -> CommandResult? {
+    obstacle(to: write, try record(write.key, store)?.record)
+  }
+
+  private func obstacle(to write: RecordedResult, _ known: IdempotencyRecord?) -> CommandResult? {
+    guard let known else { return totals.idempotency.bytes < write.bytesMax ? nil : .tooManyKeys }
+    guard write.sequence == known.sequence else { return write.sequence < known.sequence ? .superseded : nil }
+    return known.fingerprint == write.fingerprint ? .replayed(known.reply) : .keyMismatch
+  }
+
+  func remember(_ result: RecordedResult, _ version: Timestamp, _ store: Store) throws(PrepareFailure) {
+    try remember(result, version, inPlaceOf: try entry(result.key, store), store)
+  }
+
+  private func remember(_ result: RecordedResult, _ version: Timestamp, inPlaceOf old: Entry?, _ store: Store)
+    throws(PrepareFailure)
+  {
     #if PLANTED_BUGS
-      if PlantedBug.keyNotRecorded.isPlanted { return reply }
+      if PlantedBug.keyNotRecorded.isPlanted { return }
     #endif
     let record = IdempotencyRecord(
-      until: totals.idempotency.clock + UInt64(view.ttlMilliseconds), version: version, sequence: view.sequence,
-      fingerprint: fingerprint, reply: reply)
-    try rememberUntilExpired(Entry(key: key, value: record.encoded), inPlaceOf: old?.entry, store)
-    return reply
+      until: totals.idempotency.clock + UInt64(result.ttlMilliseconds), version: version, sequence: result.sequence,
+      fingerprint: result.fingerprint, reply: result.reply)
+    try rememberUntilExpired(Entry(key: result.key, value: record.encoded), inPlaceOf: old, store)
   }
 
   /// The first state key of the idempotency entries.

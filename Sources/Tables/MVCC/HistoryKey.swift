@@ -17,6 +17,11 @@ import FSPrimitives
 // A row's versions form a chain, in which each value's (version, previous) pair is the key of its predecessor. For a
 // row deleted after snapshot S, the first kind 29 tombstone after S leads to the chain that the deletion ended. Row
 // keys are self-delimiting, so the tombstones of different rows never interleave.
+//
+// A transaction that spans shards writes its rows after it has committed, so their version is older than the command.
+// Such a *late* write ends the chain as a deletion does, and starts a new one. Its tombstone by key has the commit
+// timestamp, and the command's version follows the ordinal in its value. Its tombstone by time has the command's version,
+// and the key of the other tombstone as its value.
 
 enum HistoryKey {
   static let retainedKind: UInt8 = 0x28

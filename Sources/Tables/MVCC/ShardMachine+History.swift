@@ -36,6 +36,67 @@ extension ShardMachine {
     try stageMetadata(key, store) { $0.append(contentsOf: stateKey) }
   }
 
+  /// Stages the tombstones of a write at `timestamp` that the later command `version` has applied.
+  func stageLateTombstones(
+    _ stateKey: UnsafeRawBufferPointer, at timestamp: Timestamp, retainedBy version: Timestamp, _ ordinal: UInt16,
+    _ store: Store
+  ) throws(PrepareFailure) {
+    var byTime = Entry(key: [], value: [])
+    HistoryKey.appendDeletion(version, ordinal, to: &byTime.key)
+    HistoryKey.appendDeleted(stateKey, timestamp, to: &byTime.value)
+    try stageTombstones(byTime, store)
+  }
+
+  private func stageTombstones(_ byTime: Entry, _ store: Store) throws(PrepareFailure) {
+    for entry in [tombstoneByKey(byTime), byTime] {
+      try stageMetadata(entry.key, store) { $0.append(contentsOf: entry.value) }
+    }
+  }
+
+  /// Derives a tombstone by key from its tombstone by time.
+  private func tombstoneByKey(_ byTime: Entry) -> Entry {
+    let version = Timestamp(byTime.key.withBytes { $0.bigEndian(1) })
+    var byKey = Entry(key: [], value: byTime.key.suffix(2).reversed())
+    if byTime.value[0] == HistoryKey.deletedKind {
+      byKey.key = byTime.value
+      byKey.value.appendLittleEndian(version.rawValue)
+    } else {
+      byTime.value.withBytes { HistoryKey.appendDeleted($0, version, to: &byKey.key) }
+    }
+    return byKey
+  }
+
+  /// Adopts a retained version or a tombstone by time from a shard that is being merged into this one. Both shards have
+  /// the entries from before their split, and those below the horizon are not needed.
+  func absorbHistory(_ new: Entry, _ store: Store) throws(PrepareFailure) {
+    let version = Timestamp(new.key.withBytes { $0.bigEndian(1) })
+    guard totals.history.isRetained, version > totals.history.horizon, try entry(new.key, store) == nil else { return }
+    guard new.key[0] == HistoryKey.retainedKind else {
+      if try entry(tombstoneByKey(new).key, store) == nil { try stageTombstones(new, store) }
+      return
+    }
+    try stageMetadata(new.key, store) { $0.append(contentsOf: new.value) }
+    guard let closed = try chunk(covering: version, store), var chunk = closed.value.withBytes({ HistoryChunk($0) })
+    else { return buffers.staging.history.count(new.hash, bytes: new.byteCount) }
+    (chunk.records, chunk.bytes) = (chunk.records + 1, chunk.bytes + UInt64(new.byteCount))
+    chunk.hash &+= new.hash
+    buffers.staging.history.records += 1
+    buffers.staging.history.bytes += UInt64(new.byteCount)
+    try stageMetadata(closed.key, old: closed.hash, store) { chunk.append(to: &$0) }
+  }
+
+  /// Returns the closed chunk that counts the versions retained at `version`, or nil if the open chunk does.
+  private func chunk(covering version: Timestamp, _ store: Store) throws(PrepareFailure) -> Entry? {
+    var start: [UInt8] = []
+    HistoryKey.appendChunk(version, to: &start)
+    let key = try staging { () throws(PageMissing) -> [UInt8]? in
+      let cursor = try store.cursor(shard)
+      return try cursor.seek(atOrAfter: start) ? Array(try cursor.key()) : nil
+    }
+    guard let key, key[0] == HistoryKey.chunkKind else { return nil }
+    return try entry(key, store)
+  }
+
   func stageMetadata(
     _ key: [UInt8], old: UInt64? = nil, _ store: Store, _ append: (inout [UInt8]) -> Void
   ) throws(PrepareFailure) {
@@ -97,12 +158,7 @@ extension ShardMachine {
   private func dropDeletions(through end: Timestamp, _ store: Store) throws(PrepareFailure) -> Bool {
     let found = try entries(HistoryKey.deletionKind, through: end, max: TableLimits.advanceStepsMax, store)
     for entry in found.entries {
-      guard let version = entry.key.withBytes({ HistoryKey.version($0, of: HistoryKey.deletionKind) }) else { continue }
-      var key: [UInt8] = []
-      entry.value.withBytes { HistoryKey.appendDeleted($0, version, to: &key) }
-      var value: [UInt8] = []
-      value.append(contentsOf: entry.key.suffix(2).reversed())
-      try remove(Entry(key: key, value: value), store)
+      try remove(tombstoneByKey(entry), store)
       try remove(entry, store)
     }
     return found.isAll

@@ -72,12 +72,12 @@ extension ShardMachine {
   }
 
   /// Removes expired pins after the clock has advanced, and turns retention on or off as needed. Returns the oldest
-  /// timestamp that is still pinned, either here or in the system shard (`remotePin`).
+  /// timestamp that is still pinned, either here or, by the system shard or a transaction, elsewhere (`remotePin`).
   func expirePins(
     retaining isWanted: Bool, _ remotePin: Timestamp?, _ version: Timestamp, _ store: Store
   ) throws(PrepareFailure) -> Timestamp? {
     let clock = buffers.staging.history.clock
-    let oldest = catalog.pins.first { $0.until > clock }?.version ?? remotePin
+    let oldest = [catalog.pins.first { $0.until > clock }?.version, remotePin].compactMap { $0 }.min()
     setRetention(isWanted || oldest != nil || buffers.staging.history.isHeld, from: version)
     for pin in catalog.pins where pin.until <= clock { try release(pin, version, store) }
     return oldest

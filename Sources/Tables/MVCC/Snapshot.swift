@@ -22,8 +22,8 @@ struct Snapshot {
       if StoredValue.version(newest) <= version { return newest }
       if let older = try older(StoredValue.version(newest), StoredValue.previous(newest)) { return older }
     }
-    guard let (deleted, ordinal) = try nextDeletion(stateKey) else { return nil }
-    return try older(deleted, ordinal)
+    guard let tombstone = try nextTombstone(stateKey) else { return nil }
+    return try older(tombstone.retainedBy, tombstone.ordinal)
   }
 
   /// Follows a version chain back to the value that is visible in this snapshot.
@@ -39,10 +39,10 @@ struct Snapshot {
     return nil
   }
 
-  /// Returns the row's first deletion after this snapshot.
-  private func nextDeletion(
+  /// Returns the row's first deletion or late write after this snapshot, and where the value that it ended is retained.
+  func nextTombstone(
     _ stateKey: UnsafeRawBufferPointer
-  ) throws(PageMissing) -> (version: Timestamp, ordinal: UInt16)? {
+  ) throws(PageMissing) -> (version: Timestamp, retainedBy: Timestamp, ordinal: UInt16)? {
     guard version.rawValue < .max else { return nil }
     var from: [UInt8] = []
     HistoryKey.appendDeleted(stateKey, Timestamp(version.rawValue + 1), to: &from)
@@ -51,7 +51,8 @@ struct Snapshot {
     let key = try cursor.key()
     guard key.count == from.count, from.withBytes({ key.part(0, key.count - 8).equals($0.part(0, key.count - 8)) })
     else { return nil }
-    return (Timestamp(key.bigEndian(key.count - 8)), try cursor.value().littleEndian(0))
+    let (ended, value) = (Timestamp(key.bigEndian(key.count - 8)), try cursor.value())
+    return (ended, value.count > 2 ? Timestamp(value.littleEndian(2)) : ended, value.littleEndian(0))
   }
 }
 

@@ -3,10 +3,17 @@ import FSPrimitives
 import FSSchema
 
 /// The state keys that a scan covers, `lower..<upper`.
-struct KeyRange: Equatable {
-  var lower: [UInt8]
-  var upper: [UInt8]
-  var isDescending: Bool
+package struct KeyRange: Hashable, Sendable {
+  package var lower: [UInt8]
+  package var upper: [UInt8]
+  package var isDescending: Bool
+
+  package init(lower: [UInt8], upper: [UInt8], isDescending: Bool = false) {
+    (self.lower, self.upper, self.isDescending) = (lower, upper, isDescending)
+  }
+
+  /// The range of one key.
+  package init(only key: [UInt8]) { self.init(lower: key, upper: key + [0]) }
 
   /// All rows of a table.
   init(_ table: Table, isDescending: Bool) {
@@ -102,6 +109,31 @@ struct KeyRange: Equatable {
     var rest = self
     if isDescending { rest.upper = Array(key) } else { rest.lower = Array(key) + [0] }
     return rest
+  }
+
+  package var isEmpty: Bool { !lower.lexicographicallyPrecedes(upper) }
+
+  package func contains(_ key: [UInt8]) -> Bool {
+    !key.lexicographicallyPrecedes(lower) && key.lexicographicallyPrecedes(upper)
+  }
+
+  /// Whether a scan of the range ends before it reaches `key`.
+  func ends(before key: [UInt8]) -> Bool {
+    isDescending ? key.lexicographicallyPrecedes(lower) : !key.lexicographicallyPrecedes(upper)
+  }
+
+  /// Returns the part of the range that a scan has covered when it has examined `key`.
+  package func through(_ key: [UInt8]) -> KeyRange {
+    var covered = self
+    if isDescending { covered.lower = key } else { covered.upper = key + [0] }
+    return covered
+  }
+
+  /// Returns the part of the range that remains after `covered`, or nil if nothing does.
+  package func rest(after covered: KeyRange) -> KeyRange? {
+    var rest = self
+    if isDescending { rest.upper = covered.lower } else { rest.lower = covered.upper }
+    return rest.isEmpty ? nil : rest
   }
 }
 

@@ -20,6 +20,8 @@ package enum ReadOutcome: Hashable, Sendable {
   case rowTooLong(bytes: Int)
   /// A key, or the start of the scan, is not in this shard.
   case wrongShard
+  /// The prepared transaction that began at this timestamp has written one of the rows. Run the read again when it is resolved.
+  case blocked(by: Timestamp)
   /// The snapshot's versions have been garbage-collected or were never retained.
   case snapshotTooOld(horizon: Timestamp)
   /// No command has this version yet.
@@ -38,7 +40,7 @@ package enum ReadOutcome: Hashable, Sendable {
   package func rejection(table: String?) -> Rejection? {
     switch self {
     case .row, .rows, .overBudget, .rowTooLong: nil
-    case .wrongShard: CommandResult.wrongShard.rejection(table: table)
+    case .wrongShard, .blocked: CommandResult.wrongShard.rejection(table: table)
     case .rowNotFound: Rejection(.rowNotFound, "There is no row with this key.", table: table)
     case .tableNotFound: RowOutcome.tableNotFound.rejection(table: table)
     case .schemaChanged: RowOutcome.schemaChanged.rejection(table: table)

@@ -7,7 +7,7 @@ import FSStore
 // the output it has produced so far. If the shard changed in the meantime, a scan ends its page after the completed
 // rows and reports the timestamp at which it began; the client continues from the cursor. Each page is therefore
 // consistent at one timestamp, and a long scan of uncached data makes progress under any write load. A lookup has no
-// cursor, so it restarts instead.
+// cursor, so it continues as a snapshot read at that timestamp.
 
 /// The progress of one read across page misses. Start with a new value and pass it to every attempt of that read.
 package struct ReadProgress: Sendable {
@@ -56,9 +56,14 @@ extension ShardMachine {
     _ request: UnsafeRawBufferPointer, latestVersion: Timestamp, store: Store, progress: inout ReadProgress,
     bytesMax: Int = TableLimits.pageBytesMax, rowBytesMax: Int = .max, into out: inout [UInt8]
   ) throws(PageMissing) -> ReadOutcome {
-    let view: ReadView
+    var view: ReadView
     do throws(DecodeError) { view = try ReadView(request) } catch { return .malformed }
     let start = progress.start ?? out.count
+    if progress.rows > 0, view.kind == .lookup, view.snapshot == nil, progress.changes != changes,
+      progress.epoch == span.epoch, rejection(of: progress.timestamp, latestVersion) == nil
+    {
+      view.snapshot = progress.timestamp
+    }
     let isStale = progress.start != nil && view.snapshot == nil && progress.changes != changes
     // One response must not mix rows from different timestamps.
     let isDifferentSource = progress.table != view.table || progress.epoch != span.epoch
@@ -82,6 +87,9 @@ extension ShardMachine {
     guard let table = catalog.table(view.table) else { return .tableNotFound }
     guard table.schema == view.schema else { return .schemaChanged }
     guard let read = TableRead(view, table, shard, store) else { return .malformed }
+    if totals.transactions.participants > 0, let other = try blocker(of: view, store) {
+      return .blocked(by: other.id.begin)
+    }
     switch view.kind {
     case .get: return try read.get(bytesMax: limits.rowBytesMax, &out)
     case .lookup: return try read.lookup(limits, &progress, &out)
@@ -93,20 +101,20 @@ extension ShardMachine {
 extension ShardMachine {
   /// Whether this shard holds all of the read's keys, or the start of its scan. A malformed read is rejected later.
   private func holds(_ view: ReadView) -> Bool {
-    var reader = view.rest
-    func key() throws(DecodeError) -> UnsafeRawBufferPointer { try reader.readBytes(Int(try reader.read(UInt16.self))) }
-    do throws(DecodeError) {
-      if view.kind == .scan, let table = catalog.table(view.table) {
-        var range = KeyRange(table, isDescending: try reader.read(UInt8.self) & ReadFormat.descending != 0)
-        _ = try reader.read(UInt32.self)
-        (range.lower, range.upper) = (Array(try key()), Array(try key()))
-        return range.beginning(table).isIn(span)
-      }
-      for _ in 0..<(view.kind == .lookup ? try reader.read(UInt16.self) : 1) {
-        guard span.holds(try key().dropFirst(StateKey.rowPrefixBytes)) else { return false }
-      }
-    } catch { return true }
+    if view.kind == .scan { return view.range?.beginning.isIn(span) ?? true }
+    var keys = view.keys
+    while let key = keys.next() { if !span.holds(key.dropFirst(StateKey.rowPrefixBytes)) { return false } }
     return true
+  }
+
+  /// Returns a prepared transaction whose outcome the read depends on.
+  @inline(never) private func blocker(of view: ReadView, _ store: Store) throws(PageMissing) -> Participant? {
+    if let range = view.range { return try blocker(in: range, at: view.snapshot, store) }
+    var keys = view.keys
+    while let key = keys.next() {
+      if let other = try writer(of: key, store), other.blocksRead(at: view.snapshot) { return other }
+    }
+    return nil
   }
 
   /// Returns an error outcome unless `snapshot` lies between the horizon and the latest version.
@@ -127,7 +135,7 @@ private struct PageLimits {
 }
 
 /// The decoded header of a read. It borrows the request's bytes.
-private struct ReadView {
+struct ReadView {
   var kind: ReadKind
   var table: TableID
   var schema: UInt32
@@ -156,6 +164,30 @@ private struct ReadView {
     let version: UInt64 = try reader.read()
     if version != ReadFormat.latestVersion { snapshot = Timestamp(version) }
     rest = reader
+  }
+
+  /// Iterates over the keys of a get or a lookup, up to the first malformed one.
+  struct Keys {
+    var reader: ByteReader
+
+    mutating func next() -> UnsafeRawBufferPointer? {
+      do throws(DecodeError) { return try reader.readBytes(Int(try reader.read(UInt16.self))) } catch { return nil }
+    }
+  }
+
+  var keys: Keys {
+    var reader = rest
+    if kind == .lookup { _ = try? reader.read(UInt16.self) }
+    return Keys(reader: reader)
+  }
+
+  /// The range of a scan; nil for other reads and malformed ones.
+  var range: KeyRange? {
+    var keys = Keys(reader: rest)
+    guard kind == .scan, let flags = try? keys.reader.read(UInt8.self), (try? keys.reader.read(UInt32.self)) != nil,
+      let lower = keys.next(), let upper = keys.next()
+    else { return nil }
+    return KeyRange(lower: Array(lower), upper: Array(upper), isDescending: flags & ReadFormat.descending != 0)
   }
 }
 
@@ -261,7 +293,7 @@ private struct TableRead {
     var range = KeyRange(table, isDescending: flags & ReadFormat.descending != 0)
     range.lower = Array(lower)
     range.upper = Array(upper)
-    let (here, beyond) = range.divided(by: span, table)
+    let (here, beyond) = range.divided(by: span)
     let page = ScanPage(
       table: table, columns: columns, range: here, whole: range, beyond: beyond, asLines: flags & ReadFormat.lines != 0,
       limit: Int(limit), bytesMax: limits.bytesMax, rowBytesMax: limits.rowBytesMax)

@@ -8,7 +8,8 @@ package struct StateAudit {
   package enum Entry: Equatable {
     /// A row of a table that exists.
     case row(TableID)
-    /// A valid entry that is not a row: an old row version, a tombstone, an idempotency record or a part of a batch.
+    /// A valid entry that is not a row: an old row version, a tombstone, an idempotency record, a part of a batch
+    /// or an entry of a transaction.
     case history
     /// An invalid entry, with a description of the problem.
     case wrong(String)
@@ -23,6 +24,7 @@ package struct StateAudit {
   package private(set) var retainedVersions: UInt64 = 0
   /// The entries for idempotency keys and staged batches.
   package private(set) var idempotency: (entries: UInt64, bytes: UInt64) = (0, 0)
+  package private(set) var transactions = TransactionTotals()
 
   /// Creates an audit. Pass the `catalog` of a user shard; the system shard's catalog is built from its rows.
   package init(_ catalog: Catalog = Catalog()) { self.catalog = catalog }
@@ -33,6 +35,10 @@ package struct StateAudit {
     if kind == StateKey.rowKind { return row(key, value) }
     if IdempotencyRecord.isEntry(key, value) {
       idempotency = (idempotency.entries + 1, idempotency.bytes + UInt64(key.count + value.count))
+      return .history
+    }
+    if TransactionKey.isEntry(key, value) {
+      transactions.count(key: key, valueBytes: value.count)
       return .history
     }
     if kind == HistoryKey.retainedKind { retainedVersions += 1 }
@@ -48,6 +54,9 @@ package struct StateAudit {
     }
     if idempotency.bytes != totals.idempotency.bytes {
       found.append("\(idempotency.bytes) bytes for idempotency keys, not \(totals.idempotency.bytes)")
+    }
+    if transactions != totals.transactions {
+      found.append("\(transactions.bytes) bytes for transactions, not \(totals.transactions.bytes)")
     }
     if stateHash != totals.stateHash {
       found.append("state hash \(String(stateHash, radix: 16)), not \(String(totals.stateHash, radix: 16))")
@@ -123,9 +132,10 @@ package struct StateAudit {
   private func isHistory(_ kind: UInt8, _ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) -> Bool {
     switch kind {
     case HistoryKey.retainedKind: key.count == 11 && value.count >= StoredValue.headerBytes
-    case HistoryKey.deletedKind: key.count >= 8 + StateKey.rowPrefixBytes && value.count == 2
+    case HistoryKey.deletedKind: key.count >= 8 + StateKey.rowPrefixBytes && (value.count == 2 || value.count == 10)
     case HistoryKey.deletionKind:
-      key.count == 11 && value.count >= StateKey.rowPrefixBytes && value[0] == StateKey.rowKind
+      key.count == 11 && value.count >= StateKey.rowPrefixBytes && value.count <= StateKey.bytesMax + 8
+        && (value[0] == StateKey.rowKind || value[0] == HistoryKey.deletedKind && value.count >= 13)
     case HistoryKey.chunkKind: key.count == 9 && HistoryChunk(value) != nil
     default: false
     }

@@ -24,7 +24,7 @@ extension Table {
   }
 
   package func place(ofScan parameters: ScanParameters) -> KeyPlace? {
-    (try? KeyRange(self, parameters))?.beginning(self)
+    (try? KeyRange(self, parameters))?.beginning
   }
 
   fileprivate func place(json: UnsafeRawBufferPointer) -> KeyPlace? {
@@ -34,16 +34,18 @@ extension Table {
 }
 
 extension KeyRange {
-  func beginning(_ table: Table) -> KeyPlace {
+  private var tablePrefix: ArraySlice<UInt8> { lower.prefix(StateKey.rowPrefixBytes) }
+
+  var beginning: KeyPlace {
     guard isDescending else { return .at(Array(lower.dropFirst(StateKey.rowPrefixBytes))) }
     return .before(
-      upper.starts(with: StateKey.rowPrefix(table.id)) ? Array(upper.dropFirst(StateKey.rowPrefixBytes)) : nil)
+      upper.starts(with: tablePrefix) ? Array(upper.dropFirst(StateKey.rowPrefixBytes)) : nil)
   }
 
   /// Divides a range that starts in `span` into the part within the span and the part beyond it.
-  func divided(by span: ShardSpan, _ table: Table) -> (here: KeyRange, beyond: KeyRange?) {
+  func divided(by span: ShardSpan) -> (here: KeyRange, beyond: KeyRange?) {
     let key = isDescending ? span.start : span.end
-    guard !key.isEmpty, case let bound = StateKey.rowPrefix(table.id) + key, lower.lexicographicallyPrecedes(bound),
+    guard !key.isEmpty, case let bound = Array(tablePrefix) + key, lower.lexicographicallyPrecedes(bound),
       bound.lexicographicallyPrecedes(upper)
     else { return (self, nil) }
     var (low, high) = (self, self)

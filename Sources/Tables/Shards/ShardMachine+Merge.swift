@@ -1,4 +1,4 @@
-// Merges two shards (Docs/Decisions/0029). The right shard is frozen, and its rows and idempotency records are
+// Merges two shards (Docs/Decisions/0029). The right shard is frozen, and its rows, history and records are
 // replicated through the left shard's log in chunks. The last chunk extends the left shard's span.
 
 import FSPrimitives
@@ -16,8 +16,11 @@ extension ShardMachine {
     var next = span.fenced
     switch request.step {
     case .fence: break
-    case .split(let key, _): if span.canSplit(at: key) { return .splitPending }
-    case .freeze: next.isFrozen = totals.history.records == 0
+    case .split(let key, _):
+      if span.canSplit(at: key) { return totals.transactions.participants > 0 ? .transactionsPending : .splitPending }
+    case .freeze:
+      guard totals.transactions.participants == 0 else { return .transactionsPending }
+      next.isFrozen = true
     case .absorb(let bytes):
       guard let chunk = try? MergeChunk(bytes), fits(chunk, table) else { return .malformed }
       try absorb(chunk, store)
@@ -42,15 +45,20 @@ extension ShardMachine {
   private func absorb(_ chunk: MergeChunk, _ store: Store) throws(PrepareFailure) {
     buffers.staging.isBatch = true
     for entry in chunk.entries {
-      guard entry.key[0] == StateKey.rowKind else {
-        try absorbRecord(entry, clock: chunk.clock, store)
-        continue
+      switch entry.key[0] {
+      case StateKey.rowKind: try absorbRow(entry, store)
+      case HistoryKey.retainedKind, HistoryKey.deletionKind: try absorbHistory(entry, store)
+      case TransactionKey.recordKind: try absorbTransactionRecord(entry, store)
+      default: try absorbRecord(entry, clock: chunk.clock, store)
       }
-      try entry.key.withBytes { (key) throws(PrepareFailure) in
-        let old = try find(key, store)?.hash
-        let start = buffers.staging.appendRawValue { $0.append(contentsOf: entry.value) }
-        try buffers.staging.put(key, valueStart: start, old: old, shard: shard, store: store)
-      }
+    }
+  }
+
+  private func absorbRow(_ entry: Entry, _ store: Store) throws(PrepareFailure) {
+    try entry.key.withBytes { (key) throws(PrepareFailure) in
+      let old = try find(key, store)?.hash
+      let start = buffers.staging.appendRawValue { $0.append(contentsOf: entry.value) }
+      try buffers.staging.put(key, valueStart: start, old: old, shard: shard, store: store)
     }
   }
 
@@ -77,7 +85,10 @@ extension ShardMachine {
         return (chunk.encoded, entry.key)
       }
       if entry.isMerged { chunk.entries.append(entry) }
-      isOn = try cursor.next()
+      // Skip the tombstones by key, of which there can be any number.
+      isOn =
+        entry.key[0] == HistoryKey.deletedKind
+        ? try cursor.seek(atOrAfter: [HistoryKey.deletionKind]) : try cursor.next()
     }
     chunk.isLast = true
     return (chunk.encoded, nil)
@@ -85,8 +96,11 @@ extension ShardMachine {
 }
 
 extension ShardMachine.Entry {
-  /// Whether a merge transfers this entry. Expiry entries are rebuilt, and a frozen shard has no history.
+  /// Whether a merge transfers this entry. Expiry entries, tombstones by key and history chunks are rebuilt.
   fileprivate var isMerged: Bool {
-    [StateKey.rowKind, IdempotencyRecord.rowRecordKind, IdempotencyRecord.slotRecordKind].contains(key[0])
+    [
+      StateKey.rowKind, HistoryKey.retainedKind, HistoryKey.deletionKind, TransactionKey.recordKind,
+      IdempotencyRecord.rowRecordKind, IdempotencyRecord.slotRecordKind,
+    ].contains(key[0])
   }
 }

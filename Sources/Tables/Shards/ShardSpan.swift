@@ -85,7 +85,7 @@ package enum KeyPlace: Equatable, Sendable {
     }
   }
 
-  func isIn(_ span: ShardSpan) -> Bool {
+  package func isIn(_ span: ShardSpan) -> Bool {
     !span.isFrozen && reaches(span.start) && (span.end.isEmpty || !reaches(span.end))
   }
 }

@@ -3,7 +3,7 @@ import FSSchema
 import FSStore
 
 /// Applies a split incrementally (Docs/Decisions/0029). The departing rows are read once to compute their share of the
-/// totals, and their pages are then moved to the child's tree. Old versions and idempotency records are not ordered by
+/// totals, and their pages are then moved to the child's tree. Old versions and records are not ordered by
 /// row key, so both shards get all of them and they expire normally.
 ///
 /// The parent does not change before the last step, so after a crash the split simply restarts.

@@ -10,7 +10,7 @@ package struct SplitMergeCommand: Equatable, Sendable {
     /// Increments the epoch, which invalidates every command planned for the old one.
     case fence
     case split(at: [UInt8], into: ShardID)
-    /// Freezes the shard for a merge. Acts as `fence` while old row versions are retained.
+    /// Freezes the shard for a merge.
     case freeze
     /// Absorbs a `MergeChunk` from the right neighbour.
     case absorb([UInt8])

@@ -10,7 +10,8 @@ struct Dump: ParsableCommand {
       is reported on standard error. A node writes a checkpoint after every 64 MiB of log.
 
       With --table, each line is a row. Without it, each line is {"table":NAME,"row":{…}} and all user tables are \
-      printed. Old row versions (MVCC history) are omitted. Each page is verified before its rows are printed; rows in \
+      printed. Old row versions (MVCC history) are omitted, and so are the writes that a transaction had not yet \
+      applied to their rows, even if it had committed. Each page is verified before its rows are printed; rows in \
       damaged pages are skipped, and the exit code is 1. The data directory is not modified.
       """)
 

@@ -16,15 +16,15 @@ extension Client: ImportClient {}
 ///
 /// **How it works.** One thread reads the file in chunks, sorts each chunk by key, divides it into queues that each belong to one
 /// shard, and keeps up to `writers` batches in flight. A batch that the server rejects changes nothing, so it is sent again: without
-/// its bad row, smaller, or regrouped after a split. The client retries transient errors; any other error ends the import. Finished
-/// chunks are committed in the file's order, which
-/// reports their rejected rows and advances the position for `--resume`.
+/// its bad row, or smaller. The client retries transient errors; any other error ends the import. Finished chunks are committed in
+/// the file's order, which reports their rejected rows and advances the position for `--resume`.
 ///
 /// **Invariants.** A row counts as acknowledged only after the server's successful response. Rows with the same key take effect in
 /// the file's order: within a chunk they share a queue, a chunk waits for earlier chunks that have one of its keys, and each batch
 /// has an idempotency key, so that a delayed duplicate cannot overwrite a later row.
 final class Importer {
-  private static let rangesIntervalSeconds = 0.25
+  /// The shard boundaries are fetched this often, because a batch that spans shards succeeds but is slower.
+  private static let rangesIntervalSeconds = 2.0
   /// A chunk fills this many batches, or one for each shard if that is more, unless it reaches `chunkBytesMax` first.
   private static let chunkBatchesMin = 32
   private static let chunkBytesMax = 8 << 20
@@ -61,7 +61,6 @@ final class Importer {
   private var ranges = KeyRanges()
   private var rangesVersion = 0
   private var rangesFetchedAt = -Double.infinity
-  private var areRangesStale = true
 
   /// `fetchRanges` returns the table's current shard boundaries, or nil if they are unavailable.
   init(
@@ -175,9 +174,10 @@ final class Importer {
   // MARK: Sending
 
   private func refreshRanges() {
-    guard areRangesStale, Monotonic.now() >= rangesFetchedAt + Self.rangesIntervalSeconds else { return }
-    areRangesStale = false
-    if let current = fetchRanges() { (ranges, rangesVersion) = (current, rangesVersion + 1) }
+    guard failure == nil, Monotonic.now() >= rangesFetchedAt + Self.rangesIntervalSeconds else { return }
+    if let current = fetchRanges(), current.cuts != ranges.cuts {
+      (ranges, rangesVersion) = (current, rangesVersion + 1)
+    }
     rangesFetchedAt = Monotonic.now()
   }
 
@@ -229,10 +229,6 @@ final class Importer {
     }
     let culprit = count == 1 ? 0 : problem.operation.flatMap { (0..<count).contains($0) ? $0 : nil }
     switch problem.code {
-    case "cross-shard" where count > 1:
-      areRangesStale = true
-      // The rows before the culprit are in one shard, so the queue makes progress even with stale boundaries.
-      queue.batchRowsMax = max(culprit ?? 1, 1)
     case "too-large" where count > 1: queue.batchRowsMax = count / 2
     case "too-large", "invalid-json", "invalid-key", "invalid-row", "unknown-column", "type-mismatch":
       guard let culprit else { return queue.batchRowsMax = count / 2 }

@@ -24,7 +24,7 @@ struct Verification: Codable {
   /// The epochs of the checkpoints that were read in full, one per superblock, newest first.
   var epochs: [UInt64] = []
   var pages = 0
-  /// The number of entries in all shards: rows and MVCC history.
+  /// The number of entries in all shards: rows, MVCC history, idempotency records and the entries of transactions.
   var entries = 0
   var segments = 0
   var blocks: UInt64 = 0

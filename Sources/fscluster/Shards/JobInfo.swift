@@ -54,6 +54,6 @@ struct JobInfo: Codable {
   var cancelledError: CommandError {
     .failed(
       "job \(id) (\(kind)) was cancelled: \(reason)",
-      next: "Retry. If `fscluster snapshots` shows retained row versions, wait until they are collected first.")
+      next: "Retry. A large transaction can delay a split or a merge: see `fscluster transactions`.")
   }
 }

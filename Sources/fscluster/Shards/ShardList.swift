@@ -22,7 +22,10 @@ struct ShardList: Decodable {
 extension Cluster {
   func keyRanges(of table: String) throws(CommandError) -> KeyRanges {
     var ranges = KeyRanges()
-    let shards = try decode(ShardList.self, "/v1/shards?table=" + URLText.encoded(table)).shards
+    var request = ClientRequest(.get, "/v1/shards?table=" + URLText.encoded(table))
+    // An import sends no new batch while it waits, and can do without the boundaries.
+    request.timeoutMilliseconds = 2000
+    let shards = try Cluster.decode(ShardList.self, send(request).body, of: request.path).shards
     ranges.cuts = shards.dropFirst().map { Array($0.start) }
     return ranges
   }

@@ -6,7 +6,7 @@ struct CommandError: Error, Equatable {
     case failed = 1
     /// A usage or environment error. Nothing was changed.
     case usage = 2
-    /// `status` found the cluster degraded.
+    /// The cluster is degraded or needs attention.
     case degraded = 3
     /// The row, or the table that `tables` was given, does not exist.
     case notFound = 4

@@ -1,0 +1,278 @@
+import FSAPI
+import FSPrimitives
+import FSSchema
+import FSTables
+
+/// The outcome of a list of row operations, which is applied entirely or not at all.
+enum WriteOutcome {
+  case applied([RowOutcome])
+  case failed(position: Int, RowOutcome)
+
+  var result: CommandResult {
+    switch self {
+    case .applied(let outcomes): .batch(outcomes)
+    case .failed(let position, let outcome): .batchFailed(operation: position, outcome)
+    }
+  }
+}
+
+/// Reads and writes binary rows within a transaction. One transaction runs one statement at a time.
+///
+/// It has no state of its own. A statement that fails has changed no row, but keeps the locks that it has acquired.
+final class StatementRunner {
+  private let lane: Lane
+  private let client: ShardClient
+  private let coordinator: TransactionCoordinator
+
+  /// The rows that one transaction may have locked without having written them.
+  private static let locksMax = 100_000
+  /// The requests to shards that one page of a scan may take.
+  private static let scanRequestsMax = 64
+
+  init(lane: Lane, client: ShardClient, coordinator: TransactionCoordinator) {
+    self.lane = lane
+    self.client = client
+    self.coordinator = coordinator
+  }
+
+  /// The rows of one statement. Never iterated.
+  private final class Found {
+    var rows: [[UInt8]: RowState] = [:]
+    var bytes = 0
+
+    var isTooLarge: Bool { bytes > TableLimits.pageBytesMax }
+
+    func add(_ key: [UInt8], _ state: RowState) {
+      rows[key] = state
+      bytes += state.row?.count ?? 0
+    }
+  }
+
+  private static let tooManyBytes = Problem(
+    .tooLarge, "The rows of the request are over \(TableLimits.pageBytesMax) bytes. Name fewer rows at a time.")
+
+  private func sorted(_ keys: [[UInt8]]) -> [[UInt8]] { keys.count < 2 ? keys : Set(keys).sorted(by: [UInt8].precedes) }
+
+  // MARK: - Reading rows
+
+  /// Returns the row of each key, in order.
+  func get(
+    _ keys: [[UInt8]], in transaction: Transaction, lock mode: LockMode?, until deadline: Instant,
+    then done: @escaping (Result<[RowState], Problem>) -> Void
+  ) {
+    let found = Found()
+    let finish: ShardClient.Completion = { problem in
+      if let problem { return done(.failure(problem)) }
+      done(.success(keys.compactMap { found.rows[$0] ?? transaction.buffer[$0]?.state }))
+    }
+    let unwritten = sorted(keys).filter { transaction.buffer[$0]?.writes.isEmpty ?? true }
+    if let mode { return lock(unwritten, mode, in: transaction, into: found, until: deadline, then: finish) }
+    // A single row needs no snapshot, because its latest version is the one that a new snapshot would see.
+    guard unwritten.count > 1 else {
+      return fetch(unwritten, at: transaction.snapshot, in: transaction, into: found, until: deadline, then: finish)
+    }
+    snapshot(of: transaction, until: deadline, orElse: finish) {
+      self.fetch(unwritten, at: $0, in: transaction, into: found, until: deadline, then: finish)
+    }
+  }
+
+  private func snapshot(
+    of transaction: Transaction, until deadline: Instant, orElse fail: @escaping ShardClient.Completion,
+    then use: @escaping (Timestamp) -> Void
+  ) {
+    if let snapshot = transaction.snapshot { return use(snapshot) }
+    client.takeTimestamp(until: deadline) { result in
+      switch result {
+      case .success(let timestamp): use(timestamp)
+      case .failure(let problem): fail(problem)
+      }
+    }
+  }
+
+  private func fetch(
+    _ keys: [[UInt8]], at timestamp: Timestamp?, in transaction: Transaction, into found: Found,
+    until deadline: Instant,
+    then done: @escaping ShardClient.Completion
+  ) {
+    let readSetMax = lane.settings.transactions.readSetMax
+    client.forEach(client.partition(keys, countMax: TransactionLimits.keysMax, key: { $0 }, bytes: \.count)) {
+      [self] run, next in
+      client.sendAll(run, until: deadline) {
+        transaction.request(.get($0, at: timestamp))
+      } take: { response, keys in
+        guard case .rows(let states, _) = response else { return nil }
+        for (key, state) in zip(keys, states) {
+          found.add(key, state)
+          if transaction.tracksReads { transaction.reads.add(key, state, countMax: readSetMax) }
+        }
+        return found.isTooLarge ? keys.count : states.count
+      } then: {
+        next(found.isTooLarge ? Self.tooManyBytes : $0)
+      }
+    } then: {
+      done($0)
+    }
+  }
+
+  /// Locks sorted keys one shard after another, so that statements on their own never deadlock. The rows are added to
+  /// `found`, if it is given.
+  private func lock(
+    _ keys: [[UInt8]], _ mode: LockMode, in transaction: Transaction, into found: Found?, until deadline: Instant,
+    then done: @escaping ShardClient.Completion
+  ) {
+    guard transaction.buffer.count + keys.count <= Self.locksMax else {
+      return done(Problem(.tooLarge, "A transaction can lock \(Self.locksMax) rows without writing them. Lock fewer."))
+    }
+    let rows = keys.map { LockRequest.Row(key: $0, isHeld: transaction.buffer[$0] != nil) }
+    let runs = client.partition(rows, countMax: TransactionLimits.keysMax, key: \.key, bytes: \.key.count)
+    var failure: Problem?
+    client.forEach(runs, width: 1) { [self] run, next in
+      client.sendAll(run, until: deadline) { [self] rows in
+        transaction.noteLocks(in: client.shard(of: rows[0].key))
+        return transaction.request(
+          .lock(
+            LockRequest(
+              rows: rows, mode: mode, generation: transaction.buffer.generation, since: transaction.snapshot,
+              returnsRows: found != nil)))
+      } take: { [self] response, rows in
+        guard case .rows(let states, let shard) = response else { return nil }
+        transaction.noteLocks(in: shard)
+        for (row, state) in zip(rows, states) {
+          if let held = transaction.buffer[row.key], held.base.version != state.version {
+            failure = Problem(Conflict(.changed, key: row.key, committedAt: state.version), lane.catalog)
+          }
+          transaction.buffer.noteLocked(row.key, mode, state)
+          found?.add(row.key, state)
+        }
+        if found?.isTooLarge == true { failure = failure ?? Self.tooManyBytes }
+        if transaction.end != nil {
+          // The rollback's message may have arrived before the request.
+          coordinator.unlock(transaction, generations: nil)
+          failure = .expired("ended while the request waited for a lock")
+        }
+        return failure == nil ? states.count : rows.count
+      } then: {
+        next(failure ?? $0)
+      }
+    } then: {
+      done($0)
+    }
+  }
+
+  // MARK: - Scanning
+
+  /// Returns up to `limit` rows from the start of a range, and the part of the range that is left.
+  func scan(
+    _ range: KeyRange, limit: Int, in transaction: Transaction, lock mode: LockMode?, until deadline: Instant,
+    then done: @escaping (Result<(rows: [KeyedRow], rest: KeyRange?), Problem>) -> Void
+  ) {
+    guard !range.isEmpty else { return done(.success(([], nil))) }
+    snapshot(of: transaction, until: deadline, orElse: { done(.failure($0 ?? .noQuorum)) }) { [self] timestamp in
+      let scan = Scan(transaction: transaction, limit: limit, timestamp: timestamp, deadline: deadline, rest: range)
+      continueScan(scan) { [self] problem in
+        if let problem { return done(.failure(problem)) }
+        guard let mode else { return done(.success((scan.rows, scan.rest))) }
+        // At read committed, a row may have changed or vanished while the statement waited for its lock.
+        get(scan.rows.map(\.key), in: transaction, lock: mode, until: deadline) { result in
+          done(
+            result.map { states in
+              (
+                zip(scan.rows, states).compactMap { row, state in state.row.map { KeyedRow(key: row.key, row: $0) } },
+                scan.rest
+              )
+            })
+        }
+      }
+    }
+  }
+
+  private final class Scan {
+    let transaction: Transaction
+    let limit: Int
+    let timestamp: Timestamp
+    let deadline: Instant
+    var rest: KeyRange?
+    var rows: [KeyedRow] = []
+    var bytes = 0
+    var requests = 0
+
+    init(transaction: Transaction, limit: Int, timestamp: Timestamp, deadline: Instant, rest: KeyRange) {
+      (self.transaction, self.limit, self.timestamp, self.deadline, self.rest) = (
+        transaction, limit, timestamp, deadline, rest
+      )
+    }
+  }
+
+  private func continueScan(_ scan: Scan, then done: @escaping ShardClient.Completion) {
+    guard let range = scan.rest, scan.rows.count < scan.limit, scan.bytes < TransactionLimits.responseBytes,
+      scan.requests < Self.scanRequestsMax
+    else { return done(nil) }
+    let (transaction, wanted) = (scan.transaction, scan.limit - scan.rows.count)
+    let request = transaction.request(.scan(range, limit: wanted, at: scan.timestamp))
+    client.send(request, until: scan.deadline) { [self] result in
+      guard case .success(.page(let stored, var covered)) = result else {
+        return done(client.problem(result, for: request))
+      }
+      var rows = covered.overlay(stored, with: transaction.buffer.writes(in: covered))
+      if rows.count > wanted {
+        rows.removeLast(rows.count - wanted)
+        covered = covered.through(rows[wanted - 1].key)
+      }
+      if transaction.tracksReads { transaction.reads.add(covered, countMax: lane.settings.transactions.readSetMax) }
+      scan.rows += rows
+      scan.bytes += rows.reduce(0) { $0 + $1.key.count + $1.row.count }
+      (scan.rest, scan.requests) = (range.rest(after: covered), scan.requests + 1)
+      continueScan(scan, then: done)
+    }
+  }
+
+  // MARK: - Writing
+
+  /// Locks the rows, evaluates the operations in order, and buffers the writes if all succeed and `isWanted` is still
+  /// true. The caller decides whether to relieve the memory afterwards.
+  func write(
+    _ operations: [RowOperation], in transaction: Transaction, until deadline: Instant,
+    if isWanted: @escaping () -> Bool,
+    then done: @escaping (Result<WriteOutcome, Problem>) -> Void
+  ) {
+    let found = operations.contains { $0.kind == .patch } ? Found() : nil
+    let keys = sorted(operations.map(\.key)).filter { key in
+      guard let entry = transaction.buffer[key], entry.mode == .update else { return true }
+      return found != nil && entry.writes.isEmpty
+    }
+    lock(keys, .update, in: transaction, into: found, until: deadline) { [self] problem in
+      if let problem = problem ?? (isWanted() ? nil : .deadlinePassed(executed: false)) {
+        return done(.failure(problem))
+      }
+      done(apply(operations, to: found?.rows ?? [:], in: transaction))
+    }
+  }
+
+  private func apply(_ operations: [RowOperation], to fetched: [[UInt8]: RowState], in transaction: Transaction)
+    -> Result<WriteOutcome, Problem>
+  {
+    var (states, outcomes, bytes) = (fetched, [RowOutcome](), 0)
+    for (position, operation) in operations.enumerated() {
+      guard let table = lane.catalog.table(StateKey.table(of: operation.key)),
+        var state = states[operation.key] ?? transaction.buffer[operation.key]?.state
+      else { return .failure(Problem(.tableNotFound, "The table was dropped.")) }
+      let outcome = operation.apply(to: &state, of: table)
+      guard outcome.isSuccess else { return .success(.failed(position: position, outcome)) }
+      states[operation.key] = state
+      outcomes.append(outcome)
+      if operation.kind != .check { bytes += operation.key.count + (state.row?.count ?? 0) }
+      guard bytes <= 2 * TableLimits.batchBytesMax else { return .failure(Self.tooManyBytes) }
+    }
+    transaction.writtenBytes += bytes
+    let bytesMax = lane.settings.transactions.writtenBytesMax
+    guard transaction.writtenBytes <= bytesMax else {
+      let problem = Problem.transactionTooLarge("write \(bytesMax) bytes (`transaction-size`)")
+      coordinator.abort(transaction, because: problem)
+      return .failure(problem)
+    }
+    for operation in operations where operation.kind != .check {
+      transaction.buffer.write(operation.key, states[operation.key]?.row)
+    }
+    return .success(.applied(outcomes))
+  }
+}

@@ -1,0 +1,78 @@
+import FSAPI
+import FSPrimitives
+import FSSchema
+import FSTables
+
+/// How a transaction has ended.
+enum TransactionEnd {
+  case committed(Timestamp)
+  /// The client asked for the rollback.
+  case rolledBack
+  /// The transaction was rolled back for this reason.
+  case aborted(Problem)
+  /// A batch was not executed, or failed, and this is the reply for its idempotency key.
+  case notExecuted(CommandResult)
+  /// The anchor did not respond. Only the shards know the outcome.
+  case inDoubt
+}
+
+/// A transaction's state at its coordinator.
+final class Transaction {
+  let id: TransactionID
+  let user: String
+  let isolation: Isolation
+  let isReadOnly: Bool
+  let beganAt: Instant
+  /// Tables from this ID on may have been created after the transaction began.
+  let firstNewTable: TableID
+
+  /// When the last request ended.
+  var usedAt: Instant
+  /// Whether a statement is running.
+  var isBusy = false
+  var isCommitting = false
+  var end: TransactionEnd?
+  /// Called when a running commit ends.
+  var waitingForEnd: [(TransactionEnd) -> Void] = []
+
+  var buffer = WriteBuffer()
+  var reads = ReadSet()
+  /// The size of all keys and rows written so far, including those that were overwritten or rolled back.
+  var writtenBytes = 0
+  /// The memory that the coordinator has counted for this transaction.
+  var countedBytes = 0
+  /// The shards that may hold locks.
+  private(set) var lockedShards: [ShardID] = []
+  /// A key in the shard that decides the outcome, once an intent has been sent.
+  var anchor: [UInt8]?
+  /// The shards that have stored intents, each with one of its keys.
+  private(set) var participants: [(shard: ShardID, key: [UInt8])] = []
+
+  init(id: TransactionID, user: String, isolation: Isolation, isReadOnly: Bool, firstNewTable: TableID, now: Instant) {
+    (self.id, self.user, self.isolation, self.isReadOnly) = (id, user, isolation, isReadOnly)
+    (self.firstNewTable, beganAt, usedAt) = (firstNewTable, now, now)
+  }
+
+  /// The timestamp of all reads, or nil if each statement has its own.
+  var snapshot: Timestamp? { isolation == .readCommitted ? nil : id.begin }
+  /// Whether reads are validated at commit.
+  var tracksReads: Bool { isolation == .serializable && !isReadOnly }
+  var byteCount: Int { buffer.byteCount + reads.byteCount }
+
+  func request(_ action: ShardRequest.Action) -> ShardRequest { ShardRequest(id, action, discarded: buffer.discarded) }
+
+  func noteLocks(in shard: ShardID) { if !lockedShards.contains(shard) { lockedShards.append(shard) } }
+
+  func noteIntents(in shard: ShardID, key: [UInt8]) {
+    if !participants.contains(where: { $0.shard == shard }) {
+      participants.append((shard, StateKey.routingPrefix(key)))
+    }
+  }
+}
+
+extension Array where Element == UInt8 {
+  /// The order of state keys.
+  static func precedes(_ a: [UInt8], _ b: [UInt8]) -> Bool {
+    a.withBytes { a in b.withBytes { a.order($0) < 0 } }
+  }
+}

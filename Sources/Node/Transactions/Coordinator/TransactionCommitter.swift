@@ -1,0 +1,249 @@
+import FSAPI
+import FSPrimitives
+import FSSchema
+import FSTables
+
+/// Runs the commit protocols, and stores and discards intents.
+///
+/// It has no state of its own.
+///
+/// Invariant: once a commit or a decision may have reached a log, the end is reported only as a shard has confirmed it.
+final class TransactionCommitter {
+  typealias Ending = (TransactionEnd) -> Void
+
+  private let lane: Lane
+  private let client: ShardClient
+
+  /// The timeout of a decision or a cleanup, which does not depend on how long the client waits.
+  private static let requestTimeout = Nanoseconds.seconds(5)
+  /// How long an outcome in doubt is pursued. A client can still ask for it afterwards.
+  private static let doubtTimeout = Nanoseconds.seconds(60)
+
+  init(lane: Lane, client: ShardClient) {
+    self.lane = lane
+    self.client = client
+  }
+
+  func commit(
+    _ transaction: Transaction, until deadline: Instant, result: ((Timestamp) -> RecordedResult)?,
+    then done: @escaping Ending
+  ) {
+    let entries = transaction.buffer.sorted
+    let writes = entries.compactMap { key, entry in entry.writes.last.map { SizedWrite(key, entry, $0) } }
+    var checks = entries.filter(\.value.writes.isEmpty).map { key, entry in
+      SizedCheck(
+        check: RowCheck(key: key, version: entry.base.version, isLocked: true), storedBytes: entry.base.storedBytes)
+    }
+    guard let anchor = transaction.anchor ?? writes.first?.write.key else {
+      // Without writes, the transaction is serialized at its snapshot. Only its locks must still be held.
+      return validate(checks, ranges: [], of: transaction, through: nil, until: deadline) { problem in
+        done(problem.map { .aborted($0) } ?? .committed(transaction.id.begin))
+      }
+    }
+    checks += transaction.reads.checks { transaction.buffer[$0] != nil }
+    checks.sort { [UInt8].precedes($0.check.key, $1.check.key) }
+    let plan = Plan(transaction: transaction, anchor: anchor, writes: writes, checks: checks, result: result)
+    guard fitsOneCommand(plan) else { return prepare(plan, until: deadline, then: done) }
+    commitInOnePhase(plan, until: deadline, then: done)
+  }
+
+  private struct Plan {
+    let transaction: Transaction
+    let anchor: [UInt8]
+    let writes: [SizedWrite]
+    let checks: [SizedCheck]
+    let result: ((Timestamp) -> RecordedResult)?
+
+    var ranges: [KeyRange] { transaction.reads.ranges }
+
+    /// A search for the transaction's status may have run before the anchor's table existed. It leaves a record in the
+    /// system shard for this case.
+    var hasNewAnchor: Bool { StateKey.table(of: anchor) >= transaction.firstNewTable }
+  }
+
+  // MARK: - One shard
+
+  private func fitsOneCommand(_ plan: Plan) -> Bool {
+    let keys = plan.writes.map(\.write.key) + plan.checks.map(\.check.key)
+    guard plan.transaction.anchor == nil, plan.ranges.isEmpty, !plan.hasNewAnchor,
+      keys.count <= lane.settings.transactions.commandRows
+    else { return false }
+    let shard = client.shard(of: plan.anchor)
+    let weight = plan.writes.reduce(0) { $0 + $1.weight } + plan.checks.reduce(0) { $0 + $1.weight }
+    return (keys.count == 1 || weight <= ShardClient.requestBytes) && keys.allSatisfy { client.shard(of: $0) == shard }
+  }
+
+  private func commitInOnePhase(_ plan: Plan, until deadline: Instant, then done: @escaping Ending) {
+    let request = plan.transaction.request(.commit(plan.writes.map(\.write), plan.checks.map(\.check)))
+    client.send(request, until: deadline) { [self] result in
+      if case .success(.spansShards) = result { return prepare(plan, until: deadline, then: done) }
+      conclude(request, result, then: done)
+    }
+  }
+
+  // MARK: - Several shards
+
+  private func prepare(_ plan: Plan, until deadline: Instant, then done: @escaping Ending) {
+    let transaction = plan.transaction
+    // Shards that already have intents must be prepared too, and the anchor must take part even without a write.
+    var others = transaction.participants.map(\.key)
+    if others.isEmpty, !plan.writes.contains(where: { $0.write.key == plan.anchor }) { others.append(plan.anchor) }
+    transaction.anchor = plan.anchor
+    var timestamp = Timestamp.zero
+    store(plan.writes, alsoIn: others, of: transaction, prepares: true, until: deadline) { prepared in
+      timestamp = max(timestamp, prepared)
+      #if PLANTED_BUGS
+        if PlantedBug.commitTimestampTooLow.isPlanted { timestamp = prepared }
+      #endif
+    } then: { [self] problem in
+      if let problem { return done(.aborted(problem)) }
+      validate(plan, through: timestamp, until: deadline) { [self] problem in
+        if let problem { return done(.aborted(problem)) }
+        lane.statistics.twoPhaseCommits += 1
+        let request = transaction.request(
+          .decide(
+            CommitDecision(
+              anchor: plan.anchor, timestamp: timestamp, participants: transaction.participants.map(\.key),
+              result: plan.result?(timestamp))))
+        client.send(request, until: lane.now + Self.requestTimeout) { self.conclude(request, $0, then: done) }
+      }
+    }
+  }
+
+  /// Stores the buffered writes as intents that do not block readers yet.
+  func storeBufferedWrites(
+    _ transaction: Transaction, until deadline: Instant, then done: @escaping ShardClient.Completion
+  ) {
+    let rounds = transaction.buffer.takeWrites()
+    transaction.anchor = transaction.anchor ?? rounds.first?.first?.write.key
+    client.forEach(rounds, width: 1) { writes, next in
+      self.store(writes, alsoIn: [], of: transaction, prepares: false, until: deadline, noting: { _ in }, then: next)
+    } then: {
+      done($0)
+    }
+  }
+
+  /// Sends writes to their shards, and a request without writes to the shard of each key in `others`. `noting` gets each
+  /// command's timestamp.
+  private func store(
+    _ writes: [SizedWrite], alsoIn others: [[UInt8]], of transaction: Transaction, prepares: Bool,
+    until deadline: Instant,
+    noting: @escaping (Timestamp) -> Void, then done: @escaping ShardClient.Completion
+  ) {
+    guard let anchor = transaction.anchor else { preconditionFailure("the anchor is chosen before the first intent") }
+    let runs = client.partition(
+      writes, countMax: lane.settings.transactions.commandRows, key: \.write.key, bytes: \.weight)
+    let parts = runs.map { (key: $0[0].write.key, rows: $0.map(\.write)) } + others.map { (key: $0, rows: []) }
+    client.forEach(parts) { [self] part, next in
+      client.sendAll(part.rows, until: deadline) { rows in
+        transaction.request(
+          .write(WriteRequest(key: rows.first?.key ?? part.key, rows: rows, anchor: anchor, prepares: prepares)))
+      } take: { response, rows in
+        guard case .written(let count, let shard, let timestamp) = response else { return nil }
+        transaction.noteIntents(in: shard, key: rows.first?.key ?? part.key)
+        noting(timestamp)
+        return count
+      } then: { problem in
+        let isTooWide = transaction.participants.count > TransactionLimits.participantsMax
+        next(isTooWide ? .transactionTooLarge("write to \(TransactionLimits.participantsMax) shards") : problem)
+      }
+    } then: {
+      done($0)
+    }
+  }
+
+  /// Asks the shards to discard the intents of a transaction that cannot commit any more. A shard that the request does
+  /// not reach finds out from the anchor.
+  func discardIntents(of transaction: Transaction) {
+    client.forEach(transaction.participants) { [self] participant, next in
+      let request = ShardRequest(transaction.id, .resolve(participant.key, committedAt: nil))
+      client.send(request, until: lane.now + Self.requestTimeout) { _ in next(nil) }
+    } then: { _ in
+    }
+  }
+
+  // MARK: - Validation
+
+  private func validate(
+    _ plan: Plan, through timestamp: Timestamp, until deadline: Instant, then done: @escaping ShardClient.Completion
+  ) {
+    validate(plan.checks, ranges: plan.ranges, of: plan.transaction, through: timestamp, until: deadline) {
+      [self] problem in
+      guard problem == nil, plan.hasNewAnchor else { return done(problem) }
+      let request = plan.transaction.request(.checkActive(StateKey.systemShardKey))
+      client.send(request, until: deadline) {
+        done($0 == .success(.done) ? nil : self.client.problem($0, for: request))
+      }
+    }
+  }
+
+  /// Confirms that what the transaction has read is still current at its commit timestamp. Each shard first closes that
+  /// timestamp, so no later write can precede the transaction, and reads need no locks.
+  private func validate(
+    _ checks: [SizedCheck], ranges: [KeyRange], of transaction: Transaction, through timestamp: Timestamp?,
+    until deadline: Instant, then done: @escaping ShardClient.Completion
+  ) {
+    let since = transaction.tracksReads ? transaction.id.begin : nil
+    let runs = client.partition(
+      checks.map(\.check), countMax: TransactionLimits.keysMax, key: \.key, bytes: \.key.count)
+    client.forEach(runs) { [self] run, next in
+      client.sendAll(run, until: deadline) {
+        transaction.request(.check($0, since: since, through: timestamp))
+      } take: { response, _ in
+        if case .checked(let count) = response { count } else { nil }
+      } then: {
+        next($0)
+      }
+    } then: { [self] problem in
+      guard problem == nil, let timestamp else { return done(problem) }
+      client.forEach(ranges) {
+        self.validate($0, of: transaction, through: timestamp, until: deadline, then: $1)
+      } then: {
+        done($0)
+      }
+    }
+  }
+
+  private func validate(
+    _ range: KeyRange, of transaction: Transaction, through timestamp: Timestamp, until deadline: Instant,
+    then done: @escaping ShardClient.Completion
+  ) {
+    let request = transaction.request(.checkRange(range, since: transaction.id.begin, through: timestamp))
+    client.send(request, until: deadline) { [self] result in
+      guard case .success(.page(_, let covered)) = result else { return done(client.problem(result, for: request)) }
+      guard let rest = range.rest(after: covered) else { return done(nil) }
+      validate(rest, of: transaction, through: timestamp, until: deadline, then: done)
+    }
+  }
+
+  // MARK: - The outcome
+
+  /// Interprets the response to a commit or a decision.
+  private func conclude(_ request: ShardRequest, _ result: Result<ShardResponse, Problem>, then done: @escaping Ending)
+  {
+    switch result {
+    case .success(.status(.committed(let timestamp, _), _)): done(.committed(timestamp))
+    case .success(.status): done(.aborted(Problem(Conflict(.aborted, key: request.key), lane.catalog)))
+    case .success(.notExecuted(let reply)): done(.notExecuted(reply))
+    case .failure(let problem) where problem.retry == .unknown:
+      settleDoubt(request, problem, until: lane.now + Self.doubtTimeout, then: done)
+    default: done(.aborted(client.problem(result, for: request)))
+    }
+  }
+
+  /// Aborts the transaction at its anchor unless it has committed. Either way, the outcome is then final.
+  private func settleDoubt(
+    _ doubtful: ShardRequest, _ cause: Problem, until deadline: Instant, then done: @escaping Ending
+  ) {
+    client.send(ShardRequest(doubtful.transaction, .abort(doubtful.key)), until: lane.now + Self.requestTimeout) {
+      [self] result in
+      switch result {
+      case .success(.status(.committed(let timestamp, _), _)): done(.committed(timestamp))
+      case .success(.status(.aborted, _)): done(.aborted(cause))
+      case .failure where lane.now < deadline:
+        lane.tasks.at(lane.now + .milliseconds(50)) { self.settleDoubt(doubtful, cause, until: deadline, then: done) }
+      default: done(.inDoubt)
+      }
+    }
+  }
+}

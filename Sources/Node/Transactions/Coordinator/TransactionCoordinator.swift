@@ -1,0 +1,231 @@
+import DequeModule
+import FSAPI
+import FSPrimitives
+import FSSchema
+import FSTables
+
+/// Holds the transactions that began on this node, from their start to their end.
+///
+/// Invariants:
+/// - A transaction is active until its end is known, or until the search for it is given up.
+/// - A transaction that is committing is ended only by its commit.
+/// - `memoryBytes` is the sum of what was counted for the active transactions.
+final class TransactionCoordinator {
+  private let lane: Lane
+  private let replicaSet: ReplicaSet
+  private let peerSet: PeerSet
+  private let client: ShardClient
+  private let committer: TransactionCommitter
+  private let participant: TransactionParticipant
+
+  /// Iterated only where the order does not matter, or followed by a sort.
+  private var active: [TransactionID: Transaction] = [:]
+  /// The most recent ends, which spare a repeated call the search through all shards.
+  private var ended: [TransactionID: TransactionEnd] = [:]
+  private var endedOrder: Deque<TransactionID> = []
+  private(set) var memoryBytes = 0
+
+  private static let endedMax = 8_192
+  private static let savepointsMax = 10_000
+  private var settings: TransactionSettings { lane.settings.transactions }
+
+  init(
+    lane: Lane, replicaSet: ReplicaSet, peerSet: PeerSet, client: ShardClient, committer: TransactionCommitter,
+    participant: TransactionParticipant
+  ) {
+    self.lane = lane
+    self.replicaSet = replicaSet
+    self.peerSet = peerSet
+    self.client = client
+    self.committer = committer
+    self.participant = participant
+  }
+
+  var count: Int { active.count }
+  /// Oldest first.
+  var transactions: [Transaction] { active.values.sorted { $0.id.begin < $1.id.begin } }
+  var oldestBegin: Timestamp? { active.keys.lazy.map(\.begin).min() }
+  func transaction(_ id: TransactionID) -> Transaction? { active[id] }
+  func end(of id: TransactionID) -> TransactionEnd? { ended[id] }
+
+  func begin(
+    user: String, _ isolation: Isolation, isReadOnly: Bool, until deadline: Instant,
+    then done: @escaping (Result<Transaction, Problem>) -> Void
+  ) {
+    let firstNewTable = lane.catalog.nextTable
+    client.takeTimestamp(until: deadline) { [self] result in
+      done(
+        result.flatMap { timestamp in
+          guard active.count < settings.activeMax else {
+            lane.statistics.overloaded += 1
+            return .failure(
+              Problem(
+                .overloaded, "This node has \(settings.activeMax) open transactions. End some, or use another node."))
+          }
+          let id = TransactionID(begin: timestamp, coordinator: lane.settings.me.node, user: user)
+          let transaction = Transaction(
+            id: id, user: user, isolation: isolation, isReadOnly: isReadOnly, firstNewTable: firstNewTable,
+            now: lane.now)
+          active[id] = transaction
+          lane.hooks.startTransactionTimer()
+          return .success(transaction)
+        })
+    }
+  }
+
+  // MARK: - Memory
+
+  /// Updates `memoryBytes` after a transaction's buffer or read set has changed.
+  func recount(_ transaction: Transaction) {
+    let bytes = transaction.end == nil ? transaction.byteCount : 0
+    memoryBytes += bytes - transaction.countedBytes
+    transaction.countedBytes = bytes
+  }
+
+  /// Whether the transactions hold far more memory than they should. Locks and read sets cannot be moved to the shards.
+  var isOverMemory: Bool { memoryBytes > 2 * settings.memoryBytes }
+
+  /// Aborts a transaction that holds more than its share while memory is short, and returns the reason.
+  func abortIfOverMemory(_ transaction: Transaction) -> Problem? {
+    guard isOverMemory, transaction.countedBytes >= memoryBytes / active.count else { return nil }
+    let problem = Problem.expired(
+      "held \(transaction.countedBytes) bytes for locks and reads on a node that is short of memory")
+    abort(transaction, because: problem)
+    return problem
+  }
+
+  /// Stores the buffered writes in the shards if the transaction or the node holds too much. A failure aborts the
+  /// transaction.
+  func relieveMemory(_ transaction: Transaction, until deadline: Instant, then done: @escaping ShardClient.Completion) {
+    recount(transaction)
+    let bytes = transaction.buffer.writeBytes
+    guard bytes > settings.bufferBytes || bytes > 0 && memoryBytes > settings.memoryBytes else { return done(nil) }
+    committer.storeBufferedWrites(transaction, until: deadline) { [self] problem in
+      // A rollback in the meantime did not know of the new intents.
+      if transaction.end != nil { committer.discardIntents(of: transaction) }
+      if let problem { abort(transaction, because: problem) }
+      recount(transaction)
+      done(problem)
+    }
+  }
+
+  // MARK: - Savepoints
+
+  func addSavepoint(_ name: String, to transaction: Transaction) -> Problem? {
+    guard transaction.buffer.savepointCount < Self.savepointsMax else {
+      return Problem(.tooLarge, "A transaction has at most \(Self.savepointsMax) savepoints. Release some first.")
+    }
+    transaction.buffer.addSavepoint(name)
+    return nil
+  }
+
+  func release(savepoint name: String, of transaction: Transaction) -> Problem? {
+    transaction.buffer.release(savepoint: name) ? nil : Self.noSavepoint(name)
+  }
+
+  func rollBack(_ transaction: Transaction, toSavepoint name: String) -> Problem? {
+    guard let (generations, unlocked) = transaction.buffer.rollBack(toSavepoint: name) else {
+      return Self.noSavepoint(name)
+    }
+    guard transaction.buffer.discarded.count <= TransactionLimits.discardedMax else {
+      let problem = Problem.transactionTooLarge("roll back large writes \(TransactionLimits.discardedMax) times")
+      abort(transaction, because: problem)
+      return problem
+    }
+    // The client has seen these rows, and their locks no longer protect them.
+    for (key, base) in unlocked where transaction.tracksReads {
+      transaction.reads.add(key, base, countMax: settings.readSetMax)
+    }
+    unlock(transaction, generations: generations)
+    recount(transaction)
+    return nil
+  }
+
+  private static func noSavepoint(_ name: String) -> Problem {
+    Problem(.savepointNotFound, "The transaction has no savepoint \(name). It was never set, or was released.")
+  }
+
+  // MARK: - Ending
+
+  /// Commits a transaction that has no statement running, or waits for the commit that is in progress. For a batch,
+  /// `result` returns the idempotency record for a commit timestamp.
+  func commit(
+    _ transaction: Transaction, until deadline: Instant, result: ((Timestamp) -> RecordedResult)? = nil,
+    then done: @escaping (TransactionEnd) -> Void
+  ) {
+    transaction.waitingForEnd.append(done)
+    guard !transaction.isCommitting else { return }
+    transaction.isCommitting = true
+    committer.commit(transaction, until: deadline, result: result) { self.finish(transaction, $0) }
+  }
+
+  func rollBack(_ transaction: Transaction) { if !transaction.isCommitting { finish(transaction, .rolledBack) } }
+
+  func abort(_ transaction: Transaction, because problem: Problem) {
+    if !transaction.isCommitting { finish(transaction, .aborted(problem)) }
+  }
+
+  /// Rolls back the transactions that have been idle or open for too long. Called periodically.
+  func expire() {
+    func reason(_ transaction: Transaction) -> String? {
+      if lane.now - transaction.beganAt > settings.timeout { return "was open for longer than `transaction-timeout`" }
+      let isIdle = !transaction.isBusy && lane.now - transaction.usedAt > settings.idleTimeout
+      return isIdle ? "had no request for longer than `transaction-idle-timeout`" : nil
+    }
+    for transaction in active.values.filter({ reason($0) != nil }).sorted(by: { $0.id.begin < $1.id.begin }) {
+      if let why = reason(transaction) { abort(transaction, because: .expired(why)) }
+    }
+  }
+
+  private func finish(_ transaction: Transaction, _ end: TransactionEnd) {
+    guard active.removeValue(forKey: transaction.id) != nil else { return }
+    transaction.end = end
+    switch end {
+    case .committed: lane.statistics.transactionsCommitted += 1
+    case .inDoubt: break
+    case .aborted, .rolledBack, .notExecuted:
+      if case .aborted = end {
+        lane.statistics.transactionsAborted += 1
+      } else {
+        lane.statistics.transactionsRolledBack += 1
+      }
+      committer.discardIntents(of: transaction)
+    }
+    unlock(transaction, generations: nil)
+    recount(transaction)
+    remember(end, of: transaction.id)
+    let waiting = transaction.waitingForEnd
+    transaction.waitingForEnd = []
+    for done in waiting { done(end) }
+  }
+
+  private func remember(_ end: TransactionEnd, of id: TransactionID) {
+    switch end {
+    case .inDoubt, .notExecuted: return
+    case .committed, .rolledBack, .aborted: break
+    }
+    if endedOrder.count == Self.endedMax { ended[endedOrder.removeFirst()] = nil }
+    endedOrder.append(id)
+    ended[id] = end
+  }
+
+  /// Tells the leaders of the locked shards to release locks. Those that the message does not reach expire.
+  func unlock(_ transaction: Transaction, generations: Range<UInt32>?) {
+    for shard in transaction.lockedShards {
+      guard let replica = replicaSet.replica(shard), let leader = replica.leader else { continue }
+      if leader == lane.settings.me.node {
+        participant.unlock(replica, transaction.id, generations: generations)
+      } else {
+        peerSet.send(.transactions(.unlock(shard, transaction.id, generations: generations)), to: leader)
+      }
+    }
+  }
+
+  /// Drops the completions of running commits, which hold references to the components that are waiting.
+  func cancelAll() { for transaction in active.values { transaction.waitingForEnd = [] } }
+
+  func checkInvariants() {
+    precondition(active.values.allSatisfy { $0.end == nil }, "an active transaction has not ended")
+    precondition(memoryBytes == active.values.reduce(0) { $0 + $1.countedBytes }, "the memory of transactions adds up")
+  }
+}

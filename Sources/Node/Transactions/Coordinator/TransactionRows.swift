@@ -1,0 +1,162 @@
+import FSAPI
+import FSPrimitives
+import FSSchema
+import FSTables
+
+/// Runs the calls of the row API within a transaction: parses them, passes them to `StatementRunner`, and renders the
+/// replies.
+///
+/// It has no state of its own.
+final class TransactionRows {
+  private let lane: Lane
+  private let renderer: ReplyRenderer
+  private let router: RequestRouter
+  private let readPath: ReadPath
+  private let writePath: WritePath
+  private let client: ShardClient
+  private let coordinator: TransactionCoordinator
+  private let statements: StatementRunner
+
+  init(
+    lane: Lane, renderer: ReplyRenderer, router: RequestRouter, readPath: ReadPath, writePath: WritePath,
+    client: ShardClient, coordinator: TransactionCoordinator, statements: StatementRunner
+  ) {
+    self.lane = lane
+    self.renderer = renderer
+    self.router = router
+    self.readPath = readPath
+    self.writePath = writePath
+    self.client = client
+    self.coordinator = coordinator
+    self.statements = statements
+  }
+
+  struct Call {
+    let transaction: Transaction
+    let operation: Operation
+    let lock: LockMode?
+    let handle: RequestHandle
+    let deadline: Instant
+    let responseBytesMax: Int
+  }
+
+  func run(_ call: Call, then done: @escaping (Reply) -> Void) {
+    attempt(call) { [self] reply in
+      // The table may be so new that the local catalog lacks it, or has its predecessor under that name.
+      guard reply.problem?.code == .tableNotFound, call.transaction.end == nil else { return done(reply) }
+      client.refreshCatalog(until: call.deadline) { [self] problem in
+        guard problem == nil, call.transaction.end == nil else { return done(problem.map(Reply.init) ?? reply) }
+        attempt(call, then: done)
+      }
+    }
+  }
+
+  private func attempt(_ call: Call, then done: @escaping (Reply) -> Void) {
+    do throws(Rejection) {
+      guard call.operation.isWrite else { return read(try readPath.query(call.operation), call, then: done) }
+      try writePath.encode(lane.system, call.operation)
+      write(lane.commands.rowOperations(), call, then: done)
+    } catch { done(Reply(renderer.problem(error, of: call.operation))) }
+  }
+
+  // MARK: - Writes
+
+  private func write(_ operations: [RowOperation], _ call: Call, then done: @escaping (Reply) -> Void) {
+    let transaction = call.transaction
+    statements.write(operations, in: transaction, until: call.deadline) {
+      self.router.requests[call.handle] != nil
+    } then: { [self] result in
+      switch result {
+      case .failure(let problem): done(Reply(problem))
+      case .success(let outcome):
+        router.setStage(.coordinating(mayTakeEffect: true), of: call.handle)
+        let reply = reply(outcome, to: call.operation)
+        coordinator.relieveMemory(transaction, until: call.deadline) { done($0.map(Reply.init) ?? reply) }
+      }
+    }
+  }
+
+  private func reply(_ outcome: WriteOutcome, to operation: Operation) -> Reply {
+    guard operation.kind != nil else { return renderer.reply(outcome.result, to: operation) }
+    var reply =
+      switch outcome {
+      case .applied(let outcomes): renderer.reply(.row(outcomes[0]), to: operation)
+      case .failed(_, let row): renderer.reply(.row(row), to: operation)
+      }
+    if reply.etag == .zero { reply.etag = nil }
+    return reply
+  }
+
+  // MARK: - Reads
+
+  private func read(_ query: RowQuery, _ call: Call, then done: @escaping (Reply) -> Void) {
+    guard call.lock == nil || !query.table.id.isSystem else {
+      return done(
+        Reply(Problem(.forbidden, "Table \(query.table.name) is a system table, and its rows cannot be locked.")))
+    }
+    func finish<Value>(_ render: @escaping (Value) -> Reply) -> (Result<Value, Problem>) -> Void {
+      { result in
+        switch result {
+        case .success(let value): done(render(value))
+        case .failure(let problem): done(Reply(problem))
+        }
+      }
+    }
+    let (transaction, lock, deadline) = (call.transaction, call.lock, call.deadline)
+    switch query.kind {
+    case .get(let key):
+      statements.get(
+        [key], in: transaction, lock: lock, until: deadline, then: finish { Self.row($0[0], key, query, call) })
+    case .lookup(let keys):
+      statements.get(
+        keys, in: transaction, lock: lock, until: deadline, then: finish { Self.rows($0, keys, query, call) })
+    case .scan(let range, let limit, let asLines):
+      statements.scan(
+        range, limit: limit, in: transaction, lock: lock, until: deadline,
+        then: finish { Self.page($0.rows, of: range, rest: $0.rest, asLines: asLines, query, call) })
+    }
+  }
+
+  private static func row(_ state: RowState, _ key: [UInt8], _ query: RowQuery, _ call: Call) -> Reply {
+    guard let row = state.row else { return rejected(.rowNotFound, call) }
+    guard row.count <= call.responseBytesMax else { return Reply(responseBytesNeeded: row.count) }
+    var reply = Reply(status: 200, etag: state.isOwn ? nil : state.version)
+    query.appendJSON(key: key, row: row, to: &reply.body)
+    return reply
+  }
+
+  private static func rows(_ states: [RowState], _ keys: [[UInt8]], _ query: RowQuery, _ call: Call) -> Reply {
+    var body = Array(#"{"rows":["#.utf8)
+    for (position, (key, state)) in zip(keys, states).enumerated() {
+      if position > 0 { body.append(UInt8(ascii: ",")) }
+      if let row = state.row { query.appendJSON(key: key, row: row, to: &body) } else { body += "null".utf8 }
+      guard body.count <= TableLimits.pageBytesMax else { return rejected(.tooLarge, call) }
+      guard body.count <= call.responseBytesMax else { return .lookupTooLarge(for: call.responseBytesMax) }
+    }
+    return Reply(status: 200, body: body + "]}".utf8)
+  }
+
+  private static func page(
+    _ rows: [KeyedRow], of range: KeyRange, rest: KeyRange?, asLines: Bool, _ query: RowQuery, _ call: Call
+  ) -> Reply {
+    var (body, rest) = (asLines ? [] : Array(#"{"rows":["#.utf8), rest)
+    for (position, row) in rows.enumerated() {
+      if position > 0, body.count >= min(call.responseBytesMax, TableLimits.pageBytesMax / 2) {
+        rest = range.rest(after: range.through(rows[position - 1].key))
+        break
+      }
+      if position > 0, !asLines { body.append(UInt8(ascii: ",")) }
+      query.appendJSON(key: row.key, row: row.row, to: &body)
+      if asLines { body.append(UInt8(ascii: "\n")) }
+    }
+    let cursor = rest.map(query.cursor)
+    if !asLines { body += cursor.map { Array(#"],"cursor":""#.utf8) + $0 + #""}"#.utf8 } ?? Array("]}".utf8) }
+    var reply = Reply(status: 200, body: body)
+    reply.cursor = cursor
+    return reply
+  }
+
+  private static func rejected(_ outcome: ReadOutcome, _ call: Call) -> Reply {
+    Reply(outcome.rejection(table: call.operation.table).map { Problem($0, of: call.operation) } ?? .unexpectedResponse)
+  }
+}

@@ -1,0 +1,343 @@
+import FSAPI
+import FSPrimitives
+import FSStore
+import FSTables
+
+/// Executes the requests of transactions on a shard's leader, and makes requests wait for locks and intents.
+///
+/// It owns `Replica.locks`.
+///
+/// Invariants:
+/// - Only a leader has a lock table, and every replica with one is listed.
+/// - A lock request reads its rows only after the earlier writes that took no locks are applied.
+/// - A transaction's command is proposed only while all its locks in the shard are held.
+final class TransactionParticipant {
+  private let lane: Lane
+  private let spaceBudget: SpaceBudget
+  private let router: RequestRouter
+  private let readPath: ReadPath
+  private let proposer: Proposer
+
+  private var locking: [Replica] = []
+
+  /// How long new intents are held back so that a split, merge or drop can proceed, and the pause between two attempts.
+  private static let drainTime = Nanoseconds.milliseconds(600)
+  private static let drainPause = Nanoseconds.seconds(2)
+  /// The holders of a shared lock that a wait names. A deadlock with a later one is found when these have ended.
+  private static let holdersMax = 6
+
+  init(lane: Lane, spaceBudget: SpaceBudget, router: RequestRouter, readPath: ReadPath, proposer: Proposer) {
+    self.lane = lane
+    self.spaceBudget = spaceBudget
+    self.router = router
+    self.readPath = readPath
+    self.proposer = proposer
+  }
+
+  var isIdle: Bool { locking.isEmpty }
+  var lockCount: Int { locking.reduce(0) { $0 + ($1.locks?.count ?? 0) } }
+
+  /// Returns the shard's lock table, without the locks on rows that it no longer owns.
+  private func locks(of replica: Replica) -> LockTable {
+    let epoch = replica.machine.span.epoch
+    guard let locks = replica.locks else {
+      let locks = LockTable(epoch: epoch)
+      replica.locks = locks
+      locking.append(replica)
+      lane.hooks.startTransactionTimer()
+      return locks
+    }
+    guard locks.epoch != epoch else { return locks }
+    // After two changes, a row may have left and returned.
+    let keepsOwned = locks.epoch + 1 == epoch
+    (locks.epoch, locks.drainUntil) = (epoch, .zero)
+    for id in locks.sortedHolders { locks.release(of: id) { key, _ in !keepsOwned || !replica.machine.owns(key) } }
+    grantSoon(replica)
+    return locks
+  }
+
+  func execute(_ replica: Replica, _ handle: RequestHandle, _ request: ShardRequest) {
+    if request.isWrite { return propose(replica, handle, request) }
+    if case .lock(let lock) = request.action, replica.machine.misrouting(of: request) == nil {
+      return acquire(replica, handle, lock, for: request.transaction)
+    }
+    readPath.read(replica, handle)
+  }
+
+  /// Returns the response to a request that the shard cannot serve, or nil if it can.
+  private func misrouting(of request: ShardRequest, at replica: Replica) -> ShardResponse? {
+    guard let response = replica.machine.misrouting(of: request) else { return nil }
+    let catalog = lane.catalog
+    // The table may be so new that this node has not applied its creation.
+    if replica === lane.system, request.table >= catalog.nextTable { return .wrongShard }
+    // The shards of a dropped table are removed one by one, and their keys are then routed to a neighbour.
+    guard catalog.dropping.contains(request.table) else { return response }
+    let isRemoved = !catalog.shards(of: request.table).contains {
+      $0.id != replica.shard && !$0.isPending && request.place.isIn($0.span)
+    }
+    return isRemoved && !replica.machine.span.isFrozen ? .tableDropped : response
+  }
+
+  // MARK: - Locks
+
+  private func acquire(_ replica: Replica, _ handle: RequestHandle, _ lock: LockRequest, for id: TransactionID) {
+    let (locks, rows) = (locks(of: replica), lock.rows.prefix { replica.machine.owns($0.key) })
+    if let lost = rows.first(where: { $0.isHeld && !locks.isHeld($0.key, by: id) }) {
+      return router.finish(handle, Reply(.conflict(Conflict(.lockLost, key: lost.key))))
+    }
+    guard locks.isHeld(lock.rows[0].key, by: id) || lockCount + rows.count <= lane.settings.transactions.locksMax else {
+      lane.statistics.overloaded += 1
+      return router.finish(handle, Reply(.overloaded))
+    }
+    for row in rows where !locks.acquire(row, lock.mode, for: id, generation: lock.generation) {
+      return wait(replica, handle, id, row.key, .lock(lock.mode, generation: lock.generation))
+    }
+    var barrier = replica.proposals.unlockedWrites
+    if replica.hasPassed(&barrier) { return readPath.read(replica, handle) }
+    locks.barriers.append((handle, barrier))
+    router.setStage(.waitingForLock, of: handle)
+  }
+
+  /// Continues the lock requests whose earlier writes are applied. Called at the end of each turn in which the shard was
+  /// active.
+  func passBarriers(_ replica: Replica) {
+    guard let locks = replica.locks, !locks.barriers.isEmpty else { return }
+    let waiting = locks.barriers
+    locks.barriers = []
+    for (handle, var barrier) in waiting where isWaiting(handle) {
+      if replica.hasPassed(&barrier) {
+        readPath.read(replica, handle)
+      } else {
+        locks.barriers.append((handle, barrier))
+      }
+    }
+  }
+
+  /// Makes the write in `Lane.commands`, which is not part of a transaction, wait if one of its rows is locked. Returns
+  /// true if it waits.
+  func waitsForLock(_ replica: Replica, _ handle: RequestHandle) -> Bool {
+    let locks = locks(of: replica)
+    guard locks.count > 0, let key = lane.commands.firstRowKey(where: { !locks.holders(of: Array($0)).isEmpty }) else {
+      return false
+    }
+    wait(replica, handle, nil, key, .lock(.update, generation: 0))
+    return true
+  }
+
+  /// Makes a request outside a transaction wait until the transaction that began at `begin` has no intents here.
+  func waitForIntents(_ replica: Replica, _ handle: RequestHandle, of begin: Timestamp) {
+    guard let table = replica.machine.catalog.allTables.first else { return router.route(handle) }
+    wait(replica, handle, nil, StateKey.rowPrefix(table.id), .intent(begin, nil))
+  }
+
+  private func wait(
+    _ replica: Replica, _ handle: RequestHandle, _ id: TransactionID?, _ key: [UInt8], _ cause: LockTable.Waiter.Cause
+  ) {
+    guard router.requests[handle] != nil else { return }
+    guard replica.isLeader else { return router.route(handle) }
+    lane.statistics.lockWaits += 1
+    locks(of: replica).add(handle, LockTable.Waiter(transaction: id, key: key, cause: cause, since: lane.now))
+    router.setStage(.waitingForLock, of: handle)
+    if case .intent = cause { lane.hooks.watchIntents(replica) }
+  }
+
+  private func isWaiting(_ handle: RequestHandle) -> Bool { router.requests[handle]?.stage == .waitingForLock }
+
+  private func grantSoon(_ replica: Replica) {
+    guard replica.locks?.hasReleased == true else { return }
+    lane.tasks.soon { [self] in
+      while let handle = replica.locks?.nextGranted(isWaiting: isWaiting) { router.route(handle) }
+    }
+  }
+
+  private func wake(_ handles: [RequestHandle], in replica: Replica) {
+    for handle in handles {
+      replica.locks?.removeWaiter(handle)
+      if isWaiting(handle) { router.route(handle) }
+    }
+  }
+
+  /// Handles a coordinator's message that a transaction has ended, or has rolled back to a savepoint.
+  func unlock(_ replica: Replica, _ id: TransactionID, generations: Range<UInt32>?) {
+    guard let locks = replica.locks else { return }
+    if let generations {
+      locks.release(of: id) { generations.contains($1) }
+      return grantSoon(replica)
+    }
+    if locks.holders[id]?.isPrepared != true { releaseEarly(id, in: replica) }
+    for handle in locks.handles(where: { $0.transaction == id }) {
+      guard let key = locks.waiters[handle]?.key else { continue }
+      fail(replica, handle, Conflict(.aborted, key: key))
+    }
+  }
+
+  /// Releases locks although a command that relies on them may not be applied yet.
+  private func releaseEarly(_ id: TransactionID, in replica: Replica) {
+    if replica.locks?.holders[id]?.hasProposed == true { replica.noteUnlockedWrites() }
+    replica.locks?.releaseAll(of: id)
+    grantSoon(replica)
+  }
+
+  /// Releases a transaction's locks and wakes those who waited for it, now that it has no intents in the shard.
+  func finished(_ id: TransactionID, in replica: Replica) {
+    guard let locks = replica.locks else { return }
+    wake(locks.handles(behind: id.begin), in: replica)
+    locks.releaseAll(of: id)
+    grantSoon(replica)
+  }
+
+  /// Wakes the requests that wait for a transaction that is not among `writers`, which have intents in the shard.
+  func wakeWaiters(in replica: Replica, unlessBehind writers: [TransactionID]) {
+    guard let locks = replica.locks, !locks.waiters.isEmpty else { return }
+    locks.writers = Dictionary(writers.map { ($0.begin, $0) }) { first, _ in first }
+    wake(
+      locks.handles { if case .intent(let begin, _) = $0.cause { locks.writers[begin] == nil } else { false } },
+      in: replica)
+  }
+
+  /// Drops the locks of a replica that no longer leads. The router reroutes the waiting requests.
+  func lostLeadership(_ replica: Replica) {
+    guard replica.locks.take() != nil else { return }
+    locking.removeAll { $0 === replica }
+  }
+
+  /// Removes expired locks and waiters, and empty lock tables. Called once per `TransactionMonitor.interval`.
+  func sweep(isActive: (TransactionID) -> Bool) {
+    for replica in locking {
+      guard !replica.isGone, replica.locks != nil else {
+        lostLeadership(replica)
+        continue
+      }
+      let locks = locks(of: replica)
+      for id in locks.sortedHolders {
+        guard let holder = locks.holders[id] else { continue }
+        holder.silentChecks = isActive(id) ? 0 : holder.silentChecks + 1
+        if holder.silentChecks > lane.settings.transactions.silentChecksMax { releaseEarly(id, in: replica) }
+      }
+      for handle in locks.handles(where: { _ in true }) where !isWaiting(handle) { locks.removeWaiter(handle) }
+      if lane.now >= locks.drainUntil { wake(locks.handles { $0.cause == .drain }, in: replica) }
+      passBarriers(replica)
+      grantSoon(replica)
+      if locks.isEmpty, lane.now >= locks.drainUntil + Self.drainPause { lostLeadership(replica) }
+    }
+  }
+
+  // MARK: - Waits
+
+  /// The requests that wait for another transaction, oldest first in each shard.
+  var waits: [LockWait] {
+    locking.flatMap { replica -> [LockWait] in
+      guard let locks = replica.locks else { return [] }
+      return locks.handles { $0.cause != .drain }.filter(isWaiting).compactMap { handle in
+        guard let waiter = locks.waiters[handle] else { return nil }
+        var holders = Array(
+          locks.holders(of: waiter.key).lazy.filter { $0 != waiter.transaction }.prefix(Self.holdersMax))
+        if case .intent(let begin, let id) = waiter.cause { holders = (id ?? locks.writers[begin]).map { [$0] } ?? [] }
+        return LockWait(
+          replica: replica, handle: handle, transaction: waiter.transaction, key: waiter.key, holders: holders,
+          since: waiter.since)
+      }
+    }
+  }
+
+  func fail(_ wait: LockWait, _ conflict: Conflict) { fail(wait.replica, wait.handle, conflict) }
+
+  private func fail(_ replica: Replica, _ handle: RequestHandle, _ conflict: Conflict) {
+    replica.locks?.removeWaiter(handle)
+    if isWaiting(handle) { router.finish(handle, Reply(.conflict(conflict))) }
+    grantSoon(replica)
+  }
+
+  // MARK: - Reads
+
+  /// Runs a read on the applied state. Throws if a page has to be loaded first.
+  func read(_ replica: Replica, _ request: ShardRequest) throws(PageMissing) -> ShardResponse {
+    if let response = misrouting(of: request, at: replica) { return response }
+    var request = request
+    let id = request.transaction
+    switch request.action {
+    case .lock(var lock):
+      let locks = locks(of: replica)
+      lock.rows = Array(lock.rows.prefix { locks.isHeld($0.key, by: id) })
+      guard !lock.rows.isEmpty else { return .wrongShard }
+      request.action = .lock(lock)
+    case .check(let checks, _, _):
+      let owned = checks.prefix { replica.machine.owns($0.key) }
+      if let conflict = lostLock(among: owned.filter(\.isLocked).map(\.key), of: id, replica) { return conflict }
+    default: break
+    }
+    return try replica.machine.read(request, store: lane.store)
+  }
+
+  /// Makes a transaction's request wait for another transaction's intent.
+  func blocked(_ replica: Replica, _ handle: RequestHandle, by other: TransactionID, on key: [UInt8]) {
+    guard case .shard(let request)? = router.requests[handle]?.operation else { return }
+    // The other transaction may need the lock again to rewrite its row.
+    if case .lock(let lock) = request.action {
+      replica.locks?.release(lock.rows.filter { !$0.isHeld }.map(\.key), of: request.transaction)
+      grantSoon(replica)
+    }
+    wait(replica, handle, request.transaction, key, .intent(other.begin, other))
+  }
+
+  private func lostLock(among keys: [[UInt8]], of id: TransactionID, _ replica: Replica) -> ShardResponse? {
+    guard !keys.isEmpty else { return nil }
+    let locks = locks(of: replica)
+    return keys.first { !locks.isHeld($0, by: id) }.map { .conflict(Conflict(.lockLost, key: $0)) }
+  }
+
+  // MARK: - Commands
+
+  private func propose(_ replica: Replica, _ handle: RequestHandle, _ request: ShardRequest) {
+    guard !replica.raft.isTransferring else { return router.setStage(.waitingForLeader, of: handle) }
+    if let response = misrouting(of: request, at: replica) { return router.finish(handle, Reply(response)) }
+    let id = request.transaction
+    var request = request
+    var locked: [[UInt8]] = []
+    switch request.action {
+    case .write(var write):
+      write.rows = Array(write.rows.prefix { replica.machine.owns($0.key) })
+      (request.action, locked) = (.write(write), write.rows.map(\.key))
+      let locks = locks(of: replica)
+      if lane.now < locks.drainUntil, !write.rows.isEmpty, locks.holders[id]?.hasProposed != true {
+        return wait(replica, handle, id, write.key, .drain)
+      }
+    case .commit(let writes, let checks):
+      guard (writes.map(\.key) + checks.map(\.key)).allSatisfy(replica.machine.owns) else {
+        return router.finish(handle, Reply(.spansShards))
+      }
+      locked = writes.map(\.key) + checks.filter(\.isLocked).map(\.key)
+    default: request.intentsMax = min(request.intentsMax, spaceBudget.resolvableIntents)
+    }
+    if let conflict = lostLock(among: locked, of: id, replica) { return router.finish(handle, Reply(conflict)) }
+    replica.locks?.holders[id]?.hasProposed = true
+    lane.commands.transaction(request)
+    proposer.appendLocked(replica, handle)
+  }
+
+  /// Replies to the request whose command was applied, unless it has to wait.
+  func commandApplied(_ replica: Replica, _ handle: RequestHandle, _ id: TransactionID, _ response: ShardResponse) {
+    if case .blocked(let other, let key) = response { return blocked(replica, handle, by: other, on: key) }
+    if case .written(let count, _, _) = response, case .shard(let request)? = router.requests[handle]?.operation,
+      case .write(let write) = request.action
+    {
+      if write.prepares { replica.locks?.holders[id]?.isPrepared = true }
+      replica.locks?.release(write.rows.prefix(count).filter(\.releasesLock).map(\.key), of: id)
+      grantSoon(replica)
+    }
+    router.finish(handle, Reply(response))
+  }
+
+  /// Holds back new intents for a moment, because a split, merge or drop waits for the existing ones to be resolved.
+  func drain(_ replica: Replica) {
+    let locks = locks(of: replica)
+    guard lane.now >= locks.drainUntil + Self.drainPause else { return }
+    locks.drainUntil = lane.now + Self.drainTime
+  }
+
+  func checkInvariants(of replica: Replica) {
+    guard let locks = replica.locks else { return }
+    precondition(replica.isLeader && locking.contains { $0 === replica }, "only listed leaders have a lock table")
+    locks.checkInvariants()
+  }
+}

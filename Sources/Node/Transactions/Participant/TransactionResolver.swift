@@ -1,0 +1,175 @@
+import FSAPI
+import FSPrimitives
+import FSStore
+import FSTables
+
+/// Completes the transactions that have intents in the shards that this node leads.
+///
+///     decided, with intents        resolve them, one command after another
+///     committed, at the anchor     tell the other participants, then forget them
+///     undecided and abandoned      abort at the anchor, and discard the intents unless it has committed
+///
+/// Invariants:
+/// - Everything that it needs is in the shard's tree, so a new leader continues where its predecessor stopped.
+/// - Each of the three steps runs at most once at a time for a transaction and a shard.
+final class TransactionResolver {
+  private struct Step: Hashable {
+    enum Kind { case resolve, notify, abort }
+
+    let kind: Kind
+    let shard: ShardID
+    let transaction: TransactionID
+  }
+
+  private let lane: Lane
+  private let pageLoader: PageLoader
+  private let client: ShardClient
+  private let participant: TransactionParticipant
+
+  /// The leading replicas that have, or recently had, participants.
+  private var watched: [Replica] = []
+  /// Neither is iterated.
+  private var running: Set<Step> = []
+  private var silentChecks: [TransactionID: Int] = [:]
+
+  private static let requestTimeout = Nanoseconds.seconds(2)
+
+  init(lane: Lane, pageLoader: PageLoader, client: ShardClient, participant: TransactionParticipant) {
+    self.lane = lane
+    self.pageLoader = pageLoader
+    self.client = client
+    self.participant = participant
+  }
+
+  var isIdle: Bool { watched.isEmpty }
+
+  /// Examines the shard's participants periodically, until it has none or no longer leads.
+  func watch(_ replica: Replica) {
+    guard !watched.contains(where: { $0 === replica }) else { return }
+    watched.append(replica)
+    lane.hooks.startTransactionTimer()
+  }
+
+  /// Continues a transaction after one of its commands was applied.
+  func commandApplied(_ replica: Replica, _ id: TransactionID, _ response: ShardResponse) {
+    if replica.machine.totals.transactions.participants > 0 { watch(replica) }
+    switch response {
+    case .written, .blocked, .wrongShard, .spansShards: break
+    default: examineSoon(replica, id)
+    }
+  }
+
+  private func examineSoon(_ replica: Replica, _ id: TransactionID) { lane.tasks.soon { self.examine(replica, id) } }
+
+  private func examine(_ replica: Replica, _ id: TransactionID) {
+    guard isServing(replica) else { return }
+    do throws(PageMissing) {
+      let found = try replica.machine.participant(id, lane.store)
+      if found.map({ $0.isDecided && $0.intents == 0 }) ?? true { participant.finished(id, in: replica) }
+      if let found, found.isDecided { complete(found, in: replica) }
+    } catch {
+      pageLoader.load(error, for: .shard(replica.shard))
+      lane.tasks.at(lane.now + .milliseconds(1)) { self.examine(replica, id) }
+    }
+  }
+
+  private func isServing(_ replica: Replica) -> Bool { replica.isLeader && !replica.isGone && !replica.lacksState }
+
+  /// Examines all participants. Called once per `TransactionMonitor.interval`.
+  func sweep(isActive: (TransactionID) -> Bool) {
+    var silent: [TransactionID: Int] = [:]
+    for replica in watched where isServing(replica) {
+      let all: [Participant]
+      do throws(PageMissing) { all = try replica.machine.participants(lane.store) } catch {
+        pageLoader.load(error, for: .shard(replica.shard))
+        // An incomplete sweep must not restart the count of any transaction.
+        silent.merge(silentChecks) { new, _ in new }
+        continue
+      }
+      participant.wakeWaiters(in: replica, unlessBehind: all.filter { $0.intents > 0 }.map(\.id))
+      for found in all {
+        #if PLANTED_BUGS
+          if PlantedBug.liveTransactionAborted.isPlanted, !found.isDecided {
+            send(found.id, .resolve(found.lowest, committedAt: nil)) { _ in }
+          }
+        #endif
+        if found.isDecided {
+          complete(found, in: replica)
+        } else if !isActive(found.id) {
+          silent[found.id] = silentChecks[found.id, default: 0] + 1
+          if silent[found.id, default: 0] > lane.settings.transactions.silentChecksMax { abort(found, in: replica) }
+        }
+      }
+    }
+    silentChecks = silent
+    watched.removeAll {
+      !$0.isLeader || $0.isGone || $0.machine.totals.transactions.participants == 0 && $0.locks == nil
+    }
+  }
+
+  // MARK: - Steps
+
+  /// Runs a step unless it is running. A successful one is followed by the next, and a failed one by a later sweep.
+  private func run(
+    _ kind: Step.Kind, _ id: TransactionID, in replica: Replica, _ body: (@escaping ShardClient.Completion) -> Void
+  ) {
+    let step = Step(kind: kind, shard: replica.shard, transaction: id)
+    guard running.insert(step).inserted else { return }
+    let changes = replica.machine.changes
+    body { [self] problem in
+      running.remove(step)
+      // Without a change, a shard that has become unreachable by its own keys would be asked in a tight loop.
+      if problem == nil, replica.machine.changes != changes { examine(replica, id) }
+    }
+  }
+
+  private func send(_ id: TransactionID, _ action: ShardRequest.Action, then done: @escaping ShardClient.Completion) {
+    let request = ShardRequest(id, action)
+    client.send(request, until: lane.now + Self.requestTimeout) { [self] result in
+      switch result {
+      // A shard is closed only when it has no participants.
+      case .success(.done), .success(.tableDropped): done(nil)
+      case .success(.shardLost):
+        lane.effects.notices.append(
+          .transactionDamaged(id, lostShard: client.shard(of: request.key), isCommitted: true))
+        done(nil)
+      default: done(client.problem(result, for: request))
+      }
+    }
+  }
+
+  private func complete(_ found: Participant, in replica: Replica) {
+    let id = found.id
+    if found.intents > 0 {
+      run(.resolve, id, in: replica) { send(id, .resolve(found.lowest, committedAt: found.committedAt), then: $0) }
+    }
+    guard !found.others.isEmpty else { return }
+    run(.notify, id, in: replica) { done in
+      client.forEach(found.others) { key, next in
+        self.send(id, .resolve(key, committedAt: found.committedAt), then: next)
+      } then: { problem in
+        if let problem { done(problem) } else { self.send(id, .forget(found.lowest), then: done) }
+      }
+    }
+  }
+
+  private func abort(_ found: Participant, in replica: Replica) {
+    let (id, request) = (found.id, ShardRequest(found.id, .abort(found.anchor)))
+    run(.abort, id, in: replica) { done in
+      client.send(request, until: lane.now + Self.requestTimeout) { [self] result in
+        switch result {
+        // The anchor has not finished telling the participants.
+        case .success(.status(.committed(_, isResolving: true), _)): return done(nil)
+        // An anchor that has finished has told this shard too, so these intents come from a delayed duplicate.
+        case .success(.status), .success(.tableDropped): break
+        case .success(.shardLost):
+          lane.effects.notices.append(
+            .transactionDamaged(id, lostShard: client.shard(of: found.anchor), isCommitted: false))
+        default: return done(client.problem(result, for: request))
+        }
+        lane.statistics.transactionsAbandoned += 1
+        send(id, .resolve(found.lowest, committedAt: nil), then: done)
+      }
+    }
+  }
+}

@@ -1,0 +1,240 @@
+import FSAPI
+import FSPrimitives
+import FSSchema
+import FSTables
+
+/// Sends typed requests to shards and takes timestamps, for flows with several steps.
+///
+/// Invariants:
+/// - Every completion is called once, from the task queue, unless the node stops first.
+/// - A request is repeated only if it was certainly not executed.
+final class ShardClient {
+  /// The end of a step: nil for success.
+  typealias Completion = (Problem?) -> Void
+  private typealias TimestampWaiter = (deadline: Instant, done: (Result<Timestamp, Problem>) -> Void)
+
+  private let lane: Lane
+  private let replicaSet: ReplicaSet
+  private let router: RequestRouter
+
+  /// The completions of the requests in flight. Never iterated.
+  private var calls: [UInt64: (Reply) -> Void] = [:]
+  private var lastCall: UInt64 = 0
+  /// Those who need a timestamp in this turn.
+  private var timestampWaiters: [TimestampWaiter] = []
+
+  private static let retryPause = Nanoseconds.milliseconds(20)
+  /// The requests that one transaction has in flight.
+  static let fanOut = 16
+
+  init(lane: Lane, replicaSet: ReplicaSet, router: RequestRouter) {
+    self.lane = lane
+    self.replicaSet = replicaSet
+    self.router = router
+  }
+
+  // MARK: - Requests
+
+  /// Sends a request to the leader of its shard. A failure has `retry: unknown` if a write may have been executed.
+  func send(
+    _ request: ShardRequest, until deadline: Instant, then done: @escaping (Result<ShardResponse, Problem>) -> Void
+  ) {
+    call(.shard(request), until: deadline) { [self] reply in
+      if let problem = reply.problem {
+        return done(isLost(problem, .shard(request)) ? .success(.shardLost) : .failure(problem))
+      }
+      let response = try? decode(reply.body) { (reader) throws(DecodeError) in try ShardResponse(from: &reader) }
+      done(response.map { .success($0) } ?? .failure(.unexpectedResponse))
+    }
+  }
+
+  private func call(_ operation: Operation, until deadline: Instant, then done: @escaping (Reply) -> Void) {
+    lastCall += 1
+    calls[lastCall] = { [self] reply in
+      guard let problem = reply.problem, [.overloaded, .draining, .notReady].contains(problem.code),
+        !isLost(problem, operation), lane.now + Self.retryPause < deadline
+      else { return done(reply) }
+      lane.tasks.at(lane.now + Self.retryPause) { self.call(operation, until: deadline, then: done) }
+    }
+    router.admit(
+      PendingRequest(
+        origin: .call(lastCall, isEssential: Self.isEssential(operation)), deadline: deadline,
+        shard: replicaSet.shard(of: operation), operation: operation,
+        stage: .waitingForLeader))
+  }
+
+  private static func isEssential(_ operation: Operation) -> Bool {
+    guard case .shard(let request) = operation else { return true }
+    switch request.action {
+    case .decide, .abort, .resolve, .forget: return true
+    default: return false
+    }
+  }
+
+  private func isLost(_ problem: Problem, _ operation: Operation) -> Bool {
+    problem.code == .notReady && problem == .unrecoverable(replicaSet.shard(of: operation))
+  }
+
+  func replied(to call: UInt64, _ reply: Reply) {
+    guard let done = calls.removeValue(forKey: call) else { return }
+    lane.tasks.soon { done(reply) }
+  }
+
+  /// Drops all completions, which hold references to the components that are waiting.
+  func cancelAll() { (calls, timestampWaiters) = ([:], []) }
+
+  // MARK: - Many keys
+
+  /// Divides items that are sorted by key into runs that the local catalog places in one shard, and that fit one request.
+  func partition<Item>(_ items: [Item], countMax: Int, key: (Item) -> [UInt8], bytes: (Item) -> Int) -> [[Item]] {
+    var (runs, shard, size) = ([[Item]](), ShardID?.none, 0)
+    for item in items {
+      let (place, more) = (self.shard(of: key(item)), bytes(item))
+      if place != shard || runs[runs.count - 1].count == countMax || size + more > Self.requestBytes {
+        runs.append([])
+        (shard, size) = (place, 0)
+      }
+      runs[runs.count - 1].append(item)
+      size += more
+    }
+    return runs
+  }
+
+  /// Leaves space in a command for one row of the maximum size.
+  static let requestBytes = 512 << 10
+
+  /// Returns the shard of a state key according to the local catalog, which may be out of date.
+  func shard(of key: [UInt8]) -> ShardID {
+    let table = StateKey.table(of: key)
+    guard lane.catalog.isSplit(table) else { return table.shard }
+    return lane.catalog.shard(of: table, .at(Array(key.dropFirst(StateKey.rowPrefixBytes))))
+  }
+
+  /// Sends a request for `items`, and further ones for the items that a shard has left over. `take` handles a response
+  /// and returns the number of items that it covers, or nil if the response is not the expected one.
+  func sendAll<Item>(
+    _ items: [Item], until deadline: Instant, request: @escaping ([Item]) -> ShardRequest,
+    take: @escaping (ShardResponse, [Item]) -> Int?, then done: @escaping Completion
+  ) {
+    let first = request(items)
+    send(first, until: deadline) { [self] result in
+      guard case .success(let response) = result, let count = take(response, items) else {
+        return done(problem(result, for: first))
+      }
+      guard count < items.count else { return done(nil) }
+      sendAll(Array(items[count...]), until: deadline, request: request, take: take, then: done)
+    }
+  }
+
+  /// Runs `body` for each item, at most `width` at a time. After a failure no further item is started, and `done` gets
+  /// the first problem once the running ones have ended.
+  func forEach<Item>(
+    _ items: [Item], width: Int = fanOut, _ body: @escaping (Item, @escaping Completion) -> Void,
+    then done: @escaping Completion
+  ) {
+    guard !items.isEmpty else { return done(nil) }
+    let run = Fanout(items, body, done)
+    for _ in 0..<min(width, items.count) { run.startNext() }
+  }
+
+  private final class Fanout<Item> {
+    private var waiting: ArraySlice<Item>
+    private var running = 0
+    private var failure: Problem?
+    private let body: (Item, @escaping Completion) -> Void
+    private let done: Completion
+
+    init(_ items: [Item], _ body: @escaping (Item, @escaping Completion) -> Void, _ done: @escaping Completion) {
+      (waiting, self.body, self.done) = (items[...], body, done)
+    }
+
+    func startNext() {
+      guard failure == nil, let item = waiting.popFirst() else { return }
+      running += 1
+      body(item) { [self] problem in
+        running -= 1
+        failure = failure ?? problem
+        if running == 0, failure != nil || waiting.isEmpty { done(failure) } else { startNext() }
+      }
+    }
+  }
+
+  // MARK: - The system shard
+
+  /// Takes a timestamp of its own that is later than every commit acknowledged so far.
+  func takeTimestamp(until deadline: Instant, then done: @escaping (Result<Timestamp, Problem>) -> Void) {
+    if timestampWaiters.isEmpty { lane.tasks.soon { self.requestTimestamps() } }
+    timestampWaiters.append((deadline, done))
+  }
+
+  private func requestTimestamps() {
+    let waiters = timestampWaiters
+    timestampWaiters = []
+    let deadline = waiters.reduce(lane.now + .seconds(1)) { min($0, $1.deadline) }
+    call(.takeTimestamps(UInt32(waiters.count)), until: deadline) { [self] reply in
+      for (offset, waiter) in waiters.enumerated() {
+        if let first = reply.snapshot {
+          waiter.done(.success(first + UInt64(offset)))
+        } else if lane.now + Self.retryPause < waiter.deadline {
+          lane.tasks.at(lane.now + Self.retryPause) { self.takeTimestamp(until: waiter.deadline, then: waiter.done) }
+        } else {
+          waiter.done(.failure(reply.problem ?? .noQuorum))
+        }
+      }
+    }
+  }
+
+  /// Waits until the local catalog has every change that was acknowledged before the call.
+  func refreshCatalog(until deadline: Instant, then done: @escaping Completion) {
+    call(.latestVersion, until: deadline) { [self] reply in
+      guard let version = reply.snapshot else { return done(reply.problem ?? .noQuorum) }
+      awaitCatalog(version, until: deadline, then: done)
+    }
+  }
+
+  private func awaitCatalog(_ version: Timestamp, until deadline: Instant, then done: @escaping Completion) {
+    guard lane.system.latestVersion < version else { return done(nil) }
+    guard lane.now < deadline else { return done(.deadlinePassed(executed: false)) }
+    lane.tasks.at(lane.now + .milliseconds(5)) { self.awaitCatalog(version, until: deadline, then: done) }
+  }
+
+  /// Turns a read of the latest version into a read at a new timestamp. It then sees each transaction entirely or not
+  /// at all, also across shards, and waits only for transactions that are already prepared.
+  func readAtNewTimestamp(_ handle: RequestHandle) {
+    guard let request = router.detach(handle) else { return }
+    takeTimestamp(until: request.deadline) { [self] result in
+      switch result {
+      case .failure(let problem): router.finish(handle, Reply(problem))
+      case .success(let timestamp): router.route(handle, as: .snapshot(timestamp, request.operation))
+      }
+    }
+  }
+
+  // MARK: - Errors
+
+  /// Returns the error for a result that is not the success that `request` was sent for.
+  func problem(_ result: Result<ShardResponse, Problem>, for request: ShardRequest) -> Problem {
+    switch result {
+    case .failure(let problem): return problem
+    case .success(.conflict(let conflict)): return Problem(conflict, lane.catalog)
+    case .success(.shardLost): return .unrecoverable(shard(of: request.key))
+    case .success(.tableDropped):
+      var problem = Problem(.tableNotFound, "The table was dropped.")
+      problem.table = lane.catalog.table(request.table)?.name
+      return problem
+    case .success: return .unexpectedResponse
+    }
+  }
+}
+
+extension Reply {
+  init(_ response: ShardResponse) {
+    guard response != .wrongShard else {
+      self = .staleRoute
+      return
+    }
+    var writer = ByteWriter()
+    response.encode(into: &writer)
+    self.init(status: 200, body: writer.bytes)
+  }
+}

@@ -1,0 +1,66 @@
+import FSPrimitives
+import FSTables
+
+/// A message between nodes about transactions. Losing one only delays a cleanup.
+package enum TransactionMessage: Equatable, Sendable {
+  case report(TransactionReport)
+  /// Releases the locks that a transaction acquired in these generations, or with nil all of them.
+  case unlock(ShardID, TransactionID, generations: Range<UInt32>?)
+}
+
+/// What a node tells all others while it has transactions or lock waits that are not brand new. Transactions are
+/// identified by their begin timestamps.
+package struct TransactionReport: Equatable, Sendable {
+  package struct Wait: Equatable, Sendable {
+    var waiter: Timestamp
+    var holder: Timestamp
+  }
+
+  /// The transactions that the node coordinates, oldest first.
+  var active: [Timestamp] = []
+  /// The waits in the shards that the node leads.
+  var waits: [Wait] = []
+
+  static let countMax = 1 << 16
+
+  var isEmpty: Bool { active.isEmpty && waits.isEmpty }
+}
+
+extension TransactionMessage {
+  func encode(into writer: inout ByteWriter) {
+    switch self {
+    case .report(let report):
+      writer.write(UInt8(1))
+      writer.writeList(report.active) { $0.write($1.rawValue) }
+      writer.writeList(report.waits) { writer, wait in
+        writer.write(wait.waiter.rawValue)
+        writer.write(wait.holder.rawValue)
+      }
+    case .unlock(let shard, let id, let generations):
+      writer.write(UInt8(generations == nil ? 2 : 3))
+      writer.write(shard.rawValue)
+      id.encode(into: &writer)
+      guard let generations else { return }
+      writer.write(generations.lowerBound)
+      writer.write(generations.upperBound)
+    }
+  }
+
+  init(from reader: inout ByteReader) throws(DecodeError) {
+    let kind: UInt8 = try reader.read()
+    switch kind {
+    case 1:
+      let active = try reader.readList(0...TransactionReport.countMax) { (reader) throws(DecodeError) in
+        Timestamp(try reader.read())
+      }
+      let waits = try reader.readList(0...TransactionReport.countMax) { (reader) throws(DecodeError) in
+        TransactionReport.Wait(waiter: Timestamp(try reader.read()), holder: Timestamp(try reader.read()))
+      }
+      self = .report(TransactionReport(active: active, waits: waits))
+    case 2, 3:
+      let (shard, id) = (ShardID(try reader.read()), try TransactionID(from: &reader))
+      self = .unlock(shard, id, generations: kind == 3 ? try reader.readGenerationRange() : nil)
+    default: throw .invalid("unknown transaction message")
+    }
+  }
+}

@@ -1,0 +1,167 @@
+import FSEncoding
+import FSPrimitives
+import FSTables
+
+/// Does the periodic work for transactions: timeouts, reports to other nodes, the cleanup after coordinators that have
+/// gone, and deadlock detection.
+///
+/// Every node learns all long waits from the reports. In each cycle, the node on which the youngest transaction waits
+/// aborts it, so the nodes agree on one victim without a further message.
+///
+/// Invariant: the timer runs only while there are transactions, locks or intents.
+final class TransactionMonitor {
+  private struct PeerReport {
+    let node: NodeID
+    let receivedAt: Instant
+    let report: TransactionReport
+    let active: Set<Timestamp>
+  }
+
+  private let lane: Lane
+  private let peerSet: PeerSet
+  private let participant: TransactionParticipant
+  private let resolver: TransactionResolver
+  private let coordinator: TransactionCoordinator
+
+  private var reports: [PeerReport] = []
+  private var isRunning = false
+  private var hasReported = false
+
+  static let interval = Nanoseconds.milliseconds(100)
+  /// How long a report counts as current, and how long it protects its snapshots.
+  private static let reportLifetime = Nanoseconds.milliseconds(500)
+  private static let snapshotLifetime = Nanoseconds.seconds(10)
+
+  init(
+    lane: Lane, peerSet: PeerSet, participant: TransactionParticipant, resolver: TransactionResolver,
+    coordinator: TransactionCoordinator
+  ) {
+    self.lane = lane
+    self.peerSet = peerSet
+    self.participant = participant
+    self.resolver = resolver
+    self.coordinator = coordinator
+  }
+
+  func start() {
+    guard !isRunning else { return }
+    isRunning = true
+    lane.tasks.at(lane.now + Self.interval) { self.tick() }
+  }
+
+  private func tick() {
+    isRunning = false
+    coordinator.expire()
+    let waits = participant.waits.filter { lane.now - $0.since >= Self.interval }
+    let own = TransactionReport(
+      active: coordinator.transactions.filter { lane.now - $0.beganAt >= Self.interval }.map(\.id.begin),
+      waits: Array(waits.flatMap(\.edges).prefix(TransactionReport.countMax)))
+    if !own.isEmpty || hasReported {
+      for peer in peerSet.peers { peerSet.send(.transactions(.report(own)), to: peer.node) }
+    }
+    hasReported = !own.isEmpty
+    breakDeadlocks(among: waits, own)
+    participant.sweep(isActive: isActive)
+    resolver.sweep(isActive: isActive)
+    if hasReported || coordinator.count > 0 || !participant.isIdle || !resolver.isIdle { start() }
+  }
+
+  func received(_ report: TransactionReport, from node: NodeID) {
+    reports.removeAll { $0.node == node || lane.now - $0.receivedAt > Self.snapshotLifetime }
+    guard !report.isEmpty else { return }
+    reports.append(PeerReport(node: node, receivedAt: lane.now, report: report, active: Set(report.active)))
+  }
+
+  private func isActive(_ id: TransactionID) -> Bool {
+    guard id.coordinator != lane.settings.me.node else { return coordinator.transaction(id) != nil }
+    return reports.contains {
+      $0.node == id.coordinator && lane.now - $0.receivedAt <= Self.reportLifetime && $0.active.contains(id.begin)
+    }
+  }
+
+  /// The begin of the oldest transaction in the cluster. One that is too new to be reported is covered by the minimum
+  /// retention of the history.
+  var oldestBegin: Timestamp? {
+    let remote = reports.filter { lane.now - $0.receivedAt <= Self.snapshotLifetime }.compactMap(\.report.active.first)
+    return (remote + [coordinator.oldestBegin].compactMap { $0 }).min()
+  }
+
+  // MARK: - Deadlocks
+
+  private func breakDeadlocks(among waits: [LockWait], _ own: TransactionReport) {
+    guard !own.waits.isEmpty else { return }
+    var graph = WaitGraph(
+      own.waits + reports.filter { lane.now - $0.receivedAt <= Self.reportLifetime }.flatMap(\.report.waits))
+    for wait in waits {
+      guard let waiter = wait.transaction?.begin,
+        let holder = wait.holders.first(where: { graph.leads(from: $0.begin, backTo: waiter) })
+      else { continue }
+      graph.remove(waiter)
+      lane.statistics.deadlocks += 1
+      participant.fail(wait, Conflict(.deadlock, key: wait.key, other: holder))
+    }
+  }
+
+  // MARK: - Status
+
+  var gauges: TransactionGauges {
+    TransactionGauges(
+      active: coordinator.count, oldestAge: coordinator.transactions.first.map { lane.now - $0.beganAt } ?? .zero,
+      locks: participant.lockCount, lockWaits: participant.waits.count)
+  }
+
+  /// The body of `GET /v1/transactions`.
+  var listJSON: [UInt8] {
+    var json = JSONObjectWriter()
+    json.add("node", lane.settings.me.node.description)
+    json.add("oldest_snapshot", oldestBegin?.description)
+    json.add("transactions", coordinator.transactions.map(self.json))
+    json.add("lock_waits", participant.waits.map(self.json))
+    return json.finish()
+  }
+
+  private func json(_ transaction: Transaction) -> [UInt8] {
+    var json = JSONObjectWriter()
+    json.add("id", transaction.id.description)
+    json.add("user", transaction.user)
+    json.add("isolation", transaction.isolation.rawValue)
+    json.add("state", transaction.isCommitting ? "committing" : transaction.isBusy ? "running" : "idle")
+    json.add("age_ms", UInt64((lane.now - transaction.beganAt).wholeMilliseconds))
+    json.add("locks", UInt64(transaction.buffer.count))
+    json.add("written_bytes", UInt64(transaction.writtenBytes))
+    return json.finish()
+  }
+
+  private func json(_ wait: LockWait) -> [UInt8] {
+    var json = JSONObjectWriter()
+    let (table, key) = lane.catalog.describe(wait.key)
+    json.add("transaction", wait.transaction?.description)
+    json.add("table", table)
+    json.add("key", key)
+    json.add("blocked_by", wait.holders.map(\.description))
+    json.add("wait_ms", UInt64((lane.now - wait.since).wholeMilliseconds))
+    return json.finish()
+  }
+}
+
+/// Which transactions wait for which.
+struct WaitGraph {
+  /// Never iterated.
+  private var holders: [Timestamp: [Timestamp]] = [:]
+
+  init(_ waits: [TransactionReport.Wait]) {
+    for wait in waits { holders[wait.waiter, default: []].append(wait.holder) }
+  }
+
+  mutating func remove(_ waiter: Timestamp) { holders[waiter] = nil }
+
+  /// Whether a chain of waits leads from `start` to `youngest` through transactions that are all older than it.
+  func leads(from start: Timestamp, backTo youngest: Timestamp) -> Bool {
+    var (pending, seen) = ([start], Set<Timestamp>())
+    while let next = pending.popLast() {
+      if next == youngest { return true }
+      if next < youngest, seen.insert(next).inserted { pending += holders[next] ?? [] }
+    }
+    return false
+  }
+}

@@ -1,0 +1,100 @@
+// Transactions across tables and shards (Docs/Decisions/0048).
+//
+// The node on which a transaction begins is its *coordinator*. It holds the snapshot, the buffered writes and the read
+// set, and talks to shards only through `ShardRequest`. Each shard's leader is a *participant*: it keeps row locks in
+// memory and proposes the transaction's commands.
+//
+//     read       at the snapshot, or at read committed the latest version; buffered writes are laid over the result
+//     write      lock the row and read its version, then buffer; a full buffer is stored in the shards as intents
+//     commit     one shard: one command
+//                several: prepare all ─► validate the reads at the commit timestamp ─► decide at the anchor
+//
+// After the decision the anchor's leader completes the transaction (`TransactionResolver`). Coordinators report their
+// transactions to all nodes (`TransactionMonitor`), which keeps locks, intents and snapshots alive and reveals deadlocks.
+//
+// # Invariants
+//
+// 1. A transaction is committed exactly if one shard, its anchor, has applied the commit. An abort that is applied there
+//    first prevents it.
+// 2. No participant discards a prepared intent unless the anchor or the coordinator has ruled out a commit.
+// 3. A lock that was lost fails the commit. Commands also check row versions, so no update is lost even if the check of
+//    a lock in memory is overtaken.
+
+import FSAPI
+import FSPrimitives
+import FSTables
+
+/// Builds the components that run transactions.
+final class Transactions {
+  let client: ShardClient
+  let participant: TransactionParticipant
+  let resolver: TransactionResolver
+  let coordinator: TransactionCoordinator
+  let calls: TransactionCalls
+  let batches: CrossShardBatches
+  let monitor: TransactionMonitor
+
+  init(
+    lane: Lane, replicaSet: ReplicaSet, pageLoader: PageLoader, spaceBudget: SpaceBudget, peerSet: PeerSet,
+    renderer: ReplyRenderer, router: RequestRouter, readPath: ReadPath, proposer: Proposer, writePath: WritePath
+  ) {
+    client = ShardClient(lane: lane, replicaSet: replicaSet, router: router)
+    participant = TransactionParticipant(
+      lane: lane, spaceBudget: spaceBudget, router: router, readPath: readPath, proposer: proposer)
+    resolver = TransactionResolver(lane: lane, pageLoader: pageLoader, client: client, participant: participant)
+    let committer = TransactionCommitter(lane: lane, client: client)
+    coordinator = TransactionCoordinator(
+      lane: lane, replicaSet: replicaSet, peerSet: peerSet, client: client, committer: committer,
+      participant: participant)
+    let statements = StatementRunner(lane: lane, client: client, coordinator: coordinator)
+    monitor = TransactionMonitor(
+      lane: lane, peerSet: peerSet, participant: participant, resolver: resolver, coordinator: coordinator)
+    let rows = TransactionRows(
+      lane: lane, renderer: renderer, router: router, readPath: readPath, writePath: writePath, client: client,
+      coordinator: coordinator, statements: statements)
+    calls = TransactionCalls(
+      lane: lane, peerSet: peerSet, router: router, coordinator: coordinator, rows: rows,
+      statusSearch: StatusSearch(lane: lane, client: client), monitor: monitor)
+    batches = CrossShardBatches(
+      lane: lane, renderer: renderer, router: router, writePath: writePath, client: client, coordinator: coordinator,
+      statements: statements)
+  }
+}
+
+/// The limits and timeouts of transactions on one node.
+package struct TransactionSettings: Sendable {
+  /// A transaction is rolled back after this time without a request, and at this age.
+  package var idleTimeout = Nanoseconds.seconds(60)
+  package var timeout = Nanoseconds.seconds(3600)
+  /// The total size of the keys and rows that one transaction may write.
+  package var writtenBytesMax = 1 << 30
+  /// The transactions that one node coordinates at the same time.
+  package var activeMax = 10_000
+  /// A transaction stores its writes as intents when it has buffered this many bytes, or when all transactions of the
+  /// node together hold more than `memoryBytes`. At twice that, the largest are aborted.
+  package var bufferBytes = 1 << 20
+  package var memoryBytes = 64 << 20
+  /// The row locks in the memory of one node, over all shards that it leads.
+  package var locksMax = 200_000
+  /// The rows in one command.
+  package var commandRows = TransactionLimits.writtenRowsMax
+  /// A serializable transaction that has read more rows or ranges than this validates one range per table instead.
+  package var readSetMax = 10_000
+  /// The number of consecutive checks, 100 ms apart, without news of a transaction after which its locks and intents are
+  /// cleaned up. Checks are counted instead of time, so that a node that was paused does not blame the others.
+  package var silentChecksMax = 20
+  /// How long a shard can tell whether a transaction has committed.
+  package var statusRetention = Nanoseconds.seconds(660)
+
+  package init() {}
+}
+
+/// What a node knows about transactions now, for `/metrics`.
+package struct TransactionGauges: Sendable {
+  /// The transactions that this node coordinates, and the age of the oldest.
+  package var active = 0
+  package var oldestAge = Nanoseconds.zero
+  /// The row locks, and the requests that wait for one, in the shards that this node leads.
+  package var locks = 0
+  package var lockWaits = 0
+}

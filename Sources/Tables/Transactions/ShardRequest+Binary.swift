@@ -1,0 +1,392 @@
+import FSPrimitives
+import FSSchema
+
+// The binary forms of `ShardRequest` and `ShardResponse` (Docs/Formats-tables.md, "Transactions"). A request has the
+// same form between nodes and in the log.
+
+extension ShardRequest {
+  package func encode(into writer: inout ByteWriter) {
+    transaction.encode(into: &writer)
+    writer.writeGenerations(discarded)
+    writer.writeVarint(UInt64(intentsMax))
+    switch action {
+    case .get(let keys, let timestamp):
+      writer.write(1 as UInt8)
+      writer.writeKeys(keys)
+      writer.writeTimestamp(timestamp)
+    case .scan(let range, let limit, let timestamp):
+      writer.write(2 as UInt8)
+      range.encode(into: &writer)
+      writer.writeVarint(UInt64(limit))
+      writer.writeTimestamp(timestamp)
+    case .lock(let lock):
+      writer.write(3 as UInt8)
+      lock.encode(into: &writer)
+    case .check(let checks, let since, let through):
+      writer.write(4 as UInt8)
+      writer.writeList(checks) { $1.encode(into: &$0) }
+      writer.writeTimestamp(since)
+      writer.writeTimestamp(through)
+    case .checkRange(let range, let since, let through):
+      writer.write(5 as UInt8)
+      range.encode(into: &writer)
+      writer.writeTimestamp(since)
+      writer.writeTimestamp(through)
+    case .checkActive(let key): writer.write(6, key: key)
+    case .write(let write):
+      writer.write(7, key: write.key)
+      writer.writeList(write.rows) { $1.encode(into: &$0) }
+      writer.writeSized(write.anchor)
+      writer.writeBool(write.prepares)
+    case .commit(let writes, let checks):
+      writer.write(8 as UInt8)
+      writer.writeList(writes) { $1.encode(into: &$0) }
+      writer.writeList(checks) { $1.encode(into: &$0) }
+    case .decide(let decision):
+      writer.write(9, key: decision.anchor)
+      writer.writeTimestamp(decision.timestamp)
+      writer.writeKeys(decision.participants)
+      writer.writeBool(decision.result != nil)
+      decision.result?.encode(into: &writer)
+    case .abort(let key): writer.write(10, key: key)
+    case .resolve(let key, let timestamp):
+      writer.write(11, key: key)
+      writer.writeTimestamp(timestamp)
+    case .forget(let key): writer.write(12, key: key)
+    }
+  }
+
+  package init(from reader: inout ByteReader) throws(DecodeError) {
+    transaction = try TransactionID(from: &reader)
+    discarded = try reader.readGenerations()
+    intentsMax = try reader.readCount(1...TransactionLimits.resolvedIntentsMax)
+    action = try Action(from: &reader)
+  }
+}
+
+extension ShardRequest.Action {
+  fileprivate init(from reader: inout ByteReader) throws(DecodeError) {
+    switch try reader.read(UInt8.self) {
+    case 1: self = .get(try reader.readKeys(1...TransactionLimits.keysMax), at: try reader.readTimestamp())
+    case 2:
+      let (range, limit) = (try KeyRange(from: &reader), try reader.readCount(1...TableLimits.scanRowsMax))
+      self = .scan(range, limit: limit, at: try reader.readTimestamp() ?? .zero)
+    case 3: self = .lock(try LockRequest(from: &reader))
+    case 4:
+      let checks = try reader.readList(1...TransactionLimits.keysMax, RowCheck.init(from:))
+      self = .check(checks, since: try reader.readTimestamp(), through: try reader.readTimestamp())
+    case 5:
+      let range = try KeyRange(from: &reader)
+      guard !range.isDescending else { throw .invalid("a range check in descending order") }
+      self = .checkRange(
+        range, since: try reader.readTimestamp() ?? .zero, through: try reader.readTimestamp() ?? .zero)
+    case 6: self = .checkActive(try reader.readKey())
+    case 7:
+      let (key, rows) = (try reader.readKey(), try reader.readWrites(atLeast: 0))
+      self = .write(WriteRequest(key: key, rows: rows, anchor: try reader.readKey(), prepares: try reader.readBool()))
+    case 8:
+      let writes = try reader.readWrites(atLeast: 1)
+      self = .commit(writes, try reader.readList(0...TransactionLimits.writtenRowsMax, RowCheck.init(from:)))
+    case 9:
+      let (anchor, timestamp) = (try reader.readKey(), try reader.readTimestamp())
+      let participants = try reader.readKeys(0...TransactionLimits.participantsMax)
+      let result = try reader.readBool() ? try RecordedResult(from: &reader) : nil
+      self = .decide(CommitDecision(anchor: anchor, timestamp: timestamp, participants: participants, result: result))
+    case 10: self = .abort(try reader.readKey())
+    case 11: self = .resolve(try reader.readKey(), committedAt: try reader.readTimestamp())
+    case 12: self = .forget(try reader.readKey())
+    default: throw .invalid("an unknown shard request")
+    }
+  }
+}
+
+extension LockRequest {
+  fileprivate func encode(into writer: inout ByteWriter) {
+    writer.writeList(rows) { writer, row in
+      writer.writeSized(row.key)
+      writer.writeBool(row.isHeld)
+    }
+    writer.write(mode.rawValue)
+    writer.write(generation)
+    writer.writeTimestamp(since)
+    writer.writeBool(returnsRows)
+  }
+
+  fileprivate init(from reader: inout ByteReader) throws(DecodeError) {
+    let rows = try reader.readList(1...TransactionLimits.keysMax) { (reader) throws(DecodeError) in
+      Row(key: try reader.readKey(), isHeld: try reader.readBool())
+    }
+    guard let mode = LockMode(rawValue: try reader.read()) else { throw .invalid("an unknown lock mode") }
+    self.init(
+      rows: rows, mode: mode, generation: try reader.read(), since: try reader.readTimestamp(),
+      returnsRows: try reader.readBool())
+  }
+}
+
+extension RowCheck {
+  fileprivate func encode(into writer: inout ByteWriter) {
+    writer.writeSized(key)
+    writer.writeTimestamp(version)
+    writer.writeBool(isLocked)
+  }
+
+  fileprivate init(from reader: inout ByteReader) throws(DecodeError) {
+    self.init(key: try reader.readKey(), version: try reader.readTimestamp(), isLocked: try reader.readBool())
+  }
+}
+
+extension RowWrite {
+  fileprivate func encode(into writer: inout ByteWriter) {
+    writer.writeSized(key)
+    writer.writeTimestamp(version)
+    writer.writeRow(row)
+    writer.write(generation)
+    writer.writeBool(releasesLock)
+  }
+
+  fileprivate init(from reader: inout ByteReader) throws(DecodeError) {
+    self.init(
+      key: try reader.readKey(), version: try reader.readTimestamp(), row: try reader.readRow(),
+      generation: try reader.read())
+    releasesLock = try reader.readBool()
+  }
+}
+
+extension RecordedResult {
+  fileprivate func encode(into writer: inout ByteWriter) {
+    writer.writeSized(key)
+    for number in [sequence, fingerprint, bytesMax] { writer.write(number) }
+    writer.write(ttlMilliseconds)
+    reply.encode(into: &writer)
+  }
+
+  fileprivate init(from reader: inout ByteReader) throws(DecodeError) {
+    key = Array(try reader.readSized(limit: TableLimits.stateKeyBytesMax))
+    (sequence, fingerprint, bytesMax) = (try reader.read(), try reader.read(), try reader.read())
+    ttlMilliseconds = try reader.read()
+    reply = try CommandResult(from: &reader, isReplayed: true)
+    guard reply.isRowOutcome, key.withBytes(IdempotencyRecord.isKey) else {
+      throw .invalid("an invalid idempotency record")
+    }
+  }
+}
+
+extension KeyRange {
+  fileprivate func encode(into writer: inout ByteWriter) {
+    writer.writeSized(lower)
+    writer.writeSized(upper)
+    writer.writeBool(isDescending)
+  }
+
+  fileprivate init(from reader: inout ByteReader) throws(DecodeError) {
+    let lower = try reader.readKey()
+    // The end of a table's range is its prefix plus one, which may be shorter than a prefix.
+    let upper = Array(try reader.readSized(limit: StateKey.bytesMax + 1))
+    guard upper.first == StateKey.rowKind else { throw .invalid("an invalid key range") }
+    self.init(lower: lower, upper: upper, isDescending: try reader.readBool())
+  }
+}
+
+extension ShardResponse {
+  package func encode(into writer: inout ByteWriter) {
+    switch self {
+    case .rows(let rows, let shard):
+      writer.write(1 as UInt8)
+      writer.writeList(rows) { writer, state in
+        writer.writeTimestamp(state.version)
+        writer.writeVarint(UInt64(state.storedBytes))
+        writer.writeRow(state.row)
+        writer.writeBool(state.isOwn)
+      }
+      writer.write(shard.rawValue)
+    case .page(let rows, let covered):
+      writer.write(2 as UInt8)
+      writer.writeList(rows) { writer, row in
+        writer.writeSized(row.key)
+        writer.writeSized(row.row)
+      }
+      covered.encode(into: &writer)
+    case .checked(let count):
+      writer.write(3 as UInt8)
+      writer.writeVarint(UInt64(count))
+    case .written(let count, let shard, let timestamp):
+      writer.write(4 as UInt8)
+      writer.writeVarint(UInt64(count))
+      writer.write(shard.rawValue)
+      writer.writeTimestamp(timestamp)
+    case .status(let status, let spanEnd):
+      writer.write(5, key: spanEnd)
+      status.encode(into: &writer)
+    case .notExecuted(let result):
+      writer.write(6 as UInt8)
+      result.encode(into: &writer)
+    case .done: writer.write(7 as UInt8)
+    case .conflict(let conflict):
+      writer.write(8, key: conflict.key)
+      writer.write(conflict.reason.rawValue)
+      writer.writeBool(conflict.other != nil)
+      conflict.other?.encode(into: &writer)
+      writer.writeTimestamp(conflict.committedAt)
+    case .spansShards: writer.write(9 as UInt8)
+    case .tableDropped: writer.write(10 as UInt8)
+    case .shardLost: writer.write(11 as UInt8)
+    case .wrongShard: writer.write(12 as UInt8)
+    case .blocked(let other, let key):
+      writer.write(13, key: key)
+      other.encode(into: &writer)
+    }
+  }
+
+  package init(from reader: inout ByteReader) throws(DecodeError) {
+    switch try reader.read(UInt8.self) {
+    case 1:
+      let rows = try reader.readList(1...TransactionLimits.keysMax) { (reader) throws(DecodeError) in
+        RowState(
+          version: try reader.readTimestamp(), storedBytes: try reader.readCount(0...StoredValue.bytesMax),
+          row: try reader.readRow(), isOwn: try reader.readBool())
+      }
+      self = .rows(rows, ShardID(try reader.read()))
+    case 2:
+      let rows = try reader.readList(0...2 * TableLimits.scanRowsMax) { (reader) throws(DecodeError) in
+        KeyedRow(key: try reader.readKey(), row: Array(try reader.readSized(limit: TableLimits.rowBytesMax)))
+      }
+      self = .page(rows, covered: try KeyRange(from: &reader))
+    case 3: self = .checked(try reader.readCount(1...TransactionLimits.keysMax))
+    case 4:
+      let count = try reader.readCount(0...TransactionLimits.writtenRowsMax)
+      self = .written(count, ShardID(try reader.read()), at: try reader.readTimestamp() ?? .zero)
+    case 5:
+      let spanEnd = Array(try reader.readSized(limit: ShardSpan.keyBytesMax))
+      self = .status(try TransactionStatus(from: &reader), spanEnd: spanEnd)
+    case 6: self = .notExecuted(try CommandResult(from: &reader, isNested: true))
+    case 7: self = .done
+    case 8:
+      let key = try reader.readKey()
+      guard let reason = Conflict.Reason(rawValue: try reader.read()) else { throw .invalid("an unknown conflict") }
+      let other = try reader.readBool() ? try TransactionID(from: &reader) : nil
+      self = .conflict(Conflict(reason, key: key, other: other, committedAt: try reader.readTimestamp()))
+    case 9: self = .spansShards
+    case 10: self = .tableDropped
+    case 11: self = .shardLost
+    case 12: self = .wrongShard
+    case 13:
+      let key = try reader.readKey()
+      self = .blocked(by: try TransactionID(from: &reader), key: key)
+    default: throw .invalid("an unknown shard response")
+    }
+  }
+}
+
+extension TransactionStatus {
+  fileprivate func encode(into writer: inout ByteWriter) {
+    switch self {
+    case .committed(let timestamp, let isResolving):
+      writer.write(UInt8(isResolving ? 2 : 1))
+      writer.write(timestamp.rawValue)
+    case .aborted: writer.write(3 as UInt8)
+    case .forgotten: writer.write(4 as UInt8)
+    }
+  }
+
+  fileprivate init(from reader: inout ByteReader) throws(DecodeError) {
+    let tag: UInt8 = try reader.read()
+    switch tag {
+    case 1, 2: self = .committed(Timestamp(try reader.read()), isResolving: tag == 2)
+    case 3: self = .aborted
+    case 4: self = .forgotten
+    default: throw .invalid("an unknown transaction status")
+    }
+  }
+}
+
+// MARK: - Fields
+
+extension ByteWriter {
+  fileprivate mutating func write(_ tag: UInt8, key: [UInt8]) {
+    write(tag)
+    writeSized(key)
+  }
+
+  mutating func writeBool(_ flag: Bool) { write(UInt8(flag ? 1 : 0)) }
+
+  /// Writes nil as zero, which is no command's timestamp.
+  mutating func writeTimestamp(_ timestamp: Timestamp?) { write(timestamp?.rawValue ?? 0) }
+
+  fileprivate mutating func writeRow(_ row: [UInt8]?) {
+    writeBool(row != nil)
+    if let row { writeSized(row) }
+  }
+
+  package mutating func writeList<Element>(_ list: [Element], _ write: (inout ByteWriter, Element) -> Void) {
+    writeVarint(UInt64(list.count))
+    for element in list { write(&self, element) }
+  }
+
+  mutating func writeKeys(_ keys: [[UInt8]]) { writeList(keys) { $0.writeSized($1) } }
+
+  mutating func writeGenerations(_ ranges: [Range<UInt32>]) {
+    writeList(ranges) { writer, range in
+      writer.write(range.lowerBound)
+      writer.write(range.upperBound)
+    }
+  }
+}
+
+extension ByteReader {
+  mutating func readBool() throws(DecodeError) -> Bool { try readCount(0...1) == 1 }
+
+  fileprivate mutating func readCount(_ allowed: ClosedRange<Int>) throws(DecodeError) -> Int {
+    guard let count = Int(exactly: try readVarint()), allowed.contains(count) else {
+      throw .invalid("a count that is out of range")
+    }
+    return count
+  }
+
+  mutating func readTimestamp() throws(DecodeError) -> Timestamp? {
+    let number: UInt64 = try read()
+    guard number < 1 << 63 else { throw .invalid("a timestamp that is out of range") }
+    return number == 0 ? nil : Timestamp(number)
+  }
+
+  /// Reads a row's state key, or a bound that has at least its table's prefix.
+  mutating func readKey() throws(DecodeError) -> [UInt8] {
+    let key = try readSized(limit: StateKey.bytesMax + 1)
+    guard key.count >= StateKey.rowPrefixBytes, key[0] == StateKey.rowKind else { throw .invalid("an invalid row key") }
+    return Array(key)
+  }
+
+  fileprivate mutating func readRow() throws(DecodeError) -> [UInt8]? {
+    try readBool() ? Array(try readSized(limit: TableLimits.rowBytesMax)) : nil
+  }
+
+  package mutating func readList<Element>(
+    _ counts: ClosedRange<Int>, _ read: (inout ByteReader) throws(DecodeError) -> Element
+  ) throws(DecodeError) -> [Element] {
+    var list: [Element] = []
+    for _ in 0..<(try readCount(counts)) { list.append(try read(&self)) }
+    return list
+  }
+
+  mutating func readKeys(_ counts: ClosedRange<Int>) throws(DecodeError) -> [[UInt8]] {
+    try readList(counts) { (reader) throws(DecodeError) in try reader.readKey() }
+  }
+
+  fileprivate mutating func readWrites(atLeast least: Int) throws(DecodeError) -> [RowWrite] {
+    let rows = try readList(least...TransactionLimits.writtenRowsMax, RowWrite.init(from:))
+    guard zip(rows, rows.dropFirst()).allSatisfy({ $0.key.lexicographicallyPrecedes($1.key) }) else {
+      throw .invalid("writes that are out of order")
+    }
+    return rows
+  }
+
+  mutating func readGenerations() throws(DecodeError) -> [Range<UInt32>] {
+    try readList(0...TransactionLimits.discardedMax) { (reader) throws(DecodeError) in try reader.readGenerationRange()
+    }
+  }
+
+  package mutating func readGenerationRange() throws(DecodeError) -> Range<UInt32> {
+    let (lower, upper) = (try read(UInt32.self), try read(UInt32.self))
+    guard lower <= upper else { throw .invalid("an invalid range of generations") }
+    return lower..<upper
+  }
+}

@@ -1,0 +1,225 @@
+import FSPrimitives
+import FSSchema
+
+/// A request that a transaction's coordinator, or another shard, sends to a shard's leader.
+///
+/// Requests are addressed by state key and never by shard, so they follow splits and merges. Lists of keys are sorted. A
+/// shard handles the longest prefix that it owns and that fits its limits, and the sender continues with the rest.
+package struct ShardRequest: Equatable, Sendable {
+  package enum Action: Equatable, Sendable {
+    /// Reads rows as of a timestamp. Without one, it reads the latest version of the first key only.
+    case get([[UInt8]], at: Timestamp?)
+    /// Reads at most `limit` rows from the start of a range.
+    case scan(KeyRange, limit: Int, at: Timestamp)
+    /// Locks rows, waiting if necessary, and reads their latest versions.
+    case lock(LockRequest)
+    /// Confirms that rows read at `since` are unchanged through the commit timestamp, and that their locks are held.
+    case check([RowCheck], since: Timestamp?, through: Timestamp?)
+    /// Confirms that nothing in a range changed between two timestamps.
+    case checkRange(KeyRange, since: Timestamp, through: Timestamp)
+    /// Confirms that the shard has not recorded the transaction as aborted.
+    case checkActive([UInt8])
+
+    /// Stores writes as intents.
+    case write(WriteRequest)
+    /// Commits a transaction whose rows are all in one shard, with a single command.
+    case commit([RowWrite], [RowCheck])
+    /// Commits a prepared transaction at its anchor.
+    case decide(CommitDecision)
+    /// Prevents the transaction from committing in this shard unless it already has, and returns its status.
+    case abort([UInt8])
+    /// Applies the transaction's outcome to some of its intents. A nil timestamp means that it was aborted.
+    case resolve([UInt8], committedAt: Timestamp?)
+    /// Tells the anchor that all other participants have recorded the commit.
+    case forget([UInt8])
+  }
+
+  package var transaction: TransactionID
+  package var action: Action
+  /// The generations of writes that were rolled back to a savepoint after they had become intents.
+  package var discarded: [Range<UInt32>]
+  /// The number of intents that the command may resolve. The leader lowers it when disk space is short.
+  package var intentsMax = TransactionLimits.resolvedIntentsMax
+
+  package init(_ transaction: TransactionID, _ action: Action, discarded: [Range<UInt32>] = []) {
+    (self.transaction, self.action, self.discarded) = (transaction, action, discarded)
+  }
+
+  /// The state key that determines the shard.
+  package var key: [UInt8] {
+    switch action {
+    case .get(let keys, _): keys[0]
+    case .scan(let range, _, _), .checkRange(let range, _, _): range.lower
+    case .lock(let lock): lock.rows[0].key
+    case .check(let checks, _, _): checks[0].key
+    case .write(let write): write.key
+    case .commit(let writes, _): writes[0].key
+    case .decide(let decision): decision.anchor
+    case .checkActive(let key), .abort(let key), .resolve(let key, _), .forget(let key): key
+    }
+  }
+
+  package var table: TableID { StateKey.table(of: key) }
+
+  /// The position in the table at which the request starts.
+  package var place: KeyPlace {
+    if case .scan(let range, _, _) = action { return range.beginning }
+    return .at(Array(key.dropFirst(StateKey.rowPrefixBytes)))
+  }
+
+  /// Whether the request is a command for the shard's log.
+  package var isWrite: Bool {
+    switch action {
+    case .get, .scan, .lock, .check, .checkRange, .checkActive: false
+    case .write, .commit, .decide, .abort, .resolve, .forget: true
+    }
+  }
+
+  package var takesLocks: Bool { if case .lock = action { true } else { false } }
+
+  /// The timestamp through which the shard's state must be complete before the request runs.
+  package var readTimestamp: Timestamp? {
+    switch action {
+    case .get(_, let timestamp), .check(_, _, let timestamp): timestamp
+    case .scan(_, _, let timestamp), .checkRange(_, _, let timestamp): timestamp
+    default: nil
+    }
+  }
+
+  /// The approximate memory that the request holds, in bytes.
+  package var byteCount: Int {
+    switch action {
+    case .get(let keys, _): keys.reduce(64) { $0 + $1.count }
+    case .lock(let lock): lock.rows.reduce(64) { $0 + $1.key.count }
+    case .check(let checks, _, _): checks.reduce(64) { $0 + $1.key.count }
+    case .write(let write): write.rows.reduce(64) { $0 + $1.byteCount }
+    case .commit(let writes, let checks):
+      writes.reduce(64) { $0 + $1.byteCount } + checks.reduce(0) { $0 + $1.key.count }
+    default: 64
+    }
+  }
+}
+
+package enum LockMode: UInt8, Sendable {
+  /// Excludes writers. Several transactions can hold it.
+  case share = 1
+  /// Excludes writers and all other locks.
+  case update = 2
+}
+
+package struct LockRequest: Equatable, Sendable {
+  package struct Row: Equatable, Sendable {
+    package var key: [UInt8]
+    /// Whether the transaction locked the row before. The request fails if that lock has been lost.
+    package var isHeld: Bool
+
+    package init(key: [UInt8], isHeld: Bool) { (self.key, self.isHeld) = (key, isHeld) }
+  }
+
+  package var rows: [Row]
+  package var mode: LockMode
+  /// The transaction's current generation, by which a rollback to a savepoint releases the locks.
+  package var generation: UInt32
+  /// If set, a row that has changed since this snapshot is a conflict.
+  package var since: Timestamp?
+  /// If false, the response has an empty row for each row that exists.
+  package var returnsRows: Bool
+
+  package init(rows: [Row], mode: LockMode, generation: UInt32, since: Timestamp?, returnsRows: Bool) {
+    (self.rows, self.mode, self.generation) = (rows, mode, generation)
+    (self.since, self.returnsRows) = (since, returnsRows)
+  }
+}
+
+/// A row that a transaction has read or locked but not written.
+package struct RowCheck: Equatable, Sendable {
+  package var key: [UInt8]
+  /// The version that the transaction saw; nil if there was no row.
+  package var version: Timestamp?
+  package var isLocked: Bool
+
+  package init(key: [UInt8], version: Timestamp?, isLocked: Bool) {
+    (self.key, self.version, self.isLocked) = (key, version, isLocked)
+  }
+}
+
+/// A write of a row that the transaction has locked.
+package struct RowWrite: Equatable, Sendable {
+  package var key: [UInt8]
+  /// The committed version that the transaction saw under its lock; nil if there was no row.
+  package var version: Timestamp?
+  /// The encoded row; nil deletes it.
+  package var row: [UInt8]?
+  /// Orders the transaction's writes of one row. It increases at every savepoint and after intents were stored.
+  package var generation: UInt32
+  /// Whether the intent replaces the row's lock in the leader's memory.
+  package var releasesLock = false
+
+  package init(key: [UInt8], version: Timestamp?, row: [UInt8]?, generation: UInt32) {
+    (self.key, self.version, self.row, self.generation) = (key, version, row, generation)
+  }
+
+  package var byteCount: Int { key.count + (row?.count ?? 0) + 24 }
+}
+
+package struct WriteRequest: Equatable, Sendable {
+  /// The first row's key or, without rows, any key of the shard.
+  package var key: [UInt8]
+  package var rows: [RowWrite]
+  /// A key in the shard that decides the transaction's outcome.
+  package var anchor: [UInt8]
+  /// Whether the transaction is committing. Its intents then block readers too.
+  package var prepares: Bool
+
+  package init(key: [UInt8], rows: [RowWrite], anchor: [UInt8], prepares: Bool) {
+    (self.key, self.rows, self.anchor, self.prepares) = (key, rows, anchor, prepares)
+  }
+}
+
+package struct CommitDecision: Equatable, Sendable {
+  package var anchor: [UInt8]
+  /// The commit timestamp. It is nil for a failed batch, of which only the result is recorded.
+  package var timestamp: Timestamp?
+  /// One key in each participating shard.
+  package var participants: [[UInt8]]
+  package var result: RecordedResult?
+
+  package init(anchor: [UInt8], timestamp: Timestamp?, participants: [[UInt8]], result: RecordedResult?) {
+    (self.anchor, self.timestamp, self.participants, self.result) = (anchor, timestamp, participants, result)
+  }
+}
+
+/// The idempotency record of a batch that spans shards. The anchor stores it together with the decision.
+package struct RecordedResult: Equatable, Sendable {
+  var key: [UInt8]
+  var sequence: UInt64
+  var fingerprint: UInt64
+  var ttlMilliseconds: UInt32
+  var bytesMax: UInt64
+  var reply: CommandResult
+
+  package func with(_ reply: CommandResult) -> RecordedResult {
+    var result = self
+    result.reply = reply
+    return result
+  }
+}
+
+/// The limits on one request to a shard, and on what a shard stores for one transaction.
+package enum TransactionLimits {
+  /// The rows in one command, and the keys in one read.
+  package static let writtenRowsMax = 500
+  package static let keysMax = 1_000
+  /// A read stops after the row that takes it beyond this many bytes.
+  package static let responseBytes = 1 << 20
+  /// The entries that one scan or range check may examine.
+  static let examinedMax = 4_000
+  /// The intents that one command resolves. Each takes up to five changes to the tree.
+  package static let resolvedIntentsMax = 200
+  /// The shards that one transaction may write to.
+  package static let participantsMax = 2_048
+  /// The ranges in `ShardRequest.discarded`.
+  package static let discardedMax = 1_024
+  /// The transaction records that one command removes.
+  static let expiredRecordsMax = 1_000
+}

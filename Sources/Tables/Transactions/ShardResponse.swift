@@ -1,0 +1,106 @@
+import FSPrimitives
+
+/// A shard's response to a `ShardRequest`.
+package enum ShardResponse: Hashable, Sendable {
+  /// For `get` and `lock`: the first rows of the request, at least one.
+  case rows([RowState], ShardID)
+  /// For `scan` and `checkRange`: the part of the range that was examined, and for a scan the rows in it.
+  case page([KeyedRow], covered: KeyRange)
+  /// For `check`: the number of rows that were confirmed, at least one.
+  case checked(Int)
+  /// For `write`: the number of rows that were stored, and the command's timestamp.
+  case written(Int, ShardID, at: Timestamp)
+  /// For `commit`, `decide` and `abort`. `spanEnd` is the key at which the next shard starts, or empty.
+  case status(TransactionStatus, spanEnd: [UInt8])
+  /// For `decide`: the idempotency key was used before, or cannot be recorded. The transaction is aborted.
+  indirect case notExecuted(CommandResult)
+  /// For `resolve`, `forget` and `checkActive`.
+  case done
+
+  /// The transaction cannot continue.
+  case conflict(Conflict)
+  /// For `commit`: some rows are in another shard. Nothing was changed.
+  case spansShards
+  case tableDropped
+  /// The shard was lost in a quorum recovery.
+  case shardLost
+  /// The shard does not own the request's key. The router retries, so the sender never sees this.
+  case wrongShard
+  /// Another transaction has an intent on the row. The leader waits for it, so the sender never sees this.
+  case blocked(by: TransactionID, key: [UInt8])
+}
+
+/// A row as a transaction sees it.
+package struct RowState: Hashable, Sendable {
+  /// The committed version; nil if there is no committed row.
+  package var version: Timestamp?
+  /// The size of the committed row in the tree.
+  package var storedBytes: Int
+  /// The encoded row; nil if the transaction sees none.
+  package var row: [UInt8]?
+  /// Whether `row` is the transaction's own write.
+  package var isOwn: Bool
+
+  package init(version: Timestamp?, storedBytes: Int, row: [UInt8]?, isOwn: Bool) {
+    (self.version, self.storedBytes, self.row, self.isOwn) = (version, storedBytes, row, isOwn)
+  }
+
+  /// The version of `row`. An own write has no version before the commit, and zero stands for it.
+  package var visibleVersion: Timestamp? { row == nil ? nil : isOwn ? .zero : version }
+}
+
+package struct KeyedRow: Hashable, Sendable {
+  package var key: [UInt8]
+  package var row: [UInt8]
+
+  package init(key: [UInt8], row: [UInt8]) { (self.key, self.row) = (key, row) }
+}
+
+package enum TransactionStatus: Hashable, Sendable {
+  /// `isResolving` is true while the shard that answered still has work to do for the transaction.
+  case committed(Timestamp, isResolving: Bool)
+  /// The transaction has not committed in this shard and never will.
+  case aborted
+  /// The transaction cannot commit any more, but it is too old for the shard to know whether it did.
+  case forgotten
+}
+
+/// The reason why a transaction has to be rolled back.
+package struct Conflict: Hashable, Sendable {
+  package enum Reason: UInt8, Sendable {
+    /// A committed transaction has changed the row.
+    case changed = 1
+    /// An older transaction is about to change the row.
+    case beingChanged
+    /// The row's lock was lost in a leader change, a split or a merge, or it expired.
+    case lockLost
+    case deadlock
+    /// Another node has aborted the transaction, because its coordinator did not respond.
+    case aborted
+    case snapshotTooOld
+  }
+
+  package var reason: Reason
+  package var key: [UInt8]
+  /// The other transaction, if it is still running.
+  package var other: TransactionID?
+  /// The other transaction's commit timestamp, if it has committed.
+  package var committedAt: Timestamp?
+
+  package init(_ reason: Reason, key: [UInt8], other: TransactionID? = nil, committedAt: Timestamp? = nil) {
+    (self.reason, self.key, self.other, self.committedAt) = (reason, key, other, committedAt)
+  }
+}
+
+extension KeyRange {
+  /// Returns `rows` with the writes that fall into this range applied, in scan order. A nil row is a deletion.
+  package func overlay(_ rows: [KeyedRow], with writes: [(key: [UInt8], row: [UInt8]?)]) -> [KeyedRow] {
+    let inside = writes.filter { contains($0.key) }
+    guard !inside.isEmpty else { return rows }
+    let written = Set(inside.map(\.key))
+    let added = inside.compactMap { write in write.row.map { KeyedRow(key: write.key, row: $0) } }
+    return (rows.filter { !written.contains($0.key) } + added).sorted {
+      isDescending ? $1.key.lexicographicallyPrecedes($0.key) : $0.key.lexicographicallyPrecedes($1.key)
+    }
+  }
+}

@@ -1,0 +1,218 @@
+import FSPrimitives
+import FSSchema
+
+// What a shard stores for transactions (Docs/Decisions/0048). It is in the same tree as the rows, so checkpoints,
+// snapshots and the state hash include it, and nothing has to be rebuilt in memory after a restart.
+//
+//     state key                                                  value
+//     2C                                                         the horizon: records up to this begin may be gone
+//     2C | transaction id                                        a `TransactionRecord`
+//     34 | state key without its kind | begin 8 | generation 4   an intent: 00 deletes the row, 01 | row writes it
+//     35 | begin 8 | generation 4 | state key                    nothing; lists a transaction's intents in order
+//     36 | begin 8                                               a `Participant`
+//
+// Numbers in keys are big-endian. All intents on one row belong to one transaction. Records are copied by a split and
+// transferred by a merge. A shard that has participants cannot be split, merged into its neighbour or closed.
+
+enum TransactionKey {
+  static let recordKind: UInt8 = 0x2C
+  static let intentKind: UInt8 = 0x34
+  static let listKind: UInt8 = 0x35
+  static let participantKind: UInt8 = 0x36
+
+  static let horizon = [recordKind]
+  /// The bytes of `begin` and `generation`.
+  static let writerBytes = 12
+
+  static func record(_ id: TransactionID) -> [UInt8] { [recordKind] + id.bytes }
+
+  static func intent(_ row: [UInt8], _ begin: Timestamp, _ generation: UInt32) -> [UInt8] {
+    var key = [intentKind] + row.dropFirst()
+    key.appendBigEndian(begin.rawValue)
+    key.appendBigEndian(generation)
+    return key
+  }
+
+  /// Decodes the end of an intent's key.
+  static func writer(ofIntent key: UnsafeRawBufferPointer) -> (begin: Timestamp, generation: UInt32) {
+    (Timestamp(key.bigEndian(key.count - writerBytes)), key.bigEndian(key.count - 4))
+  }
+
+  static func list(_ begin: Timestamp) -> [UInt8] { key(listKind, begin) }
+
+  static func listed(_ row: [UInt8], _ begin: Timestamp, _ generation: UInt32) -> [UInt8] {
+    var key = list(begin)
+    key.appendBigEndian(generation)
+    return key + row
+  }
+
+  static func decodeListed(_ key: [UInt8]) -> (row: [UInt8], generation: UInt32) {
+    (Array(key[(1 + writerBytes)...]), key.withBytes { $0.bigEndian(9) })
+  }
+
+  static func participant(_ begin: Timestamp) -> [UInt8] { key(participantKind, begin) }
+
+  private static func key(_ kind: UInt8, _ begin: Timestamp) -> [UInt8] {
+    var key = [kind]
+    key.appendBigEndian(begin.rawValue)
+    return key
+  }
+
+  /// Whether a tree entry is a valid entry of one of these kinds.
+  static func isEntry(_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) -> Bool {
+    switch key.first {
+    case recordKind:
+      key.count == 1 ? value.count == 8 : key.count == 1 + TransactionID.byteCount && TransactionRecord(value) != nil
+    case intentKind: key.count >= StateKey.rowPrefixBytes + writerBytes && (value.first ?? 2) <= 1
+    case listKind: key.count >= 1 + writerBytes + StateKey.rowPrefixBytes && value.isEmpty
+    case participantKind: key.count == 9 && Participant(value) != nil
+    default: false
+    }
+  }
+}
+
+/// The transaction part of a shard's totals.
+package struct TransactionTotals: Equatable, Sendable {
+  /// The number of `Participant` entries. While it is zero, reads and writes do not look for intents.
+  package var participants: UInt64 = 0
+  /// The number of `TransactionRecord` entries.
+  package var records: UInt64 = 0
+  /// The total size of the keys and values of all kinds.
+  package var bytes: UInt64 = 0
+
+  package init() {}
+
+  /// Counts an entry that is added, or with `isRemoved` one that is removed.
+  mutating func count(key: some Collection<UInt8>, valueBytes: Int, isRemoved: Bool = false) {
+    func change(_ total: inout UInt64, by amount: Int) {
+      total = isRemoved ? total - UInt64(amount) : total + UInt64(amount)
+    }
+    change(&bytes, by: key.count + valueBytes)
+    if key.first == TransactionKey.participantKind { change(&participants, by: 1) }
+    if key.first == TransactionKey.recordKind, key.count > 1 { change(&records, by: 1) }
+  }
+}
+
+/// A transaction's outcome, kept for status queries and to reject late requests.
+///
+///     commit timestamp 8 (0: aborted) | clock 8          little-endian
+struct TransactionRecord {
+  var committedAt: Timestamp?
+  /// When the record was written, in milliseconds on `HistoryTotals.clock`.
+  var clock: UInt64
+
+  var encoded: [UInt8] {
+    var bytes: [UInt8] = []
+    bytes.appendLittleEndian(committedAt?.rawValue ?? 0)
+    bytes.appendLittleEndian(clock)
+    return bytes
+  }
+}
+
+extension TransactionRecord {
+  /// Decodes a record. Returns nil if the bytes are malformed.
+  init?(_ value: UnsafeRawBufferPointer) {
+    guard value.count == 16 else { return nil }
+    let timestamp: UInt64 = value.littleEndian(0)
+    self.init(committedAt: timestamp == 0 ? nil : Timestamp(timestamp), clock: value.littleEndian(8))
+  }
+}
+
+/// A shard's part in a transaction that has stored intents there. It exists until the intents are resolved and, at the
+/// anchor, until all other participants have recorded the commit.
+///
+///     id 16 | anchor, lowest, highest: sized | intents 8 | prepared at 8 | decided 1 | committed at 8
+///         | discarded generations | keys of the other participants
+package struct Participant: Equatable, Sendable {
+  package let id: TransactionID
+  /// A key in the shard that decides the outcome.
+  package let anchor: [UInt8]
+  /// The routing prefixes (`StateKey.routingPrefix`) of the lowest and the highest key with an intent.
+  package internal(set) var lowest: [UInt8]
+  var highest: [UInt8]
+  package internal(set) var intents: UInt64 = 0
+  /// The timestamp of the first prepare. The commit timestamp is not lower.
+  var preparedAt: Timestamp?
+  package internal(set) var isDecided = false
+  package internal(set) var committedAt: Timestamp?
+  var discarded: [Range<UInt32>] = []
+  /// At the anchor of a committed transaction: a key in each shard that may not know the outcome yet.
+  package internal(set) var others: [[UInt8]] = []
+
+  init(_ id: TransactionID, anchor: [UInt8], key: [UInt8]) {
+    (self.id, self.anchor) = (id, anchor)
+    (lowest, highest) = (StateKey.routingPrefix(key), StateKey.routingPrefix(key))
+  }
+
+  var isFinished: Bool { isDecided && intents == 0 && others.isEmpty }
+
+  /// Whether a read at `timestamp`, or of the latest version, has to wait for the intents. A transaction that is not
+  /// prepared yet will commit after every timestamp that can be read now.
+  func blocksRead(at timestamp: Timestamp?) -> Bool {
+    #if PLANTED_BUGS
+      if PlantedBug.readIgnoresPrepared.isPlanted { return false }
+    #endif
+    guard intents > 0, let preparedAt, !isDecided || committedAt != nil else { return false }
+    return committedAt ?? preparedAt <= timestamp ?? Timestamp(.max)
+  }
+
+  func mayHaveIntents(in range: KeyRange) -> Bool {
+    lowest.lexicographicallyPrecedes(range.upper) && range.lower.lexicographicallyPrecedes(prefixEnd(highest))
+  }
+
+  mutating func addIntent(on key: [UInt8]) {
+    let prefix = StateKey.routingPrefix(key)
+    if prefix.lexicographicallyPrecedes(lowest) { lowest = prefix }
+    if !prefixEnd(prefix).lexicographicallyPrecedes(prefixEnd(highest)) { highest = prefix }
+    intents += 1
+  }
+
+  var encoded: [UInt8] {
+    var writer = ByteWriter(capacity: 128)
+    id.encode(into: &writer)
+    for key in [anchor, lowest, highest] { writer.writeSized(key) }
+    writer.write(intents)
+    writer.writeTimestamp(preparedAt)
+    writer.writeBool(isDecided)
+    writer.writeTimestamp(committedAt)
+    writer.writeGenerations(discarded)
+    writer.writeKeys(others)
+    return writer.bytes
+  }
+
+  /// Decodes a participant. Returns nil if the bytes are malformed.
+  init?(_ value: UnsafeRawBufferPointer) {
+    var reader = ByteReader(value)
+    do throws(DecodeError) {
+      id = try TransactionID(from: &reader)
+      (anchor, lowest, highest) = (try reader.readKey(), try reader.readKey(), try reader.readKey())
+      (intents, preparedAt) = (try reader.read(), try reader.readTimestamp())
+      (isDecided, committedAt) = (try reader.readBool(), try reader.readTimestamp())
+      discarded = try reader.readGenerations()
+      others = try reader.readKeys(0...TransactionLimits.participantsMax)
+    } catch { return nil }
+    guard reader.isAtEnd else { return nil }
+  }
+}
+
+extension StateKey {
+  package static func table(of key: [UInt8]) -> TableID { TableID(key.withBytes { $0.bigEndian(1) }) }
+
+  /// Returns a short key that is always in the same shard as `key`, because shard boundaries are no longer than it.
+  package static func routingPrefix(_ key: [UInt8]) -> [UInt8] {
+    Array(key.prefix(rowPrefixBytes + ShardSpan.keyBytesMax))
+  }
+
+  /// A key that addresses the system shard.
+  package static var systemShardKey: [UInt8] { rowPrefix(SystemTables.tables.id) }
+}
+
+extension Array where Element == Range<UInt32> {
+  /// Whether one of the ranges contains the generation.
+  func covers(_ generation: UInt32) -> Bool {
+    #if PLANTED_BUGS
+      if PlantedBug.savepointIgnored.isPlanted { return false }
+    #endif
+    return contains { $0.contains(generation) }
+  }
+}

@@ -1,0 +1,109 @@
+import FSPrimitives
+import FSTables
+import Testing
+
+@testable import FSNode
+
+/// Transactions are numbered, and each has one request, whose handle has the same number.
+@Suite struct LockTableTests {
+  private let locks = LockTable(epoch: 1)
+  private let key: [UInt8] = [1]
+
+  private func id(_ number: UInt64) -> TransactionID {
+    TransactionID(begin: Timestamp(number), coordinator: NodeID(1), user: "ada")
+  }
+
+  /// Acquires a lock, or queues the request and returns false.
+  private func request(_ number: UInt64, _ mode: LockMode) -> Bool {
+    let row = LockRequest.Row(key: key, isHeld: locks.isHeld(key, by: id(number)))
+    if locks.acquire(row, mode, for: id(number), generation: 0) { return true }
+    let waiter = LockTable.Waiter(transaction: id(number), key: key, cause: .lock(mode, generation: 0), since: .zero)
+    locks.add(RequestHandle(number), waiter)
+    return false
+  }
+
+  /// Returns the requests that get their locks now.
+  private func granted(without gone: UInt64 = 0) -> [UInt64] {
+    var numbers: [UInt64] = []
+    while let handle = locks.nextGranted(isWaiting: { $0.rawValue != gone }) { numbers.append(handle.rawValue) }
+    locks.checkInvariants()
+    return numbers
+  }
+
+  private func end(_ number: UInt64) -> [UInt64] {
+    locks.releaseAll(of: id(number))
+    return granted()
+  }
+
+  @Test func waitersAreServedInOrderOfArrival() {
+    let acquired = [request(1, .update), request(3, .update), request(2, .update)]
+    #expect(acquired == [true, false, false])
+    locks.releaseAll(of: id(1))
+    let overtakes = request(4, .update)
+    #expect(!overtakes, "a free lock belongs to its first waiter")
+    let order: [[UInt64]] = [granted(), end(3), end(2), end(4)]
+    #expect(order == [[3], [2], [4], []])
+    #expect(locks.isEmpty)
+  }
+
+  @Test func sharedLocksAreGrantedTogetherAndDoNotStarveAWriter() {
+    let acquired = [
+      request(1, .share), request(2, .share), request(3, .update), request(4, .share), request(5, .share),
+    ]
+    #expect(acquired == [true, true, false, false, false])
+    let order: [[UInt64]] = [end(1), end(2), end(3)]
+    #expect(order == [[], [3], [4, 5]])
+  }
+
+  @Test func anUpgradeGoesBeforeOtherWaiters() {
+    let acquired = [request(1, .share), request(2, .share), request(3, .update), request(1, .update)]
+    #expect(acquired == [true, true, false, false])
+    let order: [[UInt64]] = [end(2), end(1)]
+    #expect(order == [[1], [3]])
+  }
+
+  @Test func theOnlyHolderUpgradesAtOnceAndIsNeverDowngraded() {
+    let acquired = [request(1, .share), request(1, .update), request(1, .share), request(2, .share)]
+    #expect(acquired == [true, true, true, false])
+  }
+
+  @Test func aRequestThatHasGoneIsSkipped() {
+    _ = [request(1, .update), request(2, .update), request(3, .update)]
+    locks.releaseAll(of: id(1))
+    let numbers = granted(without: 2)
+    #expect(numbers == [3] && locks.waiters.isEmpty)
+  }
+
+  @Test func aLockKeepsTheGenerationInWhichItWasFirstAcquired() {
+    let other: [UInt8] = [2]
+    _ = locks.acquire(LockRequest.Row(key: key, isHeld: false), .share, for: id(1), generation: 0)
+    _ = locks.acquire(LockRequest.Row(key: key, isHeld: true), .update, for: id(1), generation: 1)
+    _ = locks.acquire(LockRequest.Row(key: other, isHeld: false), .update, for: id(1), generation: 1)
+    locks.release(of: id(1)) { _, generation in generation == 1 }
+    #expect(locks.holders(of: key) == [id(1)] && locks.count == 1)
+  }
+}
+
+@Suite struct WaitGraphTests {
+  /// Returns the transactions that are the youngest in a cycle. A higher number is younger.
+  private func victims(_ edges: [(waiter: UInt64, holder: UInt64)]) -> [UInt64] {
+    let waits = edges.map { TransactionReport.Wait(waiter: Timestamp($0.waiter), holder: Timestamp($0.holder)) }
+    let graph = WaitGraph(waits)
+    return waits.filter { graph.leads(from: $0.holder, backTo: $0.waiter) }.map { $0.waiter.rawValue }
+  }
+
+  @Test func onlyTheYoungestInACycleIsAVictim() {
+    let found = victims([(1, 3), (3, 2), (2, 1)])
+    #expect(found == [3])
+  }
+
+  @Test func waitingForACycleIsNotADeadlock() {
+    let found = victims([(9, 1), (1, 2), (2, 1)])
+    #expect(found == [2])
+  }
+
+  @Test func pathsThatJoinAreNotACycle() {
+    let found = victims([(4, 3), (4, 2), (3, 1), (2, 1)])
+    #expect(found.isEmpty)
+  }
+}

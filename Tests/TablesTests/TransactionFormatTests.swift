@@ -1,0 +1,142 @@
+import FSPrimitives
+import Testing
+
+@testable import FSSchema
+@testable import FSTables
+
+/// The binary forms of the requests, responses and tree entries of transactions.
+@Suite struct TransactionFormatTests {
+  private let id: TransactionID
+  private let a: [UInt8] = [0x20, 0, 0, 0, 0x64, 0x61]
+  private let b: [UInt8] = [0x20, 0, 0, 0, 0x64, 0x62]
+  private let seven = Timestamp(7)
+
+  private enum Golden {
+    static let id = "0000000000000102" + "00000003" + "0a0b0c0d"
+    static let a = "06200000006461"
+    static let b = "06200000006462"
+    static let seven = "0700000000000000"
+    static let zero = "0000000000000000"
+    static let shard = "6400000000000000"
+  }
+
+  init() throws { id = try #require(TransactionID(text: Golden.id.utf8)) }
+
+  /// Checks the bytes, that they decode to the value, and that no prefix of them decodes.
+  private func check<Value: Equatable>(
+    _ value: Value, _ encoded: [UInt8], _ golden: [String], _ read: (inout ByteReader) throws(DecodeError) -> Value
+  ) throws {
+    #expect(hex(encoded) == golden.joined())
+    let decoded = try decode(encoded, read)
+    #expect(decoded == value)
+    for end in encoded.indices {
+      let truncated = try? decode(Array(encoded[..<end]), read)
+      #expect(truncated == nil, "\(value), \(end) bytes")
+    }
+  }
+
+  @Test func shardRequestsHaveTheirGoldenBytes() throws {
+    let write = RowWrite(key: a, version: seven, row: [0xAA], generation: 4)
+    let writeBytes = [Golden.a, Golden.seven, "0101aa", "04000000", "00"].joined()
+    let row = RowCheck(key: b, version: nil, isLocked: true)
+    let rowBytes = [Golden.b, Golden.zero, "01"].joined()
+    let lock = LockRequest(
+      rows: [LockRequest.Row(key: a, isHeld: true)], mode: .update, generation: 4, since: seven, returnsRows: false)
+    func expect(_ action: ShardRequest.Action, _ golden: String...) throws {
+      let request = ShardRequest(id, action, discarded: [1..<2])
+      var writer = ByteWriter()
+      request.encode(into: &writer)
+      try check(request, writer.bytes, [Golden.id, "010100000002000000", "c801"] + golden) {
+        (reader) throws(DecodeError) in try ShardRequest(from: &reader)
+      }
+    }
+    try expect(.get([a, b], at: seven), "01", "02", Golden.a, Golden.b, Golden.seven)
+    let descending = KeyRange(lower: a, upper: b, isDescending: true)
+    try expect(.scan(descending, limit: 5, at: seven), "02", Golden.a, Golden.b, "01", "05", Golden.seven)
+    try expect(.lock(lock), "03", "01", Golden.a, "01", "02", "04000000", Golden.seven, "00")
+    try expect(.check([row], since: nil, through: seven), "04", "01", rowBytes, Golden.zero, Golden.seven)
+    try expect(
+      .checkRange(KeyRange(lower: a, upper: b), since: Timestamp(100), through: seven), "05", Golden.a, Golden.b, "00",
+      "6400000000000000", Golden.seven)
+    try expect(.checkActive(a), "06", Golden.a)
+    try expect(
+      .write(WriteRequest(key: a, rows: [write], anchor: b, prepares: true)), "07", Golden.a, "01", writeBytes,
+      Golden.b, "01")
+    try expect(.commit([write], [row]), "08", "01", writeBytes, "01", rowBytes)
+    try expect(
+      .decide(.init(anchor: a, timestamp: seven, participants: [b], result: nil)), "09", Golden.a, Golden.seven, "01",
+      Golden.b, "00")
+    try expect(.abort(a), "0a", Golden.a)
+    try expect(.resolve(a, committedAt: seven), "0b", Golden.a, Golden.seven)
+    try expect(.forget(a), "0c", Golden.a)
+  }
+
+  @Test func shardResponsesHaveTheirGoldenBytes() throws {
+    func expect(_ response: ShardResponse, _ golden: String...) throws {
+      var writer = ByteWriter()
+      response.encode(into: &writer)
+      try check(response, writer.bytes, golden) { (reader) throws(DecodeError) in try ShardResponse(from: &reader) }
+    }
+    let state = RowState(version: seven, storedBytes: 11, row: [0xAA], isOwn: true)
+    try expect(.rows([state], ShardID(100)), "01", "01", Golden.seven, "0b", "0101aa", "01", Golden.shard)
+    try expect(
+      .page([KeyedRow(key: a, row: [0xAA])], covered: KeyRange(lower: a, upper: b)), "02", "01", Golden.a, "01aa",
+      Golden.a, Golden.b, "00")
+    try expect(.checked(2), "03", "02")
+    try expect(.written(2, ShardID(100), at: seven), "04", "02", Golden.shard, Golden.seven)
+    try expect(.status(.committed(seven, isResolving: false), spanEnd: []), "05", "00", "01", Golden.seven)
+    try expect(.status(.committed(seven, isResolving: true), spanEnd: [0x6D]), "05", "016d", "02", Golden.seven)
+    try expect(.status(.aborted, spanEnd: []), "05", "00", "03")
+    try expect(.status(.forgotten, spanEnd: []), "05", "00", "04")
+    try expect(.notExecuted(.row(.rowNotFound)), "06", "010106")
+    try expect(.done, "07")
+    let conflict = Conflict(.deadlock, key: a, other: id, committedAt: seven)
+    try expect(.conflict(conflict), "08", Golden.a, "04", "01", Golden.id, Golden.seven)
+    try expect(.spansShards, "09")
+    try expect(.tableDropped, "0a")
+    try expect(.shardLost, "0b")
+    try expect(.wrongShard, "0c")
+    try expect(.blocked(by: id, key: a), "0d", Golden.a, Golden.id)
+  }
+
+  @Test func transactionCommandsAndRepliesHaveTheirGoldenBytes() throws {
+    var writer = CommandWriter()
+    writer.transaction(ShardRequest(id, .abort(a)))
+    #expect(hex(writer.bytes) == "0117\(Golden.id)00c8010a\(Golden.a)")
+    writer.expireRecords(retention: 256, oldestActive: seven)
+    #expect(hex(writer.bytes) == "011800010000\(Golden.seven)e803")
+    func expect(_ reply: CommandResult, _ golden: String...) throws {
+      try check(reply, reply.encoded(), golden) { (reader) throws(DecodeError) in try CommandResult(from: &reader) }
+    }
+    try expect(.row(.locked(by: seven)), "0101", "0f", Golden.seven)
+    try expect(.transaction(id, .done), "0126", Golden.id, "07")
+    try expect(.transactionsPending, "0127")
+    try expect(.recordsExpired(isFinished: true), "0128")
+    try expect(.recordsExpired(isFinished: false), "0129")
+    try expect(.unknownCommand, "012a")
+  }
+
+  @Test func transactionEntriesHaveTheirGoldenBytes() throws {
+    let shard = try TransactionShard(version: 0x1FF)
+    func entries() -> [String] { shard.entries.map { "\(hex($0.key)) \(hex($0.value))" } }
+    let (row, begin, prepared) = ("00000064610001", "0000000000000102", "0102000000000000")
+    let (key, sized) = (shard.key("a"), "0820\(row)")
+    try shard.prepare(id, [RowWrite(key: key, version: nil, row: nil, generation: 4)], anchor: key)
+    let participant = [Golden.id, sized, sized, sized, "0100000000000000", prepared, "00", Golden.zero, "00", "00"]
+    let expected: [String] = [
+      "34\(row)\(begin)00000004 00", "35\(begin)0000000420\(row) ", "36\(begin) \(participant.joined())",
+    ]
+    #expect(entries() == expected)
+    _ = try shard.decide(id, anchor: key, at: Timestamp(0x201))
+    #expect(entries() == ["2c\(Golden.id) \(prepared)\(Golden.zero)"])
+  }
+
+  @Test func anUnknownFormatOrKindIsNotTakenForAMalformedCommand() {
+    var shard = Shard()
+    let replies: [CommandResult] = [
+      shard.apply([1, 200]), shard.apply([9, 1]), shard.apply([1]), shard.apply([1, 23]),
+    ]
+    #expect(replies == [.unknownCommand, .unknownCommand, .malformed, .malformed])
+    #expect(shard.machine.totals == ShardTotals())
+  }
+}
