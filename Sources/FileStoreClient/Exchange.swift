@@ -38,7 +38,7 @@ final class Exchange {
     self.request = request
     self.completion = completion
     deadline = now + .milliseconds(UInt64(request.timeoutMilliseconds))
-    preferred = request.endpoint
+    preferred = request.endpoint ?? request.coordinator
   }
 
   func finish(_ result: Result<ClientResponse, ClientError>) { completion(result) }

@@ -36,6 +36,10 @@ package struct ClientRequest: Sendable {
   package var retries = true
   /// The index of the endpoint to use; nil for any available node.
   package var endpoint: Int?
+  /// Whether an error with `retry: later` is among those that are retried.
+  var retriesLater = true
+  /// For a request in a transaction: the index of the endpoint for the first attempt. Any other node forwards it there.
+  var coordinator: Int?
   /// The table whose shard leaders the client routes to. If nil, any node receives the request and forwards it.
   package var table: String?
   /// The routing key for a request whose path has none: a batch, a lookup or `…/row?key=`.
@@ -133,6 +137,12 @@ public struct ClientProblem: Equatable, Sendable {
 
   /// Whether the error is specific to this node, so that another node may succeed.
   var isNodeSpecific: Bool { retry == .elsewhere || code == "not-ready" || code == "no-quorum" }
+
+  /// Whether the error proves that a transaction was rolled back. Its `retry: later` applies to the whole transaction.
+  var isRollback: Bool { ["serialization-failure", "deadlock", "transaction-expired"].contains(code) }
+
+  /// Whether a transaction cannot continue after this error, so that repeating the request is useless.
+  var endsTransaction: Bool { isRollback || code == "transaction-not-found" || code == "snapshot-too-old" }
 
   private static func members(_ body: [UInt8]) -> [JSONValue.Member] {
     guard case .object(let members)? = try? JSONValue.parse(body) else { return [] }

@@ -23,7 +23,7 @@ enum RetryDecision: Equatable {
 ///
 /// An error response states whether it can be retried (`retry`). Without a response, a request that was not sent is
 /// always retried elsewhere. A request that was sent is retried only if it is safe to execute twice or carries an
-/// idempotency key.
+/// idempotency key. An error that ends a transaction is never retried, because only a new transaction can succeed.
 struct RetryPolicy {
   /// The number of endpoints that the client knows.
   var endpoints = 1
@@ -53,12 +53,13 @@ struct RetryPolicy {
   private func decide(
     _ response: ClientResponse, of request: ClientRequest, attempt: Int, random: inout SeededRandom
   ) -> RetryDecision {
-    guard let problem = response.problem else { return .deliver }
+    guard let problem = response.problem, !problem.endsTransaction else { return .deliver }
     switch problem.retry {
     case .never: return .deliver
     case .elsewhere:
       return .retry(after: pause(attempt, &random, among: request.endpoint == nil ? endpoints : 1), at: problem.leader)
     case .later:
+      guard request.retriesLater else { return .deliver }
       guard let seconds = response.retryAfterSeconds else {
         return .retry(after: pause(attempt, &random), at: nil)
       }

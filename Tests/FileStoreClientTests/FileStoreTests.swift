@@ -127,24 +127,24 @@ import Testing
       try await eventually {
         try await client.store.send("shards", ClientRequest(.get, "/v1/jobs")).body.starts(with: #"{"jobs":[],"#.utf8)
       }
-      let written = await counters.batchByShard(keys.map { .put($0, CounterRow(count: $0)) })
-      let versions = written.compactMap { try? $0.get() }
-      #expect(versions.count == 4)
-      let half = await counters.batchByShard([.delete(30), .delete(1), .delete(21)])
+      try await counters.batch(keys.map { .put($0, CounterRow(count: $0)) })
+      let error = await failure { try await counters.batch([.delete(30), .delete(1), .delete(21)]) }
+      #expect(error?.problem?.operation == 2)
+
+      let other = try await FileStore(client.store.configuration).table("counters", of: CounterRow.self)
+      try await eventually {
+        let before = client.calls.count
+        let counts = try await other.lookup(keys).map { $0?.count }
+        #expect(counts == [30, 1, 20, 2])
+        return client.calls.count == before + 2
+      }
+      let half = await other.batchByShard([.delete(30), .delete(1), .delete(21)])
       let failed = half.map { result -> Int? in
         guard case .failure(let error) = result else { return nil }
         return error.problem?.operation
       }
       #expect(failed == [2, nil, 2])
       #expect(try await counters.lookup(keys).map { $0?.count } == [30, nil, 20, 2])
-
-      let other = try await FileStore(client.store.configuration).table("counters", of: CounterRow.self)
-      try await eventually {
-        let before = client.calls.count
-        let counts = try await other.lookup(keys).map { $0?.count }
-        #expect(counts == [30, nil, 20, 2])
-        return client.calls.count == before + 2
-      }
     }
   }
 

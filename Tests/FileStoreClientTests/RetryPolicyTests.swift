@@ -47,6 +47,12 @@ import Testing
     #expect(decide(attemptOutcome, left: .seconds(1)) == .deliver)
   }
 
+  @Test(arguments: ["serialization-failure", "deadlock", "transaction-expired", "transaction-busy"])
+  func anErrorThatEndsATransactionIsNotRetried(code: String) {
+    let decision = decide(attemptOutcome(409, #"{"code":"\#(code)","retry":"later"}"#), isSafeToRetry: true)
+    #expect((decision == .deliver) == (code != "transaction-busy"))
+  }
+
   @Test func anUnknownOutcomeIsRetriedOnlyWhenSafe() {
     let attemptOutcome = attemptOutcome(503, #"{"code":"outcome-unknown","retry":"unknown"}"#)
     #expect(decide(attemptOutcome) == .deliver)

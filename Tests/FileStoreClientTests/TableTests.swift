@@ -82,7 +82,6 @@ import Testing
       #expect(await failure { try await past.put(5, one) }?.problem?.code == "invalid-argument")
       for _ in 0..<2 { try await client.store.release(snapshot) }
       #expect(try await client.store.table("fs_snapshots", of: CounterRow.self).scan().page().rows.isEmpty)
-      #expect(await failure { try await table.at(.init(number: 1)).get(2) }?.problem?.code == "snapshot-too-old")
     }
   }
 

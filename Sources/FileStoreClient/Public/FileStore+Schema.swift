@@ -12,8 +12,7 @@ extension FileStore {
     public var primaryKey: [String]
     /// The number of replicas of each shard, from 1 to 9.
     public var replicas: Int
-    /// Whether the cluster splits and merges the table's shards by size and load. If so, any multi-row batch may fail
-    /// with `cross-shard`.
+    /// Whether the cluster splits and merges the table's shards by size and load.
     public var autoSplit: Bool
     /// The number of shards, from 1 to 256, over which rows are spread by a hash of the first key column. If nil, rows
     /// are stored in key order.

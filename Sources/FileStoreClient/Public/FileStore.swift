@@ -11,7 +11,7 @@
 ///
 /// **Invariants.** Reads are linearizable. A row write takes effect at most once, however often it is sent. A call that
 /// throws has had no effect and never will, unless the error is ``FileStoreError/outcomeUnknown(_:)``. Cancelling a
-/// task ends its call immediately.
+/// task ends its call immediately, except that a transaction waits for its commit or rollback.
 ///
 /// **Limitations.** The client does not support follower reads or administration. A new token requires a new client.
 public final class FileStore: Sendable {
@@ -50,7 +50,7 @@ public final class FileStore: Sendable {
     var sent = request
     sent.timeoutMilliseconds = (timeout ?? configuration.timeout).clampedMilliseconds
     sent.attemptMilliseconds = configuration.attemptTimeout.clampedMilliseconds
-    if !configuration.routesToLeaders { sent.table = nil }
+    if !configuration.routesToLeaders || request.coordinator != nil { sent.table = nil }
     let begun = ContinuousClock.now
     let outcome = await thread.perform(sent)
     let result = outcome.result.flatMap { FileStoreError($0, to: request).map(Result.failure) ?? .success($0) }

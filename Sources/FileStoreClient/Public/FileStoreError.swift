@@ -5,10 +5,13 @@ public enum FileStoreError: Error, Equatable, Sendable, CustomStringConvertible 
   /// The request is invalid, and a retry would fail too. Docs/API.md, section 4, lists the values of the problem's
   /// `code`.
   case rejected(ClientProblem)
+  /// The cluster has rolled back a transaction, for example with `serialization-failure` or `deadlock`. A new
+  /// transaction may succeed.
+  case aborted(ClientProblem)
   /// No node served the request before the timeout. It is safe to retry.
   case unavailable(String)
-  /// A write was sent, but a timeout, cancellation or `close` occurred before the result arrived. The write may have
-  /// been executed, or may still be.
+  /// A write or a commit was sent, but a timeout, cancellation or `close` occurred before the result arrived. It may
+  /// have been executed, or may still be.
   case outcomeUnknown(String)
   case cancelled
   case closed
@@ -23,14 +26,15 @@ public enum FileStoreError: Error, Equatable, Sendable, CustomStringConvertible 
   /// The error that the cluster reported, if it rejected the request.
   public var problem: ClientProblem? {
     switch self {
-    case .conditionFailed(let problem), .rejected(let problem): problem
+    case .conditionFailed(let problem), .rejected(let problem), .aborted(let problem): problem
     default: nil
     }
   }
 
   public var description: String {
     switch self {
-    case .conditionFailed(let problem), .rejected(let problem): "\(problem.code): \(problem.detail)"
+    case .conditionFailed(let problem), .rejected(let problem), .aborted(let problem):
+      "\(problem.code): \(problem.detail)"
     case .unavailable(let reason): "not served in time: \(reason)"
     case .outcomeUnknown(let reason): "the write may or may not have been executed: \(reason)"
     case .cancelled: "the task was cancelled"
@@ -56,7 +60,9 @@ extension FileStoreError {
     // An outcome that the shard determined under the idempotency key applies to all attempts. Other errors, such as an
     // expired token, say nothing about earlier attempts.
     let isDecided = response.isReplayed || problem.code == "condition-failed" || problem.code == "row-not-found"
-    if !request.isRead, problem.retry == .unknown || (response.mayHaveExecutedBefore && !isDecided) {
+    if problem.isRollback {
+      self = .aborted(problem)
+    } else if !request.isRead, problem.retry == .unknown || (response.mayHaveExecutedBefore && !isDecided) {
       self = .outcomeUnknown(text)
     } else if problem.retry != .never {
       self = .unavailable(text)

@@ -1,4 +1,4 @@
-// Atomic batches of writes to one shard.
+// Atomic batches of writes.
 
 extension FileStore.Table {
   /// One operation of a batch. Patching or deleting a missing row fails the batch.
@@ -17,8 +17,8 @@ extension FileStore.Table {
   }
 
   /// Applies up to 10 000 operations atomically. Each operation sees the effects of the earlier ones. On failure, the
-  /// problem's `operation` identifies the cause. A batch that spans shards fails with `cross-shard`; see
-  /// `batchByShard`.
+  /// problem's `operation` identifies the cause. A batch that spans shards needs a two-phase commit, which
+  /// `batchByShard` avoids.
   ///
   /// - Returns: The row's version for each operation that reports one, which includes every put and patch.
   @discardableResult

@@ -25,7 +25,8 @@ extension FileStore.Table {
 
   /// A sequence of rows that fetches each page on demand, so a slow reader holds one page and no server resources. Each
   /// page is a separate call with its own timeout and retries, so a scan survives node failures and leader changes. No
-  /// key is returned twice. Pages are read at different timestamps unless the table is `at` a snapshot.
+  /// key is returned twice. Pages are read at different timestamps unless the table is `at` a snapshot, or in a
+  /// transaction above read committed.
   public struct Scan: AsyncSequence, Sendable {
     let table: FileStore.Table<Row>
     let path: String

@@ -1,7 +1,7 @@
 import Foundation
 
 // Multi-row calls, which are sent to all relevant shard leaders in parallel. The cached shard map only saves network
-// hops: a node that receives another shard's keys fetches those rows for a read, and rejects a write.
+// hops: a node that receives another shard's keys fetches those rows for a read, and runs a transaction for a write.
 
 extension FileStore.Table {
   /// Returns up to 10 000 rows in the order of `keys`, with nil for each missing row. Rows from the same shard are read
@@ -18,19 +18,16 @@ extension FileStore.Table {
     return rows
   }
 
-  /// Applies operations to rows in any shards, for bulk loading and cleanup. Each shard's operations form one ordered,
-  /// atomic `batch` that succeeds or fails **independently of the other shards**.
+  /// Applies operations to rows in any shards, for bulk loading and cleanup. The operations are grouped by the client's
+  /// cached shard map. Each group is one ordered, atomic `batch` that succeeds or fails **independently of the others**.
   ///
-  /// - Returns: For each operation, the row's version as in `batch`, or the error of its shard's batch. A problem's
-  ///   `operation` is an index into `operations`.
+  /// - Returns: For each operation, the row's version as in `batch`, or the error of its group. A problem's `operation`
+  ///   is an index into `operations`.
   public func batchByShard(_ operations: [Operation]) async -> [Result<FileStore.Version?, FileStoreError>] {
-    await batchByShard(
-      operations, Array(operations.indices), by: await store.ranges(of: name), triesLeft: Self.regroupingsMax)
+    await batchByShard(operations, Array(operations.indices), by: await store.ranges(of: name), mayRegroup: true)
   }
 
-  private static var regroupingsMax: Int { 4 }
-
-  private func batchByShard(_ all: [Operation], _ chosen: [Int], by ranges: KeyRanges, triesLeft: Int) async
+  private func batchByShard(_ all: [Operation], _ chosen: [Int], by ranges: KeyRanges, mayRegroup: Bool) async
     -> [Result<FileStore.Version?, FileStoreError>]
   {
     await inParallel(ranges.parts(of: chosen.map { all[$0].key.fileStoreKey }), count: chosen.count) { part in
@@ -38,17 +35,11 @@ extension FileStore.Table {
       let outcomes = await results(of: positions) { () async throws(FileStoreError) in
         try await batch(positions.map { all[$0] })
       }
-      guard triesLeft > 0, case .failure(let error)? = outcomes.first else { return outcomes }
-      if triesLeft == Self.regroupingsMax {
-        // A client without a shard map has sent everything as one batch.
-        guard ["cross-shard", "too-large"].contains(error.problem?.code) else { return outcomes }
-      } else {
-        // A shard applies a split shortly before the map shows it.
-        guard error.problem?.code == "cross-shard" else { return outcomes }
-        try? await Task.sleep(for: .milliseconds(250))
-      }
-      guard let newer = try? await fetchRanges() else { return outcomes }
-      return await batchByShard(all, positions, by: newer, triesLeft: triesLeft - 1)
+      // A client without a shard map has sent everything as one batch.
+      guard mayRegroup, case .failure(let error)? = outcomes.first, error.problem?.code == "too-large",
+        let newer = try? await fetchRanges()
+      else { return outcomes }
+      return await batchByShard(all, positions, by: newer, mayRegroup: false)
     }
   }
 
@@ -72,7 +63,7 @@ extension FileStore.Table {
 
   private struct Found: Decodable { var rows: [Row?] }
 
-  private func lookup(part keys: [FileStore.Key], _ columns: [String]?) async throws(FileStoreError) -> [Row?] {
+  func lookup(part keys: [FileStore.Key], _ columns: [String]?) async throws(FileStoreError) -> [Row?] {
     let body = try RowCoding.encode(Lookup(table: name, keys: keys.map(\.inBody), columns: columns))
     var request = ClientRequest(.post, "/v1/lookup", body: body, isSafeToRetry: true)
     request.firstKey = keys.first

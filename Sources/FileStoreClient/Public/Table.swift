@@ -26,12 +26,17 @@ extension FileStore {
   public struct Table<Row: Codable & Sendable>: Sendable {
     let store: FileStore
     public let name: String
-    let timeout: Duration
+    var timeout: Duration
     var snapshot: Snapshot?
+    /// The transaction that the calls take part in, and the lock that its reads take.
+    var session: TransactionSession?
+    var lock: LockMode?
 
     /// Returns a copy of this handle that overrides the configured timeout for each call.
     public func withTimeout(_ timeout: Duration) -> Table {
-      Table(store: store, name: name, timeout: timeout, snapshot: snapshot)
+      var table = self
+      table.timeout = timeout
+      return table
     }
   }
 }
@@ -41,18 +46,9 @@ extension FileStore.Table {
   public func get(
     _ key: some FileStoreKey, columns: [String]? = nil
   ) async throws(FileStoreError) -> (row: Row, version: FileStore.Version)? {
-    var request = rowRequest(.get, key)
-    if let columns {
-      request.path += (request.path.utf8.contains(UInt8(ascii: "?")) ? "&" : "?") + "columns=" + Self.list(columns)
-    }
-    do throws(FileStoreError) {
-      let response = try await send("get", request)
-      guard let etag = response.etag else { throw .coding("the response has no etag") }
-      return (try RowCoding.decode(Row.self, response.body), FileStore.Version(etag: etag))
-    } catch {
-      guard error.problem?.code == "row-not-found" else { throw error }
-      return nil
-    }
+    guard let found = try await find(key, columns: columns) else { return nil }
+    guard let version = found.version else { throw .coding("the response has no etag") }
+    return (found.row, version)
   }
 
   /// Creates or replaces a row. An omitted column gets its default, or null. Swift omits nil properties when encoding,
@@ -61,8 +57,7 @@ extension FileStore.Table {
   public func put(
     _ key: some FileStoreKey, _ row: Row, if condition: FileStore.Condition? = nil
   ) async throws(FileStoreError) -> FileStore.Version {
-    let request = rowRequest(.put, key, body: try RowCoding.encode(row))
-    return try await send("put", request, if: condition).writtenVersion()
+    try await sendPut(key, row, if: condition).writtenVersion()
   }
 
   /// Updates some columns of a row. Fails with `row-not-found` if the row does not exist.
@@ -70,8 +65,7 @@ extension FileStore.Table {
   public func patch(
     _ key: some FileStoreKey, _ changes: FileStore.Changes, if condition: FileStore.Condition? = nil
   ) async throws(FileStoreError) -> FileStore.Version {
-    let request = rowRequest(.patch, key, body: try RowCoding.encode(changes.mapValues(AnyValue.init)))
-    return try await send("patch", request, if: condition).writtenVersion()
+    try await sendPatch(key, changes, if: condition).writtenVersion()
   }
 
   /// Deletes a row. Returns false if it did not exist.
@@ -87,6 +81,37 @@ extension FileStore.Table {
   }
 
   // MARK: requests
+
+  /// Like `get`, but also returns a row without a version, which a transaction's own write is.
+  func find(
+    _ key: some FileStoreKey, columns: [String]?
+  ) async throws(FileStoreError) -> (row: Row, version: FileStore.Version?)? {
+    var request = rowRequest(.get, key)
+    if let columns {
+      request.path += (request.path.utf8.contains(UInt8(ascii: "?")) ? "&" : "?") + "columns=" + Self.list(columns)
+    }
+    do throws(FileStoreError) {
+      let response = try await send("get", request)
+      return (try RowCoding.decode(Row.self, response.body), response.etag.map(FileStore.Version.init))
+    } catch {
+      guard error.problem?.code == "row-not-found" else { throw error }
+      return nil
+    }
+  }
+
+  func sendPut(
+    _ key: some FileStoreKey, _ row: Row, if condition: FileStore.Condition?
+  ) async throws(FileStoreError) -> ClientResponse {
+    let request = rowRequest(.put, key, body: try RowCoding.encode(row))
+    return try await send("put", request, if: condition)
+  }
+
+  func sendPatch(
+    _ key: some FileStoreKey, _ changes: FileStore.Changes, if condition: FileStore.Condition?
+  ) async throws(FileStoreError) -> ClientResponse {
+    let request = rowRequest(.patch, key, body: try RowCoding.encode(changes.mapValues(AnyValue.init)))
+    return try await send("patch", request, if: condition)
+  }
 
   var rowsPath: String { "/v1/tables/\(name.percentEncoded)/rows" }
   static func list(_ columns: [String]) -> String { columns.map(\.percentEncoded).joined(separator: ",") }
@@ -105,7 +130,7 @@ extension FileStore.Table {
   ) async throws(FileStoreError) -> ClientResponse {
     var request = request
     request.table = name
-    request.usesIdempotencyKey = !request.isRead
+    request.usesIdempotencyKey = !request.isRead && session == nil
     switch condition {
     case .absent: request.headers = [Header("if-none-match", "*")]
     case .version(let version):
@@ -116,6 +141,8 @@ extension FileStore.Table {
     case nil: break
     }
     if let snapshot { request.headers.append(Header("fs-read", "snapshot=\(snapshot.number)")) }
+    if let lock { request.headers.append(Header("fs-lock", lock.rawValue)) }
+    if let session { return try await session.execute(operation, request, timeout: timeout) }
     return try await store.send(operation, request, timeout: timeout)
   }
 }

@@ -1,0 +1,78 @@
+// The row calls of a transaction.
+
+extension FileStore {
+  /// A table within a transaction. Its calls work like those of ``FileStore/Table``, with these differences:
+  ///
+  /// - Reads see the transaction's own writes, and can lock their rows. Writes always lock theirs.
+  /// - A call waits for another transaction's lock until its timeout.
+  /// - A written row has no version before the commit.
+  /// - No call throws `outcomeUnknown`. If the response to a write is lost, the whole transaction is rolled back.
+  public struct TransactionTable<Row: Codable & Sendable>: Sendable {
+    let base: FileStore.Table<Row>
+
+    public var name: String { base.name }
+
+    /// Returns a copy of this handle that overrides the configured timeout for each call.
+    public func withTimeout(_ timeout: Duration) -> Self { Self(base: base.withTimeout(timeout)) }
+  }
+}
+
+extension FileStore.TransactionTable {
+  /// Returns a row, or nil if it does not exist. The version is nil if this transaction has written the row. `lock` also
+  /// locks the key of a missing row.
+  public func get(
+    _ key: some FileStoreKey, columns: [String]? = nil, lock: FileStore.LockMode? = nil
+  ) async throws(FileStoreError) -> (row: Row, version: FileStore.Version?)? {
+    try await locking(lock).find(key, columns: columns)
+  }
+
+  /// Returns up to 10 000 rows in the order of `keys`, with nil for each missing row.
+  public func lookup(
+    _ keys: [some FileStoreKey], columns: [String]? = nil, lock: FileStore.LockMode? = nil
+  ) async throws(FileStoreError) -> [Row?] {
+    guard !keys.isEmpty else { return [] }
+    return try await locking(lock).lookup(part: keys.map(\.fileStoreKey), columns)
+  }
+
+  /// Scans rows as `Table.scan` does. `lock` locks the rows of each page that is fetched, but not the gaps between them.
+  public func scan(
+    from start: (any FileStoreKey)? = nil, before end: (any FileStoreKey)? = nil, prefix: (any FileStoreKey)? = nil,
+    descending: Bool = false, columns: [String]? = nil, pageRows: Int = 1000, lock: FileStore.LockMode? = nil
+  ) -> FileStore.Table<Row>.Scan {
+    locking(lock).scan(
+      from: start, before: end, prefix: prefix, descending: descending, columns: columns, pageRows: pageRows)
+  }
+
+  /// Creates or replaces a row.
+  public func put(
+    _ key: some FileStoreKey, _ row: Row, if condition: FileStore.Condition? = nil
+  ) async throws(FileStoreError) {
+    _ = try await base.sendPut(key, row, if: condition)
+  }
+
+  /// Updates some columns of a row. Fails with `row-not-found` if the row does not exist.
+  public func patch(
+    _ key: some FileStoreKey, _ changes: FileStore.Changes, if condition: FileStore.Condition? = nil
+  ) async throws(FileStoreError) {
+    _ = try await base.sendPatch(key, changes, if: condition)
+  }
+
+  /// Deletes a row. Returns false if it did not exist.
+  @discardableResult
+  public func delete(
+    _ key: some FileStoreKey, if condition: FileStore.Condition? = nil
+  ) async throws(FileStoreError) -> Bool {
+    try await base.delete(key, if: condition)
+  }
+
+  /// Applies up to 10 000 operations with one request. If one fails, none is applied, and the transaction can continue.
+  public func batch(_ operations: [FileStore.Table<Row>.Operation]) async throws(FileStoreError) {
+    try await base.batch(operations)
+  }
+
+  private func locking(_ mode: FileStore.LockMode?) -> FileStore.Table<Row> {
+    var table = base
+    table.lock = mode
+    return table
+  }
+}
