@@ -68,6 +68,7 @@ import Testing
       "import t - --format csv", "export t - --format csv", "snapshots", "snapshots pin --for 2h",
       "snapshots release 7", "leader", "leader 1 --to n2", "join --name n4 --prepare",
       "remove n3 --directory d --timeout 1h", "replace n3 --with n4 --address a:1 --json", "members --cancel",
+      "transactions --json",
     ]
     for line in lines {
       #expect(throws: Never.self, "\(line)") { try Fscluster.parseAsRoot(line.split(separator: " ").map(String.init)) }
