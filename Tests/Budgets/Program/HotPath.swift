@@ -42,6 +42,9 @@ struct PathEntry {
       PathEntry(name: "put-1", unit: "command", warmUp: 200, operations: 1000) { PutPath(atOnce: 1) },
       PathEntry(name: "put-64", unit: "command", warmUp: 20, operations: 40) { PutPath(atOnce: 64) },
       PathEntry(name: "put-tables", unit: "command", warmUp: 20, operations: 40) { PutPath(atOnce: 64, tables: 64) },
+      PathEntry(name: "put-history", unit: "command", warmUp: 20, operations: 40) {
+        PutPath(atOnce: 64, retainsHistory: true)
+      },
       PathEntry(name: "follower-1", unit: "command", warmUp: 200, operations: 1000) { FollowerPath(atOnce: 1) },
       PathEntry(name: "follower-64", unit: "command", warmUp: 20, operations: 40) { FollowerPath(atOnce: 64) },
       PathEntry(name: "follower-tables", unit: "command", warmUp: 20, operations: 40) {

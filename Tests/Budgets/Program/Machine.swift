@@ -14,14 +14,15 @@ final class Machine {
   /// The time until which the node's event loop would sleep.
   private(set) var sleepsUntil = Instant.zero
 
-  init(_ identity: StoreIdentity, _ initialVoters: Configuration, _ now: Instant) {
+  init(_ identity: StoreIdentity, _ initialVoters: Configuration, _ now: Instant, retention: Nanoseconds) {
     id = identity.node
     let pages = formatLane(identity: identity, initialVoters: initialVoters)
     self.pages = pages
-    let settings = NodeSettings(
+    var settings = NodeSettings(
       clusterName: "budgets", clusterID: Trio.clusterID, node: identity.node,
       addresses: initialVoters.voters.map { (node: $0.node, address: "\($0.node):7100") }, version: "0",
       seed: UInt64(identity.node.rawValue))
+    settings.historyRetention = retention
     node = mustSucceed("a fresh lane opens") { () throws(OpenError) in
       try Node.open(
         settings, identity: identity, start: NumberedStart(Boots.Boot(number: 1, nonce: 1)), files: FreshFiles(pages),

@@ -9,7 +9,11 @@ final class PutPath: HotPath {
   private let trio: Trio
   private var number = 0
 
-  init(atOnce: Int, tables: Int = 1) { (units, trio) = (atOnce, Trio(tables: tables)) }
+  /// With `retainsHistory`, each replaced version is retained. Its garbage collection is not measured.
+  init(atOnce: Int, tables: Int = 1, retainsHistory: Bool = false) {
+    units = atOnce
+    trio = Trio(tables: tables, retention: retainsHistory ? .seconds(3600) : .zero)
+  }
 
   func operate(_ count: Meter) {
     let leader = trio.leader

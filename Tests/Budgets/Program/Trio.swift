@@ -18,17 +18,19 @@ final class Trio {
   let tables: Int
 
   /// - Parameter tables: The number of tables. All but the first have one row.
-  init(tables: Int = 1) {
+  /// - Parameter retention: How long replaced versions are retained.
+  init(tables: Int = 1, retention: Nanoseconds = .zero) {
     self.tables = tables
     let identities = (1...UInt32(3)).map { Trio.identity($0) }
     let initialVoters = Configuration(voters: identities.map { Member(node: $0.node, incarnation: $0.incarnation) })
-    for identity in identities { machines.append(Machine(identity, initialVoters, now)) }
+    for identity in identities { machines.append(Machine(identity, initialVoters, now, retention: retention)) }
     settle()
     for machine in machines {
       for other in machines where other !== machine { machine.turn([.linkOpened(other.id)], nextTime()) }
     }
     elect()
-    fill()
+    // A batch that retains versions reserves more pages, and would have to wait for a checkpoint.
+    fill(batchRows: retention == .zero ? 500 : 250)
   }
 
   private static func identity(_ node: UInt32) -> StoreIdentity {
@@ -85,7 +87,7 @@ final class Trio {
     fatalError("no leader was elected in ten seconds")
   }
 
-  private func fill() {
+  private func fill(batchRows: Int) {
     write(.createTable(body: Items.createTable(Items.table(0))), 201)
     for number in 1..<tables {
       write(.createTable(body: Items.createTable(Items.table(number))), 201)
@@ -93,8 +95,8 @@ final class Trio {
     }
     // Write past the small initial log segment, so that no path includes a segment switch.
     repeat {
-      for from in stride(from: 0, to: Items.count, by: 500) {
-        write(.batch(body: Items.batch(from: from, count: 500)), 200)
+      for from in stride(from: 0, to: Items.count, by: batchRows) {
+        write(.batch(body: Items.batch(from: from, count: batchRows)), 200)
       }
     } while machines.contains { $0.node.journalStatistics.bytesWritten < 2 << 20 }
   }
