@@ -31,6 +31,14 @@ final class Shard {
     do { store = try file.open() } catch { fatalError("cannot open the image: \(error)") }
   }
 
+  /// Returns an empty user shard of the table `pairs` that retains history. Only such a shard accepts the writes of
+  /// transactions.
+  static func ofUserTable() -> Shard {
+    let shard = Shard(empty: formatted())
+    shard.machine = ShardMachine(image.pairs, shard: Shard.id, totals: ShardTotals(retainsHistory: true))
+    return shard
+  }
+
   func table(_ name: [UInt8]) -> Table? { name.withBytes { machine.catalog.table(named: $0) } }
 
   /// Applies one command. Returns nil if the store is out of space.
@@ -83,11 +91,12 @@ extension Shard {
       try file.reading(store) { () throws(PageMissing) in
         totals = try countedTotals()
         let other = ShardMachine(shard: Shard.id)
-        try other.restore(store)
+        if machine.catalog.isSystemCatalog { try other.restore(store) }
         return other.catalog
       }
     }
     require(totals == machine.totals, "the totals match the tree")
+    guard machine.catalog.isSystemCatalog else { return }
     require(
       catalog.allTables.map(\Table.description) == machine.catalog.allTables.map(\Table.description)
         && catalog.placements == machine.catalog.placements && catalog.revoked == machine.catalog.revoked
@@ -105,6 +114,7 @@ extension Shard {
       let (key, value) = try cursor.row()
       if key[0] == StateKey.rowKind { totals.rows += 1 }
       if IdempotencyRecord.isEntry(key, value) { totals.idempotency.bytes += UInt64(key.count + value.count) }
+      if TransactionKey.isEntry(key, value) { totals.transactions.count(key: key, valueBytes: value.count) }
       totals.stateHash &+= entryHash(key: key, value: value)
       isOn = try cursor.next()
     }
@@ -119,6 +129,7 @@ extension Shard {
     var file: PageFile
     var totals: ShardTotals
     var version: UInt64
+    var pairs: Table?
   }
 
   /// Tables with every column type and every key type, and a simple table with rows for scans.
@@ -135,15 +146,19 @@ extension Shard {
     #"{"name":"pairs","columns":[{"name":"k","type":"text"},{"name":"v","type":"int64"}],"primary_key":["k"]}"#,
   ]
 
-  private static let image: Image = {
+  private static func formatted() -> PageFile {
     let initialVoters = Configuration(voters: [Member(node: NodeID(1), incarnation: PageFile.identity.incarnation)])
-    let shard = Shard(empty: PageFile(formatLane(identity: PageFile.identity, initialVoters: initialVoters)))
+    return PageFile(formatLane(identity: PageFile.identity, initialVoters: initialVoters))
+  }
+
+  private static let image: Image = {
+    let shard = Shard(empty: Shard.formatted())
     do {
       try shard.fill()
     } catch { fatalError("cannot create the image's tables: \(error)") }
     var file = shard.file
     file.checkpoint(shard.store)
-    return Image(file: file, totals: shard.machine.totals, version: shard.version)
+    return Image(file: file, totals: shard.machine.totals, version: shard.version, pairs: shard.table(utf8("pairs")))
   }()
 
   private func fill() throws(Rejection) {

@@ -31,11 +31,12 @@ extension FuzzTarget {
   }
 
   /// Commands in their log encoding, each with a two-byte length prefix. A follower applies these without validation.
+  /// The first byte selects the system shard or a user shard.
   static let command = FuzzTarget(
     "command", memory: MemoryBound(base: 4 << 20, perInputByte: 1024), seeds: { commandSeeds() }
   ) { input in
-    let shard = Shard()
     var input = input
+    let shard = input.byte() % 2 == 0 ? Shard() : Shard.ofUserTable()
     for _ in 0..<64 where !input.isAtEnd {
       let command = input.take(Int(input.number(UInt16.self)))
       _ = command.withBytes { shard.machine.missingPages(for: $0, store: shard.store) }
@@ -92,7 +93,39 @@ extension FuzzTarget {
       writer.removeTable(table.id)
       commands += [drop, framed(drop) + framed(writer.bytes)]
     }
-    return commands.map { framed($0) } + staged
+    let inputs: [[UInt8]] = commands.map { framed($0) } + staged + transactionSeeds(shard.machine.catalog)
+    return inputs.map { [0] + $0 } + inputs.map { [1] + $0 }
+  }
+
+  /// A commit in one shard, a two-phase commit and an abort, each followed by garbage collection.
+  private static func transactionSeeds(_ catalog: Catalog) -> [[UInt8]] {
+    var writer = CommandWriter()
+    do throws(Rejection) {
+      try utf8(batchTexts[0]).withBytes { raw throws(Rejection) in try writer.batch(json: raw, catalog: catalog) }
+    } catch { fatalError("a seed was rejected: \(error)") }
+    let (put, key, row) = (writer.bytes, writer.rowOperations()[0].key, writer.rowOperations()[0].body)
+    let id = TransactionID(begin: Timestamp(1), coordinator: NodeID(1), user: "ada")
+    let write = RowWrite(key: key, version: Timestamp(1), row: row, generation: 0)
+    let prepare = ShardRequest.Action.write(WriteRequest(key: key, rows: [write], anchor: key, prepares: true))
+    let decide = ShardRequest.Action.decide(
+      .init(anchor: key, timestamp: Timestamp(2), participants: [StateKey.systemShardKey], result: nil))
+    let flows: [[ShardRequest.Action]] = [
+      [.commit([write], [])], [prepare, decide, .resolve(key, committedAt: Timestamp(2)), .forget(key)],
+      [prepare, .abort(key), .abort(StateKey.systemShardKey)],
+    ]
+    var seeds: [[UInt8]] = []
+    for flow in flows {
+      var seed = framed(put)
+      for action in flow {
+        writer.transaction(ShardRequest(id, action))
+        seed += framed(writer.bytes)
+      }
+      writer.advance(elapsed: 5, retention: 1)
+      seed += framed(writer.bytes) + framed(writer.bytes)
+      writer.expireRecords(retention: 1, oldestActive: nil)
+      seeds.append(seed + framed(writer.bytes))
+    }
+    return seeds
   }
 
   private static func framedCommands(of batch: StagedBatch) -> [UInt8] {

@@ -30,7 +30,8 @@ private func checkTranslated(_ request: JSONRequest) {
   request.withHead(metadata: RequestHead(), milliseconds: 1) { head in
     require(head.body.isEmpty || head.body.count == 2 || !JSONPart(head.body).members.isEmpty, "a body is an object")
     if case .rejected(_, let allow) = Router.route(head) { require(allow == nil, "a message cannot change the route") }
-    guard head.method == .put else { return }
+    // The PUT of a savepoint has no body.
+    guard head.method == .put, !head.body.isEmpty else { return }
     // Invalid decimals and UUIDs cannot be converted to a message.
     guard let row = try? callTypes.message(row: JSONPart(head.body)) else { return }
     let again = row.bytes.withUnsafeBytes { try? callTypes.json(row: ProtoMessage($0)) }

@@ -33,8 +33,8 @@ extension FuzzTarget {
     }
   }
 
-  /// One message of each kind.
-  static let peerMessages: [PeerMessage] =
+  /// One message of each kind. Computed, because LeakSanitizer does not follow the tagged pointers of a stored enum.
+  static var peerMessages: [PeerMessage] {
     raftBodies.map { .raft(raftMessage($0)) } + requests + [
       .statusRequest(id: 4), .statusReply(id: 5, status),
       .stateHash(Node.systemShard, StateHash(index: LogIndex(256), hash: 7)), .checkpointing(.seconds(5)), .alive,
@@ -44,7 +44,24 @@ extension FuzzTarget {
         .join(token: "t", .enrol(name: NodeID(4), incarnation: Incarnation(1), address: "h:1", publicKey: "k"))),
       .forward(
         ShardID(100), id: 2, remaining: .seconds(1), .shardAdmin(ShardID(100), .splitOrMerge(.init(.freeze, epoch: 1)))),
-    ] + snapshots.map { .snapshot(Node.systemShard, $0) }
+    ] + otherMessages
+  }
+
+  private static var otherMessages: [PeerMessage] {
+    let id = TransactionID(begin: Timestamp(7), coordinator: NodeID(2), user: "ada")
+    let wait = TransactionReport.Wait(waiter: Timestamp(7), holder: Timestamp(5))
+    let operations: [Operation] = [
+      .transaction(TransactionCall(user: "ada", .on(id, .commit))),
+      .shard(ShardRequest(id, .abort(StateKey.systemShardKey))),
+    ]
+    var messages: [PeerMessage] = snapshots.map { .snapshot(Node.systemShard, $0) }
+    for operation in operations {
+      messages.append(.forward(Node.systemShard, id: 1, remaining: .seconds(1), operation))
+    }
+    messages.append(.transactions(.report(TransactionReport(active: [Timestamp(7)], waits: [wait]))))
+    messages.append(.transactions(.unlock(Node.systemShard, id, generations: 1..<2)))
+    return messages
+  }
 
   private static let snapshots: [SnapshotMessage] = {
     let record = ReplicaRecord(

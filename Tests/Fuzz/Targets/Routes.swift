@@ -12,13 +12,17 @@ extension FuzzTarget {
     let request = ParsedRequest(input)
     request.withHead { head in
       switch Router.route(head) {
+      case .operation(.transaction(let call)):
+        // The other calls concern the node that receives them.
+        if case .on = call.action { checkIsForwarded(.transaction(call)) }
       case .operation(let operation):
         // A node serves follower reads and node-level requests itself.
         if case .follower = operation {} else if !operation.isNodeLevel { checkIsForwarded(operation) }
-      case .stream(let query, let rowsMax, let snapshot):
+      case .stream(let query, let rowsMax, let snapshot, let transaction):
         require(rowsMax != 0, "a stream has rows")
         let scan = Operation.scan(query)
-        checkIsForwarded(snapshot.map { .snapshot($0, scan) } ?? scan)
+        let read: Operation = snapshot.map { .snapshot($0, scan) } ?? scan
+        checkIsForwarded(transaction?.call(scan) ?? read)
       case .certificates, .openAPI, .probe, .watchShards: break
       case .faults(let change): require(change.diskDelay ?? .zero <= .seconds(60), "a delay within its limit")
       case .rejected(let problem, let allow): checkProblem(problem, allow)
@@ -94,6 +98,7 @@ private struct ParsedRequest {
     (head.idempotencyKey, head.unknownHeader, head.repeated) = (
       header(.idempotencyKey), unknown.map { raw($0) }, repeated
     )
+    head.lock = header(.fsLock)
     use(head)
   }
 }
