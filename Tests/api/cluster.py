@@ -134,7 +134,7 @@ class Cluster:
         with open(f"{self.path}/n{node}/out") as log:
             return "".join(log.readlines()[-lines:])
 
-    def wait(self, condition, what, seconds=60):
+    def wait(self, condition, what, seconds=60, pause=0.05):
         end = time.monotonic() + seconds
         while time.monotonic() < end:
             try:
@@ -142,7 +142,7 @@ class Cluster:
                     return
             except (OSError, ValueError, AssertionError):
                 pass
-            time.sleep(0.05)
+            time.sleep(pause)
         raise AssertionError(f"timed out after {seconds} s waiting until: {what}")
 
     def leader(self, via=None):

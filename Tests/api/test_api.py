@@ -20,14 +20,13 @@ from cluster import Cluster
 # All documented error codes, and the reasons why clients of this version cannot trigger some of them.
 CODES = """invalid-json invalid-key invalid-row invalid-argument unknown-column type-mismatch unauthenticated forbidden not-found
 table-not-found row-not-found node-not-found job-not-found transaction-not-found method-not-allowed snapshot-too-old too-large
-unsupported-type idempotency-mismatch table-exists node-in-use cross-shard transaction-expired conflict deadlock write-conflict
+unsupported-type idempotency-mismatch table-exists node-in-use conflict serialization-failure deadlock transaction-expired
+transaction-finished transaction-busy read-only-transaction savepoint-not-found
 condition-failed wrong-node stale-route overloaded internal not-supported no-quorum not-ready disk-full draining outcome-unknown
 deadline-exceeded""".split()
 NOT_MET = {
     "internal": "always a bug",
     "stale-route": "nodes route again by themselves",
-    "transaction-not-found": "no transactions yet", "transaction-expired": "no transactions yet",
-    "deadlock": "no transactions yet", "write-conflict": "no transactions yet",
 }
 
 TABLE = {"name": "t", "columns": [
@@ -108,10 +107,9 @@ class A1_Tables(Case):
             etags.append(int(response.headers["etag"].strip('"')))
         self.assertEqual(etags, sorted(set(etags)))
         both = [{"op": "put", "table": name, "key": "b", "row": {"v": 1}} for name in ("one", "two")]
-        rejected = self.expect(409, "cross-shard", "POST", "/v1/batch", {"operations": both})
-        self.assertEqual((rejected.json["operation"], rejected.json["table"]), (1, "two"))
-        self.expect(404, "row-not-found", "GET", "/v1/tables/one/rows/b")
+        self.expect(200, None, "POST", "/v1/batch", {"operations": both})
         for name in ("one", "two"):
+            self.expect(200, None, "GET", f"/v1/tables/{name}/rows/b")
             self.assertEqual(self.call("DELETE", f"/v1/tables/{name}?confirm={name}").status, 204)
 
     def test_a_recreated_table_is_a_new_table(self):
@@ -150,9 +148,7 @@ class A1_Tables(Case):
         base = {"name": "y", "columns": [{"name": "k", "type": "text"}], "primary_key": ["k"]}
         self.expect(501, "not-supported", "POST", "/v1/tables", {**base, "shards": 2})
         self.expect(501, "not-supported", "PATCH", "/v1/tables/t", {})
-        for path in ("/v1/sql", "/v1/transactions"):
-            self.expect(501, "not-supported", "GET", path)
-        self.expect(501, "not-supported", "GET", "/v1/tables/t/rows/a", headers={"fs-transaction": "1"})
+        self.expect(501, "not-supported", "GET", "/v1/sql")
 
     def test_a_direct_request_is_redirected_to_the_leader(self):
         direct, path = {"fs-route": "direct"}, "/v1/tables/t/rows/direct"
@@ -214,7 +210,7 @@ class A1_Tables(Case):
         self.expect(405, "method-not-allowed", "PUT", "/v1/snapshots", {})
 
     def test_snapshots(self):
-        """A snapshot can be reread by its timestamp after later writes. One that is no longer retained is rejected."""
+        """A snapshot can be reread by its timestamp after later writes."""
         columns = [{"name": "k", "type": "text"}, {"name": "v", "type": "text"}]
         self.call("POST", "/v1/tables", {"name": "versions", "columns": columns, "primary_key": ["k"]})
         for value in ("one", "two"):
@@ -236,7 +232,8 @@ class A1_Tables(Case):
         self.assertEqual(lines.headers["fs-snapshot"], timestamp)
         self.assertEqual([json.loads(line)["v"] for line in lines.body.splitlines()], ["one", "two"])
         self.assertEqual(len(self.call("GET", "/v1/tables/versions/rows").json["rows"]), 2)
-        self.expect(410, "snapshot-too-old", "GET", "/v1/tables/versions/rows/one", headers={"fs-read": "snapshot=1"})
+        # A new table has all of its history. test_transaction_faults.py covers snapshots that are no longer retained.
+        self.expect(404, "row-not-found", "GET", "/v1/tables/versions/rows/one", headers={"fs-read": "snapshot=1"})
         for value in ("snapshot=", "snapshot=now", "snapshot=0", "snapshot=1152921504606846976"):
             self.expect(400, "invalid-argument", "GET", "/v1/tables/versions/rows/one", headers={"fs-read": value})
         self.expect(400, "invalid-argument", "DELETE", "/v1/tables/versions/rows/one", headers=past)

@@ -67,6 +67,7 @@ class Client:
         unittest.addModuleCleanup(self.channel.close)
         self.rows, self.tables = services.RowsStub(self.channel), services.TablesStub(self.channel)
         self.cluster, self.health = services.ClusterStub(self.channel), health_services.HealthStub(self.channel)
+        self.transactions = services.TransactionsStub(self.channel)
 
 
 def value(kind, content):
@@ -235,6 +236,149 @@ class G1_Rows(Case):
             self.fails("INVALID_ARGUMENT", "invalid-argument", self.rows.Put, write("m"), metadata=[(wrong, "*")])
 
 
+class G1_Transactions(Case):
+    """Transactions begin on n1. Calls through the other nodes are forwarded to it."""
+
+    @classmethod
+    def setUpClass(cls):
+        for name in ("left", "right"):
+            nodes[1].tables.Create(described(name, int64="int64"))
+
+    def setUp(self):
+        super().setUp()
+        self.transactions = nodes[2].transactions
+
+    def begin(self, **options):
+        """Returns a new transaction's ID, and the metadata with which a call takes part in it."""
+        began = nodes[1].transactions.Begin(fs.BeginRequest(**options))
+        return fs.TransactionID(id=began.id), [("fs-transaction", began.id)]
+
+    def number(self, name, table="left", **more):
+        return self.rows.Get(get(name, table), **more).row.columns["int64"].int64_value
+
+    def wait_for_a_lock_wait(self):
+        cluster.wait(lambda: any(cluster.metric(node, "filestore_lock_waiters") for node in nodes), "a request waits for a lock")
+
+    def test_begin_reports_the_expiry_in_microseconds(self):
+        earliest = time.time()
+        began = self.transactions.Begin(fs.BeginRequest())
+        # The idle timeout is 60 s. A node's wall clock has whole seconds and is read only periodically.
+        self.assertTrue(earliest + 30 < began.expires / 10**6 <= time.time() + 60, began)
+        self.transactions.Rollback(fs.TransactionID(id=began.id))
+
+    def test_writes_to_two_tables_become_visible_at_the_commit(self):
+        transaction, inside = self.begin()
+        self.assertEqual(nodes[2].rows.Put(write("a", "left", int64=1), metadata=inside), fs.WriteResponse(created=True))
+        batch = fs.BatchRequest(table="right", operations=[fs.Operation(kind="PUT", key=key("a"), row=row(int64=2))])
+        self.assertEqual(list(nodes[3].rows.Batch(batch, metadata=inside).results), [fs.WriteResponse(created=True)])
+        self.assertEqual(self.rows.Get(get("a", "left", columns=["int64"]), metadata=inside), fs.GetResponse(row=row(int64=1)))
+        lookup = fs.LookupRequest(table="right", keys=[key("a")], columns=["int64"])
+        self.assertEqual(self.rows.Lookup(lookup, metadata=inside).results[0].row, row(int64=2))
+        self.assertFalse(self.rows.Lookup(lookup).results[0].HasField("row"))
+        self.assertEqual(self.transactions.Status(transaction), fs.TransactionStatus(state="active"))
+
+        committed = self.transactions.Commit(transaction)
+        self.assertEqual(committed.state, "committed")
+        self.assertEqual([self.rows.Get(get("a", table)).etag for table in ("left", "right")], [committed.timestamp] * 2)
+        for client in nodes.values():
+            self.assertEqual((client.transactions.Commit(transaction), client.transactions.Status(transaction)), (committed, committed))
+        self.fails("FAILED_PRECONDITION", "transaction-finished", self.transactions.Rollback, transaction)
+
+    def test_a_rollback_discards_updates_and_deletes(self):
+        for name in ("r1", "r2"):
+            self.rows.Put(write(name, "left", int64=1))
+        transaction, inside = self.begin()
+        self.rows.Update(write("r1", "left", int64=2), metadata=inside)
+        self.rows.Delete(fs.DeleteRequest(table="left", key=key("r2")), metadata=inside)
+        self.fails("NOT_FOUND", "row-not-found", self.rows.Get, get("r2", "left"), metadata=inside)
+        for _ in range(2):
+            self.assertEqual(self.transactions.Rollback(transaction), fs.TransactionStatus(state="aborted"))
+        self.assertEqual((self.number("r1"), self.number("r2")), (1, 1))
+        self.fails("FAILED_PRECONDITION", "transaction-finished", self.transactions.Commit, transaction)
+
+    def test_savepoints_have_any_name(self):
+        transaction, inside = self.begin()
+        self.rows.Put(write("p", "left", int64=1), metadata=inside)
+        for name in ("s", "..", "s/rollback", "é %2F?"):
+            savepoint = fs.SavepointRequest(id=transaction.id, name=name)
+            self.transactions.Savepoint(savepoint)
+            self.rows.Put(write("p", "left", int64=2), metadata=inside)
+            self.transactions.RollbackToSavepoint(savepoint)
+            self.assertEqual(self.number("p", metadata=inside), 1)
+            self.transactions.ReleaseSavepoint(savepoint)
+            self.fails("NOT_FOUND", "savepoint-not-found", self.transactions.RollbackToSavepoint, savepoint)
+        self.transactions.Commit(transaction)
+        self.assertEqual(self.number("p"), 1)
+
+    def test_each_isolation_level_treats_a_concurrent_write_differently(self):
+        for level, second_read, commits in (
+                ("READ_COMMITTED", 2, True), ("REPEATABLE_READ", 1, True), ("SERIALIZABLE", 1, False), ("ISOLATION_UNSPECIFIED", 1, False)):
+            with self.subTest(level):
+                self.rows.Put(write("i", "left", int64=1))
+                transaction, inside = self.begin(isolation=level)
+                self.assertEqual(self.number("i", metadata=inside), 1)
+                self.rows.Put(write("i", "left", int64=2))
+                self.assertEqual(self.number("i", metadata=inside), second_read)
+                self.rows.Put(write("i", "right"), metadata=inside)
+                if commits:
+                    self.assertEqual(self.transactions.Commit(transaction).state, "committed")
+                else:
+                    error = self.fails("ABORTED", "serialization-failure", self.transactions.Commit, transaction, "later")
+                    self.assertEqual((error.table, error.key), ("left", "i"))
+
+    def test_every_page_of_a_scan_is_read_and_locked_in_the_transaction(self):
+        names = [f"s{number:04}" for number in range(1200)]
+        for part in (names[:600], names[600:]):
+            self.rows.Batch(fs.BatchRequest(table="left", operations=[fs.Operation(kind="PUT", key=key(name)) for name in part]))
+        transaction, inside = self.begin()
+        self.rows.Put(write("s9998", "left"))
+        self.rows.Put(write("s9999", "left"), metadata=inside)
+        pages = list(nodes[2].rows.Scan(fs.ScanRequest(table="left", prefix=key("s")), metadata=inside + [("fs-lock", "share")]))
+        self.assertGreater(len(pages), 1)
+        self.assertEqual([one.columns["k"].text_value for page in pages for one in page.rows], names + ["s9999"])
+
+        reader, inside_reader = self.begin()
+        self.rows.Get(get(names[-1], "left"), metadata=inside_reader + [("fs-lock", "share")])
+        self.transactions.Rollback(reader)
+        writer = self.rows.Put.future(write(names[-1], "left"), timeout=60)
+        self.wait_for_a_lock_wait()
+        self.assertFalse(writer.done())
+        self.transactions.Rollback(transaction)
+        self.assertFalse(writer.result().created)
+
+    def test_a_deadlock_aborts_the_younger_transaction(self):
+        for table in ("left", "right"):
+            self.rows.Put(write("d", table))
+        (older, in_older), (younger, in_younger) = self.begin(), self.begin()
+        lock = [("fs-lock", "update")]
+        self.rows.Get(get("d", "left"), metadata=in_older + lock)
+        self.rows.Lookup(fs.LookupRequest(table="right", keys=[key("d")]), metadata=in_younger + lock)
+        waiting = self.rows.Get.future(get("d", "right"), metadata=in_older + lock, timeout=60)
+        self.wait_for_a_lock_wait()
+        self.fails("FAILED_PRECONDITION", "transaction-busy", self.transactions.Commit, older, "later")
+        error = self.fails("ABORTED", "deadlock", self.rows.Put, write("d", "left"), "later", metadata=in_younger, timeout=60)
+        self.assertEqual((error.table, error.key), ("left", "d"))
+        waiting.result()
+        self.assertEqual((self.transactions.Commit(older).state, self.transactions.Status(younger).state), ("committed", "aborted"))
+
+    def test_invalid_calls_leave_the_transaction_open(self):
+        transaction, inside = self.begin(read_only=True)
+        self.fails("INVALID_ARGUMENT", "invalid-argument", self.transactions.Begin, fs.BeginRequest(isolation=4))
+        self.fails("FAILED_PRECONDITION", "read-only-transaction", self.rows.Put, write("x", "left"), metadata=inside)
+        self.fails("FAILED_PRECONDITION", "read-only-transaction", self.rows.Scan, fs.ScanRequest(table="left"),
+                   metadata=inside + [("fs-lock", "update")])
+        for metadata in ([("fs-lock", "update")], inside + [("fs-lock", "all")], inside + [("fs-read", "follower")]):
+            self.fails("INVALID_ARGUMENT", "invalid-argument", self.rows.Get, get("x", "left"), metadata=metadata)
+        self.fails("INVALID_ARGUMENT", "invalid-argument", self.tables.List, fs.Empty(), metadata=inside)
+        for name in ("", "x" * 64):
+            self.fails("INVALID_ARGUMENT", "invalid-argument", self.transactions.Savepoint, fs.SavepointRequest(id=transaction.id, name=name))
+        for text in ("", "x", f"{transaction.id}/rollback?"):
+            for method in (self.transactions.Commit, self.transactions.Status):
+                self.fails("NOT_FOUND", "transaction-not-found", method, fs.TransactionID(id=text))
+        self.fails("PERMISSION_DENIED", "forbidden", Client(2, cluster.make_token("stranger")).transactions.Rollback, transaction)
+        self.assertEqual(self.transactions.Commit(transaction).state, "committed")
+
+
 class G2_Services(Case):
     def test_tables(self):
         table = described("defaults", **{kind: kind for kind in VALUES})
@@ -290,7 +434,7 @@ class G2_Services(Case):
 
     def test_unimplemented_methods_are_reported(self):
         channel = nodes[1].channel
-        for method in (self.rows.Watch, services.TransactionsStub(channel).Begin, services.SQLStub(channel).Execute):
+        for method in (self.rows.Watch, services.SQLStub(channel).Execute):
             self.fails("UNIMPLEMENTED", "not-supported", method, fs.Planned())
 
     def test_only_health_needs_no_authentication(self):
@@ -383,6 +527,10 @@ class G4_Examples(Case):
     def test_curl(self):
         problem, *rows = map(json.loads, self.lines(DOCS / "examples/rows.sh"))
         self.assertEqual((problem["code"], rows), ("condition-failed", [{"name": "earth", "moons": 1}, {"name": "mars", "moons": 2}]))
+
+    def test_a_transaction_with_curl(self):
+        rows = list(map(json.loads, self.lines(DOCS / "examples/transfer.sh")))
+        self.assertEqual(rows, [{"owner": "ada", "balance": 75}, {"owner": "grace", "balance": 125}])
 
 
 class G5_HealthWatch(Case):

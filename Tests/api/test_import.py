@@ -26,7 +26,7 @@ def b64(data):
 
 
 class ImportCase(unittest.TestCase):
-    """A cluster without `history-retention`, so that only a pinned snapshot keeps old versions."""
+    """A cluster with the shortest `history-retention`, so that only a pinned snapshot keeps old versions for long."""
 
     maxDiff = 2000
     numbers = itertools.count()
@@ -35,7 +35,7 @@ class ImportCase(unittest.TestCase):
     def setUpClass(cls):
         cls.cluster = Cluster("import")
         cls.addClassCleanup(cls.cluster.destroy, keep=bool(os.environ.get("FS_KEEP")))
-        cls.cluster.settings = {node: {"FILESTORED_HISTORY_RETENTION": "off", "FILESTORED_BALANCE": "off"} for node in (1, 2, 3)}
+        cls.cluster.settings = {node: {"FILESTORED_HISTORY_RETENTION": "1s", "FILESTORED_BALANCE": "off"} for node in (1, 2, 3)}
         cls.cluster.start()
         cls.cluster.wait_ready()
 

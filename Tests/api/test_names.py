@@ -71,9 +71,10 @@ class N1_Names(unittest.TestCase):
         self.assertEqual((len(listing.splitlines()), "\x1b" in listing), (1 + len(TABLES), False), listing)
 
         # A batch must not write the rows of one table into another whose name looks the same.
-        operations = [{"op": "put", "table": name, "key": "batch", "row": {}} for name in (COMPOSED, DECOMPOSED)]
-        self.assertGreaterEqual(self.cluster.call("POST", "/v1/batch", {"operations": operations}).status, 400)
-        self.expect(404, "GET", path(COMPOSED) + "/rows/batch")
+        numbers = {COMPOSED: 1, DECOMPOSED: 2}
+        operations = [{"op": "put", "table": name, "key": "batch", "row": {"ID": number}} for name, number in numbers.items()]
+        self.expect(200, "POST", "/v1/batch", {"operations": operations})
+        self.assertEqual({name: self.expect(200, "GET", path(name) + "/rows/batch").json["ID"] for name in numbers}, numbers)
 
     def test_a_lookup_across_shards_keeps_spaces_in_names(self):
         name = "Split Table"

@@ -24,9 +24,7 @@ def puts(rows):
 
 
 class S1_Shards(unittest.TestCase):
-    """Uses its own cluster, because shards with history are not merged and leaders must stay where the tests put
-    them.
-    """
+    """Uses its own cluster, because leaders must stay where the tests put them."""
 
     maxDiff = None
 
@@ -34,7 +32,7 @@ class S1_Shards(unittest.TestCase):
     def setUpClass(cls):
         cls.cluster = Cluster("shards")
         cls.addClassCleanup(cls.cluster.destroy, keep=bool(os.environ.get("FS_KEEP")))
-        cls.cluster.settings = {node: {"FILESTORED_HISTORY_RETENTION": "off", "FILESTORED_BALANCE": "off"} for node in NODES}
+        cls.cluster.settings = {node: {"FILESTORED_BALANCE": "off"} for node in NODES}
         cls.cluster.start()
         cls.cluster.wait_ready()
 
@@ -117,7 +115,7 @@ class S1_Shards(unittest.TestCase):
                 self.assertEqual(self.stream(f"order={order}&limit=7", node), ROWS[::step][:7])
             found = self.expect(200, "POST", "/v1/lookup", {"table": "t", "keys": [96, 0, 42, 20, 96]}, node=node)
             self.assertEqual(found.json["rows"], [ROWS[24], ROWS[0], None, ROWS[5], ROWS[24]])
-            self.assertNotIn("fs-snapshot", found.headers)
+            self.assertIn("fs-snapshot", found.headers)
 
     def test_shards_are_merged_back(self):
         self.split(*CUTS)
@@ -197,13 +195,16 @@ class S1_Shards(unittest.TestCase):
         self.assertLessEqual({first - second for first, second in seen}, {0, 1}, seen)
         self.assertGreater(len(set(seen)), 10)
 
-    def test_a_batch_over_two_shards_does_nothing(self):
-        self.split(50)
+    def test_a_batch_over_all_shards_is_all_or_nothing(self):
+        self.split(*CUTS)
+        added = [{"k": key, "v": "added"} for key in (-9, -1, 9, 21, 41, 42, 43, 51, 65, 81, 201)]
+        failing = {"operations": [*puts(added)["operations"], {"op": "delete", "table": "t", "key": 50}]}
         for node in NODES:
-            response = self.expect(409, "POST", "/v1/batch", puts({"k": key} for key in (1, 49, 50, 2)), node=node, code="cross-shard")
-            self.assertEqual(response.json["operation"], 2)
+            response = self.expect(404, "POST", "/v1/batch", failing, node=node, code="row-not-found")
+            self.assertEqual(response.json["operation"], len(added))
         self.assertEqual(self.scan(), ROWS)
-        self.expect(200, "POST", "/v1/batch", puts({"k": key} for key in (50, 51)))
+        self.expect(200, "POST", "/v1/batch", puts(added))
+        self.assertEqual(self.scan(), sorted(ROWS + added, key=lambda row: row["k"]))
 
     def test_an_idempotent_write_is_replayed_after_split_and_merge(self):
         writes = {1: {"idempotency-key": "left"}, 81: {"idempotency-key": "right"}, 82: {"idempotency-key": "slot", "fs-sequence": 1}}
@@ -218,7 +219,7 @@ class S1_Shards(unittest.TestCase):
         self.merge()
         self.assertEqual(write(), replayed)
 
-    def test_a_pinned_snapshot_survives_a_split_and_prevents_a_merge(self):
+    def test_a_pinned_snapshot_survives_a_split_and_a_merge(self):
         number = self.expect(201, "POST", "/v1/snapshots", {"keep": "10m"}).json["snapshot"]
         self.addCleanup(self.expect, 204, "DELETE", f"/v1/snapshots/{number}")
         past = {"fs-read": f"snapshot={number}"}
@@ -226,11 +227,16 @@ class S1_Shards(unittest.TestCase):
         self.split(50)
         self.expect(204, "DELETE", f"{PATH}/84")
         self.expect(201, "PUT", f"{PATH}/85", {"v": "new"})
-        self.assertIn("retained versions", self.fscluster("merge", self.ids()[0], code=1))
-        for node in NODES:
-            self.assertEqual(self.scan(headers=past, node=node), ROWS)
-            found = self.expect(200, "POST", "/v1/lookup", {"table": "t", "keys": [80, 0, 85]}, past, node)
-            self.assertEqual((found.json["rows"], found.headers["fs-snapshot"]), ([ROWS[20], ROWS[0], None], number))
+
+        def check_snapshot():
+            for node in NODES:
+                self.assertEqual(self.scan(headers=past, node=node), ROWS)
+                found = self.expect(200, "POST", "/v1/lookup", {"table": "t", "keys": [80, 0, 85]}, past, node)
+                self.assertEqual((found.json["rows"], found.headers["fs-snapshot"]), ([ROWS[20], ROWS[0], None], number))
+
+        check_snapshot()
+        self.merge()
+        check_snapshot()
 
     def file(self, rows):
         path = pathlib.Path(self.cluster.directory, f"{self._testMethodName}.ndjson")

@@ -29,7 +29,7 @@ class StorageCase(unittest.TestCase):
     def setUp(self):
         self.cluster = Cluster("storage")
         self.addCleanup(self.cluster.destroy, keep=bool(os.environ.get("FS_KEEP")))
-        self.cluster.settings = {node: {"FILESTORED_HISTORY_RETENTION": "off", **self.settings} for node in NODES}
+        self.cluster.settings = {node: {"FILESTORED_HISTORY_RETENTION": "1s", **self.settings} for node in NODES}
         self.cluster.start()
         self.cluster.wait_ready()
 

@@ -1,4 +1,4 @@
-"""walk.py URL TOKEN: calls each OpenAPI operation once with its examples, in an order in which all succeed.
+"""walk.py URL TOKEN: calls each OpenAPI operation with its examples, in an order in which all succeed.
 
 test_openapi.py runs this with the interpreter that has schemathesis, which validates the responses.
 """
@@ -11,7 +11,8 @@ import schemathesis
 from schemathesis.specs.openapi import checks
 
 ORDER = """createTable listTables getTable changeTable putRow updateRow getRow scan lookup batch deleteRow
-putRowByPath updateRowByPath getRowByPath deleteRowByPath pinSnapshot listSnapshots renewSnapshot
+putRowByPath updateRowByPath getRowByPath deleteRowByPath beginTransaction listTransactions setSavepoint rollbackToSavepoint
+releaseSavepoint getTransaction commitTransaction beginTransaction rollbackTransaction pinSnapshot listSnapshots renewSnapshot
 releaseSnapshot transferLeadership listShards splitShard mergeShard moveShard dropTable drainNode listJobs getJob cancelJob listEvents
 getCluster recordNode changeMembers listNodes cancelChange forgetNode revoke enrol getJoin certify enter listJobsWhileJoining
 planRecovery recover getCertificates updateCertificates injectFaults describeAPI alive ready metrics""".split()
@@ -31,8 +32,8 @@ schema.validate()
 operations = {
     one["operationId"]: (path, method, one)
     for path, methods in description["paths"].items() for method, one in methods.items() if method not in ("parameters", "description")}
-assert sorted(operations) == sorted(ORDER), "each operation has its place in the order"
-segments = {"table": "packages", "key": "bash", "shard": 1}
+assert sorted(operations) == sorted(set(ORDER)), "each operation has its place in the order"
+segments = {"table": "packages", "key": "bash", "shard": 1, "savepoint": "first"}
 QUERIES = dict.fromkeys(("putRow", "updateRow", "getRow", "deleteRow"), {"key": '"bash"'}) | {"dropTable": {"confirm": "packages"}}
 
 for name in ORDER:
@@ -47,6 +48,8 @@ for name in ORDER:
             break
         time.sleep(0.1)
     assert response.status_code < 300 or response.status_code == EXPECTED_FAILURES.get(name), (name, response.text)
+    if name == "beginTransaction":
+        segments["transaction"] = response.json()["id"]
     if name == "pinSnapshot":
         segments["snapshot"] = response.json()["snapshot"]
     if name == "listShards":

@@ -45,6 +45,7 @@ import SwiftProtobuf
     try await createTable()
     try await oneRow()
     try await manyRows()
+    try await transaction()
     try await cluster()
     try await errors()
     _ = try await tables.drop(.with { $0.name = Self.table }, metadata: identity)
@@ -99,6 +100,27 @@ import SwiftProtobuf
     try expect(pages.count > 1 && pages.joined().map { $0.columns["id"]?.int64Value } == ids)
   }
 
+  private func transaction() async throws {
+    let transactions = Filestore_V1_Transactions.Client(wrapping: client)
+    let began = try await transactions.begin(.with { $0.isolation = .repeatableRead }, metadata: identity)
+    let id = Filestore_V1_TransactionID.with { $0.id = began.id }
+    let savepoint = Filestore_V1_SavepointRequest.with { ($0.id, $0.name) = (began.id, "s") }
+    var inside = identity
+    inside.addString(began.id, forKey: "fs-transaction")
+    _ = try await rows.put(write(-2, "kept"), metadata: inside)
+    _ = try await transactions.savepoint(savepoint, metadata: identity)
+    _ = try await rows.put(write(-2, "undone"), metadata: inside)
+    _ = try await transactions.rollbackToSavepoint(savepoint, metadata: identity)
+    _ = try await transactions.releaseSavepoint(savepoint, metadata: identity)
+    try expect(try await transactions.status(id, metadata: identity).state == "active")
+
+    let committed = try await transactions.commit(id, metadata: identity)
+    let found = try await rows.get(.with { ($0.table, $0.key) = (Self.table, key(-2)) }, metadata: identity)
+    try expect(found.etag == committed.timestamp && found.row.columns["note"]?.textValue == "kept")
+    let error = try await expectError(.failedPrecondition) { try await transactions.rollback(id, metadata: identity) }
+    try expect(error.code == "transaction-finished")
+  }
+
   private func cluster() async throws {
     let health = try await Grpc_Health_V1_Health.Client(wrapping: client).check(.init())
     try expect(health.status == .serving)
@@ -116,9 +138,6 @@ import SwiftProtobuf
 
   private func errors() async throws {
     try expect(try await expectError(.unauthenticated) { try await tables.list(.init()) }.code == "unauthenticated")
-    let transactions = Filestore_V1_Transactions.Client(wrapping: client)
-    let begin = try await expectError(.unimplemented) { try await transactions.begin(.init(), metadata: identity) }
-    try expect(begin.code == "not-supported")
     // Error details are base64, and three consecutive lengths cover every kind of padding.
     for name in ["a", "ab", "abc"] {
       let error = try await expectError(.notFound) {
