@@ -59,17 +59,18 @@ import Testing
     #expect(found.shards.map(\.shard) == [ShardID(1)])
   }
 
-  /// The newer checkpoint lacks group 2, for example after a merge, but the older one still needs its last entry.
+  /// The newer checkpoint lacks group 2, for example after a merge, but the older one still needs its last entries. The
+  /// oldest segment has only those entries, so that group 1 does not pin it.
   @Test func aDroppedLogIsRetainedForTheOlderCheckpointAfterARestart() throws {
     let harness = try world()
-    for (shard, index): (UInt64, UInt64) in [(1, 12), (2, 3)] {
+    fill(harness, 2, 4...24)
+    for (shard, index): (UInt64, UInt64) in [(1, 12), (2, 14)] {
       harness.checkpoint(shard, index, hardState: hardState(1))
       harness.hold(shard, index)
     }
-    harness.append(2, [entry(4, 1)])
     fill(harness, 1, 13...24)
     let newer = [ShardCheckpoint(shard: ShardID(1), appliedIndex: LogIndex(24), hardState: hardState(1))]
-    let older = newer + [ShardCheckpoint(shard: ShardID(2), appliedIndex: LogIndex(3), hardState: hardState(1))]
+    let older = newer + [ShardCheckpoint(shard: ShardID(2), appliedIndex: LogIndex(14), hardState: hardState(1))]
 
     let recovered = try recover(harness, newer)
     harness.boot += 1
@@ -77,7 +78,7 @@ import Testing
       recovered: recovered, identity: Harness.identity(harness.boot), settings: harness.settings)
     harness.hold(1, 24)
     fill(harness, 1, 25...26)
-    #expect(try recover(harness, older).shards.last?.entries.map(\.index.rawValue) == [4])
+    #expect(try recover(harness, older).shards.last?.entries.map(\.index.rawValue) == Array(15...24))
     #expect(harness.journal.statistics.segmentsFreed == 0)
 
     harness.checkpoint(1, 26, hardState: hardState(1))
