@@ -170,11 +170,11 @@ private struct ListAnalysis {
         if let previous { graph.successors[previous].append(next) }
         beginning.removeFirst()
       }
-      let moment = graph.successors.count
+      let endTime = graph.successors.count
       graph.successors.append([])
-      graph.successors[ended].append(moment)
-      if let previous { graph.successors[previous].append(moment) }
-      previous = moment
+      graph.successors[ended].append(endTime)
+      if let previous { graph.successors[previous].append(endTime) }
+      previous = endTime
     }
   }
 

@@ -71,7 +71,7 @@ class Transfer:
     source: int
     target: int
     amount: int
-    # What the client was told: committed, aborted or unknown.
+    # The outcome reported to the client: committed, aborted or unknown.
     state: str = "aborted"
 
 

@@ -7,7 +7,7 @@ import FSTables
 /// Holds the transactions that began on this node, from their start to their end.
 ///
 /// Invariants:
-/// - A transaction is active until its end is known, or until the search for it is given up.
+/// - A transaction is active until its end is known, or until the search for its status is abandoned.
 /// - A transaction that is committing is ended only by its commit.
 /// - `memoryBytes` is the sum of what was counted for the active transactions.
 final class TransactionCoordinator {

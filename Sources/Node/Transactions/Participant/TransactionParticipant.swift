@@ -328,7 +328,7 @@ final class TransactionParticipant {
     router.finish(handle, Reply(response))
   }
 
-  /// Holds back new intents for a moment, because a split, merge or drop waits for the existing ones to be resolved.
+  /// Briefly delays new intents, because a split, merge or drop waits for the existing ones to be resolved.
   func drain(_ replica: Replica) {
     let locks = locks(of: replica)
     guard lane.now >= locks.drainUntil + Self.drainPause else { return }

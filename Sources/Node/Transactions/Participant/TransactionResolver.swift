@@ -160,7 +160,7 @@ final class TransactionResolver {
         switch result {
         // The anchor has not finished telling the participants.
         case .success(.status(.committed(_, isResolving: true), _)): return done(nil)
-        // An anchor that has finished has told this shard too, so these intents come from a delayed duplicate.
+        // A finished anchor has already notified this shard, so these intents come from a delayed duplicate.
         case .success(.status), .success(.tableDropped): break
         case .success(.shardLost):
           lane.effects.notices.append(
