@@ -25,9 +25,11 @@ package enum ShardAdminCommand: Equatable, Sendable {
   case hold(milliseconds: UInt32, epoch: UInt64)
   /// Stops accepting commands.
   case close
+  /// Defines, closes or purges a table of a shared shard.
+  case sharedTable(SharedTableCommand)
   /// Moves the shard to these voters. The command expires unless it is sent again.
   case place([Member])
-  /// Applies one step of a split or merge. The reply contains the shard's span.
+  /// Applies one step of a split, detach or merge. The reply contains a `ShardLayout`.
   case splitOrMerge(SplitMergeCommand)
   /// Reads a chunk of rows for a merge, starting at this key. The reply's cursor is the start of the next chunk.
   case readChunk(from: [UInt8])
@@ -38,10 +40,32 @@ package enum ShardAdminCommand: Equatable, Sendable {
   package var isWrite: Bool { if case .readChunk = self { false } else { self != .confirmSaved } }
 }
 
+/// What a shard holds after a step of a split, detach or merge.
+package struct ShardLayout: Equatable, Sendable {
+  package var span: ShardSpan
+  /// See `TableTotals.lastChild`.
+  package var lastChild: ShardID?
+
+  package init(span: ShardSpan, lastChild: ShardID?) { (self.span, self.lastChild) = (span, lastChild) }
+
+  package func encode(into writer: inout ByteWriter) {
+    span.encode(into: &writer)
+    writer.writeVarint(lastChild?.rawValue ?? 0)
+  }
+
+  package init(from reader: inout ByteReader) throws(DecodeError) {
+    span = try ShardSpan(from: &reader)
+    let child = try reader.readVarint()
+    lastChild = child == 0 ? nil : ShardID(child)
+  }
+}
+
 /// An operator's request to start or cancel a job.
 package enum JobRequest: Equatable, Sendable {
   /// Splits the shard at a key prefix, which is written as in a URL path.
   case split(ShardID, at: String)
+  /// Moves the named table from a shared shard to a shard of its own.
+  case detach(ShardID, table: String)
   /// Merges the shard with the next one.
   case merge(ShardID)
   case move(ShardID, from: NodeID, to: NodeID)
@@ -83,6 +107,9 @@ extension ShardAdminCommand {
     case .hold(let milliseconds, let epoch): writer.writeVarints(1, UInt64(milliseconds), epoch)
     case .close: writer.writeVarints(2)
     case .confirmSaved: writer.writeVarints(6)
+    case .sharedTable(let command):
+      writer.writeVarints(7)
+      command.encode(into: &writer)
     case .place(let voters):
       writer.writeVarints(3)
       writer.writeSized(Configuration(voters: voters).encoded())
@@ -103,6 +130,7 @@ extension ShardAdminCommand {
       self = .hold(milliseconds: milliseconds, epoch: try reader.readVarint())
     case 2: self = .close
     case 6: self = .confirmSaved
+    case 7: self = .sharedTable(try SharedTableCommand(from: &reader))
     case 3: self = .place(try Configuration(decoding: reader.readOwned(limit: Configuration.encodedBytesMax)).voters)
     case 4: self = .splitOrMerge(try SplitMergeCommand(from: &reader))
     case 5: self = .readChunk(from: try reader.readOwned(limit: TableLimits.stateKeyBytesMax))
@@ -122,6 +150,9 @@ extension JobRequest {
       writer.writeVarints(3, shard.rawValue, UInt64(from.rawValue), UInt64(to.rawValue))
     case .drain(let node): writer.writeVarints(4, UInt64(node.rawValue))
     case .cancel(let job): writer.writeVarints(5, job)
+    case .detach(let shard, let table):
+      writer.writeVarints(6, shard.rawValue)
+      writer.writeSized(table)
     }
   }
 
@@ -132,6 +163,8 @@ extension JobRequest {
     case 3: self = .move(ShardID(try reader.readVarint()), from: try reader.readNode(), to: try reader.readNode())
     case 4: self = .drain(try reader.readNode())
     case 5: self = .cancel(job: try reader.readVarint())
+    case 6:
+      self = .detach(ShardID(try reader.readVarint()), table: try reader.readText(limit: PeerLimits.textBytesMax))
     default: throw .invalid("unknown job request")
     }
   }

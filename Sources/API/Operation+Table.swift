@@ -54,16 +54,6 @@ extension Operation {
   }
 }
 
-/// Calls `body` with pointers to two byte strings. The pointers are valid only during the call.
-@inlinable package func withBytes<T, Failure: Error>(
-  _ first: [UInt8], _ second: [UInt8],
-  _ body: (UnsafeRawBufferPointer, UnsafeRawBufferPointer) throws(Failure) -> T
-) throws(Failure) -> T {
-  try first.withBytes { first throws(Failure) in
-    try second.withBytes { second throws(Failure) in try body(first, second) }
-  }
-}
-
 extension Catalog {
   /// Returns the table with this name. Another overload takes the name as bytes.
   package func find(_ name: String) throws(Rejection) -> Table {
@@ -85,6 +75,21 @@ extension Catalog {
     case .batch(let body): body.withBytes { table(ofBatch: $0) }
     case .shard(let request): table(request.table)
     default: nil
+    }
+  }
+
+  /// Returns whether a batch or a transaction's commit also writes to a table other than its first.
+  package func usesOtherTables(_ operation: Operation, than first: Table) -> Bool {
+    switch operation {
+    case .idempotent(_, let write): return usesOtherTables(write, than: first)
+    case .batch(let body): return body.withBytes { first.isOnlyTable(ofBatch: $0) == false }
+    case .shard(let request):
+      switch request.action {
+      case .commit(let writes, _): return writes.contains { StateKey.table(of: $0.key) != first.id }
+      case .write(let write): return write.rows.contains { StateKey.table(of: $0.key) != first.id }
+      default: return false
+      }
+    default: return false
     }
   }
 }

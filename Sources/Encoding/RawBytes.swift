@@ -88,3 +88,13 @@ extension UnsafeRawBufferPointer {
     do throws(Failure) { return .success(try body(UnsafeRawBufferPointer(bytes))) } catch { return .failure(error) }
   }.get()
 }
+
+/// Calls `body` with pointers to two byte strings. The pointers are valid only during the call.
+@inlinable package func withBytes<T, Failure: Error>(
+  _ first: [UInt8], _ second: [UInt8],
+  _ body: (UnsafeRawBufferPointer, UnsafeRawBufferPointer) throws(Failure) -> T
+) throws(Failure) -> T {
+  try first.withBytes { first throws(Failure) in
+    try second.withBytes { second throws(Failure) in try body(first, second) }
+  }
+}

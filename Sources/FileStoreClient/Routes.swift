@@ -43,7 +43,7 @@ struct Routes {
   }
 
   private struct Route {
-    /// The id of the first shard. A different id means that the table was recreated under the same name.
+    /// The id of the first shard. A different id means that the table was detached, or recreated under the same name.
     var id: UInt64?
     var ranges = KeyRanges()
     var shards = [Shard()]

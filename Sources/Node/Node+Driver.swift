@@ -137,7 +137,7 @@ extension Node {
   package var pinnedSnapshotCount: Int { lane.catalog.pins.count }
 
   /// The names of the user tables, as of this node's applied state.
-  package var tableNames: [String] { lane.catalog.allTables.filter { !$0.id.isSystem }.map(\.name) }
+  package var tableNames: [String] { lane.catalog.allTables.filter { !$0.id.isSystem && !$0.description.isParent }.map(\.name) }
   package var catalog: Catalog { lane.catalog }
   package var shards: [ShardID] { replicaSet.replicas.map(\.shard) }
   /// The shards that were touched in the current or the previous turn.
@@ -236,6 +236,8 @@ package struct ReplicaView {
   package var isLeader: Bool { replica.isLeader }
   package var isPlaceholder: Bool { replica.isPlaceholder }
   package var span: ShardSpan { replica.machine.span }
+  /// The tables that the shard serves, sorted by ID, followed by the closed ones that still have rows.
+  package var tables: [TableID] { replica.machine.catalog.allTables.map(\.id) + replica.machine.catalog.dropping }
   package var appliedIndex: LogIndex { replica.appliedIndex }
   package var appliedOrdinal: UInt32 { replica.appliedOrdinal }
   package var isBetweenEntries: Bool { replica.isBetweenEntries }

@@ -22,7 +22,8 @@
 // # Shards
 //
 // The first shard is the system shard. It stores the catalog, which lists the tables. Each table starts with one shard
-// and gains more by splitting (`ShardLifecycle`). Every node has a replica of every shard, but only members store rows;
+// and gains more by splitting (`ShardLifecycle`); colocated tables start in a shard that they share (`SharedShards`).
+// Every node has a replica of every shard, but only members store rows;
 // the other replicas are placeholders. Leaders report the state of their shards to all nodes (`ShardReporter`), and the
 // leader of the system shard runs the jobs that move, split and merge shards (`JobRunner`).
 //
@@ -101,6 +102,7 @@ package final class Node {
   let scrubber: Scrubber
   let placementAdvisor: PlacementAdvisor
   let jobRunner: JobRunner
+  let sharedShards: SharedShards
   let lifecycle: ShardLifecycle
   let tableDropper: TableDropper
   let reporter: ShardReporter
@@ -191,14 +193,16 @@ package final class Node {
       lane: lane, replicaSet: replicaSet, spaceBudget: spaceBudget, peerSet: peerSet, router: router,
       raftDriver: raftDriver, leadership: leadership, timestamps: timestamps, proposer: proposer,
       placementAdvisor: placementAdvisor)
+    sharedShards = SharedShards(
+      lane: lane, replicaSet: replicaSet, pageLoader: pageLoader, router: router, raftDriver: raftDriver)
     lifecycle = ShardLifecycle(
       lane: lane, replicaSet: replicaSet, pageLoader: pageLoader, router: router, raftDriver: raftDriver,
       applier: applier, snapshotSender: snapshotSender, checkpointer: checkpointer, spaceManager: spaceManager,
-      repair: repair, jobRunner: jobRunner, logs: opened.shards.logs)
+      repair: repair, jobRunner: jobRunner, sharedShards: sharedShards, logs: opened.shards.logs)
     tableDropper = TableDropper(lane: lane, renderer: renderer, router: router, proposer: proposer)
     reporter = ShardReporter(
       lane: lane, replicaSet: replicaSet, pageLoader: pageLoader, spaceBudget: spaceBudget, activity: activity,
-      peerSet: peerSet, router: router, leadership: leadership, lifecycle: lifecycle)
+      peerSet: peerSet, router: router, leadership: leadership, lifecycle: lifecycle, sharedShards: sharedShards)
     membership = Membership(
       lane: lane, replicaSet: replicaSet, activity: activity, peerSet: peerSet, router: router, raftDriver: raftDriver,
       leadership: leadership, proposer: proposer, placementAdvisor: placementAdvisor)
@@ -354,6 +358,7 @@ package final class Node {
     if !proposer.staged.isEmpty { proposer.continueStaging() }
     if lane.system.isLeader { replicaSet.prefetchProposing(replicaSet.readySet.touched) }
     replicaSet.forEachTouched {
+      if $0.machine.isShared { sharedShards.maintain($0) }
       proposer.proposeWithinWindow($0)
       if $0.locks != nil { transactions.participant.passBarriers($0) }
       historyGC.proposeAdvance($0)
@@ -487,6 +492,7 @@ extension Node: NodeHooks {
       for handle in grant.reads { readPath.resumeTimestampRead(handle, through: last) }
     case .closing(let shard): tableDropper.shardClosed(shard, reply)
     case .job(let id, let term): jobRunner.handleJobReply(id, term, reply)
+    case .sharing(let shard): sharedShards.handleReply(shard, reply)
     case .whole(let handle): historyGC.handleHoldReply(handle, reply)
     case .call(let number, _): transactions.client.replied(to: number, reply)
     case .client, .peer, .part: preconditionFailure("the router delivers these replies itself")
@@ -573,6 +579,12 @@ extension Node: NodeHooks {
     -> Bool
   {
     try lifecycle.applySplit(parent, command, version)
+  }
+
+  func applyDefinition(_ replica: Replica, of table: TableID, _ command: UnsafeRawBufferPointer, _ version: Timestamp)
+    throws(PrepareFailure) -> Bool
+  {
+    try sharedShards.applyDefinition(replica, of: table, command, version)
   }
 
   func roleChanged(_ replica: Replica, _ change: RaftEffects.Change) {

@@ -6,6 +6,9 @@ package struct LoadSample: Sendable {
 
   package init() {}
 
+  /// Stands for a request that would become a distributed transaction if the shard were divided.
+  package static let undivided: [UInt8] = []
+
   package var isFull: Bool { keys.count == Self.countMax }
 
   package mutating func add(_ key: [UInt8]) {
@@ -25,5 +28,13 @@ package struct LoadSample: Sendable {
     }
     let best = older.map { (key: $0, side: smallerSide($0, of: older)) }.max { $0.side < $1.side }
     return best.flatMap { min($0.side, smallerSide($0.key, of: newer)) * 5 >= newer.count ? $0.key : nil }
+  }
+
+  /// Returns the most frequent key if its share of `load` requests per second reaches `loadMin`. Returns nil if a
+  /// twentieth of the requests or more are `undivided`, because dividing the shard would slow them down.
+  package func busiestKey(load: UInt64, loadMin: UInt64) -> [UInt8]? {
+    guard isFull, keys.count(where: { $0 == Self.undivided }) * 20 < keys.count else { return nil }
+    let best = keys.map { key in (key: key, count: keys.count { $0 == key }) }.max { $0.count < $1.count }
+    return best.flatMap { load * UInt64($0.count) >= loadMin * UInt64(keys.count) ? $0.key : nil }
   }
 }

@@ -30,7 +30,7 @@ package struct PlacementSettings: Sendable {
   package var deadAfter = Nanoseconds.seconds(300)
   /// A node that goes down again within this time of returning is suspect until it has been responsive for this long.
   package var suspectFor = Nanoseconds.seconds(30)
-  /// The row bytes and the requests per second at which a shard is split.
+  /// The row bytes and the requests per second at which a shard is split, or a colocated table is detached.
   package var splitBytes: UInt64 = 64 << 20
   package var splitLoad: UInt64 = 10_000
   /// The maximum size of a shard that is merged into its left neighbor. It is unavailable while its data moves.
@@ -154,6 +154,8 @@ package struct ShardView: Equatable, Sendable {
   package var sinceBusy = Nanoseconds(.max)
   /// The split key that the leader proposes; empty if none.
   package var splitKey: [UInt8] = []
+  /// Whether colocated tables share the shard. `splitKey` then identifies a table to detach.
+  package var isShared = false
   /// The split key that the table's definition requires regardless of size; empty if none.
   package var plannedKey: [UInt8] = []
   /// Whether the shard may be merged into the preceding shard in the list.
@@ -176,6 +178,7 @@ package struct Decision: Equatable, Sendable {
     case move(voters: [Member])
     case lead(Member)
     case split(at: [UInt8])
+    case detach([UInt8])
     case merge(right: ShardID)
   }
 

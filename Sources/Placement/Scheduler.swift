@@ -135,7 +135,7 @@ package struct Scheduler {
       shards[i].move(to: voters)
     case .lead(let member): shards[i].leader = member.node
     case .merge: shards[i + 1].hasJob = true
-    case .split: break
+    case .split, .detach: break
     }
     shards[i].hasJob = true
     count(shards[i], 1)
@@ -238,6 +238,10 @@ package struct Scheduler {
     guard !shard.splitKey.isEmpty || i + 1 < shards.count && shards[i + 1].mayMerge,
       shard.voters.allSatisfy({ state($0) != .degraded })
     else { return }
+    if shard.isShared, !shard.splitKey.isEmpty {
+      let reason = "the table has reached \(settings.splitBytes) bytes or \(settings.splitLoad) requests per second"
+      return decide(i, .detach(shard.splitKey), reason)
+    }
     if !shard.splitKey.isEmpty {
       let reason =
         shard.bytes >= settings.splitBytes

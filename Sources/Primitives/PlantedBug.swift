@@ -53,6 +53,10 @@
     case resendForgotten = "resend-forgotten"
     /// A shard accepts writes to rows that a split or merge has moved away.
     case spanIgnored = "span-ignored"
+    /// A table is detached from its shared shard although transactions have intents in it.
+    case detachIgnoresIntents = "detach-ignores-intents"
+    /// A shared shard keeps serving a table that it has detached.
+    case detachedTableServed = "detached-table-served"
     /// A merge drops the recorded outcomes of writes.
     case mergeForgetsKeys = "merge-forgets-keys"
 

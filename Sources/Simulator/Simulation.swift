@@ -60,6 +60,8 @@ package struct SimulationOptions: Sendable {
   package var placement: Bool?
   /// Whether clients run transactions. If nil, they do so in a third of the seeds.
   package var transactions: Bool?
+  /// Whether tables are colocated. If nil, they are in a third of the seeds.
+  package var colocation: Bool?
   /// The indexes of the planned faults to inject, or nil for all. See Shrinking.swift.
   package var faults: Set<Int>?
   package init(seed: UInt64) { self.seed = seed }

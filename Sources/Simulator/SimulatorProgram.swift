@@ -74,6 +74,7 @@ extension SimulationOptions {
     var words = ["simulate --seed \(seed)"]
     if let placement { words.append(placement ? "--placement" : "--no-placement") }
     if let transactions { words.append(transactions ? "--transactions" : "--no-transactions") }
+    if let colocation { words.append(colocation ? "--colocation" : "--no-colocation") }
     if let scenario { words.append("--scenario \(scenario.name)") }
     if duration != usual.duration { words.append("--seconds \(duration.rawValue / 1_000_000_000)") }
     if operationsMin != usual.operationsMin { words.append("--operations \(operationsMin)") }

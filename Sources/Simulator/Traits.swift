@@ -12,6 +12,8 @@ struct Traits {
   /// moved. With `autoSplits`, shards are also split by size.
   var hasPlacement: Bool
   var autoSplits: Bool
+  /// Whether all tables start in a shared shard. With placement, they are detached from it during the run.
+  var colocates: Bool
   /// Whether nodes have datacenter and zone labels and leader preferences.
   var hasLabels: Bool
   /// Whether processes also crash at critical points, and logs are corrupted between restarts.
@@ -78,6 +80,7 @@ struct Traits {
     hasLabels = hasPlacement && seed % 31 < 8
     stagesBatches = hasPlacement && seed % 41 % 2 == 0
     autoSplits = seed % 19 < 6
+    colocates = (options.colocation ?? (seed % 53 % 3 == 2)) && !options.killsLeaders && options.scenario == nil
     tablesMax = seed % 25 == 7 ? 300 : seed % 3 == 2 ? 5 : 0
     hasIdempotencyKeys = seed % 11 < 5
     hasTransactions = (options.transactions ?? (seed % 47 % 3 == 1)) && !options.killsLeaders && options.scenario == nil

@@ -21,12 +21,13 @@
 //
 // # Components, from the bottom up
 //
-// - *Catalog*: the tables of a shard. The first shard holds the system tables, and every other shard holds one user
-//   table. (`Catalog/`)
+// - *Catalog*: the tables of a shard. The first shard holds the system tables. (`Catalog/`)
+// - *Shared shard*: a shard that holds the tables of a colocation group, and their definitions. Every other user shard
+//   holds one table. (`Colocation/`)
 // - *State key*: kind byte, table id, key. *Stored value*: version, row. (`Catalog/StateKey.swift`)
 // - *Command* and *command result*: versioned binary formats. (`Commands/`)
 // - *MVCC history*: retained row versions, their garbage collection, and pinned snapshots. (`MVCC/`)
-// - *Span*: the keys that a shard owns. *Job*: the catalog's record of a split, merge or move. (`Shards/`)
+// - *Span*: the keys that a shard owns. *Job*: the catalog's record of a split, detach, merge or move. (`Shards/`)
 // - *Idempotency record*: the outcome of a write that may be retried. (`Idempotency/`)
 // - *Intent*, *participant* and *transaction record*: a shard's part in transactions. (`Transactions/`)
 // - *Staged batch*: a batch that is too large for one command, divided into parts. (`Batches/`)

@@ -17,10 +17,13 @@ extension FileStore {
     /// The number of shards, from 1 to 256, over which rows are spread by a hash of the first key column. If nil, rows
     /// are stored in key order.
     public var hashShards: Int?
+    /// The name of a colocation group, of 1 to 63 bytes. The group's tables share one shard, so a transaction over them
+    /// commits in one replication round. With `autoSplit`, a large or busy table moves to a shard of its own.
+    public var colocation: String?
 
     public init(
-      _ name: String, columns: [Column], primaryKey: [String], replicas: Int = 3, autoSplit: Bool = false,
-      hashShards: Int? = nil
+      _ name: String, columns: [Column], primaryKey: [String], replicas: Int = 3, autoSplit: Bool = true,
+      hashShards: Int? = nil, colocation: String? = nil
     ) {
       self.name = name
       self.columns = columns
@@ -28,6 +31,7 @@ extension FileStore {
       self.replicas = replicas
       self.autoSplit = autoSplit
       self.hashShards = hashShards
+      self.colocation = colocation
     }
   }
 
@@ -87,7 +91,8 @@ extension FileStore.Schema {
       throw .coding("the table description has no replica count")
     }
     replicas = count
-    autoSplit = json["auto_split"] == .bool(true)
+    autoSplit = json["auto_split"] != .bool(false)
+    if case .string(let group) = json["colocation"] { colocation = group }
     if json["partition"] == .string("hash"), case .number(let digits) = json["shards"] {
       hashShards = Int(String(decoding: digits, as: UTF8.self))
     }
@@ -106,7 +111,8 @@ extension FileStore.Schema {
         .init(name: "shards", value: .number(Array(String(hashShards).utf8))),
       ]
     }
-    if autoSplit { members.append(.init(name: "auto_split", value: .bool(true))) }
+    if !autoSplit { members.append(.init(name: "auto_split", value: .bool(false))) }
+    if let colocation { members.append(.init(name: "colocation", value: .string(colocation))) }
     return .object(members)
   }
 }

@@ -10,6 +10,7 @@ import FSTables
 //
 //     move    send `place` repeatedly ─► the shard reports the new voters
 //     split   the new shard has a leader ─► split ─► the parent's span shows the result ─► checkpoint the new shard
+//     detach  like a split, but the parent names the new shard as the last one that it has filled
 //     merge   freeze the right shard ─► read chunk, absorb, read chunk, absorb … ─► the left shard's span has grown
 //
 // All durable state is in the catalog and in the shards. A new leader restarts each job at its first step, and commands
@@ -59,7 +60,7 @@ struct JobProgress {
   var obstacle: String?
 }
 
-/// Runs the scheduler and drives move, split, merge and drain jobs to their end, on the system shard's leader.
+/// Runs the scheduler and drives move, split, detach, merge and drain jobs to their end, on the system shard's leader.
 ///
 /// Invariants:
 /// - Everything durable about a job is in the catalog and the shards, so a new leader can start every job again.
@@ -162,7 +163,7 @@ final class JobRunner {
     progress.dueAt =
       command != nil
       ? .never
-      : lane.now + (job.kind == .split && progress.step == .first ? .milliseconds(20) : JobWork.scheduleInterval)
+      : lane.now + (job.createsShard && progress.step == .first ? .milliseconds(20) : JobWork.scheduleInterval)
     jobs.progress[job.id] = progress
     if let command {
       router.admit(
@@ -211,18 +212,19 @@ final class JobRunner {
     func splitOrMerge(_ shard: ShardID, _ step: SplitMergeCommand.Step) -> Operation? {
       lane.catalog.shard(shard).map { .shardAdmin(shard, .splitOrMerge(SplitMergeCommand(step, epoch: $0.span.epoch))) }
     }
-    let isCancelled = job.state == .cancelling
+    let isCancelled = job.state == .cancelling || job.detachedTable.map(lane.catalog.dropping.contains) == true
     switch (job.kind, step) {
     case (_, .end): return nil
     case (_, .read(let start)): return .shardAdmin(job.other, .readChunk(from: start))
     case (_, .absorb(let chunk, _)): return splitOrMerge(job.shard, .absorb(chunk))
     case (.move, _): return .shardAdmin(job.shard, .place(job.members.map(Member.init)))
     case (.leader, _): return .transferLeadership(job.shard, to: job.members[0].node)
-    case (.split, _) where job.state == .saving: return .shardAdmin(job.other, .confirmSaved)
-    case (.split, _) where isCancelled: return splitOrMerge(job.shard, .fence)
-    case (.split, _):
-      return router.liveLeader(of: job.other) == nil
-        ? nil : splitOrMerge(job.shard, .split(at: job.key, into: job.other))
+    case (.split, _), (.detach, _):
+      if job.state == .saving { return .shardAdmin(job.other, .confirmSaved) }
+      if isCancelled { return splitOrMerge(job.shard, .fence) }
+      guard router.liveLeader(of: job.other) != nil else { return nil }
+      return splitOrMerge(
+        job.shard, job.detachedTable.map { .detach($0, into: job.other) } ?? .split(at: job.key, into: job.other))
     case (.merge, _) where isCancelled: return splitOrMerge(job.other, .fence)
     case (.merge, _):
       guard router.liveLeader(of: job.shard) != nil, let left = replicaSet.replica(job.shard)?.place.report else {
@@ -269,8 +271,9 @@ final class JobRunner {
     if job.kind == .leader || job.state == .saving && reply.status == 204 { return .end(.done, why: nil) }
     if case .read = step { return .absorb(reply.body, next: reply.cursor) }
     guard job.changesSpans, job.state != .saving,
-      let span = try? decode(reply.body, { (reader) throws(DecodeError) in try ShardSpan(from: &reader) })
+      let layout = try? decode(reply.body, { (reader) throws(DecodeError) in try ShardLayout(from: &reader) })
     else { return nil }
+    let span = layout.span
     func cancelledStep(_ why: String) -> JobProgress.Step {
       .end(.cancelled, why: job.state == .cancelling ? nil : why)
     }
@@ -280,11 +283,10 @@ final class JobRunner {
         span.epoch - 1 == catalog.shard(job.shard)?.span.epoch && span.end == catalog.shard(job.other)?.span.end
       return hasGrown ? .end(.done, why: nil) : next.map { .read(from: $0) }
     }
-    if job.kind == .split {
-      return span.end == job.key
-        ? .end(.saving, why: nil)
-        : cancelledStep(
-          "the shard's members changed, or there is too much history or too many idempotency keys to copy")
+    if job.createsShard {
+      if job.kind == .split ? span.end == job.key : layout.lastChild == job.other { return .end(.saving, why: nil) }
+      if let table = job.detachedTable, lane.catalog.dropping.contains(table) { return cancelledStep("its table was dropped") }
+      return cancelledStep("the shard's members changed, or there is too much history or too many idempotency keys to copy")
     }
     return span.isFrozen
       ? .read(from: [])

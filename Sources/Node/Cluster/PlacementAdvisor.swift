@@ -52,7 +52,7 @@ final class PlacementAdvisor {
 
   /// Validates an operator's request and returns the job to store in the catalog.
   func job(for request: JobRequest) throws(Problem) -> Job {
-    let job: Job
+    var job: Job
     switch request {
     case .cancel(let id):
       var known = try knownJob(id)
@@ -63,7 +63,7 @@ final class PlacementAdvisor {
       return known
     case .drain(let node):
       job = Job(.drain, ShardID(0), members: [try view(of: node).member.initialVoter], reason: Self.byOperator)
-    case .split(let shard, _), .merge(let shard), .move(let shard, _, _):
+    case .split(let shard, _), .detach(let shard, _), .merge(let shard), .move(let shard, _, _):
       guard let record = lane.catalog.shard(shard) else {
         throw Problem(.notFound, "Shard \(shard.rawValue) does not exist. GET /v1/shards lists the shards.")
       }
@@ -75,6 +75,7 @@ final class PlacementAdvisor {
       job = self.job(
         for: Decision(shard: shard, action: try action(request, record, members.voters), reason: Self.byOperator))
     }
+    job.isManual = true
     if let rejection = lane.catalog.rejection(of: job) { throw Problem(rejection, of: .job(request)) }
     return job
   }
@@ -96,7 +97,14 @@ final class PlacementAdvisor {
     guard areStaying(voters) else {
       throw Problem(.conflict, "The shard still has a replica on a removed node. Retry when it has moved.")
     }
+    if case .detach(_, let name) = request {
+      do throws(Rejection) { return .detach(StateKey.rowPrefix(try lane.catalog.find(name).id)) } catch {
+        throw Problem(error, of: .job(request))
+      }
+    }
     if case .split(_, let text) = request {
+      // The catalog rejects this job with advice, whatever its key is.
+      guard !lane.catalog.isShared(record.id) else { return .split(at: []) }
       var key: [UInt8] = []
       do throws(Rejection) {
         try Array(text.utf8).withBytes { (path) throws(Rejection) in
@@ -138,7 +146,7 @@ final class PlacementAdvisor {
     guard request.epoch == replica.machine.span.epoch else { return request }
     let (configuration, size) = (replica.raft.configuration, replicaSet.bytes(of: replica))
     switch request.step {
-    case .split(_, let child):
+    case .split(_, let child), .detach(_, let child):
       guard let initialVoters = lane.catalog.shard(child)?.initialVoters else {
         throw Rejection(.conflict, "The new shard is not in the leader's catalog yet.")
       }
@@ -210,7 +218,12 @@ final class PlacementAdvisor {
     if !report.splitKey.isEmpty, record.span.canSplit(at: report.splitKey), areStaying(view.voters) {
       view.splitKey = report.splitKey
     }
-    view.mayMerge = table.description.autoSplits && !record.isFirst
+    if table.description.isParent {
+      view.isShared = true
+      // The report may be older than the last detach or drop.
+      if !lane.catalog.mayDetach(view.splitKey, from: record.id) { view.splitKey = [] }
+    }
+    view.mayMerge = table.description.autoSplits && !record.isFirst && !record.isManual
     if table.description.shards > 1, case let bounds = table.plannedBounds {
       let missing = bounds.filter(record.span.canSplit)
       if !missing.isEmpty, areStaying(view.voters) { view.plannedKey = missing[missing.count / 2] }
@@ -226,11 +239,10 @@ final class PlacementAdvisor {
     switch decision.action {
     case .move(let voters): job.members = voters.map(\.initialVoter)
     case .lead(let member): (job.kind, job.members) = (.leader, [member.initialVoter])
-    case .split(let key):
+    case .split(let key), .detach(let key):
       hasPendingPlacement = true
-      (job.kind, job.key, job.members) = (
-        .split, key, replicaSet.replica(decision.shard)?.members.voters.map(\.initialVoter) ?? []
-      )
+      (job.kind, job.key) = (decision.action == .detach(key) ? .detach : .split, key)
+      job.members = replicaSet.replica(decision.shard)?.members.voters.map(\.initialVoter) ?? []
     case .merge(let right): (job.kind, job.other) = (.merge, right)
     }
     return job

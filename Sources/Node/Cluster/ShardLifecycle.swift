@@ -13,8 +13,8 @@ import FSTables
 //     drop     hide the table ─► close its shards to commands ─► remove from the catalog ─► remove the replicas
 //
 // The catalog entry names the initial voters by incarnation. Every other node creates a replica with an unknown
-// configuration, and learns the members from the shard's leader if it is added later. A table's first shard has the
-// table's ID. IDs are never reused, so messages about a removed shard are ignored.
+// configuration, and learns the members from the shard's leader if it is added later. The shard that is created with a
+// table has the table's ID (`SharedShards` describes colocated tables). IDs are never reused, so messages about a removed shard are ignored.
 //
 // A shard is closed through its own log before it is removed. Otherwise a leader that does not know of the drop could
 // acknowledge writes that are then lost. The system shard's leader drives these steps, including those that its
@@ -40,6 +40,7 @@ final class ShardLifecycle {
   private let spaceManager: SpaceManager
   private let repair: ReplicaRepair
   private let jobRunner: JobRunner
+  private let sharedShards: SharedShards
 
   private static let earlyMax = 32_768
 
@@ -51,7 +52,7 @@ final class ShardLifecycle {
   init(
     lane: Lane, replicaSet: ReplicaSet, pageLoader: PageLoader, router: RequestRouter, raftDriver: RaftDriver,
     applier: Applier, snapshotSender: SnapshotSender, checkpointer: Checkpointer, spaceManager: SpaceManager,
-    repair: ReplicaRepair, jobRunner: JobRunner, logs: [ShardID: RecoveredShard]
+    repair: ReplicaRepair, jobRunner: JobRunner, sharedShards: SharedShards, logs: [ShardID: RecoveredShard]
   ) {
     self.lane = lane
     store = lane.store
@@ -66,6 +67,7 @@ final class ShardLifecycle {
     self.spaceManager = spaceManager
     self.repair = repair
     self.jobRunner = jobRunner
+    self.sharedShards = sharedShards
     self.logs = logs
   }
 
@@ -91,6 +93,7 @@ final class ShardLifecycle {
     }
     replicaSet.noteCatalogFollowed(catalog.generation)
     begin(made)
+    sharedShards.followCatalog()
     applier.retryStalled { $0 == .catalog }
     router.awaitRoutes()
   }
@@ -224,11 +227,11 @@ final class ShardLifecycle {
 
   private func isAwaitingSplit(_ child: Replica) -> Bool {
     child.isPlaceholder && child.appliedIndex == .zero && !child.isRemovedFromShard
-      && lane.catalog.shard(child.shard).map { !$0.isFirst && $0.initialVoters.contains(lane.settings.me.initialVoter) }
+      && lane.catalog.shard(child.shard).map { !$0.startsEmpty && $0.initialVoters.contains(lane.settings.me.initialVoter) }
         == true
   }
 
-  /// Continues the split that is the parent's next command. Returns false if the split is not fully applied yet.
+  /// Continues the split or detach that is the parent's next command. Returns false if the split is not fully applied yet.
   func applySplit(_ parent: Replica, _ command: UnsafeRawBufferPointer, _ version: Timestamp) throws(PrepareFailure)
     -> Bool
   {
@@ -337,12 +340,12 @@ extension ReplicaRecord {
   /// Returns the initial record of a new shard on a node that has applied the shard's creation.
   static func bootstrap(_ shardRecord: ShardRecord, _ settings: NodeSettings) -> ReplicaRecord {
     let (me, initialVoters) = (settings.me, shardRecord.initialVoters.map(Member.init))
-    let totals = ShardTotals(retainsHistory: shardRecord.isFirst && settings.historyRetention > .zero)
+    let totals = ShardTotals(retainsHistory: shardRecord.startsEmpty && settings.historyRetention > .zero)
     var record = ReplicaRecord(
       appliedIndex: .zero, appliedTerm: .zero, totals: totals, configurationIndex: .zero,
       configuration: initialVoters.contains(me) ? Configuration(voters: initialVoters) : .unknown,
       hardState: HardState())
-    record.isPlaceholder = !shardRecord.isFirst
+    record.isPlaceholder = !shardRecord.startsEmpty
     return record
   }
 }

@@ -30,12 +30,13 @@ final class ShardReporter {
   private let router: RequestRouter
   private let leadership: LeadershipTransfer
   private let lifecycle: ShardLifecycle
+  private let sharedShards: SharedShards
 
   private(set) var reporting = ReportSchedule()
 
   init(
     lane: Lane, replicaSet: ReplicaSet, pageLoader: PageLoader, spaceBudget: SpaceBudget, activity: ShardActivity,
-    peerSet: PeerSet, router: RequestRouter, leadership: LeadershipTransfer, lifecycle: ShardLifecycle
+    peerSet: PeerSet, router: RequestRouter, leadership: LeadershipTransfer, lifecycle: ShardLifecycle, sharedShards: SharedShards
   ) {
     self.lane = lane
     self.replicaSet = replicaSet
@@ -46,6 +47,7 @@ final class ShardReporter {
     self.router = router
     self.leadership = leadership
     self.lifecycle = lifecycle
+    self.sharedShards = sharedShards
   }
 
   /// Sends the reports that are due. Called at the end of a turn.
@@ -83,6 +85,10 @@ final class ShardReporter {
       epoch: replica.machine.span.epoch)
     guard !replica.lacksState, let table = replica.machine.catalog.allTables.first, table.description.autoSplits
     else { return report }
+    if replica.machine.isShared {
+      report.splitKey = sharedShards.tableToDetach(from: replica, bytes: report.bytes).map(StateKey.rowPrefix) ?? []
+      return report
+    }
     var key = report.bytes >= lane.settings.placement.splitBytes ? middleKey(of: replica).map(table.splitKey) : nil
     if key == nil, report.load >= lane.settings.placement.splitLoad, let sample = replica.place.sample, sample.isFull {
       key = sample.splitKey
@@ -97,7 +103,7 @@ final class ShardReporter {
       let key = try StateKey.rowsEnd.withBytes { (end) throws(PageMissing) in
         try lane.store.middleKey(replica.shard, before: end)
       }
-      return key.map { Array($0.dropFirst(StateKey.rowPrefixBytes)) }
+      return key.flatMap { $0[0] == StateKey.rowKind ? Array($0.dropFirst(StateKey.rowPrefixBytes)) : nil }
     } catch {
       pageLoader.load(error, for: .shard(replica.shard))
       return nil
@@ -120,7 +126,7 @@ final class ShardReporter {
     // After a failover thousands of shards have new leaders, but few of them have waiting requests.
     let wanted = Set(
       router.requests.handles { _ in true }.compactMap { router.requests[$0] }.map {
-        if case .waitingForTable(let table) = $0.stage { table.shard } else { $0.shard }
+        if case .waitingForTable(let table) = $0.stage { lane.catalog.firstShard(of: table) } else { $0.shard }
       })
     for replica in led where wanted.contains(replica.shard) {
       router.tableGotLeader(replica)

@@ -12,7 +12,8 @@ final class TableDropper {
   private let router: RequestRouter
   private let proposer: Proposer
 
-  /// The shards that this node, as the system shard's leader, has requested to close.
+  /// The shards that this node, as the system shard's leader, has requested to close. A colocated table is listed under
+  /// its own number.
   private var closing: Set<ShardID> = []
   /// The time at which a failed close is retried.
   private var closeAgainAt = Instant.zero
@@ -28,13 +29,18 @@ final class TableDropper {
   /// leader.
   func closeDroppedShards() {
     let leaving = lane.catalog.dropping
-    guard !leaving.isEmpty, lane.now >= closeAgainAt else { return }
+    guard !leaving.isEmpty else { return forgetClosing() }
+    guard lane.now >= closeAgainAt else { return }
     // After a crash, a shard that is not in a checkpoint yet is rebuilt from its parent's log, so it must be removed
     // before its parent.
     let parents = lane.catalog.jobs.filter {
-      $0.kind == .split && $0.state != .done && lane.catalog.shard($0.other) != nil
+      $0.createsShard && $0.state != .done && lane.catalog.shard($0.other) != nil
     }.map(\.shard)
-    for table in leaving {
+    // Only the end of a detach shows which shard has the table.
+    for table in leaving where !lane.catalog.isDetaching(table) {
+      if let shared = lane.catalog.sharedShard(of: table), closing.insert(table.shard).inserted {
+        close(table.shard, by: .sharedTable(.close(table)), in: shared)
+      }
       // The table's first shard is removed last.
       let shards = lane.catalog.shards(of: table)
       let due = shards.dropFirst(shards.count > 1 ? 1 : 0).lazy.filter { !parents.contains($0.id) }
@@ -43,12 +49,16 @@ final class TableDropper {
           shardClosed(shard.id, Reply(status: 204))
           continue
         }
-        router.admit(
-          PendingRequest(
-            origin: .closing(shard.id), deadline: lane.now + .seconds(10), shard: shard.id,
-            operation: .shardAdmin(shard.id, .close), stage: .waitingForLeader))
+        close(shard.id, by: .close, in: shard.id)
       }
     }
+  }
+
+  private func close(_ number: ShardID, by command: ShardAdminCommand, in shard: ShardID) {
+    router.admit(
+      PendingRequest(
+        origin: .closing(number), deadline: lane.now + .seconds(10), shard: shard,
+        operation: .shardAdmin(shard, command), stage: .waitingForLeader))
   }
 
   /// Handles a shard's reply to a close command.

@@ -83,6 +83,9 @@ protocol NodeHooks: AnyObject {
   /// Continues the split that is the parent's next command. Returns false if the split is not finished.
   func applySplit(_ parent: Replica, _ command: UnsafeRawBufferPointer, _ version: Timestamp) throws(PrepareFailure)
     -> Bool
+  /// Applies the definition of a table that is the shard's next command. Returns false if it has to wait.
+  func applyDefinition(_ replica: Replica, of table: TableID, _ command: UnsafeRawBufferPointer, _ version: Timestamp)
+    throws(PrepareFailure) -> Bool
 }
 
 /// The transaction whose intent a request has met.

@@ -36,6 +36,7 @@ final class Replica {
   var history = ReplicaHistory()
   var log = ReplicaLog()
   var membership = ReplicaMembership()
+  var sharing = ReplicaSharing()
   var place = ShardPlace()
   var diskLag = DiskLag()
   var voterSpace = VoterSpace()

@@ -226,7 +226,7 @@ final class ReplicaSet {
     default:
       let catalog = lane.catalog
       guard let table = catalog.table(of: operation) else { return lane.system.shard }
-      guard catalog.isSplit(table.id), let place = table.place(of: operation) else { return table.id.shard }
+      guard catalog.isSplit(table.id), let place = table.place(of: operation) else { return catalog.firstShard(of: table.id) }
       return catalog.shard(of: table.id, place)
     }
   }
@@ -263,21 +263,23 @@ final class ReplicaSet {
       let record = lane.catalog.shard(replica.shard), !record.isPending
     else { return false }
     if replica.isPlaceholder { return replica.raft.followers.allSatisfy { $0.capacity == .restoring } }
-    return replica.raft.committedInTerm.map { replica.appliedIndex >= $0 } == true
+    // A shared shard is not divided by key, so the tables that it has are complete.
+    return !replica.machine.isShared && replica.raft.committedInTerm.map { replica.appliedIndex >= $0 } == true
       && replica.machine.span.epoch < record.span.epoch
   }
 
-  /// Returns whether a split's job was lost with the tail of the catalog's log. Every replica and every replay skips
-  /// such a split: none has applied it, because applying waits for the catalog, and another table may have reused the
-  /// shard ID.
+  /// Returns whether a split's job, or the creation of the table with this number, was lost with the tail of the
+  /// catalog's log. Every replica and every replay skips the command that names it: none has applied the command, because
+  /// applying waits for the catalog, and another table may have reused the ID.
   func wasNeverCreated(_ child: ShardID, namedIn generation: Generation) -> Bool {
     generation < lane.appliedGeneration && child >= lane.catalog.nextTable(after: generation).shard
   }
 
-  /// Returns whether `span` results from a split that the local catalog does not know yet. A snapshot waits for the
-  /// catalog in that case, as the split command does.
-  func isAfterUnknownSplit(_ span: ShardSpan, of shard: ShardID) -> Bool {
-    let catalog = lane.catalog
+  /// Returns whether a state results from a split, a detach or a new table that the local catalog does not know yet. A
+  /// snapshot waits for the catalog in that case, as the command does.
+  func isAheadOfCatalog(_ state: ReplicaRecord, of shard: ShardID) -> Bool {
+    let (catalog, span, tables) = (lane.catalog, state.span, state.totals.tables)
+    for case let id? in [tables.lastDefined?.shard, tables.lastChild] where id >= catalog.nextTable.shard { return true }
     guard let record = catalog.shard(shard), span.epoch > record.span.epoch, !span.end.isEmpty,
       record.span.holds(span.end), !catalog.dropping.contains(record.table)
     else { return false }

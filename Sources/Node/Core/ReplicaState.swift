@@ -1,6 +1,7 @@
 import DequeModule
 import FSPrimitives
 import FSRaft
+import FSSchema
 import FSStore
 import FSTables
 
@@ -142,4 +143,14 @@ struct ReplicaMembership {
   var membersAt = Instant.never
   /// When a placeholder replica is checked again.
   var placeholderCheckAt = Instant.never
+}
+
+/// The state of `SharedShards` for one replica.
+struct ReplicaSharing {
+  /// Whether the shard's tables may differ from those that the catalog lists for it.
+  var needsCheck = true
+  /// Whether a command is in flight or waits to be retried.
+  var isBusy = false
+  /// The table whose size is estimated first for the next report.
+  var nextToMeasure = TableID(0)
 }

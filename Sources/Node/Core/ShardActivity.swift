@@ -73,12 +73,23 @@ final class ShardActivity {
 
   private func sampleLoad(_ replica: Replica, _ operation: Operation) {
     noteBusy(replica)
-    guard replica.place.load >= lane.settings.placement.splitLoad / 2,
-      let table = replica.machine.catalog.allTables.first,
-      table.description.autoSplits, !operation.isScan, case .at(let key)? = table.place(of: operation)
+    guard replica.place.load >= lane.settings.placement.splitLoad / 2, let key = sampledKey(of: operation, in: replica.machine)
     else { return }
     if replica.place.sample == nil { replica.place.sample = LoadSample() }
-    replica.place.sample?.add(table.splitKey(near: key))
+    replica.place.sample?.add(key)
+  }
+
+  /// Returns a row's key. A shared shard is divided by table, so there it returns the table's row prefix, or
+  /// `LoadSample.undivided` for a request that uses several tables.
+  private func sampledKey(of operation: Operation, in machine: ShardMachine) -> [UInt8]? {
+    guard let table = machine.catalog.table(of: operation) else { return nil }
+    guard machine.isShared else {
+      guard table.description.autoSplits, !operation.isScan, case .at(let key)? = table.place(of: operation) else {
+        return nil
+      }
+      return table.splitKey(near: key)
+    }
+    return machine.catalog.usesOtherTables(operation, than: table) ? LoadSample.undivided : StateKey.rowPrefix(table.id)
   }
 
   var hasChanged: Bool { !changed.isEmpty }

@@ -70,6 +70,7 @@ final class RequestDispatcher {
     switch operation {
     case .createTable(let body):
       let description = try TableDescription.parse(body)
+      try catalog.checkColocation(of: description)
       lane.commands.createTable(
         description, initialVoters: try placementAdvisor.initialVoters(Int(description.replicas)).map(\.initialVoter))
     case .dropTable(let name):
@@ -93,6 +94,7 @@ final class RequestDispatcher {
     case .shardAdmin(let shard, _) where replica === lane.system || shard != replica.shard: throw noShard(shard)
     case .shardAdmin(_, .hold(let milliseconds, _)): lane.commands.hold(milliseconds: milliseconds)
     case .shardAdmin(_, .close): lane.commands.close()
+    case .shardAdmin(_, .sharedTable(let command)): lane.commands.sharedTable(command)
     case .shardAdmin(_, .splitOrMerge(let command)):
       lane.commands.splitOrMerge(try placementAdvisor.checked(command, replica))
     default: preconditionFailure("only writes are planned")

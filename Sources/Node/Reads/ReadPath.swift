@@ -234,7 +234,7 @@ final class ReadPath {
       default: try encodeRead(replica, operation)
       }
     } catch {
-      return Reply(Problem(error, of: operation))
+      return error.code == .tableNotFound && replica.machine.isShared ? .staleRoute : Reply(Problem(error, of: operation))
     }
     return try performEncoded(replica, operation, bytesMax: bytesMax, &partial)
   }

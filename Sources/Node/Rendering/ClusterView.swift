@@ -91,7 +91,7 @@ struct ClusterView {
   private var tablesWithoutLeader: [String] {
     let led = Set(heard.flatMap(\.replicas).filter { $0.role == "leader" }.map(\.shard))
     let names = catalog.userTables.filter { table in
-      catalog.shards(of: table.id).contains { !$0.isPending && !led.contains($0.id) }
+      catalog.servingShards(of: table.id).contains { !led.contains($0.id) }
     }.map(\.name)
     if names.isEmpty { return [] }
     let more = names.count > 3 ? " and \(names.count - 3) more" : ""

@@ -37,8 +37,8 @@ final class ReplyRenderer {
     let catalog = lane.catalog
     let listed = table.map { [$0] } ?? catalog.userTables
     if replicaSet.catalogSeen != catalog.generation || lane.now < replicaSet.replicaAddedAt + Self.membersTimeout {
-      let shards = listed.lazy.filter { !$0.id.isSystem }.flatMap { catalog.shards(of: $0.id) }
-      if shards.contains(where: { !$0.isPending && self.knownMembers(of: $0.id) == nil }) { return .staleRoute }
+      let shards = listed.lazy.filter { !$0.id.isSystem }.flatMap { catalog.servingShards(of: $0.id) }
+      if shards.contains(where: { self.knownMembers(of: $0.id) == nil }) { return .staleRoute }
     }
     return Reply(status: 200, body: shardsJSON(of: listed))
   }
@@ -66,7 +66,7 @@ final class ReplyRenderer {
 
   private func shardsJSON(in table: Table) -> [[UInt8]] {
     guard !table.id.isSystem else { return [shardJSON(lane.system.shard, ShardSpan(), table)] }
-    return lane.catalog.shards(of: table.id).filter { !$0.isPending }.map { shardJSON($0.id, $0.span, table) }
+    return lane.catalog.servingShards(of: table.id).map { shardJSON($0.id, $0.span, table) }
   }
 
   private func shardJSON(_ shard: ShardID, _ span: ShardSpan, _ table: Table) -> [UInt8] {
@@ -82,6 +82,7 @@ final class ReplyRenderer {
       json.add("replicas", String?.none)
     }
     json.add("epoch", span.epoch)
+    if lane.catalog.sharedShard(of: table.id) != nil { json.add("colocation", table.description.colocation?.group) }
     return json.finish()
   }
 
@@ -103,7 +104,7 @@ final class ReplyRenderer {
       reply.isReplayed = true
       return reply
     case .wrongShard: return .staleRoute
-    case .keyMismatch, .superseded, .tooManyKeys, .jobRejected, .joinRejected, .notStaged, .transactionsPending:
+    case .keyMismatch, .superseded, .tooManyKeys, .jobRejected, .joinRejected, .notStaged, .transactionsPending, .tableNotDefined:
       guard let rejection = outcome.rejection(table: operation.table) else {
         preconditionFailure("these outcomes are rejections")
       }
@@ -115,7 +116,7 @@ final class ReplyRenderer {
       return reply
     case .batchFailed(let position, let row): return reply(row, to: operation, position: position)
     case .tableCreated(let description): return created(description)
-    case .tableDropped, .tableRemoved, .revoked, .nodeSet, .renewed, .released, .closed, .held:
+    case .tableDropped, .tableRemoved, .revoked, .nodeSet, .renewed, .released, .closed, .held, .definitionPending, .purged:
       return Reply(status: 204)
     case .pinned(let pin): return pinned(pin)
     case .pinNotFound: return Reply(.snapshotNotPinned)

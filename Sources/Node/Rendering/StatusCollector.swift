@@ -229,6 +229,7 @@ final class StatusCollector {
     json.add("state", job.state.rawValue)
     json.add("shards", job.shards.map { Array("\($0.rawValue)".utf8) })
     json.add("nodes", job.members.map(\.node.description))
+    if let table = job.detachedTable.flatMap(lane.catalog.table) { json.add("table", table.name) }
     json.add("reason", job.reason)
     if !job.isOver { json.add("waits_for", obstacle(of: job)) }
     return json.finish()
@@ -256,9 +257,9 @@ final class StatusCollector {
         ? "the voters to commit the change, each with an intact replica"
         : "\(views.joined(separator: ", ")) to catch up"
     case .leader: return "the leadership transfer"
-    case .split:
+    case .split, .detach:
       return job.state == .saving
-        ? "checkpoints of the new shard, which is already serving" : "the shard to apply the split"
+        ? "checkpoints of the new shard, which is already serving" : "the shard to apply the \(job.kind)"
     case .merge: return "the rows to be copied through the log of shard \(job.shard.rawValue)"
     }
   }

@@ -17,8 +17,8 @@ import FSTables
 // copied from it, so that only its own gaps depend on the replay. If the hash still differs, the tree is discarded, and
 // a later attempt starts with another donor.
 //
-// Limitations: there is no replay for the system shard, across a split, or with retained versions. In those cases the
-// range must be identical on both replicas.
+// Limitations: there is no replay for the system shard or a shared one, across a split, or with retained versions. In
+// those cases the range must be identical on both replicas.
 
 /// Rebuilds a corrupt replica from its own readable pages and from ranges of other replicas, when no snapshot arrives.
 ///
@@ -173,12 +173,18 @@ final class Salvager {
 
   private func collected(_ replica: Replica, _ all: IncomingSnapshot, _ salvage: Salvage) {
     if all.audit.differences(from: replica.machine.totals).isEmpty {
+      // The table definitions may have been unreadable at startup.
+      if replica !== lane.system {
+        do throws(PageMissing) { try replica.machine.restore(lane.store, from: replica.shard.incoming) } catch {
+          return installer.stall(replica, by: .missing(error))
+        }
+      }
       if installer.replaceTree(replica, replica.record) { salvaged(replica, .matched) }
       return
     }
     var record = replica.record
     let hasHistory = record.totals.history.records > 0 || all.entries != all.audit.rows + all.audit.idempotency.entries
-    guard replica !== lane.system, !hasHistory, snapshotSender.isStateTrusted(replica),
+    guard replica !== lane.system, !replica.machine.isShared, !hasHistory, snapshotSender.isStateTrusted(replica),
       replica.point.isBefore(salvage.goal)
     else {
       return abortSalvage(replica)

@@ -92,7 +92,7 @@ final class SnapshotReceiver {
     {
       return
     }
-    guard !replicaSet.isAfterUnknownSplit(offer.record.span, of: replica.shard),
+    guard !replicaSet.isAheadOfCatalog(offer.record, of: replica.shard),
       let audit = installer.audit(for: replica)
     else { return }
     replica.receiving.incoming = IncomingSnapshot(id: offer.id, from: node, offer: offer, audit: audit)

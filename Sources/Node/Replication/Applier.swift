@@ -14,7 +14,7 @@ enum ApplyStall: Equatable {
   case memory
   /// Free pages. Two checkpoints release the pages that the superblocks reference, or the file grows.
   case space
-  /// The replica that receives the rows of a split.
+  /// The catalog's entry for the shard that receives the rows of a split, or for the table that a command defines.
   case catalog
 }
 
@@ -215,9 +215,7 @@ final class Applier {
       do throws(PrepareFailure) {
         outcome = try machine.apply(
           UnsafeRawBufferPointer(rebasing: raw[range]), version: version, store: store, ahead: ahead)
-        if case .splitPending = outcome,
-          try !lane.hooks.applySplit(replica, UnsafeRawBufferPointer(rebasing: raw[range]), version)
-        {
+        if try !complete(outcome, replica, UnsafeRawBufferPointer(rebasing: raw[range]), version) {
           replica.apply.cursor = cursor
           return false
         }
@@ -244,6 +242,17 @@ final class Applier {
     return true
   }
 
+  /// Continues a command that needs more than its own shard. Returns false if it is not fully applied yet.
+  @inline(__always) private func complete(
+    _ outcome: CommandResult, _ replica: Replica, _ command: UnsafeRawBufferPointer, _ version: Timestamp
+  ) throws(PrepareFailure) -> Bool {
+    switch outcome {
+    case .splitPending: try lane.hooks.applySplit(replica, command, version)
+    case .definitionPending(let table): try lane.hooks.applyDefinition(replica, of: table, command, version)
+    default: true
+    }
+  }
+
   /// Counts an applied command as either internal or a client's. Returns false if the command was unknown.
   private func count(_ outcome: CommandResult, _ replica: Replica) -> Bool {
     switch outcome {
@@ -253,8 +262,12 @@ final class Applier {
       // The command may be small although it resolves many intents.
       applyBudget -= 8 * Self.commandCost
     case .advanced, .expired, .recordsExpired, .tableRemoved, .jobSet, .jobRejected, .splitMergeApplied, .splitPending,
-      .partStaged:
+      .partStaged, .definitionPending:
       lane.statistics.internalCommandsApplied += 1
+    case .purged:
+      lane.statistics.internalCommandsApplied += 1
+      // The command is small but reads the rows that it removes.
+      applyBudget -= 128 * Self.commandCost
     case .partApplied:
       lane.statistics.internalCommandsApplied += 1
       replica.apply.isInBatch = true

@@ -40,7 +40,7 @@ final class WritePath {
       try encode(replica, request.operation)
       proposer.append(replica, handle)
     } catch {
-      if namesOtherTable(error, replica) { return lane.hooks.runAcrossShards(handle) }
+      if passesOn(handle, after: error, replica) { return }
       guard replica.canRead(at: lane.now) else { return readPath.read(replica, handle) }
       router.finish(handle, Reply(renderer.problem(error, of: request.operation)))
     }
@@ -52,7 +52,7 @@ final class WritePath {
       try encode(replica, request.operation)
       proposer.append(replica, handle)
     } catch {
-      if namesOtherTable(error, replica) { return lane.hooks.runAcrossShards(handle) }
+      if passesOn(handle, after: error, replica) { return }
       router.finish(handle, Reply(renderer.problem(error, of: request.operation)))
     }
   }
@@ -85,9 +85,17 @@ final class WritePath {
     }
   }
 
-  /// Whether a batch failed to encode only because a later operation's table is not in the first one's shard.
-  private func namesOtherTable(_ rejection: Rejection, _ replica: Replica) -> Bool {
-    rejection.code == .tableNotFound && rejection.operation ?? 0 > 0 && replica !== lane.system
+  /// Passes on a request that failed to encode only because a table is not in this shard. Returns false for any other.
+  private func passesOn(_ handle: RequestHandle, after rejection: Rejection, _ replica: Replica) -> Bool {
+    guard rejection.code == .tableNotFound, replica !== lane.system else { return false }
+    if rejection.operation ?? 0 > 0 {
+      lane.hooks.runAcrossShards(handle)
+    } else if replica.machine.isShared {
+      router.finish(handle, .staleRoute)
+    } else {
+      return false
+    }
+    return true
   }
 
   // MARK: - Replies
@@ -118,7 +126,7 @@ final class WritePath {
     }
     activity.noteChanged(replica)
     var writer = ByteWriter()
-    replica.machine.span.encode(into: &writer)
+    ShardLayout(span: replica.machine.span, lastChild: replica.machine.totals.tables.lastChild).encode(into: &writer)
     return Reply(status: 200, body: writer.bytes)
   }
 }

@@ -155,10 +155,10 @@ final class RequestRouter {
     if replica.isLeader {
       let isAboutLeader = if case .transferLeadership = request.operation { true } else { false }
       if replica.isPlaceholder, replicaSet.isUnrecoverable(replica) {
-        return finish(
-          handle,
-          request.operation == .shardAdmin(replica.shard, .close)
-            ? Reply(status: 204) : Reply(.unrecoverable(replica.shard)))
+        switch request.operation {
+        case .shardAdmin(_, .close), .shardAdmin(_, .sharedTable(.close)): return finish(handle, Reply(status: 204))
+        default: return finish(handle, Reply(.unrecoverable(replica.shard)))
+        }
       }
       // Leadership is about to move to a replica that has the state.
       if replica.lacksState, !isAboutLeader { return requests.setStage(.waitingForLeader, of: handle) }
@@ -241,7 +241,7 @@ final class RequestRouter {
     case .client(let id): lane.effects.replies.append((id, reply))
     case .peer(_, let id): send(.forwardReply(id: id, .replied(reply.limitedForForwarding)), to: origin)
     case .part(let handle, let number): gathered(handle, number, reply)
-    case .freshness, .timestamps, .closing, .job, .whole, .call: lane.hooks.internalReply(origin, reply)
+    case .freshness, .timestamps, .closing, .job, .sharing, .whole, .call: lane.hooks.internalReply(origin, reply)
     }
   }
 
@@ -512,11 +512,13 @@ final class RequestRouter {
           ? .outcomeUnknown("The node stopped.") : .draining(leader: replicaSet.replica(request.shard)?.leaderName)))
   }
 
-  /// Finishes the requests that created the table, which is writable now that it has a leader.
+  /// Finishes the requests that created a table in the shard, which is writable now that it has a leader.
   func tableGotLeader(_ replica: Replica) {
     guard requests.count > 0, replica !== system else { return }
-    let table = TableID(of: replica.shard)
-    for handle in requests.handles(where: { $0.stage == .waitingForTable(table) }) {
+    for handle in requests.handles(where: { if case .waitingForTable = $0.stage { true } else { false } }) {
+      guard case .waitingForTable(let table)? = requests[handle]?.stage,
+        lane.catalog.firstShard(of: table) == replica.shard
+      else { continue }
       finish(handle, renderer.created(table))
     }
   }

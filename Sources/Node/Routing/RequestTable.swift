@@ -18,6 +18,8 @@ enum Origin: Equatable, Sendable {
   case closing(ShardID)
   /// This node as the system shard's leader, running a step of a job in the given term.
   case job(UInt64, Term)
+  /// This node as a shared shard's leader, defining or purging a table.
+  case sharing(ShardID)
   /// The numbered part of a client's read.
   case part(of: RequestHandle, Int)
   /// A request that continues once all its sub-requests have finished.

@@ -16,6 +16,8 @@ final class EarlyShard {
   let begun: ReplicaRecord
   /// The record as of the last applied command.
   private(set) var record: ReplicaRecord
+  /// Why the shard's table definitions could not be read. Such a replica starts out corrupt.
+  var damage: String?
 
   init(_ machine: ShardMachine, _ record: ReplicaRecord) {
     (self.machine, begun, self.record) = (machine, record, record)
@@ -63,7 +65,7 @@ final class EarlyApply {
   /// Applies the next entry of a shard. Returns false if this entry and the following ones are left to the event loop;
   /// some of its commands may have been applied.
   func take(_ id: ShardID, _ entry: Entry) -> Bool {
-    guard let shard = shards[id] ?? begin(id), !shard.record.isPlaceholder else { return false }
+    guard let shard = shards[id] ?? begin(id), !shard.record.isPlaceholder, shard.damage == nil else { return false }
     precondition(entry.index == shard.record.appliedIndex.next, "entries are applied in order, each once")
     guard store.statistics.dirtyPages < store.dirtyPagesMax, entry.kind != .command || applyCommands(of: entry, shard)
     else { return false }
@@ -74,7 +76,7 @@ final class EarlyApply {
   /// Creates the first shard of a table that was created after the checkpoint.
   private func begin(_ id: ShardID) -> EarlyShard? {
     let catalog = system.machine.catalog
-    guard let shardRecord = catalog.shard(id), shardRecord.isFirst, let table = catalog.table(shardRecord.table) else {
+    guard let shardRecord = catalog.shard(id), shardRecord.startsEmpty, let table = catalog.table(shardRecord.table) else {
       return nil
     }
     let isReady = preparing { () throws(PrepareFailure) in
@@ -103,7 +105,7 @@ final class EarlyApply {
           var isDeferred = false
           let isApplied = preparing { () throws(PrepareFailure) in
             switch try shard.machine.apply(command, version: version, store: store, ahead: ahead) {
-            case .splitPending, .unknownCommand: isDeferred = true
+            case .splitPending, .definitionPending, .unknownCommand: isDeferred = true
             default: break
             }
           }

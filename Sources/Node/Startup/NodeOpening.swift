@@ -172,6 +172,10 @@ enum Startup {
       }
       let replica = makeReplica(settings, shard, state, log, checkpointed: stored.records[shard], now)
       replica.receiving.hasLeftover = stored.incoming.contains(shard.incoming) && log?.installed == nil
+      if let damage = found.damage, log?.installed == nil, !replica.lacksState {
+        guard replica.raft.configuration.voters.contains(where: { $0 != settings.me }) else { throw .record(damage) }
+        replica.corruption = ReplicaCorruption(text: damage, nextRequestAt: now, salvageAt: now + Salvager.salvageAfter)
+      }
       opened.replicas.append(replica)
     }
     opened.logs = logs
@@ -267,8 +271,12 @@ private struct StoredShards {
       incoming.append(shard)
       records[shard] = nil
     }
-    for (shard, record) in records where shard != ShardID.system {
-      shards[shard] = EarlyShard(Startup.machine(of: shard, record, beside: machine), record)
+    for (shard, record) in records.sorted(by: { $0.key < $1.key }) where shard != ShardID.system {
+      let found = EarlyShard(Startup.machine(of: shard, record, beside: machine), record)
+      do throws(OpenError) {
+        try loading(store, files) { () throws(PageMissing) in try found.machine.restore(store) }
+      } catch { found.damage = "the table definitions of shard \(shard.rawValue) are unreadable (\(error))" }
+      shards[shard] = found
     }
   }
 }

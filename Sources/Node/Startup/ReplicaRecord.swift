@@ -15,12 +15,14 @@ import FSTables
 ///        118     8  index of the configuration
 ///        126     4  length of the configuration, then the configuration
 ///          …     1  flags: 1 closed (its table was dropped); 2 divergent; 4 has a promise;
-///                        8 has had idempotency keys; 16 placeholder; 32 has a span; 64 has transaction entries
+///                        8 has had idempotency keys; 16 placeholder; 32 has a span; 64 has transaction entries;
+///                        128 has had table definitions
 ///          …     8  term of the hard state
 ///          …     1  1 if a vote was cast; then node u32, incarnation u64
 ///          …    16  a promise: index, term (see `HardState`)
 ///          …     …  a `ShardSpan`
 ///          …    24  transaction totals: participants, records, bytes
+///          …    16  `TableTotals`
 ///          …    16  idempotency key totals: clock, bytes
 package struct ReplicaRecord: Equatable, Sendable {
   package var appliedIndex: LogIndex
@@ -59,7 +61,8 @@ package struct ReplicaRecord: Equatable, Sendable {
     let hasTransactions = totals.transactions != TransactionTotals()
     let flags = UInt8((isClosed ? 1 : 0) | (isDivergent ? 2 : 0) | (hardState.promised == nil ? 0 : 4))
     let parts = UInt8((hasKeys ? 8 : 0) | (span.isPristine ? 0 : 32) | (hasTransactions ? 64 : 0))
-    writer.write(flags | parts | (isPlaceholder ? 16 : 0))
+    let hasTables = totals.tables != TableTotals()
+    writer.write(flags | parts | (isPlaceholder ? 16 : 0) | (hasTables ? 128 : 0))
     writer.write(hardState.term.rawValue)
     writer.write(UInt8(hardState.vote == nil ? 0 : 1))
     if let vote = hardState.vote {
@@ -75,6 +78,7 @@ package struct ReplicaRecord: Equatable, Sendable {
       let transactions = totals.transactions
       for number in [transactions.participants, transactions.records, transactions.bytes] { writer.write(number) }
     }
+    if hasTables { totals.tables.encode(into: &writer) }
     if hasKeys {
       writer.write(totals.idempotency.clock)
       writer.write(totals.idempotency.bytes)
@@ -114,7 +118,6 @@ package struct ReplicaRecord: Equatable, Sendable {
     let count: UInt32 = try reader.read()
     configuration = try Configuration(decoding: [UInt8](try reader.readBytes(Int(count))))
     let flags: UInt8 = try reader.read()
-    guard flags <= 127 else { throw .invalid("unknown flags in shard record") }
     (isClosed, isDivergent, isPlaceholder) = (flags & 1 != 0, flags & 2 != 0, flags & 16 != 0)
     let term = try ReplicaRecord.term(&reader)
     let voted = try reader.readFlag()
@@ -135,6 +138,10 @@ package struct ReplicaRecord: Equatable, Sendable {
       (totals.transactions.participants, totals.transactions.records) = (try reader.read(), try reader.read())
       totals.transactions.bytes = try reader.read()
       guard totals.transactions != TransactionTotals() else { throw .invalid("invalid transaction totals") }
+    }
+    if flags & 128 != 0 {
+      totals.tables = try TableTotals(from: &reader)
+      guard totals.tables != TableTotals() else { throw .invalid("invalid table totals") }
     }
     guard flags & 8 != 0 else { return }
     (totals.idempotency.clock, totals.idempotency.bytes) = (try reader.read(), try reader.read())

@@ -106,7 +106,7 @@ final class ShardClient {
   /// Returns the shard of a state key according to the local catalog, which may be out of date.
   func shard(of key: [UInt8]) -> ShardID {
     let table = StateKey.table(of: key)
-    guard lane.catalog.isSplit(table) else { return table.shard }
+    guard lane.catalog.isSplit(table) else { return lane.catalog.firstShard(of: table) }
     return lane.catalog.shard(of: table, .at(Array(key.dropFirst(StateKey.rowPrefixBytes))))
   }
 

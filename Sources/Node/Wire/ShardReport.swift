@@ -22,7 +22,8 @@ package struct ShardReport: Equatable, Sendable {
   var epoch: UInt64 = 1
   /// Whether the shard is busy enough to be split, but no key divides its load.
   var hasHotKey = false
-  /// The key at which the shard should be split; empty if it should not be.
+  /// The key at which the shard should be split; empty if it should not be. For a shared shard, this is the row prefix of
+  /// the table that should be detached.
   var splitKey: [UInt8] = []
 
   /// Whether the configuration is committed and no membership change is in progress.

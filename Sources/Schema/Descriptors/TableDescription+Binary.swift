@@ -17,9 +17,13 @@ extension TableDescription {
     writer.writeSized(name)
     writer.write(schema)
     writer.write(nextColumn)
-    writer.write(UInt8((autoSplits ? 0x80 : 0) | (isHashed ? 1 : 0)))
+    writer.write(UInt8((autoSplits ? 0 : 0x80) | (colocation == nil ? 0 : 2) | (isHashed ? 1 : 0)))
     writer.write(shards)
     writer.write(replicas)
+    if let colocation {
+      writer.writeSized(colocation.group)
+      writer.write(colocation.parent.rawValue)
+    }
     writer.writeVarint(UInt64(columns.count))
     for column in columns {
       writer.write(column.id)
@@ -45,10 +49,14 @@ extension TableDescription {
     schema = try reader.read()
     nextColumn = try reader.read()
     let partition: UInt8 = try reader.read()
-    (autoSplits, isHashed) = (partition & 0x80 != 0, partition & 1 != 0)
-    guard partition & 0x7E == 0 else { throw .invalid("an unknown partition") }
+    (autoSplits, isHashed) = (partition & 0x80 == 0, partition & 1 != 0)
+    guard partition & 0x7C == 0 else { throw .invalid("an unknown partition") }
     shards = try reader.read()
     replicas = try reader.read()
+    if partition & 2 != 0 {
+      colocation = Colocation(
+        group: try reader.readText(limit: TableLimits.nameBytesMax), parent: TableID(try reader.read()))
+    }
     columns = []
     let count = try reader.readVarint()
     guard count >= 1, count <= TableLimits.columnsMax else { throw .invalid("an invalid number of columns") }
@@ -66,6 +74,7 @@ extension TableDescription {
   /// Checks the type's invariants after decoding untrusted bytes.
   private func validate() throws(DecodeError) {
     guard Name(name).tableNameError == nil else { throw .invalid("an invalid table name") }
+    if let colocation, !Name(colocation.group).isValid || shards != 1 { throw .invalid("an invalid colocation") }
     var ids: Set<UInt16> = []
     var names: Set<Name> = []
     for column in columns {

@@ -37,7 +37,11 @@ extension TableDescription {
     appendDecimalDigits(UInt64(shards), to: &out)
     append(",\"replicas\":", to: &out)
     appendDecimalDigits(UInt64(replicas), to: &out)
-    if autoSplits { append(",\"auto_split\":true", to: &out) }
+    if !autoSplits { append(",\"auto_split\":false", to: &out) }
+    if let colocation {
+      append(",\"colocation\":", to: &out)
+      appendJSONString(colocation.group, to: &out)
+    }
     out.append(UInt8(ascii: "}"))
   }
 }
@@ -63,7 +67,8 @@ private struct DescriptionParser {
   var columns: [Column]?
   var keyNames: [String]?
   var replicas: UInt32 = 3
-  var autoSplits = false
+  var autoSplits = true
+  var colocation: Colocation?
   var isHashed = false
   var shards: UInt32 = 1
 
@@ -86,10 +91,15 @@ private struct DescriptionParser {
     case "auto_split":
       guard case .bool(let value) = member.value else { throw invalid("auto_split must be true or false.") }
       autoSplits = value
+    case "colocation":
+      guard case .string(let group) = member.value, Name(group).isValid else {
+        throw invalid("colocation must name a group, in 1 to \(TableLimits.nameBytesMax) bytes of UTF-8 without NUL.")
+      }
+      colocation = Colocation(group: group)
     default:
       throw invalid(
         "Unknown table description member \"\(member.name)\": use name, columns, primary_key, partition, shards, "
-          + "replicas and auto_split.")
+          + "replicas, auto_split and colocation.")
     }
   }
 
@@ -107,11 +117,14 @@ private struct DescriptionParser {
     }
     var description = TableDescription(id: TableID(0), name: name, columns: columns, primaryKey: primaryKey)
     (description.replicas, description.autoSplits) = (replicas, autoSplits)
-    (description.isHashed, description.shards) = (isHashed, shards)
+    (description.isHashed, description.shards, description.colocation) = (isHashed, shards, colocation)
+    guard colocation == nil || shards == 1 else {
+      throw invalid("A colocated table starts in its group's shard: omit either colocation or shards.")
+    }
     guard isHashed || shards == 1 else {
       throw Rejection(
         .notSupported,
-        "A range-partitioned table starts with one shard: use partition hash, auto_split or `fscluster split`.")
+        "A range-partitioned table starts with one shard: omit shards, or set partition to hash.")
     }
     try checkSize(description.encoded().count, TableLimits.descriptionBytesMax)
     var json: [UInt8] = []

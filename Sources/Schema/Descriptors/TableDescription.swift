@@ -32,6 +32,21 @@ package struct Column: Hashable, Sendable {
   }
 }
 
+/// A table's membership in a colocation group, whose tables share one shard until they are detached from it.
+///
+/// The shard belongs to the group's *parent*, a hidden table without rows (Docs/Decisions/0049).
+package struct Colocation: Hashable, Sendable {
+  /// The group's name, of 1 to 63 bytes.
+  package var group: String
+  /// The id is 0 until the table is created.
+  package var parent: TableID
+
+  package init(group: String, parent: TableID = TableID(0)) { (self.group, self.parent) = (group, parent) }
+
+  /// Compares names by their bytes (see `Name`).
+  package static func == (a: Self, b: Self) -> Bool { (Name(a.group), a.parent) == (Name(b.group), b.parent) }
+}
+
 /// A table's schema and options. It is valid by construction: `parse`, `decode` and the system tables are the only ways
 /// to create one.
 ///
@@ -53,8 +68,9 @@ package struct TableDescription: Hashable, Sendable {
   package var shards: UInt32 = 1
   /// The number of replicas per shard, if there are enough nodes.
   package var replicas: UInt32 = 3
-  /// Whether shards are split and merged automatically by size and load.
-  package var autoSplits = false
+  /// Whether the table is detached from its shared shard, split and merged automatically by size and load.
+  package var autoSplits = true
+  package var colocation: Colocation?
 
   package init(id: TableID, name: String, columns: [Column], primaryKey: [UInt16]) {
     self.id = id
@@ -65,12 +81,15 @@ package struct TableDescription: Hashable, Sendable {
     nextColumn = UInt16(columns.count + 1)
   }
 
+  /// Whether this is the hidden table that owns a colocation group's shard.
+  package var isParent: Bool { id.rawValue > 0 && colocation?.parent == id }
+
   package func index(ofColumn id: UInt16) -> Int? { columns.firstIndex { $0.id == id } }
 
   /// Compares names by their bytes (see `Name`).
   package static func == (a: Self, b: Self) -> Bool {
     (a.id, Name(a.name), a.schema, a.columns, a.primaryKey) == (b.id, Name(b.name), b.schema, b.columns, b.primaryKey)
-      && (a.nextColumn, a.isHashed, a.shards, a.replicas, a.autoSplits)
-        == (b.nextColumn, b.isHashed, b.shards, b.replicas, b.autoSplits)
+      && (a.nextColumn, a.isHashed, a.shards, a.replicas, a.autoSplits, a.colocation)
+        == (b.nextColumn, b.isHashed, b.shards, b.replicas, b.autoSplits, b.colocation)
   }
 }

@@ -243,7 +243,8 @@ struct JSONRequest {
     if case let partition = try message.string(4), !partition.isEmpty { json.add("partition", partition) }
     if case let shards = try message.unsigned(5), shards > 0 { json.add("shards", shards) }
     if case let replicas = try message.unsigned(6), replicas > 0 { json.add("replicas", replicas) }
-    if try message.unsigned(7) != 0 { json.add("auto_split", json: Array("true".utf8)) }
+    if message.has(7), try !message.bool(7) { json.add("auto_split", json: Array("false".utf8)) }
+    if case let group = try message.string(8), !group.isEmpty { json.add("colocation", group) }
     return json.finish()
   }
 

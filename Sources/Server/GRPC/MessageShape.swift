@@ -38,6 +38,7 @@ struct MessageShape: ExpressibleByDictionaryLiteral, Sendable {
   static let table: Self = [
     "name": .string, "columns": .message(["name": .string, "type": .columnType, "nullable": .bool, "default": .value]),
     "primary_key": .string, "partition": .string, "shards": .unsigned, "replicas": .unsigned, "auto_split": .bool,
+    "colocation": .string,
   ]
   static let tableList: Self = ["tables": .message(table)]
 
@@ -63,12 +64,12 @@ struct MessageShape: ExpressibleByDictionaryLiteral, Sendable {
   ]
   private static let shard: Self = [
     "id": .unsigned, "table": .string, "start": .string, "end": .string, "leader": .string,
-    "replicas": .message(["node": .string, "role": .string]), "epoch": .unsigned,
+    "replicas": .message(["node": .string, "role": .string]), "epoch": .unsigned, "colocation": .string,
   ]
 
   static let job: Self = [
     "id": .unsigned, "kind": .string, "state": .string, "shards": .unsigned, "nodes": .string, "reason": .string,
-    "waits_for": .string,
+    "waits_for": .string, "table": .string,
   ]
   static let jobList: Self = [
     "jobs": .message(job), "balanced": .bool, "passed_over": .message(["node": .string, "state": .string]),

@@ -4,10 +4,10 @@ import FSPrimitives
 
 /// Routes for shard and node admin commands, and for the jobs that execute them.
 enum JobRoutes {
-  /// `POST /v1/shards/{id}/{leader,split,merge,move}`. Returns nil for any other path.
+  /// `POST /v1/shards/{id}/{leader,split,detach,merge,move}`. Returns nil for any other path.
   static func shard(_ head: RequestHead, _ target: Target) -> Route? {
     let verb = target[3].text
-    guard let names = ["leader": ["to"], "split": ["at"], "merge": [], "move": ["from", "to"]][verb] else { return nil }
+    guard let names = ["leader": ["to"], "split": ["at"], "detach": ["table"], "merge": [], "move": ["from", "to"]][verb] else { return nil }
     return posted(head, target, names) { (fields) throws(Problem) in
       guard let number = target[2].decimal, number > 0, number < 1 << 32 else {
         throw Problem(.notFound, "There is no shard `\(target[2].text)`. GET /v1/shards lists all shards.")
@@ -17,6 +17,11 @@ enum JobRoutes {
       case "leader": return .transferLeadership(shard, to: try node(fields?["to"], "`to`"))
       case "move":
         return .job(.move(shard, from: try node(fields?["from"], "`from`"), to: try node(fields?["to"], "`to`")))
+      case "detach":
+        guard let table = fields?["table"], table.utf8.count <= 4096 else {
+          throw Problem(.invalidArgument, "`table` must name the table that leaves the shard: {\"table\":\"orders\"}.")
+        }
+        return .job(.detach(shard, table: table))
       case "merge": return .job(.merge(shard))
       default:
         guard let key = fields?["at"], key.utf8.count <= 4096 else {

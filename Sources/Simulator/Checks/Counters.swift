@@ -32,6 +32,7 @@ enum InterestingState: Int, CaseIterable {
   case snapshotMade, snapshotAbandoned, snapshotInstalled, crashDuringSnapshot, startWithSnapshot
   case groupQuiescent, quiescentLeaderDied
   case jointAppended, learnerAppended, leaderLeft, removalLearned, diskReplaced, onlyVoter
+  case tableDetached
   case shardSplit, shardsMerged, shardMoved, splitOrMergeAborted, jobResumed, rowsVacated, staleRoute, splitMissed
   case oldCopyRejected, leadersDiffer, staleLeaderResumed, slowLeaderTransferred
   case stateSalvaged, stateReplayed, superblockRotted, snapshotDamaged, divergenceFound, majorityDiedInJoint, overloaded
@@ -49,7 +50,7 @@ enum InterestingState: Int, CaseIterable {
 
   /// States that only seeds with placement reach.
   static let ofPlacement: [InterestingState] = [
-    .shardSplit, .shardsMerged, .splitOrMergeAborted, .staleRoute, .splitMissed, .batchStaged,
+    .shardSplit, .shardsMerged, .splitOrMergeAborted, .staleRoute, .splitMissed, .batchStaged, .tableDetached,
   ]
 
   var name: String {
@@ -67,6 +68,7 @@ enum InterestingState: Int, CaseIterable {
     case .olderSuperblockOpened: "start from the older superblock"
     case .pageFileCompacted: "page file compacted"
     case .shardSplit: "shard split"
+    case .tableDetached: "table detached"
     case .shardsMerged: "shards merged"
     case .shardMoved: "replicas moved"
     case .splitOrMergeAborted: "split or merge aborted"

@@ -79,7 +79,7 @@ extension Simulation {
     case .replicaRestored(let shard, _):
       let record = machine.node?.catalog.shard(shard)
       counters.count(
-        record?.isFirst == false && record?.initialVoters.contains { $0.node == machine.id } == true
+        record?.startsEmpty == false && record?.initialVoters.contains { $0.node == machine.id } == true
           ? .splitMissed : .replicaRestored)
     case .job(let id, _): jobChanged(id, at: machine)
     case .compacted: counters.count(.pageFileCompacted)

@@ -52,7 +52,7 @@ final class TransactionClients {
       for _ in 0..<Self.clients { actLater() }
       return
     }
-    let description = Workload.description(of: name, replicas: world.traits.hasPlacement ? 3 : 5)
+    let description = Workload.description(of: name, replicas: world.traits.hasPlacement ? 3 : 5, group: world.mainGroup)
     call(.createTable(body: Array(description.utf8)), at: anyNode()) { [self] reply in
       let exists = reply?.status == 201 || reply?.problem?.code == .tableExists
       after(.milliseconds(exists ? 0 : 200)) { self.createTables(exists ? names.dropFirst() : names) }

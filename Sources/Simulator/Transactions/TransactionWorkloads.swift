@@ -46,6 +46,11 @@ extension TransactionClients {
       let table = catalog.table(named: row.table)
     else { return }
     let shard = catalog.shard(of: table.id, .at(table.key([.string(row.key)])))
+    if catalog.isShared(shard) {
+      // Most transactions of such a seed should run while the tables still share the shard.
+      guard random.chance(1, outOf: 8) else { return }
+      return world.sendAsOperator(.job(.detach(shard, table: row.table)), of: machine, after: .zero)
+    }
     world.sendAsOperator(
       .job(random.chance(1, outOf: 2) ? .split(shard, at: row.key) : .merge(shard)), of: machine, after: .zero)
   }

@@ -90,10 +90,10 @@ struct Client {
 /// The keys and values of the workload, as the API sees them.
 enum Workload {
   static let table = "register"
-  static func description(of table: String, replicas: Int = 3, autoSplits: Bool = false) -> String {
+  static func description(of table: String, replicas: Int = 3, autoSplits: Bool = false, group: String? = nil) -> String {
     #"{"name":"\#(table)","columns":[{"name":"k","type":"text"},{"name":"v","type":"int64"},"#
       + #"{"name":"pad","type":"text","nullable":true}],"primary_key":["k"],"#
-      + #""replicas":\#(replicas),"auto_split":\#(autoSplits)}"#
+      + (group.map { #""colocation":"\#($0)","# } ?? "") + #""replicas":\#(replicas),"auto_split":\#(autoSplits)}"#
   }
 
   static func keyName(_ key: Int) -> String { "key-\(key)" }

@@ -9,7 +9,8 @@ extension Simulation {
   /// Creates the table that all clients use, through the first node.
   func createTable() {
     let description = Workload.description(
-      of: Workload.table, replicas: traits.hasPlacement ? 3 : 5, autoSplits: traits.hasPlacement && traits.autoSplits)
+      of: Workload.table, replicas: traits.hasPlacement ? 3 : 5, autoSplits: traits.hasPlacement && traits.autoSplits,
+      group: mainGroup)
     requestNumber += 1
     let request = ClientRequest(
       number: requestNumber, client: Client.creatorIndex, node: 0,

@@ -1,4 +1,4 @@
-// The operator and the scheduler split, merge and move shards concurrently with all other faults. At the end, every job
+// The operator and the scheduler split, merge and move shards, and detach tables, concurrently with all other faults. At the end, every job
 // must be finished and every key must be in exactly one shard.
 
 import FSAPI
@@ -22,7 +22,7 @@ extension Simulation {
     )
     let command: JobRequest =
       switch random.below(20) {
-      case 0..<6: .split(shard, at: key)
+      case 0..<6: catalog.isShared(shard) ? detachment(from: shard, catalog) : .split(shard, at: key)
       case 6..<13: .merge(shard)
       case 13..<19: .move(shard, from: from, to: to)
       default: .drain(from)
@@ -36,6 +36,11 @@ extension Simulation {
     if random.chance(1, outOf: 10) {
       crashSoonIfEnabled(random.chance(1, outOf: 2) ? machine : leader(of: shard) ?? machine, within: 40)
     }
+  }
+
+  /// Returns a request to detach one of the shard's tables, which may be being created or dropped.
+  func detachment(from shard: ShardID, _ catalog: Catalog) -> JobRequest {
+    .detach(shard, table: drawn(catalog.tables(sharing: shard)).flatMap(catalog.table)?.name ?? Workload.table)
   }
 
   private func drawn<T>(_ list: [T]) -> T? { list.isEmpty ? nil : list[Int(random.below(UInt64(list.count)))] }
@@ -52,17 +57,24 @@ extension Simulation {
     }
     switch (job.kind, job.state) {
     case (.split, .done): counters.count(.shardSplit)
+    case (.detach, .done): counters.count(.tableDetached)
     case (.merge, .done): counters.count(.shardsMerged)
     case (.move, .done): counters.count(.shardMoved)
-    case (.split, _), (.merge, _): counters.count(.splitOrMergeAborted)
+    case (.split, _), (.detach, _), (.merge, _): counters.count(.splitOrMergeAborted)
     default: break
     }
   }
 
   /// Checks that each table's shards cover the key space without gaps. Call it only when no job is running.
   func checkSpans(_ catalog: Catalog) {
+    for shard in catalog.sharedShards where catalog.tables(sharing: shard).isEmpty {
+      if catalog.shard(shard).map({ catalog.dropping.contains($0.table) }) == false {
+        fail("an empty colocation group is dropped", "shard \(shard.rawValue)")
+      }
+    }
     for placement in catalog.placements where !placement.isDropping {
       let shards = catalog.shards(of: placement.table)
+      if catalog.sharedShard(of: placement.table) != nil, shards.isEmpty { continue }
       if shards.contains(where: \.isPending) || [[]] + shards.map(\.span.end) != shards.map(\.span.start) + [[]] {
         fail("every key is in one shard", "\(shards.map(\.span))")
       }

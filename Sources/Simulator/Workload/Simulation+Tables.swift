@@ -3,15 +3,27 @@ import FSNode
 import FSPrimitives
 
 // Additional tables, whose histories are not checked. In some seeds, clients keep creating, using and dropping a few
-// tables, or hundreds. Each table has its own shard. At the end, all replicas must be equal and each table must accept
+// tables, or hundreds. Unless the seed colocates them, each table has its own shard. At the end, all replicas must be equal and each table must accept
 // a write.
 
 extension Simulation {
+  /// The colocation group of the tables whose histories are checked.
+  var mainGroup: String? { traits.colocates ? "main" : nil }
+
+  /// Half of the colocated tables share the main group's shard. The others form small groups that come and go.
+  private func creation(of number: UInt64) -> ClientOperation {
+    let joinsMain = number % 2 == 0
+    let description = Workload.description(
+      of: "t\(number)", replicas: traits.colocates && joinsMain && !traits.hasPlacement ? 5 : 3,
+      group: joinsMain ? mainGroup : mainGroup.map { _ in "g\(number / 4)" })
+    return .createTable(body: Array(description.utf8))
+  }
+
   /// Creates tables in groups of a hundred, five groups per second.
   func createTables(_ count: Int) {
     for number in 0..<count {
       sendAsOperator(
-        .createTable(body: Array(Workload.description(of: "t\(number)").utf8)),
+        creation(of: UInt64(number)),
         after: .milliseconds(UInt64(number / 100) * 200))
     }
   }
@@ -20,13 +32,14 @@ extension Simulation {
   func drawTableOperation(_ index: Int) -> ClientOperation? {
     let isCrowd = traits.tablesMax > 100
     guard traits.tablesMax > 0, clients[index].random.chance(isCrowd ? 30 : 10, outOf: 100) else { return nil }
-    let name = "t\(clients[index].random.below(traits.tablesMax))"
+    let number = clients[index].random.below(traits.tablesMax)
+    let name = "t\(number)"
     let path = RowPath(table: name, key: Array("key".utf8))
     switch clients[index].random.below(isCrowd ? 20 : 8) {
     case 0: return .dropTable(name)
     case 1, 2: return .put(path, body: Workload.row(1, padding: 0), .none)
     case 3: return .get(path, columns: nil)
-    default: return .createTable(body: Array(Workload.description(of: name).utf8))
+    default: return creation(of: number)
     }
   }
 

@@ -85,4 +85,41 @@ extension Store {
     let count = page.find(end).index
     return count > 0 && tree.rows > 1 ? Array(page.key(Int(share * Double(count)))) : nil
   }
+
+  /// Estimates the bytes of the keys and values in `from..<to`, where `from` is less than `to`. It reads the paths to
+  /// both ends and one path between them. The result is exact for a range of up to three leaves with one parent, and
+  /// otherwise assumes that the pages in the range are like those on the middle path.
+  package func estimatedBytes(
+    _ shard: ShardID, from: UnsafeRawBufferPointer, to: UnsafeRawBufferPointer
+  ) throws(PageMissing) -> UInt64 {
+    guard let tree = try find(shard)?.pointee.tree.pointee, tree.height > 0 else { return 0 }
+    var low = try access(tree.root, .tree, level: UInt8(tree.height - 1))
+    // The pages of the current level that lie between the two paths, and one of them.
+    var (high, between, middle) = (low, 0, Page?.none)
+    while low.level > 0 {
+      let (first, last, level) = (low.childIndex(from), high.childIndex(to), low.level - 1)
+      let isShared = low.base == high.base
+      let (after, before) = (first + 1..<max(first + 1, isShared ? last : low.count), 0..<(isShared ? 0 : last))
+      between = between * (middle?.count ?? 0) + after.count + before.count
+      if between > 0 {
+        let (page, slots) = middle.map { ($0, 0..<$0.count) } ?? (after.isEmpty ? (high, before) : (low, after))
+        middle = try access(page.child(slots.lowerBound + slots.count / 2), .tree, level: level)
+      }
+      (low, high) = (try access(low.child(first), .tree, level: level), try access(high.child(last), .tree, level: level))
+    }
+    let (start, end) = (low.find(from).index, high.find(to).index)
+    if low.base == high.base { return UInt64(low.bytes(start..<end)) }
+    let inner = between * (middle.map { $0.bytes(0..<$0.count) } ?? 0)
+    return min(tree.bytes, UInt64(low.bytes(start..<low.count) + inner + high.bytes(0..<end)))
+  }
+}
+
+extension Page {
+  /// Returns the bytes of the keys and values of some records of a leaf, including those in overflow pages.
+  fileprivate func bytes(_ records: Range<Int>) -> Int {
+    records.reduce(0) { sum, index in
+      let stored = UnsafeRawBufferPointer(stored(index))
+      return sum + key(index).count + (isOverflow(index) ? OverflowList(checked: stored).valueCount : stored.count)
+    }
+  }
 }

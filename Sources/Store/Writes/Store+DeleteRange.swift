@@ -46,12 +46,12 @@ extension Store {
   }
 
   /// Like `deleteRange`, but moves the rows and their pages to `other`. The range must not be empty, and `other` must
-  /// have no key before `to`. Requires `prepareMoveRange` and a batch of its own.
+  /// have no key before `to`. Requires `prepareMoveRange`, and must be the first change of its batch.
   package func moveRange(
     _ shard: ShardID, from: UnsafeRawBufferPointer, to: UnsafeRawBufferPointer, into other: ShardID, rows: UInt64,
     bytes: UInt64
   ) {
-    precondition(rows > 0 && emptied.isEmpty, "a move has at least one row and its own batch")
+    precondition(rows > 0 && emptied.isEmpty, "a move has at least one row and starts its batch")
     let (state, otherState) = (preparedShard(shard), preparedShard(other))
     let target = otherState.pointee.tree
     touch(state)

@@ -14,19 +14,31 @@ extension ShardMachine {
     else { return .malformed }
     if catalog.table(named: description.name) != nil { return .tableExists }
     if catalog.isDroppingTable(Array(description.name.utf8)) { return .tableDropping }
-    guard catalog.placements.count < TableLimits.tablesMax else { return .tooManyTables }
-    description.id = catalog.nextTable
-    let table = Table(description, like: catalog.allTables.last)
-    let placement = InitialPlacement(table: table.id, initialVoters: initialVoters)
-    guard try stagePut(table, placement, version, store) else { return .malformed }
-    try stageNextTableID(version, store)
-    buffers.staging.catalogChanges.append(.added(table, placement))
+    guard description.colocation?.parent.rawValue ?? 0 == 0 else { return .malformed }
+    let parent = catalog.parent(for: description)
+    var new = [TableDescription]()
+    if let group = description.colocation?.group {
+      if parent == nil { new.append(.parent(catalog.nextTable, of: group, replicas: description.replicas)) }
+      description.colocation?.parent = parent?.id ?? catalog.nextTable
+    }
+    description.id = TableID(catalog.nextTable.rawValue + UInt32(new.count))
+    new.append(description)
+    guard catalog.placements.count + new.count <= TableLimits.tablesMax else { return .tooManyTables }
+    let voters = parent.flatMap { catalog.placement($0.id) }?.initialVoters ?? initialVoters
+    // Only the user's description can be rejected, so it is staged first.
+    for description in new.reversed() {
+      let table = Table(description, like: catalog.allTables.last)
+      let placement = InitialPlacement(table: table.id, initialVoters: voters)
+      guard try stagePut(table, placement, version, store) else { return .malformed }
+      buffers.staging.catalogChanges.append(.added(table, placement))
+    }
+    try stageNextTableID(count: UInt32(new.count), version, store)
     return .tableCreated(description)
   }
 
-  /// Marks `catalog.nextTable` as allocated.
-  func stageNextTableID(_ version: Timestamp, _ store: Store) throws(PrepareFailure) {
-    let next = Array(String(catalog.nextTable.rawValue + 1).utf8)
+  /// Marks `count` ids, from `catalog.nextTable` on, as allocated.
+  func stageNextTableID(count: UInt32 = 1, _ version: Timestamp, _ store: Store) throws(PrepareFailure) {
+    let next = Array(String(catalog.nextTable.rawValue + count).utf8)
     try stagePut(SystemTables.settings, [.string(SystemTables.nextTableSetting)], [.json(next)], version, store)
     let generation = Generation(of: version)
     guard generation > .zero, !catalog.hasAllocatedIDs(in: generation) else { return }
@@ -63,7 +75,21 @@ extension ShardMachine {
     _ reader: inout ByteReader, _ version: Timestamp, _ store: Store
   ) throws(PrepareFailure) -> CommandResult {
     guard let number = number(&reader, as: UInt32.self), reader.isAtEnd else { return .malformed }
-    let id = TableID(number)
+    guard catalog.table(TableID(number))?.description.isParent != true else { return .tableNotFound }
+    return try markDropping(TableID(number), version, store)
+  }
+
+  /// Starts dropping the parent of a shared shard if `table` was the last one in it and no other detach is unfinished.
+  func dropGroupIfEmpty(
+    _ shard: ShardID, without table: TableID, after ended: Job? = nil, _ version: Timestamp, _ store: Store
+  ) throws(PrepareFailure) {
+    guard let parent = catalog.shard(shard)?.table, catalog.tables(sharing: shard).allSatisfy({ $0 == table }),
+      !catalog.jobs.contains(where: { $0.kind == .detach && $0.shard == shard && !$0.isOver && $0.id != ended?.id })
+    else { return }
+    _ = try markDropping(parent, version, store)
+  }
+
+  private func markDropping(_ id: TableID, _ version: Timestamp, _ store: Store) throws(PrepareFailure) -> CommandResult {
     guard let table = catalog.table(id), var placement = catalog.placement(id), !placement.isDropping else {
       return .tableNotFound
     }
@@ -73,23 +99,30 @@ extension ShardMachine {
     return .tableDropped(id)
   }
 
-  /// Removes a closed shard of a dropped table. The first shard is removed last, together with the table.
+  /// Removes a closed shard of a dropped table. The first shard is removed last, together with the table. For a
+  /// colocated table, the number is the table's, and only the table is removed.
   func removeTable(
     _ reader: inout ByteReader, _ version: Timestamp, _ store: Store
   ) throws(PrepareFailure) -> CommandResult {
     guard let number = number(&reader, as: UInt32.self), reader.isAtEnd else { return .malformed }
     let id = TableID(number)
-    guard let record = catalog.shard(id.shard), let table = catalog.table(record.table),
-      catalog.dropping.contains(table.id),
-      !record.isFirst || !catalog.isSplit(id)
+    let record = catalog.shard(id.shard)
+    guard let table = catalog.table(record?.table ?? id), catalog.dropping.contains(table.id),
+      !catalog.isDetaching(table.id)
     else { return .tableNotFound }
-    try stageRemoval(of: record, version, store)
-    // The shard's transaction records are lost, so a missing record no longer proves that a transaction was aborted.
-    try raiseRecordHorizon(to: version, store)
-    guard record.isFirst else { return .tableRemoved(id) }
+    if let record {
+      guard !record.isFirst || !catalog.isSplit(table.id) else { return .tableNotFound }
+      try stageRemoval(of: record, version, store)
+      // The shard's transaction records are lost, so a missing record no longer proves that a transaction was aborted.
+      try raiseRecordHorizon(to: version, store)
+      guard record.isFirst else { return .tableRemoved(id) }
+    } else {
+      guard let shared = catalog.sharedShard(of: id) else { return .tableNotFound }
+      try dropGroupIfEmpty(shared, without: id, version, store)
+    }
     try stageDelete(SystemTables.tables, [.text(table.nameBytes)], version, store)
-    buffers.staging.catalogChanges.append(.removed(id))
-    return .tableRemoved(id)
+    buffers.staging.catalogChanges.append(.removed(table.id))
+    return .tableRemoved(table.id)
   }
 
   /// Closes a user shard. Later commands and reads find no table in it.

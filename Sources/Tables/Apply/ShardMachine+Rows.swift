@@ -30,7 +30,7 @@ extension ShardMachine {
   }
 
   func stageInBatch(_ view: OperationView, _ version: Timestamp, _ store: Store) throws(PrepareFailure) -> RowOutcome {
-    span.isPristine || span.holds(view.key) ? try stage(view, version, store) : .otherShard
+    span.isPristine && !isShared || owns(view) ? try stage(view, version, store) : .otherShard
   }
 
   private func abandoned(_ reply: CommandResult) -> CommandResult {

@@ -17,6 +17,8 @@ package final class ShardMachine {
   @exclusivity(unchecked) package private(set) var catalog: Catalog
   @exclusivity(unchecked) package private(set) var totals: ShardTotals
   @exclusivity(unchecked) package private(set) var span = ShardSpan()
+  /// Whether this is the shard of a colocation group. A table that it lacks may be in another shard.
+  package let isShared: Bool
   /// Incremented by every command that changes the tree.
   @exclusivity(unchecked) package private(set) var changes: UInt64 = 0
   /// Non-nil while parts of the tree may be ahead of the commands being applied.
@@ -30,12 +32,13 @@ package final class ShardMachine {
   package init(shard: ShardID, totals: ShardTotals = ShardTotals()) {
     self.shard = shard
     self.totals = totals
-    catalog = Catalog()
+    (catalog, isShared) = (Catalog(), false)
     buffers = StagingBuffers()
   }
 
-  /// Creates a user shard's machine; a nil `table` means that the shard is closed. The machine shares its staging
-  /// buffers with `neighbour`, so the two must never apply commands at the same time.
+  /// Creates a user shard's machine; a nil `table` means that the shard is closed. Unless the tree is new, call `restore`
+  /// next. The machine shares its staging buffers with `neighbour`, so the two must never apply commands at the same
+  /// time.
   package init(
     _ table: Table?, shard: ShardID, totals: ShardTotals = ShardTotals(), span: ShardSpan = ShardSpan(),
     beside neighbour: ShardMachine? = nil
@@ -44,6 +47,7 @@ package final class ShardMachine {
     self.shard = shard
     self.totals = totals
     catalog = Catalog(only: table)
+    isShared = table?.description.isParent ?? (totals.tables.lastDefined != nil)
     buffers = neighbour?.buffers ?? StagingBuffers()
   }
 
@@ -60,12 +64,16 @@ package final class ShardMachine {
   /// Whether this is a user shard that no longer accepts commands.
   package var isClosed: Bool { catalog.hasNoTables }
 
-  /// Loads the system shard's catalog from the tree. Throws if a page is missing; load the page and retry.
+  /// Loads the catalog from the tree. Throws if a page is missing; load the page and retry.
   package func restore(_ store: Store) throws(PageMissing) { try restore(store, from: shard) }
 
   /// Loads the catalog from the tree of `source`, which is about to replace this shard's tree.
   package func restore(_ store: Store, from source: ShardID) throws(PageMissing) {
-    if catalog.isSystemCatalog { catalog = try loadCatalog(source, store) }
+    if catalog.isSystemCatalog {
+      catalog = try loadCatalog(source, store)
+    } else if totals.tables.entries > 0, !isClosed {
+      try catalog.loadDefinitions(source, store)
+    }
   }
 
   /// Applies one command. `version` is the command's timestamp and must exceed all earlier ones. `ahead` is where
@@ -77,7 +85,7 @@ package final class ShardMachine {
     _ command: UnsafeRawBufferPointer, version: Timestamp, store: Store, ahead: LeafHint = .none
   ) throws(PrepareFailure) -> CommandResult {
     precondition(version > .zero, "version 0 is reserved for a missing row")
-    if !span.isPristine, belongsToAnotherShard(command) { return .wrongShard }
+    if isShared || !span.isPristine, belongsToAnotherShard(command) { return .wrongShard }
     if !isReplaying, let reply = try putInPlace(command, version, store, ahead) { return reply }
     return try staged(store) { () throws(PrepareFailure) in try decide(command, version, store) }
   }
@@ -88,15 +96,19 @@ package final class ShardMachine {
     #if PLANTED_BUGS
       if PlantedBug.spanIgnored.isPlanted { return false }
     #endif
-    return OperationView(first: IdempotentWriteView(command)?.write ?? command).map { !span.holds($0.key) } ?? false
+    return OperationView(first: IdempotentWriteView(command)?.write ?? command).map { !owns($0) } ?? false
   }
 
-  /// Updates the span and totals after a split has moved rows out of the tree.
-  func shrink(to rest: ShardSpan, without rows: UInt64, hash: UInt64) {
-    span = rest
-    totals.rows -= rows
-    totals.stateHash &-= hash
+  func owns(_ view: OperationView) -> Bool { span.holds(view.key) && (!isShared || catalog.table(view.table) != nil) }
+
+  /// Updates the state after a split or a detach has moved rows out of the tree.
+  func shrink(to rest: ShardSpan, _ totals: ShardTotals, without table: TableID?) {
+    (span, self.totals) = (rest, totals)
     changes += 1
+    #if PLANTED_BUGS
+      if PlantedBug.detachedTableServed.isPlanted { return }
+    #endif
+    if let table { catalog.remove(table) }
   }
 
   /// Runs both passes, with `body` as the staging pass.
@@ -144,6 +156,7 @@ package final class ShardMachine {
     case .release: return try release(&reader, version, store)
     case .transaction: return try transaction(&reader, version, store)
     case .expireRecords: return try expireRecords(&reader, store)
+    case .sharedTable: return try sharedTable(&reader, store)
     }
   }
 
@@ -172,10 +185,14 @@ package final class ShardMachine {
 
   private func commit(_ store: Store) {
     buffers.staging.applyChanges(shard, store, &totals)
-    if !buffers.staging.steps.isEmpty { changes += 1 }
+    if !buffers.staging.steps.isEmpty || !buffers.staging.ranges.isEmpty { changes += 1 }
     if buffers.staging.isStoreTouched { store.endWrite() }
     for change in buffers.staging.catalogChanges {
-      if case .spanSet(let next) = change { span = next } else { catalog.take(change) }
+      switch change {
+      case .spanSet(let next): span = next
+      case .tableTotalsSet(let next): totals.tables = next
+      default: catalog.take(change)
+      }
     }
   }
 }
@@ -198,6 +215,7 @@ extension Staging {
           shard, from: bytes.part(range.from.lowerBound, range.from.count),
           to: bytes.part(range.to.lowerBound, range.to.count), rows: range.rows, bytes: range.bytes)
         totals.stateHash &-= range.hash
+        if range.isRows { totals.rows -= range.rows }
       }
     }
     totals.stateHash &+= retainedHash
@@ -245,7 +263,9 @@ extension Catalog {
     case .jobSet(let job): directory.set(job)
     case .jobRemoved(let id): directory.removeJob(id)
     case .firstTableSet(let id, let generation): setFirstTable(id, of: generation)
-    case .spanSet: break
+    case .defined(let table): define(table)
+    case .closed(let id): close(id)
+    case .spanSet, .tableTotalsSet: break
     }
   }
 }

@@ -29,6 +29,8 @@ struct Staging {
     var bytes: UInt64
     /// The range's contribution to the state hash.
     var hash: UInt64
+    /// Whether the entries are rows, as opposed to history.
+    var isRows: Bool
   }
 
   enum CatalogChange {
@@ -45,8 +47,11 @@ struct Staging {
     indirect case jobSet(Job)
     case jobRemoved(UInt64)
     case firstTableSet(TableID, Generation)
-    /// Occurs only in user shards.
+    // These occur only in user shards.
     case spanSet(ShardSpan)
+    case defined(Table)
+    case closed(TableID)
+    case tableTotalsSet(TableTotals)
   }
 
   private(set) var steps: [Step] = []
@@ -162,9 +167,9 @@ struct Staging {
       key, Step(key: 0..<0, value: nil, retained: retainedKey, isRow: isRow, oldHash: old, newHash: nil, previous: -1))
   }
 
-  /// Stages the deletion of all entries in `from..<to`, none of which may be a row. `chunk` gives their totals.
+  /// Stages the deletion of all entries in `from..<to`, which have one kind. The caller gives their totals.
   mutating func dropRange(
-    from: [UInt8], to: [UInt8], _ chunk: HistoryChunk, shard: ShardID, store: Store
+    from: [UInt8], to: [UInt8], _ sums: (count: UInt64, bytes: UInt64, hash: UInt64), shard: ShardID, store: Store
   ) throws(PrepareFailure) {
     isStoreTouched = true
     try from.withBytes { (from) throws(PrepareFailure) in
@@ -175,7 +180,7 @@ struct Staging {
     let middle = start + from.count
     ranges.append(
       DroppedRange(
-        from: start..<middle, to: middle..<bytes.count, rows: chunk.records, bytes: chunk.bytes, hash: chunk.hash))
+        from: start..<middle, to: middle..<bytes.count, rows: sums.count, bytes: sums.bytes, hash: sums.hash, isRows: from[0] == StateKey.rowKind))
   }
 
   private mutating func add(_ key: UnsafeRawBufferPointer, _ new: Step) {

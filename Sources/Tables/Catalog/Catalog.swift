@@ -4,14 +4,14 @@ import FSSchema
 import FSStore
 
 /// The in-memory catalog. In the system shard it mirrors the system tables and describes the whole cluster; in a user
-/// shard it contains only that shard's table. It is a value type: `ShardMachine` updates it while applying commands,
+/// shard it contains only that shard's tables. It is a value type: `ShardMachine` updates it while applying commands,
 /// and other components take copies.
 package struct Catalog: Sendable {
   /// Copy-on-write storage, so that copying a catalog costs one reference. It is mutated only when uniquely referenced.
   private final class Parts: @unchecked Sendable {
     var byID: [Table]
     var byName: [Table]
-    /// The tables of `byName`, sorted by name hash. Empty in user shards, of which there can be thousands.
+    /// The tables of `byName`, sorted by name hash. Empty in a shard of one table, of which there can be thousands.
     var byHash: [HashedTable]
     var placements: [InitialPlacement] = []
     var dropping: [TableID] = []
@@ -29,6 +29,7 @@ package struct Catalog: Sendable {
       byID = tables
       // A single table needs no sorting, so both lists share one array.
       byName = tables.count < 2 ? tables : tables.sorted { $0.name.utf8.lexicographicallyPrecedes($1.name.utf8) }
+      if tables.first?.description.isParent == true { byName = [] }
       byHash =
         tables.count < 2
         ? [] : tables.map { HashedTable(hash: Catalog.hash($0), table: $0) }.sorted { $0.hash < $1.hash }
@@ -58,7 +59,7 @@ package struct Catalog: Sendable {
     get { parts.byID }
     _modify { ensureUnique(); yield &parts.byID }
   }
-  /// The tables sorted by name, excluding those that are being dropped.
+  /// The tables sorted by name, excluding the parents of colocation groups and those that are being dropped.
   private var byName: [Table] {
     get { parts.byName }
     _modify { ensureUnique(); yield &parts.byName }
@@ -68,7 +69,7 @@ package struct Catalog: Sendable {
     get { parts.placements }
     _modify { ensureUnique(); yield &parts.placements }
   }
-  /// Tables that are being dropped, sorted.
+  /// Tables that are being dropped, sorted. In a shared shard, these are the closed tables that still have rows.
   package private(set) var dropping: [TableID] {
     get { parts.dropping }
     _modify { ensureUnique(); yield &parts.dropping }
@@ -209,10 +210,8 @@ package struct Catalog: Sendable {
 
   mutating func add(_ table: Table, _ placement: InitialPlacement) {
     precondition(isSystemCatalog, "tables can be added only to the system catalog")
-    byID.insert(table, at: position(table.id))
-    byName.insert(table, at: withText(table.name) { position($0) })
-    let hash = Self.hash(table)
-    parts.byHash.insert(HashedTable(hash: hash, table: table), at: position(hash))
+    insert(table)
+    if table.description.colocation != nil { directory.addColocated(table) }
     var placement = placement
     // Consecutive tables usually have the same voters, so share one array.
     if let last = placements.last, last.initialVoters == placement.initialVoters {
@@ -222,6 +221,27 @@ package struct Catalog: Sendable {
     nextTable = max(nextTable, TableID(table.id.rawValue + 1))
     if placement.isDropping { markDropping(table.id) }
     generation += 1
+  }
+
+  private mutating func insert(_ table: Table) {
+    byID.insert(table, at: position(table.id))
+    guard !table.description.isParent else { return }
+    byName.insert(table, at: withText(table.name) { position($0) })
+    let hash = Self.hash(table)
+    parts.byHash.insert(HashedTable(hash: hash, table: table), at: position(hash))
+  }
+
+  /// Adds a table to a user shard's catalog, in place of any with the same id.
+  mutating func define(_ table: Table) {
+    if self.table(table.id) != nil { remove(table.id) }
+    insert(table)
+    generation += 1
+  }
+
+  /// Removes a table from a shared shard's catalog, and notes that its rows remain.
+  mutating func close(_ id: TableID) {
+    remove(id)
+    dropping.insert(id, at: dropping.partition { $0 >= id })
   }
 
   private static func hash(_ table: Table) -> UInt64 { withText(table.name) { stableHash($0, seed: 0) } }
@@ -242,6 +262,7 @@ package struct Catalog: Sendable {
 
   /// Removes a table completely.
   mutating func remove(_ id: TableID) {
+    if table(id)?.description.colocation != nil { directory.removeColocated(id) }
     forgetName(of: id)
     byID.removeAll { $0.id == id }
     byName.removeAll { $0.id == id }

@@ -1,7 +1,8 @@
 import FSPrimitives
 import FSSchema
 
-/// A table's initial placement. A new table has one shard, whose number is the table's id.
+/// A table's initial placement. A new table has one shard, whose number is the table's id. A colocated table starts in
+/// its parent's shard instead, and has its parent's voters.
 package struct InitialPlacement: Hashable, Sendable {
   /// One of a shard's first replicas, identified by its data directory.
   package struct InitialVoter: Hashable, Sendable {
@@ -26,7 +27,7 @@ package struct InitialPlacement: Hashable, Sendable {
 }
 
 extension TableID {
-  /// The table's first shard. All system tables share shard 1.
+  /// The shard that is created with the table, unless the table is colocated. All system tables share shard 1.
   package var shard: ShardID { ShardID(isSystem ? 1 : UInt64(rawValue)) }
 }
 

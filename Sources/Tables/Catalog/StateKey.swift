@@ -9,7 +9,8 @@ import FSStore
 //
 // The first byte is the kind. Old versions (MVCC/HistoryKey.swift) and idempotency records
 // (Idempotency/IdempotencyRecord.swift) have their own kinds, and so do the entries of transactions
-// (Transactions/TransactionEntries.swift). 00 and FF are unused, so that some key sorts before and after every kind.
+// (Transactions/TransactionEntries.swift) and table definitions (Colocation/TableEntries.swift). 00 and FF are unused,
+// so that some key sorts before and after every kind.
 //
 // *previous* links to the preceding version, which is stored in the history under (version, previous). FFFF means that
 // none is retained.
@@ -38,6 +39,9 @@ package enum StateKey {
     appendRowPrefix(table, to: &out)
     return out
   }
+
+  /// Returns a key that sorts after the rows of a table and before those of the next one.
+  package static func rowsEnd(of table: TableID) -> [UInt8] { prefixEnd(rowPrefix(table)) }
 }
 
 package enum StoredValue {
@@ -80,6 +84,8 @@ package struct ShardTotals: Equatable, Sendable {
   package var idempotency = IdempotencyTotals()
   /// Stored like `idempotency`.
   package var transactions = TransactionTotals()
+  /// Stored like `idempotency`.
+  package var tables = TableTotals()
 
   package static let encodedBytes = 16 + HistoryTotals.encodedBytes
 

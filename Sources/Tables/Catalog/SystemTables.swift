@@ -8,8 +8,9 @@
 //     fs_revoked   kind, serial → expires.  kind is "token" or "certificate"; expired rows may be deleted
 //     fs_nodes     node → incarnation (hexadecimal), address (HOST:PORT), state ("member" or "removed")
 //     fs_snapshots snapshot → owner, since, until (milliseconds on the shard's clock).  Pinned snapshots
-//     fs_shards    shard → table, start, end, epoch, initial_voters, pending.  Only for tables that were ever split
-//     fs_jobs      job → kind, shard, other, key, members, reason, state
+//     fs_shards    shard → table, start, end, epoch, initial_voters, pending, manual.  Only for tables that were ever
+//                  split, and for shards that a table was detached from or into
+//     fs_jobs      job → kind, shard, other, key, members, reason, state, manual
 //     fs_joins     token → node, incarnation, public_key.  Used join tokens
 //
 // Their descriptions are compiled in. Changing one requires a new cluster format version.
@@ -40,14 +41,14 @@ package enum SystemTables {
     7, "fs_shards",
     [
       ("shard", .int64, false), ("table", .int64, false), ("start", .bytes, false), ("end", .bytes, false),
-      ("epoch", .int64, false), ("initial_voters", .text, false), ("pending", .bool, false),
+      ("epoch", .int64, false), ("initial_voters", .text, false), ("pending", .bool, false), ("manual", .bool, false),
     ], key: 1)
 
   package static let jobs = make(
     8, "fs_jobs",
     [
       ("job", .int64, false), ("kind", .text, false), ("shard", .int64, false), ("other", .int64, false),
-      ("key", .bytes, false), ("members", .text, false), ("reason", .text, false), ("state", .text, false),
+      ("key", .bytes, false), ("members", .text, false), ("reason", .text, false), ("state", .text, false), ("manual", .bool, false),
     ], key: 1)
 
   package static let joins = make(

@@ -7,7 +7,7 @@ import FSSchema
 //     kind       1        1 operation, 2 batch, 3 create table, 4 drop table, 5 remove table, 6 revoke, 7 advance,
 //                         8 set node, 9 pin, 10 release, 11 close, 12 hold, 13 idempotent, 14 expire, 15 job,
 //                         16 split or merge, 17 join, 18 stage part, 19 check part, 20 conclude batch,
-//                         21 write part, 22 renew, 23 transaction, 24 expire records
+//                         21 write part, 22 renew, 23 transaction, 24 expire records, 25 shared table
 //
 //     operation:          one operation
 //     batch:     2, …     count, operations
@@ -36,6 +36,7 @@ import FSSchema
 //     write:     1, 1     part, part count
 //     transaction: …      a `ShardRequest` that is a write
 //     expire records: 4, 8, 2  retention in milliseconds, begin of the oldest active transaction, most records to remove
+//     shared table: …     a `SharedTableCommand`
 //
 // An operation:
 //
@@ -75,6 +76,7 @@ enum CommandKind: UInt8 {
   case renew = 22
   case transaction = 23
   case expireRecords = 24
+  case sharedTable = 25
 }
 
 package enum OperationKind: UInt8, Sendable, CaseIterable {

@@ -125,6 +125,11 @@ extension CommandResult {
     case .transactionsPending: writer.write(39 as UInt8)
     case .recordsExpired(let isFinished): writer.write(UInt8(isFinished ? 40 : 41))
     case .unknownCommand: writer.write(42 as UInt8)
+    case .definitionPending(let id):
+      writer.write(43 as UInt8)
+      writer.write(id.rawValue)
+    case .tableNotDefined: writer.write(44 as UInt8)
+    case .purged: writer.write(45 as UInt8)
     }
   }
 
@@ -189,6 +194,9 @@ extension CommandResult {
     case 39: self = .transactionsPending
     case 40, 41: self = .recordsExpired(isFinished: tag == 40)
     case 42: self = .unknownCommand
+    case 43: self = .definitionPending(TableID(try reader.read()))
+    case 44: self = .tableNotDefined
+    case 45: self = .purged
     default: throw .invalid("an unknown reply")
     }
   }

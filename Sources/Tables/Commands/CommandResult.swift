@@ -134,8 +134,14 @@ package enum CommandResult: Hashable, Sendable {
   case tooManyPins
   /// If `isFinished` is false, more old versions are due for garbage collection by the next advance command.
   case advanced(isFinished: Bool)
-  /// The shard no longer accepts commands.
+  /// The shard, or the table in a shared shard, no longer accepts commands.
   case closed
+  /// The command is not applied yet. The caller must complete it with `ShardMachine.define`.
+  case definitionPending(TableID)
+  /// The shared shard has not defined the table yet. Nothing was changed.
+  case tableNotDefined
+  /// Some rows of a closed table were removed, or none were left.
+  case purged
   /// The hold command was applied.
   case held
   /// The recorded reply to an earlier write with the same idempotency key. Nothing was changed.
@@ -176,8 +182,9 @@ package enum CommandResult: Hashable, Sendable {
     case .batch, .tableCreated, .tableDropped, .tableRemoved, .revoked, .advanced, .nodeSet, .pinned, .renewed,
       .released,
       .closed, .held, .expired, .splitMergeApplied, .splitPending, .jobSet, .partStaged, .partApplied, .transaction,
-      .recordsExpired:
+      .recordsExpired, .definitionPending, .purged:
       nil
+    case .tableNotDefined: Rejection(.conflict, "The table is still being created: retry shortly.", table: table)
     case .transactionsPending:
       Rejection(.conflict, "Transactions are writing to the shard: waiting for them to end.", table: table)
     case .notStaged:

@@ -279,7 +279,7 @@ package struct CommandWriter {
     bytes.appendLittleEndian(id.rawValue)
   }
 
-  /// Removes the shard with this number, which was closed because its table was dropped.
+  /// Removes the shard or the colocated table with this number, which was closed because of a drop.
   package mutating func removeTable(_ id: TableID) {
     begin(.removeTable)
     bytes.appendLittleEndian(id.rawValue)
@@ -301,10 +301,18 @@ package struct CommandWriter {
     bytes += writer.bytes
     switch splitMerge.step {
     case .fence: break
-    case .split, .freeze: addsData = true
+    case .split, .detach, .freeze: addsData = true
     // Each idempotency record also needs an expiry entry.
     case .absorb(let chunk): (addsData, operations) = (true, 2 * ((try? MergeChunk(chunk))?.entries.count ?? 0))
     }
+  }
+
+  package mutating func sharedTable(_ command: SharedTableCommand) {
+    begin(.sharedTable)
+    var writer = ByteWriter(continuing: bytes)
+    command.encode(into: &writer)
+    (bytes, operations) = (writer.bytes, 3)
+    if case .define = command { addsData = true }
   }
 
   /// Closes a user shard, which then accepts no more commands.

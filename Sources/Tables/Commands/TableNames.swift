@@ -35,3 +35,19 @@ extension Catalog {
     } catch { return nil }
   }
 }
+
+extension Table {
+  /// Returns whether the first hundred operations of a `POST /v1/batch` body all name this table, or nil if the body
+  /// cannot be parsed.
+  package func isOnlyTable(ofBatch json: UnsafeRawBufferPointer) -> Bool? {
+    do throws(Rejection) {
+      var (scanner, reader, left) = (JSONScanner(json), BatchReader(), 100)
+      try reader.open(&scanner)
+      while left > 0, let request = try reader.next(&scanner) {
+        guard Name(request.table) == Name(name) else { return false }
+        left -= 1
+      }
+      return true
+    } catch { return nil }
+  }
+}

@@ -8,8 +8,8 @@ package struct StateAudit {
   package enum Entry: Equatable {
     /// A row of a table that exists.
     case row(TableID)
-    /// A valid entry that is not a row: an old row version, a tombstone, an idempotency record, a part of a batch
-    /// or an entry of a transaction.
+    /// A valid entry that is not a row: an old row version, a tombstone, an idempotency record, a part of a batch,
+    /// an entry of a transaction or a table's definition.
     case history
     /// An invalid entry, with a description of the problem.
     case wrong(String)
@@ -25,6 +25,10 @@ package struct StateAudit {
   /// The entries for idempotency keys and staged batches.
   package private(set) var idempotency: (entries: UInt64, bytes: UInt64) = (0, 0)
   package private(set) var transactions = TransactionTotals()
+  /// The entries that define or close a table.
+  package private(set) var tableEntries: UInt32 = 0
+  /// The tables that those entries define. They sort before all rows. Never iterated.
+  private var defined: [TableID: Table] = [:]
 
   /// Creates an audit. Pass the `catalog` of a user shard; the system shard's catalog is built from its rows.
   package init(_ catalog: Catalog = Catalog()) { self.catalog = catalog }
@@ -33,6 +37,12 @@ package struct StateAudit {
     stateHash &+= entryHash(key: key, value: value)
     guard let kind = key.first else { return .wrong("an entry without a key") }
     if kind == StateKey.rowKind { return row(key, value) }
+    if kind == TableKey.kind {
+      guard let entry = TableEntry(key, value) else { return .wrong("an invalid table definition") }
+      if case .definition(let description) = entry { defined[description.id] = Table(description) }
+      tableEntries += 1
+      return .history
+    }
     if IdempotencyRecord.isEntry(key, value) {
       idempotency = (idempotency.entries + 1, idempotency.bytes + UInt64(key.count + value.count))
       return .history
@@ -58,6 +68,9 @@ package struct StateAudit {
     if transactions != totals.transactions {
       found.append("\(transactions.bytes) bytes for transactions, not \(totals.transactions.bytes)")
     }
+    if tableEntries != totals.tables.entries {
+      found.append("\(tableEntries) table definitions, not \(totals.tables.entries)")
+    }
     if stateHash != totals.stateHash {
       found.append("state hash \(String(stateHash, radix: 16)), not \(String(totals.stateHash, radix: 16))")
     }
@@ -80,7 +93,7 @@ package struct StateAudit {
       return .wrong("a truncated row")
     }
     let id = TableID(key.bigEndian(1, as: UInt32.self))
-    guard let table = catalog.table(id) else {
+    guard let table = defined[id] ?? catalog.table(id) else {
       return .wrong("a row of a table that does not exist (\(id.rawValue))")
     }
     guard table.isValidKey(key.rest(StateKey.rowPrefixBytes)), RowView(StoredValue.row(value), table).isValid() else {

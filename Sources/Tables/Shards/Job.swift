@@ -4,7 +4,7 @@ import FSSchema
 /// A change to the placement of shards, stored as a row of `fs_jobs`. The current leader of the system shard drives it.
 /// A shard takes part in at most one job at a time.
 ///
-///     running ──► (splits only: saving) ──► done
+///     running ──► (split, detach: saving) ──► done
 ///        └─► cancelling ──► cancelled, or done if it was too late
 package struct Job: Hashable, Sendable {
   package enum Kind: String, Sendable {
@@ -13,6 +13,8 @@ package struct Job: Hashable, Sendable {
     case move, leader
     /// Moves the rows of `shard` from `key` onward to the new shard `other`, whose replicas are `members`.
     case split
+    /// Moves the colocated table with the row prefix `key` from `shard` to the new shard `other`, like a split.
+    case detach
     /// Moves the rows of `other` into its left neighbour `shard`.
     case merge
     /// Keeps all leadership off the single entry of `members` until the job is cancelled.
@@ -26,7 +28,7 @@ package struct Job: Hashable, Sendable {
     case saving
   }
 
-  /// Assigned when the job starts, as is `other` for a split.
+  /// Assigned when the job starts, as is `other` for a split or detach.
   package var id: UInt64 = 0
   package var kind: Kind
   /// Zero if the job has no shard.
@@ -37,13 +39,20 @@ package struct Job: Hashable, Sendable {
   /// A human-readable explanation of why the job was started or cancelled.
   package var reason: String
   package var state = State.running
+  /// Whether an operator started the job.
+  package var isManual = false
 
   package init(_ kind: Kind, _ shard: ShardID, members: [InitialPlacement.InitialVoter] = [], reason: String) {
     (self.kind, self.shard, self.members, self.reason) = (kind, shard, members, reason)
   }
 
   package var isOver: Bool { state == .done || state == .cancelled }
-  package var changesSpans: Bool { kind == .split || kind == .merge }
+  package var createsShard: Bool { kind == .split || kind == .detach }
+  package var changesSpans: Bool { createsShard || kind == .merge }
+  /// The table that the job detaches.
+  package var detachedTable: TableID? {
+    kind == .detach && key.count == StateKey.rowPrefixBytes ? StateKey.table(of: key) : nil
+  }
   package var shards: [ShardID] { [shard, other].filter { $0.rawValue > 0 } }
 }
 
@@ -53,7 +62,7 @@ extension Job {
   var row: [Value] {
     [
       .string(kind.rawValue), .int64(Int64(shard.rawValue)), .int64(Int64(other.rawValue)), .bytes(key),
-      InitialPlacement.column(members), .string(reason), .string(state.rawValue),
+      InitialPlacement.column(members), .string(reason), .string(state.rawValue), .bool(isManual),
     ]
   }
 
@@ -68,6 +77,7 @@ extension Job {
     else { return nil }
     self.init(kind, ShardID(shard), members: members, reason: reason)
     (self.id, self.other, self.key, self.state) = (id, ShardID(other), at, state)
+    isManual = row[7] == .bool(true)
   }
 }
 
@@ -92,12 +102,20 @@ extension Catalog {
       return Rejection(.conflict, "Shard \(job.shard.rawValue) serves no rows: GET /v1/shards lists those that do.")
     }
     switch job.kind {
+    case .detach where !mayDetach(job.key, from: job.shard):
+      return Rejection(
+        .invalidArgument,
+        "The table is not colocated in shard \(job.shard.rawValue). GET /v1/shards shows where each table is.")
+    case .split where isShared(job.shard), .merge where isShared(job.shard):
+      return Rejection(
+        .invalidArgument,
+        "Shard \(job.shard.rawValue) is shared by colocated tables and is not divided by key: detach the table first.")
     case .split where !record.span.canSplit(at: job.key):
       return Rejection(
         .invalidArgument,
         "The split key must have at most \(ShardSpan.keyBytesMax) bytes and lie inside the shard, after its start. "
           + "This key belongs to shard \(shard(of: record.table, .at(job.key)).rawValue).")
-    case .split where directory.records.count >= TableLimits.shardsMax:
+    case _ where job.createsShard && directory.records.count >= TableLimits.shardsMax:
       return Rejection(.tooLarge, "The limit of \(TableLimits.shardsMax) shards is reached: merge some first.")
     case .merge where neighbour(of: record) != job.other:
       return Rejection(

@@ -1,4 +1,4 @@
-// The system shard's job commands. Split and merge jobs also change the list of shards. Invariant: between any two
+// The system shard's job commands. Split, detach and merge jobs also change the list of shards. Invariant: between any two
 // commands, the shards that are not pending cover each key exactly once.
 
 import FSPrimitives
@@ -22,6 +22,9 @@ extension ShardMachine {
     let isDecided = job.state != .saving && wanted.state != .cancelling
     (job.state, job.reason) = (wanted.state, wanted.reason)
     if isDecided, job.changesSpans { try settleShards(of: job, version, store) }
+    if job.state == .done, let table = job.detachedTable {
+      try dropGroupIfEmpty(job.shard, without: table, after: job, version, store)
+    }
     return try stage(job, version, store)
   }
 
@@ -29,15 +32,15 @@ extension ShardMachine {
     guard catalog.rejection(of: wanted) == nil else { return .jobRejected }
     var job = wanted
     job.id = (catalog.jobs.last?.id ?? 0) + 1
-    if job.kind == .split, let parent = catalog.shard(job.shard) {
+    if job.createsShard, let parent = catalog.shard(job.shard) {
       job.other = catalog.nextTable.shard
       try stageNextTableID(version, store)
       try stage(parent, version, store)
-      let span = parent.span.split(at: job.key).right
+      let span = job.kind == .split ? parent.span.split(at: job.key).right : ShardSpan().fenced
       try stage(
-        ShardRecord(id: job.other, table: parent.table, span: span, initialVoters: job.members, isPending: true),
-        version,
-        store)
+        ShardRecord(
+          id: job.other, table: job.detachedTable ?? parent.table, span: span, initialVoters: job.members,
+          isPending: true, isManual: job.isManual), version, store)
     }
     if catalog.jobs.count >= TableLimits.jobsMax, let oldest = catalog.jobs.first(where: \.isOver) {
       try stageDelete(SystemTables.jobs, oldest.rowKey, version, store)
@@ -46,7 +49,7 @@ extension ShardMachine {
     return try stage(job, version, store)
   }
 
-  /// Updates the catalog to match the split or merge that the shards have applied. Shards of a table that is being
+  /// Updates the catalog to match the split, detach or merge that the shards have applied. Shards of a table that is being
   /// dropped are left unchanged and removed one by one.
   private func settleShards(of job: Job, _ version: Timestamp, _ store: Store) throws(PrepareFailure) {
     guard var left = catalog.shard(job.shard), var right = catalog.shard(job.other),
@@ -56,11 +59,12 @@ extension ShardMachine {
     switch (job.kind, hasHappened) {
     case (.split, true): (left.span, right.isPending) = (left.span.split(at: job.key).left, false)
     case (.split, _): left.span = left.span.fenced
+    case (.detach, _): (left.span, right.isPending) = (left.span.fenced, false)
     case (_, true): left.span = left.span.extended(to: right.span.end)
     default: right.span = right.span.fenced
     }
     try stage(left, version, store)
-    let stays = (job.kind == .split) == hasHappened
+    let stays = job.createsShard == hasHappened
     if stays { try stage(right, version, store) } else { try stageRemoval(of: right, version, store) }
   }
 

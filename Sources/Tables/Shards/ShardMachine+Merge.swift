@@ -15,7 +15,9 @@ extension ShardMachine {
     }
     var next = span.fenced
     switch request.step {
-    case .fence: break
+    case .detach(let id, _):
+      if hosts(id) { return try hasTransactions(on: id, store) ? .transactionsPending : .splitPending }
+    case _ where isShared, .fence: break
     case .split(let key, _):
       if span.canSplit(at: key) { return totals.transactions.participants > 0 ? .transactionsPending : .splitPending }
     case .freeze:

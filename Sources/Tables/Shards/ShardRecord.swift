@@ -1,7 +1,7 @@
 import FSPrimitives
 import FSSchema
 
-/// The catalog's record of a shard. It is stored in `fs_shards` if the table has ever been split.
+/// The catalog's record of a shard. It is stored in `fs_shards` once the shard has taken part in a split or a detach.
 package struct ShardRecord: Hashable, Sendable {
   package var id: ShardID
   package var table: TableID
@@ -11,9 +11,13 @@ package struct ShardRecord: Hashable, Sendable {
   /// Whether the split that creates this shard is still in progress. No requests are routed to a pending shard.
   package var isPending = false
 
-  /// Whether this is the table's first shard, which has the table's id and lowest keys, starts empty, and lives as long
-  /// as the table.
-  package var isFirst: Bool { id == table.shard }
+  /// Whether an operator asked for the split that created this shard. It is then never merged automatically.
+  package var isManual = false
+
+  /// Whether the shard is created with its table. Any other shard gets its rows from a split or a detach.
+  package var startsEmpty: Bool { id == table.shard }
+  /// Whether the shard has the table's lowest keys. It lives as long as the table.
+  package var isFirst: Bool { span.start.isEmpty }
 }
 
 extension ShardRecord {
@@ -22,7 +26,7 @@ extension ShardRecord {
   var row: [Value] {
     [
       .int64(Int64(table.rawValue)), .bytes(span.start), .bytes(span.end), .int64(Int64(span.epoch)),
-      InitialPlacement.column(initialVoters), .bool(isPending),
+      InitialPlacement.column(initialVoters), .bool(isPending), .bool(isManual),
     ]
   }
 
@@ -34,7 +38,7 @@ extension ShardRecord {
       let initialVoters = InitialPlacement.initialVoters(row[4])
     else { return nil }
     self.init(id: ShardID(id), table: TableID(table), initialVoters: initialVoters, isPending: row[5] == .bool(true))
-    (span.start, span.end, span.epoch) = (start, end, epoch)
+    (span.start, span.end, span.epoch, isManual) = (start, end, epoch, row[6] == .bool(true))
   }
 }
 
@@ -43,13 +47,33 @@ extension Value {
   var stringValue: String? { if case .text(let text) = self { String(decoding: text, as: UTF8.self) } else { nil } }
 }
 
-/// The in-memory form of `fs_shards` and `fs_jobs`. The dictionaries are never iterated.
+/// The in-memory form of `fs_shards` and `fs_jobs`, and the colocation groups. The dictionaries are never iterated.
 struct ShardDirectory {
   private(set) var records: [ShardID: ShardRecord] = [:]
   /// Each table's shards sorted by start key, including pending ones.
   private(set) var byTable: [TableID: [ShardRecord]] = [:]
   /// Sorted by id.
   private(set) var jobs: [Job] = []
+  /// The parent of each colocation group, sorted by id.
+  private(set) var groups: [Table] = []
+  /// The parent of each table that was created in a group, and the tables of each parent, sorted by id. Both include
+  /// the tables that have since been detached.
+  private(set) var parents: [TableID: TableID] = [:]
+  private(set) var children: [TableID: [TableID]] = [:]
+
+  mutating func addColocated(_ table: Table) {
+    guard let parent = table.description.colocation?.parent else { return }
+    guard parent != table.id else { return groups.insert(table, at: groups.partition { $0.id >= parent }) }
+    parents[table.id] = parent
+    let place = children[parent]?.partition { $0 >= table.id }
+    children[parent, default: []].insert(table.id, at: place ?? 0)
+  }
+
+  mutating func removeColocated(_ id: TableID) {
+    guard let parent = parents.removeValue(forKey: id) else { return groups.removeAll { $0.id == id } }
+    children[parent]?.removeAll { $0 == id }
+    if children[parent]?.isEmpty == true { children[parent] = nil }
+  }
 
   mutating func set(_ record: ShardRecord) {
     remove(record.id)
@@ -76,13 +100,15 @@ extension Catalog {
   /// Returns a shard's record, or nil for the system shard and for shards that do not exist.
   package func shard(_ id: ShardID) -> ShardRecord? {
     if let record = directory.records[id] { return record }
-    guard let number = UInt32(exactly: id.rawValue), let placement = placement(TableID(number)) else { return nil }
+    guard let number = UInt32(exactly: id.rawValue), let placement = placement(TableID(number)),
+      directory.parents[placement.table] == nil
+    else { return nil }
     return ShardRecord(id: id, table: placement.table, initialVoters: placement.initialVoters)
   }
 
   package func table(of shard: ShardID) -> Table? { self.shard(shard).flatMap { table($0.table) } }
 
-  /// Returns a table's shards in key order, including pending ones.
+  /// Returns a table's own shards in key order, including pending ones. A shared shard belongs to the group's parent.
   package func shards(of table: TableID) -> [ShardRecord] {
     directory.byTable[table] ?? shard(table.shard).map { [$0] } ?? []
   }
@@ -95,7 +121,7 @@ extension Catalog {
     for placement in placements {
       if let records = directory.byTable[placement.table] {
         found += records.filter { isWanted($0.id) }
-      } else if isWanted(placement.table.shard) {
+      } else if directory.parents[placement.table] == nil, isWanted(placement.table.shard) {
         found.append(
           ShardRecord(id: placement.table.shard, table: placement.table, initialVoters: placement.initialVoters))
       }
@@ -111,9 +137,21 @@ extension Catalog {
     !directory.byTable.isEmpty && directory.byTable[table]?.count ?? 1 > 1
   }
 
+  /// Returns the shards that serve a table's rows, in key order.
+  package func servingShards(of table: TableID) -> [ShardRecord] {
+    sharedShard(of: table).flatMap(shard).map { [$0] } ?? shards(of: table).filter { !$0.isPending }
+  }
+
+  /// Returns the shard with the table's lowest keys, which has all of them unless the table is split.
+  @inline(__always) package func firstShard(of table: TableID) -> ShardID {
+    directory.byTable.isEmpty && directory.parents.isEmpty ? table.shard : shard(of: table, .at([]))
+  }
+
   package func shard(of table: TableID, _ place: KeyPlace) -> ShardID {
-    guard let shards = directory.byTable[table] else { return table.shard }
-    return shards[..<shards.partition { !place.reaches($0.span.start) }].last { !$0.isPending }?.id ?? table.shard
+    let own = directory.byTable[table].flatMap { shards in
+      shards[..<shards.partition { !place.reaches($0.span.start) }].last { !$0.isPending }
+    }
+    return own?.id ?? (directory.parents[table] ?? table).shard
   }
 
   /// Returns the shard that starts where `left` ends.

@@ -2,9 +2,10 @@ import FSPrimitives
 import FSSchema
 import FSStore
 
-/// Applies a split incrementally (Docs/Decisions/0029). The departing rows are read once to compute their share of the
-/// totals, and their pages are then moved to the child's tree. Old versions and records are not ordered by
-/// row key, so both shards get all of them and they expire normally.
+/// Applies a split or a detach incrementally (Docs/Decisions/0029 and 0049). The departing rows are read once to compute
+/// their share of the totals, and their pages are then moved to the child's tree. Old versions and records are not
+/// ordered by row key, so both shards get all of them and they expire normally. Intents stay, because none of them is on
+/// a departing row.
 ///
 /// The parent does not change before the last step, so after a crash the split simply restarts.
 package final class ShardSplitter {
@@ -16,22 +17,28 @@ package final class ShardSplitter {
   package var fillsChild = false
   private let parent: ShardMachine
   private let table: Table
-  private let key: [UInt8]
+  /// The state keys of the departing rows, and the spans of both shards afterwards.
+  private let range: (from: [UInt8], to: [UInt8])
+  private let spans: (left: ShardSpan, right: ShardSpan)
   /// The state key at which reading resumes; nil when reading is complete.
   private var next: [UInt8]?
   private var rows = (count: UInt64(0), bytes: UInt64(0), hash: UInt64(0))
-  private var copiedHash: UInt64 = 0
+  private var copied = (hash: UInt64(0), transactions: TransactionTotals())
 
   /// Creates a splitter for a command to which `parent` replied `.splitPending`.
   package init(_ command: UnsafeRawBufferPointer, of parent: ShardMachine) {
     var reader = ByteReader(command, offset: 2)
-    guard case .split(let key, let child)? = (try? SplitMergeCommand(from: &reader))?.step,
-      let table = parent.catalog.allTables.first
-    else {
-      preconditionFailure("ShardSplitter requires a split command")
+    switch ((try? SplitMergeCommand(from: &reader))?.step, parent.catalog.allTables.first) {
+    case (.split(let key, let child)?, let table?):
+      (self.table, self.child, spans) = (table, child, parent.span.split(at: key))
+      range = (StateKey.rowPrefix(table.id) + key, StateKey.rowsEnd(of: table.id))
+    case (.detach(let id, let child)?, _):
+      guard let table = parent.catalog.table(id) else { preconditionFailure("a table is detached from its own shard") }
+      (self.table, self.child, spans) = (table, child, (parent.span.fenced, ShardSpan().fenced))
+      range = (StateKey.rowPrefix(id), StateKey.rowsEnd(of: id))
+    default: preconditionFailure("ShardSplitter requires a split or detach command")
     }
-    (self.parent, self.table, self.key, self.child) = (parent, table, key, child)
-    next = StateKey.rowPrefix(table.id) + key
+    (self.parent, next) = (parent, range.from)
   }
 
   /// Does a bounded amount of work and returns true once the split is applied. Throws like `ShardMachine.apply`, in
@@ -69,6 +76,7 @@ package final class ShardSplitter {
       guard bytes < Self.stepBytes else { return Array(key) }
       bytes += key.count + value.count
       if key[0] == StateKey.rowKind {
+        guard StateKey.hasRowPrefix(key, table.id) else { return StateKey.rowsEnd }
         rows = (
           rows.count + 1, rows.bytes + UInt64(key.count + value.count), rows.hash &+ entryHash(key: key, value: value)
         )
@@ -76,7 +84,7 @@ package final class ShardSplitter {
         next?.append(contentsOf: key)
         next?.append(0)
       } else {
-        guard fillsChild else { return nil }
+        guard fillsChild, key[0] < TransactionKey.intentKind else { return nil }
         copies.append(.init(key: Array(key), value: Array(value)))
       }
       isOn = try cursor.next()
@@ -101,26 +109,53 @@ package final class ShardSplitter {
         store.append(child, rows)
       }
     }
-    for entry in copies { copiedHash &+= entry.hash }
+    for entry in copies {
+      copied.hash &+= entry.hash
+      guard entry.key[0] == TransactionKey.recordKind else { continue }
+      copied.transactions.count(key: entry.key, valueBytes: entry.value.count)
+    }
   }
 
   private func cut(_ store: Store) throws(PrepareFailure) {
-    try (StateKey.rowPrefix(table.id) + key).withBytes { (from) throws(PrepareFailure) in
-      try StateKey.rowsEnd.withBytes { (to) throws(PrepareFailure) in
-        guard rows.count > 0 else { return }
-        if fillsChild {
-          try store.prepareMoveRange(parent.shard, from: from, to: to, into: child)
-          store.moveRange(parent.shard, from: from, to: to, into: child, rows: rows.count, bytes: rows.bytes)
-        } else {
-          try store.prepareDeleteRange(parent.shard, from: from, to: to)
-          store.deleteRange(parent.shard, from: from, to: to, rows: rows.count, bytes: rows.bytes)
-        }
+    let definition = try parent.definition(of: table.id, store)
+    try withBytes(range.from, range.to) { (from, to) throws(PrepareFailure) in
+      try withBytes(definition?.key ?? [], definition?.value ?? []) { (key, value) throws(PrepareFailure) in
+        try move(from, to, definition: definition == nil ? nil : (key, value), store)
       }
     }
-    let (left, right) = parent.span.split(at: key)
-    var totals = parent.totals
-    (totals.rows, totals.stateHash) = (rows.count, rows.hash &+ copiedHash)
-    if fillsChild { childMachine = ShardMachine(table, shard: child, totals: totals, span: right, beside: parent) }
-    parent.shrink(to: left, without: rows.count, hash: rows.hash)
+    var (left, right) = (parent.totals, parent.totals)
+    (left.rows, left.stateHash) = (left.rows - rows.count, left.stateHash &- rows.hash)
+    (right.rows, right.stateHash) = (rows.count, rows.hash &+ copied.hash &+ (definition?.hash ?? 0))
+    (right.transactions, right.tables) = (copied.transactions, TableTotals(entries: definition == nil ? 0 : 1))
+    if fillsChild { childMachine = ShardMachine(table, shard: child, totals: right, span: spans.right, beside: parent) }
+    if parent.isShared, let definition {
+      (left.stateHash, left.tables.entries) = (left.stateHash &- definition.hash, left.tables.entries - 1)
+      left.tables.lastChild = child
+    }
+    parent.shrink(to: spans.left, left, without: parent.isShared ? table.id : nil)
+  }
+
+  /// Moves or discards the rows in one batch with the table's definition, of which a split leaves a copy behind.
+  private func move(
+    _ from: UnsafeRawBufferPointer, _ to: UnsafeRawBufferPointer,
+    definition: (key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer)?, _ store: Store
+  ) throws(PrepareFailure) {
+    if let (key, value) = definition {
+      if parent.isShared { try store.prepareDelete(parent.shard, key) }
+      // After the move, the child's tree may be as tall as the parent's.
+      for shard in fillsChild ? [parent.shard, child] : [] {
+        try store.prepareWrite(shard, key, valueCount: value.count, forDelete: true)
+      }
+    }
+    if rows.count > 0, fillsChild {
+      try store.prepareMoveRange(parent.shard, from: from, to: to, into: child)
+      store.moveRange(parent.shard, from: from, to: to, into: child, rows: rows.count, bytes: rows.bytes)
+    } else if rows.count > 0 {
+      try store.prepareDeleteRange(parent.shard, from: from, to: to)
+      store.deleteRange(parent.shard, from: from, to: to, rows: rows.count, bytes: rows.bytes)
+    }
+    guard let (key, value) = definition else { return }
+    if fillsChild { store.put(child, key, value) }
+    if parent.isShared { _ = store.delete(parent.shard, key) }
   }
 }

@@ -1,15 +1,18 @@
 import FSPrimitives
 import FSSchema
 
-/// One step of a split or merge, applied by a user shard. It has no effect in any other epoch, so retries and late
+/// One step of a split, detach or merge, applied by a user shard. It has no effect in any other epoch, so retries and late
 /// delivery are safe.
 ///
 ///     epoch 8 | step 1 | for a split: shard 8, sized key | for a merge chunk: sized bytes
+///         | for a detach: shard 8, table 4
 package struct SplitMergeCommand: Equatable, Sendable {
   package enum Step: Equatable, Sendable {
     /// Increments the epoch, which invalidates every command planned for the old one.
     case fence
     case split(at: [UInt8], into: ShardID)
+    /// Moves a table from a shared shard to a shard of its own.
+    case detach(TableID, into: ShardID)
     /// Freezes the shard for a merge.
     case freeze
     /// Absorbs a `MergeChunk` from the right neighbour.
@@ -43,6 +46,10 @@ package struct SplitMergeCommand: Equatable, Sendable {
     case .absorb(let chunk):
       writer.write(UInt8(4))
       writer.writeSized(chunk)
+    case .detach(let table, let child):
+      writer.write(UInt8(5))
+      writer.write(child.rawValue)
+      writer.write(table.rawValue)
     }
   }
 
@@ -55,6 +62,9 @@ package struct SplitMergeCommand: Equatable, Sendable {
       step = .split(at: Array(try reader.readSized(limit: ShardSpan.keyBytesMax)), into: child)
     case 3: step = .freeze
     case 4: step = .absorb(Array(try reader.readSized(limit: TableLimits.commandBytesMax)))
+    case 5:
+      let child = ShardID(try reader.read())
+      step = .detach(TableID(try reader.read()), into: child)
     default: throw .invalid("an unknown split or merge step")
     }
   }

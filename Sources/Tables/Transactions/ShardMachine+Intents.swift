@@ -15,7 +15,7 @@ extension ShardMachine {
 
   /// Returns the response to a request that this shard cannot serve, or nil if it can.
   package func misrouting(of request: ShardRequest) -> ShardResponse? {
-    guard catalog.table(request.table) != nil else { return .tableDropped }
+    guard catalog.table(request.table) != nil else { return isShared ? .wrongShard : .tableDropped }
     return table(request.table) != nil && request.place.isIn(span) ? nil : .wrongShard
   }
 

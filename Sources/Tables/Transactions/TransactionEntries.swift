@@ -12,7 +12,8 @@ import FSSchema
 //     36 | begin 8                                               a `Participant`
 //
 // Numbers in keys are big-endian. All intents on one row belong to one transaction. Records are copied by a split and
-// transferred by a merge. A shard that has participants cannot be split, merged into its neighbour or closed.
+// transferred by a merge. A shard that has participants cannot be split, merged into its neighbour or closed, and a
+// colocated table that they use cannot be detached or closed.
 
 enum TransactionKey {
   static let recordKind: UInt8 = 0x2C
@@ -158,6 +159,11 @@ package struct Participant: Equatable, Sendable {
 
   func mayHaveIntents(in range: KeyRange) -> Bool {
     lowest.lexicographicallyPrecedes(range.upper) && range.lower.lexicographicallyPrecedes(prefixEnd(highest))
+  }
+
+  /// Whether the participant may have intents in the table, or may be addressed by one of its keys.
+  func uses(_ table: TableID) -> Bool {
+    StateKey.table(of: anchor) == table || StateKey.table(of: lowest) <= table && table <= StateKey.table(of: highest)
   }
 
   mutating func addIntent(on key: [UInt8]) {

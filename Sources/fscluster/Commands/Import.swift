@@ -33,7 +33,7 @@ struct Import: ParsableCommand {
   @Option(help: ArgumentHelp("With --create: key columns, separated by commas.", valueName: "columns")) var key: String?
   @Option(help: ArgumentHelp("With --create: a file with the table's description.", valueName: "file"))
   var schema: String?
-  @Flag(help: "With --create: the cluster splits the table by size and load.") var autoSplit = false
+  @OptionGroup(title: "With --create") var sharding: ShardingOptions
   @Option(help: ArgumentHelp("Requests in flight.", valueName: "number")) var writers = 16
   @Option(help: ArgumentHelp("Maximum rows per request.", valueName: "number")) var batch = 1000
   @Flag(help: "Continue an interrupted import of the same file.") var resume = false
@@ -49,7 +49,7 @@ struct Import: ParsableCommand {
     if resume, file == "-" { throw ValidationError("--resume needs a file; standard input cannot be read again.") }
     if create, key == nil, schema == nil { throw ValidationError("--create needs --key COLUMNS or --schema FILE.") }
     if !create, key != nil || schema != nil { throw ValidationError("--key and --schema require --create.") }
-    if autoSplit, !create { throw ValidationError("--auto-split requires --create.") }
+    if !sharding.members.isEmpty, !create { throw ValidationError("--no-auto-split and --colocation require --create.") }
     if key != nil, schema != nil { throw ValidationError("--key cannot be combined with --schema.") }
     if !fileFormat.isDelimited, header != nil || columns != nil {
       throw ValidationError("--header, --no-header and --columns do not apply to \(fileFormat.rawValue).")
@@ -140,10 +140,8 @@ struct Import: ParsableCommand {
     throws(CommandError)
   {
     var body = if let schema { try readSchema(schema) } else { try inferSchema(from: source, options: options) }
-    if autoSplit, case .object(let members)? = try? JSONValue.parse(body) {
-      body =
-        JSONValue.object(members.filter { $0.name != "auto_split" } + [.init(name: "auto_split", value: .bool(true))])
-        .bytes
+    if case let chosen = sharding.members, !chosen.isEmpty, case .object(let members)? = try? JSONValue.parse(body) {
+      body = JSONValue.object(members.filter { !chosen.map(\.name).contains($0.name) } + chosen).bytes
     }
     var request = ClientRequest(.post, "/v1/tables", body: body, isSafeToRetry: true)
     request.headers = [Header("content-type", "application/json")]

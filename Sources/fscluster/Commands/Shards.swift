@@ -6,7 +6,8 @@ import FSTables
 struct Shards: ParsableCommand {
   static let configuration = CommandConfiguration(
     abstract: "List shards with their leaders, replicas, size and load.",
-    discussion: "A replica in parentheses is still receiving its data and does not vote yet.")
+    discussion: "A replica in parentheses is still receiving its data and does not vote yet. "
+      + "A shard that colocated tables share is listed for each of them, with its total size and load.")
 
   @Argument(help: "List only the shards of this table.") var table: String?
   @Flag(help: "Print the result as JSON.") var json = false
@@ -32,6 +33,27 @@ struct Split: ParsableCommand {
   @OptionGroup var options: JobOptions
 
   func run() throws(CommandError) { try options.perform("/v1/shards/\(shard)/split", ["at": at]) }
+}
+
+/// `fscluster detach TABLE`
+struct Detach: ParsableCommand {
+  static let configuration = CommandConfiguration(
+    abstract: "Move a colocated table to a shard of its own.",
+    discussion: "The table stays available. It cannot return to its colocation group.")
+
+  @Argument(help: "The table's name.") var table: String
+  @OptionGroup var options: JobOptions
+
+  func run() throws(CommandError) {
+    if let error = Name(table).tableNameError { throw .usage(error) }
+    let cluster = try Cluster(options.connection.clientConfiguration())
+    let shards = try cluster.decode(ShardList.self, "/v1/shards?table=" + URLText.encoded(table)).shards
+    guard let shard = shards.first, shard.colocation != nil else {
+      throw .usage(
+        "table \(Pretty.printable(table)) already has a shard of its own", next: "`fscluster shards` lists all shards.")
+    }
+    try options.perform("/v1/shards/\(shard.id)/detach", ["table": table])
+  }
 }
 
 /// `fscluster merge SHARD`

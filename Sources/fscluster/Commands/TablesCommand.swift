@@ -93,7 +93,7 @@ struct TablesCommand: ParsableCommand {
     var schema: String?
     @Option(help: ArgumentHelp("Replicas of each shard, 1 to 9 (default: 3).", valueName: "number"))
     var replicas: UInt32?
-    @Flag(help: "Let the cluster split the table by size and load.") var autoSplit = false
+    @OptionGroup var sharding: ShardingOptions
     @Flag(help: "Print the new table's description as JSON.") var json = false
     @OptionGroup var connection: LocationOptions
 
@@ -110,7 +110,7 @@ struct TablesCommand: ParsableCommand {
       }
       set("name", .string(table.name))
       if let replicas { set("replicas", .number(Array(String(replicas).utf8))) }
-      if autoSplit { set("auto_split", .bool(true)) }
+      for member in sharding.members { set(member.name, member.value) }
       let request = ClientRequest(.post, "/v1/tables", body: JSONValue.object(members).bytes)
       let body = try Cluster(connection.clientConfiguration()).access(request).body
       Console.out(json ? String(decoding: body, as: UTF8.self) : "created table \(Pretty.printable(table.name))")

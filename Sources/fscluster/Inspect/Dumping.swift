@@ -52,12 +52,10 @@ extension StoppedData {
       report.shards.filter {
         (try? ReplicaRecord(decoding: $0.metadata)).map { !$0.isPlaceholder && $0.configuration.isKnown } ?? false
       }.map(\.shard))
-    return catalog.servingShards.compactMap { shard in
-      guard !held.contains(shard.id), let name = catalog.table(shard.table)?.name, Name(name) == Name(table ?? name)
-      else {
-        return nil
+    return catalog.userTables.filter { Name($0.name) == Name(table ?? $0.name) }.flatMap { listed in
+      catalog.servingShards(of: listed.id).filter { !held.contains($0.id) }.map {
+        "shard \($0.id.rawValue) of table \(Pretty.printable(listed.name)) is not on this node; dump another node too"
       }
-      return "shard \(shard.id.rawValue) of table \(Pretty.printable(name)) is not on this node; dump another node too"
     }
   }
 
@@ -135,7 +133,9 @@ private struct RowLines {
       let isOwn = sources.isAuthoritative(key.dropFirst(StateKey.rowPrefixBytes), from: shard) {
         catalog.shard($0)?.table == id
       }
-      if isOwn { append(table, key, value) }
+      // A shared shard that lags may still have the rows of a table whose own shards arrived as snapshots.
+      let isLeftBehind = table.description.colocation?.parent.shard == shard && catalog.shards(of: id).contains { sources.has($0.id) }
+      if isOwn, !isLeftBehind { append(table, key, value) }
     case .history: break
     case .wrong(let text): if wrong.count < 1000 { wrong.append("lane-0/pages: \(text)") }
     }

@@ -35,6 +35,9 @@ struct RowSources {
       })
   }
 
+  /// Returns whether the checkpoint has the shard's rows.
+  func has(_ shard: ShardID) -> Bool { copies[shard] != nil }
+
   /// Returns whether `shard` is authoritative for the encoded key. Fast if the calls are grouped by shard.
   mutating func isAuthoritative(_ key: some Collection<UInt8>, from shard: ShardID, isOfSameTable: (ShardID) -> Bool)
     -> Bool

@@ -11,6 +11,7 @@ struct ShardLine: Encodable {
   var replicas: [ShardList.Shard.Replica]?
   var bytes: UInt64?
   var requestsPerSecond: UInt64?
+  var colocation: String?
   var note: String?
 
   /// Returns the shards of `table`, or all shards except the system shard.
@@ -33,7 +34,7 @@ struct ShardLine: Encodable {
         id: shard.id, table: shard.table,
         start: shard.start.isEmpty ? nil : BoundText.text(Array(shard.start), types: types),
         leader: shard.leader, replicas: shard.replicas, bytes: report?.bytes,
-        requestsPerSecond: report?.requestsPerSecond, note: report?.note)
+        requestsPerSecond: report?.requestsPerSecond, colocation: shard.colocation, note: report?.note)
     }
   }
 
@@ -49,6 +50,7 @@ struct ShardLine: Encodable {
     let nodes = replicas?.map { $0.role == "voter" ? $0.node : "(\($0.node))" }.joined(separator: ",") ?? "unknown"
     let size = bytes.map(Pretty.bytes) ?? "-"
     let load = requestsPerSecond.map { Pretty.count(Int(clamping: $0)) } ?? "-"
-    return [String(id), table, start ?? "-", leader ?? "-", nodes, size, load, note ?? ""]
+    let notes = [colocation.map { "shared by group \(Pretty.printable($0))" }, note].compactMap { $0 }
+    return [String(id), table, start ?? "-", leader ?? "-", nodes, size, load, notes.joined(separator: "; ")]
   }
 }

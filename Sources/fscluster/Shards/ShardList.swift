@@ -14,6 +14,8 @@ struct ShardList: Decodable {
     var leader: String?
     /// Nil while the cluster does not know the replicas.
     var replicas: [Replica]?
+    /// The group's name, while the table is in a shared shard.
+    var colocation: String?
   }
 
   var shards: [Shard]

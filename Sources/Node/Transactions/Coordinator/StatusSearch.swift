@@ -32,17 +32,48 @@ final class StatusSearch {
     abort(id, from: StateKey.systemShardKey, before: [], findings, until: deadline) { [self] in
       client.refreshCatalog(until: deadline) { [self] problem in
         findings.failure = findings.failure ?? problem
-        client.forEach(lane.catalog.shards.filter { !$0.isPending }) { [self] shard, next in
-          let start = StateKey.rowPrefix(shard.table) + shard.span.start
-          abort(id, from: start, before: shard.span.end, findings, until: deadline) {
-            // Any problem stops the search.
-            next(findings.committed == nil ? nil : .unexpectedResponse)
+        let catalog = lane.catalog
+        let colocated = catalog.sharedShards.flatMap(catalog.tables(sharing:))
+        abort(id, in: catalog.shards.filter { !$0.isPending }.map { ($0.table, $0.span) }, findings, until: deadline) {
+          [self] in
+          followDetached(id, colocated, findings, until: deadline) {
+            if let committed = findings.committed { return done(.success(committed)) }
+            done(findings.failure.map { .failure($0) } ?? .success(findings.isForgotten ? .forgotten : .aborted))
           }
-        } then: { _ in
-          if let committed = findings.committed { return done(.success(committed)) }
-          done(findings.failure.map { .failure($0) } ?? .success(findings.isForgotten ? .forgotten : .aborted))
         }
       }
+    }
+  }
+
+  /// Asks about those of `tables` that may have left their shared shard before it was asked. A table that leaves later
+  /// takes a copy of the shard's record with it.
+  private func followDetached(
+    _ id: TransactionID, _ tables: [TableID], _ findings: Findings, until deadline: Instant,
+    then done: @escaping () -> Void
+  ) {
+    guard findings.committed == nil, !tables.isEmpty else { return done() }
+    client.refreshCatalog(until: deadline) { [self] problem in
+      findings.failure = findings.failure ?? problem
+      let catalog = lane.catalog
+      if tables.contains(where: { catalog.table($0) == nil }) { findings.isForgotten = true }
+      let detached = tables.filter { !catalog.shards(of: $0).isEmpty }
+      abort(id, in: detached.map { ($0, ShardSpan()) }, findings, until: deadline, then: done)
+    }
+  }
+
+  /// Asks the shards that now cover the spans, until one reports a commit.
+  private func abort(
+    _ id: TransactionID, in spans: [(table: TableID, span: ShardSpan)], _ findings: Findings, until deadline: Instant,
+    then done: @escaping () -> Void
+  ) {
+    client.forEach(spans) { [self] part, next in
+      let start = StateKey.rowPrefix(part.table) + part.span.start
+      abort(id, from: start, before: part.span.end, findings, until: deadline) {
+        // Any problem stops the search.
+        next(findings.committed == nil ? nil : .unexpectedResponse)
+      }
+    } then: { _ in
+      done()
     }
   }
 

@@ -71,7 +71,7 @@ final class TransactionParticipant {
     // The table may be so new that this node has not applied its creation.
     if replica === lane.system, request.table >= catalog.nextTable { return .wrongShard }
     // The shards of a dropped table are removed one by one, and their keys are then routed to a neighbour.
-    guard catalog.dropping.contains(request.table) else { return response }
+    guard catalog.dropping.contains(request.table), !catalog.isDetaching(request.table) else { return response }
     let isRemoved = !catalog.shards(of: request.table).contains {
       $0.id != replica.shard && !$0.isPending && request.place.isIn($0.span)
     }
@@ -126,7 +126,9 @@ final class TransactionParticipant {
 
   /// Makes a request outside a transaction wait until the transaction that began at `begin` has no intents here.
   func waitForIntents(_ replica: Replica, _ handle: RequestHandle, of begin: Timestamp) {
-    guard let table = replica.machine.catalog.allTables.first else { return router.route(handle) }
+    guard let table = router.requests[handle].flatMap({ replica.machine.catalog.table(of: $0.operation) }) else {
+      return router.route(handle)
+    }
     wait(replica, handle, nil, StateKey.rowPrefix(table.id), .intent(begin, nil))
   }
 
