@@ -1,6 +1,6 @@
 import FSPrimitives
 
-/// The error codes of the API, each with an HTTP status and retry advice. Codes are stable: they appear in
+/// The error codes of the API, each with retry advice. Codes are stable: they appear in
 /// `urn:filestore:<code>`, and clients depend on them.
 package enum ErrorCode: UInt8, CaseIterable, Sendable {
   case invalidJSON = 1
@@ -66,32 +66,6 @@ package enum ErrorCode: UInt8, CaseIterable, Sendable {
     case .idempotencyMismatch: "idempotency-mismatch"
     case .nodeInUse: "node-in-use"
     case .jobNotFound: "job-not-found"
-    }
-  }
-
-  /// The HTTP status that carries this code.
-  package var status: UInt16 {
-    switch self {
-    case .invalidJSON, .invalidKey, .invalidRow, .invalidArgument, .unknownColumn, .typeMismatch: 400
-    case .unauthenticated: 401
-    case .forbidden: 403
-    case .notFound, .tableNotFound, .rowNotFound, .nodeNotFound, .jobNotFound, .transactionNotFound, .savepointNotFound:
-      404
-    case .methodNotAllowed: 405
-    case .tableExists, .conflict, .nodeInUse, .serializationFailure, .deadlock, .transactionExpired,
-      .transactionFinished, .transactionBusy, .readOnlyTransaction:
-      409
-    case .snapshotTooOld: 410
-    case .conditionFailed: 412
-    case .tooLarge: 413
-    case .unsupportedType: 415
-    case .wrongNode: 421
-    case .idempotencyMismatch: 422
-    case .overloaded: 429
-    case .internalError: 500
-    case .notSupported: 501
-    case .noQuorum, .notReady, .diskFull, .draining, .outcomeUnknown: 503
-    case .deadlineExceeded: 504
     }
   }
 

@@ -297,9 +297,9 @@ extension ScanQuery {
 
 extension Reply {
   package func encode(into writer: inout ByteWriter) {
-    writer.write(status)
+    writer.write(outcome.rawValue)
     writer.write(etag?.rawValue ?? 0)
-    writer.writeOptional(location)
+    if let resource { resource.encode(into: &writer) } else { writer.write(UInt8(0)) }
     writer.writeOptional(cursor)
     // Zero cannot stand for nil: it is the timestamp of a table that was never written.
     writer.write(snapshot?.rawValue ?? .max)
@@ -309,10 +309,10 @@ extension Reply {
     if let responseBytesNeeded { writer.write(UInt32(clamping: responseBytesNeeded)) }
   }
   package init(from reader: inout ByteReader) throws(DecodeError) {
-    let status: UInt16 = try reader.read()
+    guard let outcome = Outcome(rawValue: try reader.read()) else { throw .invalid("unknown outcome") }
     let etag: UInt64 = try reader.read()
-    self.init(status: status, etag: etag == 0 ? nil : Timestamp(etag))
-    location = try reader.readOptionalBytes()
+    self.init(outcome: outcome, etag: etag == 0 ? nil : Timestamp(etag))
+    resource = try Resource(from: &reader)
     cursor = try reader.readOptionalBytes()
     let timestamp: UInt64 = try reader.read()
     snapshot = timestamp == .max ? nil : Timestamp(timestamp)
@@ -322,6 +322,37 @@ extension Reply {
     isReplayed = flags & 2 != 0
     problem = flags & 1 != 0 ? try Problem(from: &reader) : nil
     responseBytesNeeded = flags & 4 != 0 ? Int(try reader.read(UInt32.self)) : nil
+  }
+}
+
+extension Reply.Resource {
+  fileprivate func encode(into writer: inout ByteWriter) {
+    switch self {
+    case .row(let path):
+      writer.write(UInt8(1))
+      path.encode(into: &writer)
+    case .table(let name):
+      writer.write(UInt8(2))
+      writer.writeSized(name)
+    case .snapshot(let timestamp):
+      writer.write(UInt8(3))
+      writer.write(timestamp.rawValue)
+    case .transaction(let id):
+      writer.write(UInt8(4))
+      id.encode(into: &writer)
+    }
+  }
+
+  /// Returns nil for the tag 0.
+  fileprivate init?(from reader: inout ByteReader) throws(DecodeError) {
+    switch try reader.read(UInt8.self) {
+    case 0: return nil
+    case 1: self = .row(try RowPath(from: &reader))
+    case 2: self = .table(try reader.readText(limit: PeerLimits.textBytesMax))
+    case 3: self = .snapshot(Timestamp(try reader.read()))
+    case 4: self = .transaction(try TransactionID(from: &reader))
+    default: throw .invalid("unknown kind of resource")
+    }
   }
 }
 

@@ -83,21 +83,4 @@ extension Rejection.Code {
     case .overloaded: "overloaded"
     }
   }
-
-  /// The HTTP status for the code.
-  package var status: Int {
-    switch self {
-    case .invalidJSON, .invalidKey, .invalidRow, .invalidArgument, .unknownColumn, .typeMismatch: 400
-    case .forbidden: 403
-    case .tableNotFound, .rowNotFound: 404
-    case .tableExists, .conflict: 409
-    case .snapshotTooOld: 410
-    case .conditionFailed: 412
-    case .tooLarge: 413
-    case .idempotencyMismatch: 422
-    case .overloaded: 429
-    case .internal: 500
-    case .notSupported: 501
-    }
-  }
 }

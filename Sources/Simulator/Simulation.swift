@@ -109,7 +109,7 @@ final class Simulation {
   /// Whether the run is ending, so that there are no new faults and no new random requests.
   var isHealing = false
   /// The status of each node's last probe, and the node of each probe request.
-  var probes: [UInt16?] = []
+  var probes: [Bool] = []
   var probeNumbers: [(number: UInt64, node: Int)] = []
   /// The transfer time of each shard's last snapshot at this run's rate, in nanoseconds.
   var snapshotTimes: [ShardID: UInt64] = [:]

@@ -268,7 +268,7 @@ final class JobRunner {
 
   /// Returns the step after a successful command, or nil to send the command again.
   private func step(of job: Job, after step: JobProgress.Step, _ reply: Reply) -> JobProgress.Step? {
-    if job.kind == .leader || job.state == .saving && reply.status == 204 { return .end(.done, why: nil) }
+    if job.kind == .leader || job.state == .saving && reply.outcome == .done { return .end(.done, why: nil) }
     if case .read = step { return .absorb(reply.body, next: reply.cursor) }
     guard job.changesSpans, job.state != .saving,
       let layout = try? decode(reply.body, { (reader) throws(DecodeError) in try ShardLayout(from: &reader) })

@@ -150,7 +150,7 @@ final class Membership {
     for case .some(let handle) in appended.handles {
       var json = JSONObjectWriter()
       json.add("index", entry.index.rawValue)
-      router.finish(handle, Reply(status: 202, body: json.finish()))
+      router.finish(handle, Reply(outcome: .started, body: json.finish()))
     }
   }
 
@@ -244,7 +244,7 @@ final class Membership {
         throw Problem(
           .forbidden, "The token was already used by \(used.node). Create one with `fscluster token --join`.")
       }
-      return router.finish(handle, Reply(status: 204))
+      return router.finish(handle, Reply(outcome: .done))
     }
     let node = try unusedNumber(name)
     if let holder = peerSet.nodeDirectory.addresses.first(where: { $0.address == address }) {

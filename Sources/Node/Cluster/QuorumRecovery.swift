@@ -44,10 +44,10 @@ final class QuorumRecovery {
     if lane.isDraining { return Reply(.draining(leader: nil)) }
     do throws(Problem) {
       let plan = try RecoveryPlan(lane: lane, replicaSet: replicaSet, heard: heard)
-      guard let lost else { return Reply(status: 200, body: plan.json) }
+      guard let lost else { return Reply(outcome: .result, body: plan.json) }
       try plan.check(lost: lost)
       beginRecovery(plan.generation, plan.survivors)
-      return Reply(status: 202, body: plan.json)
+      return Reply(outcome: .started, body: plan.json)
     } catch { return Reply(error) }
   }
 

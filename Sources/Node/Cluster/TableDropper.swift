@@ -46,7 +46,7 @@ final class TableDropper {
       let due = shards.dropFirst(shards.count > 1 ? 1 : 0).lazy.filter { !parents.contains($0.id) }
       for shard in due.prefix(64) where closing.insert(shard.id).inserted {
         guard !shard.isPending else {
-          shardClosed(shard.id, Reply(status: 204))
+          shardClosed(shard.id, Reply(outcome: .done))
           continue
         }
         close(shard.id, by: .close, in: shard.id)
@@ -94,7 +94,7 @@ final class TableDropper {
   func tableRemoved(_ table: TableID) {
     closing.remove(table.shard)
     for handle in router.requests.handles(where: { $0.stage == .waitingForRemoval(table) }) {
-      router.finish(handle, Reply(status: 204))
+      router.finish(handle, Reply(outcome: .done))
     }
     router.routeWaiting(lane.system)
   }

@@ -54,7 +54,7 @@ final class RequestDispatcher {
       return leadership.transfer(replica, handle, to: target)
     case .shardAdmin(replica.shard, .place(let voters)) where replica !== lane.system:
       membership.place(replica, on: voters)
-      return router.finish(handle, Reply(status: 202))
+      return router.finish(handle, Reply(outcome: .started))
     case .changeMembers, .setNode, .removeNode, .job, .join: return planMembers(replica, handle, request)
     // Confirm the catalog first, because a table that this leader does not know yet would not be held.
     case .pinSnapshot where !request.isPrepared: return readPath.read(replica, handle)
@@ -112,7 +112,7 @@ final class RequestDispatcher {
   func jobApplied(_ id: UInt64, _ handle: RequestHandle) {
     guard router.requests[handle] != nil else { return }
     jobRunner.jobChanged(id)
-    router.finish(handle, statusCollector.jobs(.one(id), status: 202))
+    router.finish(handle, statusCollector.jobs(.one(id), outcome: .started))
   }
 
   /// Plans a membership request on the leader, once the node directory is known to be current.

@@ -88,7 +88,7 @@ final class TimestampClient {
   /// Serves a timestamp request from another node or from this one.
   func performTakeTimestamps(_ count: UInt32) -> Reply {
     guard let first = takeTimestamps(Int(count)) else { return Reply(.overloaded) }
-    var reply = Reply(status: 200)
+    var reply = Reply(outcome: .result)
     reply.snapshot = first
     return reply
   }

@@ -207,11 +207,11 @@ final class ReadPath {
     do throws(Rejection) {
       switch operation {
       case .listTables:
-        var reply = Reply(status: 200)
+        var reply = Reply(outcome: .result)
         replica.machine.catalog.appendJSON(to: &reply.body)
         return reply
       case .describeTable(let name):
-        var reply = Reply(status: 200)
+        var reply = Reply(outcome: .result)
         try replica.machine.catalog.find(name).description.appendJSON(to: &reply.body)
         return reply
       case .listShards(let name):
@@ -220,10 +220,10 @@ final class ReadPath {
       case .listJobs(let query): return lane.hooks.listJobs(query)
       case .shardAdmin(let shard, _):
         return replica.shard == shard && replica.isSavedByMajority
-          ? Reply(status: 204) : Reply(Problem(.conflict, "A majority has not checkpointed the new shard yet."))
+          ? Reply(outcome: .done) : Reply(Problem(.conflict, "A majority has not checkpointed the new shard yet."))
       case .listSnapshots: return renderer.listPinnedSnapshots()
       case .latestVersion:
-        var reply = Reply(status: 200)
+        var reply = Reply(outcome: .result)
         reply.snapshot = replica.latestVersion
         return reply
       case .takeTimestamps(let count): return timestamps.performTakeTimestamps(count)
@@ -275,7 +275,7 @@ final class ReadPath {
     guard replica.shard == shard, replica.machine.span.isFrozen else {
       return Reply(Problem(.conflict, "The shard is not being merged."))
     }
-    var reply = Reply(status: 200)
+    var reply = Reply(outcome: .result)
     (reply.body, reply.cursor) = try replica.machine.mergeChunk(
       from: start, count: lane.settings.limits.mergeEntriesMax, latestVersion: replica.latestVersion, store: store
     )
@@ -316,7 +316,7 @@ final class ReadPath {
       blocker = .begunAt(begin)
       return .staleRoute
     }
-    var reply = Reply(status: 200, body: partial.body)
+    var reply = Reply(outcome: .result, body: partial.body)
     if let rejection = outcome.rejection(table: operation.table) { return Reply(Problem(rejection, of: operation)) }
     switch outcome {
     case .row(let version): reply.etag = version

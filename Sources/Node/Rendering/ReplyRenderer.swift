@@ -5,7 +5,7 @@ import FSRaft
 import FSSchema
 import FSTables
 
-/// Turns the outcomes of commands, and listings of the catalog, into replies with a status code and a JSON body.
+/// Turns the outcomes of commands, and listings of the catalog, into replies.
 ///
 /// It has no state of its own and does not end requests.
 final class ReplyRenderer {
@@ -40,7 +40,7 @@ final class ReplyRenderer {
       let shards = listed.lazy.filter { !$0.id.isSystem }.flatMap { catalog.servingShards(of: $0.id) }
       if shards.contains(where: { self.knownMembers(of: $0.id) == nil }) { return .staleRoute }
     }
-    return Reply(status: 200, body: shardsJSON(of: listed))
+    return Reply(outcome: .result, body: shardsJSON(of: listed))
   }
 
   /// Returns nil if this node holds no replica of the shard and has not heard from its leader since it started.
@@ -110,14 +110,11 @@ final class ReplyRenderer {
       }
       return Reply(problem(rejection, of: operation))
     case .row(let row): return reply(row, to: operation)
-    case .batch(let rows):
-      var reply = Reply(status: 200)
-      CommandResult.appendResults(rows, to: &reply.body)
-      return reply
+    case .batch: return Reply(outcome: .batch, body: outcome.encoded())
     case .batchFailed(let position, let row): return reply(row, to: operation, position: position)
     case .tableCreated(let description): return created(description)
     case .tableDropped, .tableRemoved, .revoked, .nodeSet, .renewed, .released, .closed, .held, .definitionPending, .purged:
-      return Reply(status: 204)
+      return Reply(outcome: .done)
     case .pinned(let pin): return pinned(pin)
     case .pinNotFound: return Reply(.snapshotNotPinned)
     case .tooManyPins:
@@ -137,9 +134,9 @@ final class ReplyRenderer {
   }
 
   func created(_ description: TableDescription) -> Reply {
-    var reply = Reply(status: 201)
+    var reply = Reply(outcome: .created)
     description.appendJSON(to: &reply.body)
-    reply.location = Array(URLText.tablePath(description.name).utf8)
+    reply.resource = .table(description.name)
     return reply
   }
 
@@ -156,10 +153,8 @@ final class ReplyRenderer {
       if case .conditionFailed(let current) = row { problem.currentETag = current }
       return Reply(problem)
     }
-    var reply = Reply(status: UInt16(row.status), etag: row.etag)
-    if case .created = row, case .put(let path, _, _) = operation {
-      reply.location = URLText.rowTarget(table: path.table, pathKey: path.key)
-    }
+    var reply = Reply(outcome: Reply.Outcome(row), etag: row.etag)
+    if case .created = row, case .put(let path, _, _) = operation { reply.resource = .row(path) }
     return reply
   }
 
@@ -174,13 +169,16 @@ final class ReplyRenderer {
   }
 
   private func place(_ position: Int, in operation: Operation) -> BatchPlace? {
+    if case .write(let write) = operation, write.changes.indices.contains(position) {
+      return BatchPlace(kind: write.changes[position].kind, table: write.changes[position].table.name)
+    }
     guard case .batch(let body) = operation else { return nil }
     return body.withBytes { lane.catalog.place(position, inBatch: $0) }
   }
 
   private func pinned(_ pin: SnapshotPin) -> Reply {
-    var reply = Reply(status: 201, body: json(pin, at: pin.since))
-    reply.location = Array("/v1/snapshots/\(pin.version.rawValue)".utf8)
+    var reply = Reply(outcome: .created, body: json(pin, at: pin.since))
+    reply.resource = .snapshot(pin.version)
     return reply
   }
 
@@ -191,7 +189,7 @@ final class ReplyRenderer {
     json.add("snapshots", lane.catalog.pins.map { self.json($0, at: clock) })
     json.add("retained_versions", replicaSet.replicas.reduce(0) { $0 + $1.machine.totals.history.records })
     json.add("retained_bytes", replicaSet.replicas.reduce(0) { $0 + $1.machine.totals.history.bytes })
-    return Reply(status: 200, body: json.finish())
+    return Reply(outcome: .result, body: json.finish())
   }
 
   private func json(_ pin: SnapshotPin, at clock: UInt64) -> [UInt8] {

@@ -101,7 +101,7 @@ final class StatusCollector {
         lane: lane, replicaSet: replicaSet, directory: peerSet.nodeDirectory, placementAdvisor: placementAdvisor,
         heard: round.heard)
       let body = request.operation == .nodesStatus ? view.nodesJSON() : view.clusterJSON()
-      router.finish(round.handle, Reply(status: 200, body: body))
+      router.finish(round.handle, Reply(outcome: .result, body: body))
     }
   }
 
@@ -197,9 +197,9 @@ final class StatusCollector {
 
   // `/v1/jobs` and `/v1/events`.
 
-  func jobs(_ query: JobQuery, status: UInt16 = 200) -> Reply {
+  func jobs(_ query: JobQuery, outcome: Reply.Outcome = .result) -> Reply {
     if case .one(let id) = query {
-      do throws(Problem) { return Reply(status: status, body: json(try placementAdvisor.knownJob(id))) } catch {
+      do throws(Problem) { return Reply(outcome: outcome, body: json(try placementAdvisor.knownJob(id))) } catch {
         return Reply(error)
       }
     }
@@ -212,7 +212,7 @@ final class StatusCollector {
       list.add("balanced", json: Array("\(placementAdvisor.isBalanced(nodes))".utf8))
       list.add("passed_over", nodes.filter { $0.state != .up }.map(passedOverJSON))
     }
-    return Reply(status: status, body: list.finish())
+    return Reply(outcome: outcome, body: list.finish())
   }
 
   private func passedOverJSON(_ node: NodeView) -> [UInt8] {

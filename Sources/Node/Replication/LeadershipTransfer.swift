@@ -39,7 +39,7 @@ final class LeadershipTransfer {
     guard let target = voters.first(where: { $0.node == node }) else {
       return router.finish(handle, Reply(Problem(.nodeNotFound, "\(node) has no voting replica of this shard.")))
     }
-    if target == lane.settings.me { return router.finish(handle, Reply(status: 204)) }
+    if target == lane.settings.me { return router.finish(handle, Reply(outcome: .done)) }
     // The target would transfer leadership back immediately, and its snapshot would restart each time.
     if replica.raft.followers.contains(where: { $0.member == target && $0.capacity == .restoring }) {
       return router.finish(

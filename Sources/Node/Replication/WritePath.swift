@@ -127,6 +127,6 @@ final class WritePath {
     activity.noteChanged(replica)
     var writer = ByteWriter()
     ShardLayout(span: replica.machine.span, lastChild: replica.machine.totals.tables.lastChild).encode(into: &writer)
-    return Reply(status: 200, body: writer.bytes)
+    return Reply(outcome: .result, body: writer.bytes)
   }
 }

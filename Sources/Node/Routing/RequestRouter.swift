@@ -156,7 +156,7 @@ final class RequestRouter {
       let isAboutLeader = if case .transferLeadership = request.operation { true } else { false }
       if replica.isPlaceholder, replicaSet.isUnrecoverable(replica) {
         switch request.operation {
-        case .shardAdmin(_, .close), .shardAdmin(_, .sharedTable(.close)): return finish(handle, Reply(status: 204))
+        case .shardAdmin(_, .close), .shardAdmin(_, .sharedTable(.close)): return finish(handle, Reply(outcome: .done))
         default: return finish(handle, Reply(.unrecoverable(replica.shard)))
         }
       }

@@ -52,14 +52,18 @@ extension Reply {
 
 extension Reply {
   /// Used only between nodes.
-  static let staleRoute = Reply(Problem(.wrongNode, "The rows are in another shard."))
+  static let staleRoute = {
+    var reply = Reply(Problem(.wrongNode, "The rows are in another shard."))
+    reply.outcome = .staleRoute
+    return reply
+  }()
 
   /// The reply to a lookup that exceeded its response limit. Its size is unknown, so the next limit is four times as large.
   static func lookupTooLarge(for responseBytesMax: Int) -> Reply {
     Reply(responseBytesNeeded: 4 * min(responseBytesMax, TableLimits.pageBytesMax / 4))
   }
 
-  @inline(__always) var isStaleRoute: Bool { status == 421 && problem?.leader == nil }
+  @inline(__always) var isStaleRoute: Bool { outcome == .staleRoute }
 }
 
 extension Operation {

@@ -235,6 +235,6 @@ extension Reply {
     }
     var writer = ByteWriter()
     response.encode(into: &writer)
-    self.init(status: 200, body: writer.bytes)
+    self.init(outcome: .result, body: writer.bytes)
   }
 }

@@ -155,7 +155,7 @@ final class Certificates {
     switch loaded {
     case .success(let credentials):
       use(credentials, &effects)
-      effects.reply = (request, Reply(status: 204))
+      effects.reply = (request, Reply(outcome: .done))
     case .failure(let problem): effects.reply = (request, Reply(problem))
     }
   }

@@ -26,7 +26,7 @@ extension Clients {
     let head = RequestHead(view)
     do throws(Problem) {
       guard head.method == .put else {
-        return respond(Reply(status: 200, body: try certificates.describe()), to: handle, session)
+        return respond(Reply(outcome: .result, body: try certificates.describe()), to: handle, session)
       }
       let fields = try FlatObject(
         head.body, names: ["certificate", "nodes_authority", "clients_authority", "signature"])

@@ -148,7 +148,7 @@ extension Clients {
     json.add("member", standing.member)
     json.add("state", standing.isHeard ? "up" : "down")
     json.add("peers", json: peers.finish())
-    return Reply(status: 200, body: json.finish())
+    return Reply(outcome: .result, body: json.finish())
   }
 
   private func certify(_ standing: JoinStatus) throws(Problem) -> Reply {
@@ -169,7 +169,7 @@ extension Clients {
       }
     } catch { throw Problem(.internalError, "Could not issue the certificate: \(error).") }
     logThrottled(.info, "issued a certificate to a joining node", ["peer": "\(join.node)", "token": "\(join.token)"])
-    return Reply(status: 200, body: json.finish())
+    return Reply(outcome: .result, body: json.finish())
   }
 
   /// Loads the node CA on demand, so that its key needs to be present only while nodes join.

@@ -149,7 +149,7 @@ extension Clients {
       guard let faults else { return respond(.faultsAreOff, to: handle, session) }
       faults.apply(change)
       logThrottled(.warning, "fault injection changed", change.fields)
-      respond(Reply(status: 204), to: handle, session)
+      respond(Reply(outcome: .done), to: handle, session)
     case .rejected(let problem, let allow): respond(problem, allow: allow, to: handle, session)
     }
   }
@@ -157,7 +157,7 @@ extension Clients {
   @inline(never)
   private func describeAPI(to handle: StreamHandle, _ connection: Connection, _ session: ServerSession) {
     if let problem = overload(.read, connection) { return respond(problem, to: handle, session) }
-    respond(Reply(status: 200, body: Array(openAPIDescription.utf8)), to: handle, session)
+    respond(Reply(outcome: .result, body: Array(openAPIDescription.utf8)), to: handle, session)
   }
 
   func identityProblem(_ view: RequestView, _ connection: Connection) -> Problem? {
@@ -234,10 +234,9 @@ extension Clients {
     else { return }
     if request.isStream {
       handlePage(reply, request.stream, connection, session)
-    } else if request.isConditionalRead {
-      respond(
-        reply.evaluating(ifNoneMatch: session.request(request.stream)?.header(.ifNoneMatch)), to: request.stream,
-        session)
+    } else if request.isConditionalRead, reply.matches(ifNoneMatch: session.request(request.stream)?.header(.ifNoneMatch)) {
+      counters.responses[3] += 1
+      responder.sendNotModified(reply, to: request.stream, of: session)
     } else if !connection.hasCalled || !respondToCall(reply, request.stream, connection, session) {
       respond(reply, to: request.stream, session)
     }

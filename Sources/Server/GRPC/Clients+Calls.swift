@@ -180,7 +180,7 @@ extension Clients {
   private func checkHealth(_ view: RequestView, _ handle: StreamHandle, _ session: ServerSession) throws(Problem) {
     let (service, status) = try health(view)
     guard status != .serviceUnknown else { throw Problem(.notFound, "Unknown service `\(service)`.") }
-    responder.beginCall(Reply(status: 200), handle, of: session)
+    responder.beginCall(Reply(outcome: .result), handle, of: session)
     responder.write(status.message, to: handle, of: session)
     responder.endCall(handle, of: session)
   }
@@ -190,7 +190,7 @@ extension Clients {
   ) throws(Problem) {
     let status = try health(view).status
     session.dropBody(handle)
-    responder.beginCall(Reply(status: 200), handle, of: session)
+    responder.beginCall(Reply(outcome: .result), handle, of: session)
     responder.write(status.message, to: handle, of: session)
     connection.healthWatches.add(handle, sent: status)
   }
@@ -211,7 +211,7 @@ extension Clients {
     _ view: RequestView, _ handle: StreamHandle, _ connection: Connection, _ session: ServerSession
   ) throws(Problem) {
     if let problem = overload(.read, connection) { throw problem }
-    responder.beginCall(Reply(status: 200), handle, of: session)
+    responder.beginCall(Reply(outcome: .result), handle, of: session)
     var taken = 0
     while let frame = try CallFraming.first(in: UnsafeRawBufferPointer(rebasing: view.body[taken...])) {
       let response = try withMessage(frame, of: view, bytesMax: Reflection.requestBytesMax, Reflection.response)

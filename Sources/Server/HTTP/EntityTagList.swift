@@ -42,11 +42,9 @@ enum EntityTagList {
 }
 
 extension Reply {
-  /// Returns 304 without a body if this is a row whose etag the header matches, and otherwise this reply.
-  func evaluating(ifNoneMatch header: UnsafeRawBufferPointer?) -> Reply {
-    guard status == 200, let etag, let header, EntityTagList(header)?.matches(etag) == true else { return self }
-    var reply = self
-    (reply.status, reply.body) = (304, [])
-    return reply
+  /// Whether this is a row whose etag an `if-none-match` header matches.
+  func matches(ifNoneMatch header: UnsafeRawBufferPointer?) -> Bool {
+    guard outcome == .result, let etag, let header else { return false }
+    return EntityTagList(header)?.matches(etag) == true
   }
 }

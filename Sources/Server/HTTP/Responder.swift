@@ -44,14 +44,23 @@ package final class Responder {
     if let etag = reply.etag { addETag(etag) }
     add(Provenance(reply))
     if let snapshot = reply.snapshot { head.add("fs-snapshot", snapshot.rawValue) }
-    if let location = reply.location { location.withUnsafeBytes { head.add("location", $0) } }
+    if let location = reply.resource?.location { location.withUnsafeBytes { head.add("location", $0) } }
     guard !reply.body.isEmpty else {
       session.respond(handle, head)
       return nil
     }
     head.add("content-type", "application/json")
-    reply.body.withUnsafeBytes { _ = session.respond(handle, head, body: $0) }
+    let body = reply.outcome == .batch ? batchResultsJSON(reply.batchOutcomes) : reply.body
+    body.withUnsafeBytes { _ = session.respond(handle, head, body: $0) }
     return nil
+  }
+
+  /// Sends 304 for a row that the client already has.
+  func sendNotModified(_ reply: Reply, to handle: StreamHandle, of session: ServerSession) {
+    begin(304)
+    if let etag = reply.etag { addETag(etag) }
+    add(Provenance(reply))
+    session.respond(handle, head)
   }
 
   /// Sends a problem and returns its request ID.

@@ -38,11 +38,11 @@ extension Simulation {
   /// Sends writes to every node until each has acknowledged one or the time is up.
   private func probe(until end: Instant) {
     var requests = Array(repeating: UInt64(0), count: machines.count)
-    probes = Array(repeating: nil, count: machines.count)
+    probes = Array(repeating: false, count: machines.count)
     let healedAt = now
     while violation == nil, now < (takesWrites ? healedAt + catchUpTime : end), !isSettled {
       if hasChurn, now + .seconds(10) > end { cancelPendingChange() }
-      for index in members.map(\.index) where probes[index] != 201 && probes[index] != 200 {
+      for index in members.map(\.index) where !probes[index] {
         requestNumber += 1
         requests[index] = requestNumber
         probeNumbers.append((requestNumber, index))
@@ -60,7 +60,7 @@ extension Simulation {
       queue.add(.clientActs(-1), at: pause)
       runWhile { self.now < pause }
     }
-    let silent = members.map(\.index).filter { probes[$0] != 200 && probes[$0] != 201 }
+    let silent = members.map(\.index).filter { !probes[$0] }
     if !silent.isEmpty, violation == nil {
       fail(
         "liveness",
@@ -75,7 +75,7 @@ extension Simulation {
   }
 
   private var takesWrites: Bool {
-    members.allSatisfy { probes[$0.index] == 200 || probes[$0.index] == 201 } && allTablesProbed
+    members.allSatisfy { probes[$0.index] } && allTablesProbed
   }
 
   private var positions: String {
@@ -140,7 +140,7 @@ extension Simulation {
   func handleProbeReply(_ number: UInt64, _ reply: NodeReply) {
     handleTableProbeReply(number, reply)
     guard let probe = probeNumbers.first(where: { $0.number == number }) else { return }
-    probes[probe.node] = reply.status
+    probes[probe.node] = reply.problem == nil
   }
 
   func checkAtTheEnd() {

@@ -47,6 +47,11 @@ final class TransactionClients {
   /// Drops the continuations, which refer to this object.
   func stop() { pending = [:] }
 
+  /// The errors that a well-formed request never gets.
+  private static let unexpectedErrors: [ErrorCode] = [
+    .internalError, .invalidJSON, .invalidKey, .invalidRow, .invalidArgument, .unknownColumn, .typeMismatch,
+  ]
+
   private func createTables(_ names: ArraySlice<String>) {
     guard let name = names.first else {
       for _ in 0..<Self.clients { actLater() }
@@ -54,7 +59,7 @@ final class TransactionClients {
     }
     let description = Workload.description(of: name, replicas: world.traits.hasPlacement ? 3 : 5, group: world.mainGroup)
     call(.createTable(body: Array(description.utf8)), at: anyNode()) { [self] reply in
-      let exists = reply?.status == 201 || reply?.problem?.code == .tableExists
+      let exists = reply?.outcome == .created || reply?.problem?.code == .tableExists
       after(.milliseconds(exists ? 0 : 200)) { self.createTables(exists ? names.dropFirst() : names) }
     }
   }
@@ -84,7 +89,7 @@ final class TransactionClients {
         }
         world.trace.log(world.now, "transaction request \(number) receives \(text ?? "nothing")")
       }
-      if let problem = reply?.problem, problem.code == .internalError || problem.code.status == 400 {
+      if let problem = reply?.problem, Self.unexpectedErrors.contains(problem.code) {
         world.fail("valid requests are understood", problem.detail)
       }
       done(reply)
@@ -156,7 +161,7 @@ final class TransactionClients {
     if session.hasWritten { disturbCommit(of: session) }
     call(.commit, session) { [self] reply in
       count(reply?.problem)
-      if let reply, reply.status == 200 {
+      if let reply, reply.outcome == .result {
         note(isCommitted: true, session)
         // A transaction that has no writes left commits at its snapshot, and no shard keeps a record of it.
         if Self.json(reply)?["timestamp"]?.text == session.id.begin.description { session.hasWritten = false }

@@ -201,7 +201,7 @@ extension TransactionClients {
     conditionalChange(from, by: -1) { [self] first in
       conditionalChange(to, by: 1) { [self] second in
         call(.batch(body: Array(#"{"operations":[\#(first),\#(second)]}"#.utf8)), at: anyNode()) { [self] reply in
-          if reply?.status == 200, from.table != to.table { world.counters.count(.crossShardBatch) }
+          if reply?.outcome == .batch, from.table != to.table { world.counters.count(.crossShardBatch) }
           actLater()
         }
       }

@@ -93,7 +93,7 @@ extension Simulation {
   }
 
   private func tableCreated(_ reply: NodeReply) {
-    guard reply.status != 201, reply.problem?.code != .tableExists else { return }
+    guard reply.outcome != .created, reply.problem?.code != .tableExists else { return }
     trace.log(now, "the table was not created yet: \(reply.problem?.detail ?? "")")
     createTable()
   }
@@ -242,11 +242,8 @@ extension Simulation {
 
   /// Records a pinned snapshot with a safety margin, because the shard's clock follows its leaders' drifting clocks.
   private func notePinned(_ reply: NodeReply) {
-    let prefix = Array("/v1/snapshots/".utf8)
-    guard let location = reply.location, location.starts(with: prefix),
-      let number = UInt64(String(decoding: location[prefix.count...], as: UTF8.self))
-    else { return }
-    pinned.append((Timestamp(number), now + Nanoseconds(Simulation.pinDuration.rawValue / 5 * 3)))
+    guard case .snapshot(let timestamp)? = reply.resource else { return }
+    pinned.append((timestamp, now + Nanoseconds(Simulation.pinDuration.rawValue / 5 * 3)))
   }
 
   private func remember(_ scan: RecordedScan) {

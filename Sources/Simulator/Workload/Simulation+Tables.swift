@@ -66,7 +66,7 @@ extension Simulation {
 
   func handleTableProbeReply(_ number: UInt64, _ reply: NodeReply) {
     guard let name = tableProbes.removeValue(forKey: number) else { return }
-    if reply.status == 200 || reply.status == 201 { probedTables.insert(name) }
+    if reply.problem == nil { probedTables.insert(name) }
   }
 
   var allTablesProbed: Bool { tableNames.allSatisfy(probedTables.contains) }

@@ -115,7 +115,7 @@ extension Simulation {
     case .put:
       if count > 1 { return .ok(batchResult(position, reply)) }
       if case .put(_, .ifPresent) = part.call { return .ok(.replaced(version: reply.etag)) }
-      return .ok(reply.status == 201 ? .created(version: reply.etag) : .replaced(version: reply.etag))
+      return .ok(reply.outcome == .created ? .created(version: reply.etag) : .replaced(version: reply.etag))
     }
   }
 
@@ -152,18 +152,12 @@ extension Simulation {
     return .found(value: value, version: nil)
   }
 
-  /// `{"results":[{"status":201,"etag":"…"},…]}`.
   private func batchResult(_ position: Int, _ reply: NodeReply) -> CallResult {
-    let mark = Array("\"status\":".utf8)
-    var rest = reply.body[...]
-    for _ in 0...position {
-      guard let at = Workload.firstRange(of: mark, in: rest) else {
-        fail("a batch reply has a result for each row", String(decoding: reply.body.prefix(200), as: UTF8.self))
-        return .notFound
-      }
-      rest = rest[(at + mark.count)...]
+    guard let outcome = reply.batchOutcomes.dropFirst(position).first else {
+      fail("a batch reply has a result for each row", "\(reply.batchOutcomes.count) results")
+      return .notFound
     }
-    let created = rest.starts(with: Array("201".utf8))
-    return created ? .created(version: nil) : .replaced(version: nil)
+    if case .created = outcome { return .created(version: nil) }
+    return .replaced(version: nil)
   }
 }

@@ -8,6 +8,10 @@ package struct BatchPlace: Equatable, Sendable {
   package var table: String
   /// The key in path form; nil if the key is invalid or the table does not exist.
   package var key: [UInt8]?
+
+  package init(kind: OperationKind, table: String, key: [UInt8]? = nil) {
+    (self.kind, self.table, self.key) = (kind, table, key)
+  }
 }
 
 extension Catalog {

@@ -1,4 +1,3 @@
-import FSEncoding
 import FSPrimitives
 import FSSchema
 
@@ -49,16 +48,6 @@ package enum RowOutcome: Hashable, Sendable {
   /// The `current_etag` to report for a failed condition; nil if the row does not exist or no condition failed.
   package var currentVersion: Timestamp? {
     if case .conditionFailed(let current) = self { current } else { nil }
-  }
-
-  /// The HTTP status.
-  package var status: Int {
-    switch self {
-    case .created: 201
-    case .replaced, .patched, .checked: 200
-    case .deleted: 204
-    default: rejectionCode.status
-    }
   }
 
   private var rejectionCode: Rejection.Code {
@@ -229,22 +218,5 @@ package enum CommandResult: Hashable, Sendable {
         limit: TableLimits.pinsMax)
     case .malformed, .unknownCommand: RowOutcome.malformed.rejection(table: table)
     }
-  }
-
-  /// Appends `{"results":[{"status":201,"etag":"7"},…]}` for a successful batch. A write that is not committed yet
-  /// has no etag.
-  package static func appendResults(_ outcomes: [RowOutcome], to out: inout [UInt8]) {
-    append("{\"results\":[", to: &out)
-    for (i, outcome) in outcomes.enumerated() {
-      append(i == 0 ? "{\"status\":" : ",{\"status\":", to: &out)
-      appendDecimalDigits(UInt64(outcome.status), to: &out)
-      if let etag = outcome.etag, etag > .zero {
-        append(",\"etag\":\"", to: &out)
-        appendDecimalDigits(etag.rawValue, to: &out)
-        out.append(UInt8(ascii: "\""))
-      }
-      out.append(UInt8(ascii: "}"))
-    }
-    append("]}", to: &out)
   }
 }

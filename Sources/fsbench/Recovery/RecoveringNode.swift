@@ -35,7 +35,7 @@ final class RecoveringNode {
   private var segments: [UInt32: OpenFile] = [:]
   private var inFlight: [UInt64: Operation] = [:]
   private var lastToken: UInt64 = 0
-  private var receivedReplies: [(status: UInt16, body: [UInt8])] = []
+  private var receivedReplies: [Reply] = []
 
   /// Finds the end of the log, reads the whole log and creates the node.
   init(_ killed: KilledNode, skipsWaits: Bool) throws(BenchError) {
@@ -113,10 +113,10 @@ final class RecoveringNode {
       operation: .get(RowPath(table: RowCommands.table, key: key), columns: nil))
     step(.requested(request))
     try turns { !receivedReplies.isEmpty }
-    let (status, body) = receivedReplies.removeLast()
-    let text = String(decoding: body, as: UTF8.self)
-    guard status == 200, text.contains(String(decoding: key, as: UTF8.self)) else {
-      throw .failed("could not read a stored row: \(status) \(text)")
+    let reply = receivedReplies.removeLast()
+    let text = reply.problem?.detail ?? String(decoding: reply.body, as: UTF8.self)
+    guard reply.problem == nil, text.contains(String(decoding: key, as: UTF8.self)) else {
+      throw .failed("could not read a stored row: \(text)")
     }
   }
 
@@ -170,7 +170,7 @@ final class RecoveringNode {
       let token = begin(.pageRead(io, memory))
       ring.read(pages.file.descriptor, into: memory.buffer.bytes, at: io.fileOffset, token: token)
     }
-    receivedReplies += pendingEffects.replies.map { (status: $0.reply.status, body: $0.reply.body) }
+    receivedReplies += pendingEffects.replies.map(\.reply)
   }
 
   private func perform(_ effect: CheckpointEffect) throws(BenchError) {

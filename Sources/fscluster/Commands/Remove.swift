@@ -51,7 +51,9 @@ struct Remove: ParsableCommand {
       /// Shards whose only possible destinations are unavailable members. Lack of disk space is not considered.
       var unplaceable: [UInt64]
     }
-    let shards = try ShardLine.all(cluster).filter { $0.mayHaveReplica(on: node) }
+    // A shared shard is listed once for each of its tables.
+    var seen = Set<UInt64>()
+    let shards = try ShardLine.all(cluster).filter { $0.mayHaveReplica(on: node) && seen.insert($0.id).inserted }
     let bytes = shards.compactMap(\.bytes).reduce(0, +)
     let seconds = Double(bytes) / Double(NodeLimits().snapshotBytesPerSecond)
     let stuck = shards.filter { shard in

@@ -36,7 +36,7 @@ final class TransactionCalls {
     }
     router.setStage(.coordinating(mayTakeEffect: false), of: handle)
     switch call.action {
-    case .list: router.finish(handle, Reply(status: 200, body: monitor.listJSON))
+    case .list: router.finish(handle, Reply(outcome: .result, body: monitor.listJSON))
     case .begin(let isolation, let isReadOnly, let now):
       coordinator.begin(user: call.user, isolation, isReadOnly: isReadOnly, until: request.deadline) { [self] result in
         switch result {
@@ -73,8 +73,8 @@ final class TransactionCalls {
     var json = JSONObjectWriter()
     json.add("id", transaction.id.description)
     json.add("expires", String(decoding: expires, as: UTF8.self))
-    var reply = Reply(status: 201, body: json.finish())
-    reply.location = Array("/v1/transactions/\(transaction.id)".utf8)
+    var reply = Reply(outcome: .created, body: json.finish())
+    reply.resource = .transaction(transaction.id)
     return reply
   }
 
@@ -83,7 +83,7 @@ final class TransactionCalls {
   private func run(
     _ step: TransactionCall.Step, in transaction: Transaction, _ handle: RequestHandle, _ request: PendingRequest
   ) {
-    func finish(_ problem: Problem?) { router.finish(handle, problem.map(Reply.init) ?? Reply(status: 204)) }
+    func finish(_ problem: Problem?) { router.finish(handle, problem.map(Reply.init) ?? Reply(outcome: .done)) }
     if step == .status { return router.finish(handle, Self.state("active")) }
     transaction.usedAt = lane.now
     switch step {
@@ -132,7 +132,7 @@ final class TransactionCalls {
     var json = JSONObjectWriter()
     json.add("state", name)
     if let timestamp { json.add("timestamp", timestamp.description) }
-    return Reply(status: 200, body: json.finish())
+    return Reply(outcome: .result, body: json.finish())
   }
 
   private func reply(to step: TransactionCall.Step, after end: TransactionEnd) -> Reply {

@@ -120,7 +120,7 @@ final class TransactionRows {
   private static func row(_ state: RowState, _ key: [UInt8], _ query: RowQuery, _ call: Call) -> Reply {
     guard let row = state.row else { return rejected(.rowNotFound, call) }
     guard row.count <= call.responseBytesMax else { return Reply(responseBytesNeeded: row.count) }
-    var reply = Reply(status: 200, etag: state.isOwn ? nil : state.version)
+    var reply = Reply(outcome: .result, etag: state.isOwn ? nil : state.version)
     query.appendJSON(key: key, row: row, to: &reply.body)
     return reply
   }
@@ -133,7 +133,7 @@ final class TransactionRows {
       guard body.count <= TableLimits.pageBytesMax else { return rejected(.tooLarge, call) }
       guard body.count <= call.responseBytesMax else { return .lookupTooLarge(for: call.responseBytesMax) }
     }
-    return Reply(status: 200, body: body + "]}".utf8)
+    return Reply(outcome: .result, body: body + "]}".utf8)
   }
 
   private static func page(
@@ -151,7 +151,7 @@ final class TransactionRows {
     }
     let cursor = rest.map(query.cursor)
     if !asLines { body += cursor.map { Array(#"],"cursor":""#.utf8) + $0 + #""}"#.utf8 } ?? Array("]}".utf8) }
-    var reply = Reply(status: 200, body: body)
+    var reply = Reply(outcome: .result, body: body)
     reply.cursor = cursor
     return reply
   }
