@@ -186,7 +186,7 @@ let package = Package(
       "NodeTests",
       [
         "FSNode", "FSAPI", "FSRaft", "FSJournal", "FSStore", "FSTables", "FSSchema", "FSEncoding", "FSPlacement",
-        "FSPrimitives",
+        "FSPrimitives", "FSServer",
         "TestScale",
       ]),
     tests("RingTests", ["FSRing", "FSPrimitives"]),

@@ -156,7 +156,8 @@ components:
         partition: {type: string, enum: [range, hash]}
         shards: {type: integer, minimum: 1, maximum: 256, description: More than 1 only with partition hash.}
         replicas: {type: integer, minimum: 1, maximum: 9, default: 3}
-        auto_split: {type: boolean, default: false, description: Split and merge the shards automatically by size and load.}
+        auto_split: {type: boolean, default: true, description: Split and merge the shards automatically by size and load.}
+        colocation: *Name
     Column:
       type: object
       additionalProperties: false
@@ -226,15 +227,17 @@ components:
         leader: *textOrNull
         replicas: {type: [array, "null"], minItems: 1, items: {type: object, required: [node, role], properties: {node: *text, role: {enum: [voter, learner]}}}}
         epoch: *count
+        colocation: *Name
     Job:
       type: object
       required: [id, kind, state, shards, nodes, reason]
       properties:
         id: *count
-        kind: {type: string, enum: [split, merge, move, leader, drain]}
+        kind: {type: string, enum: [split, detach, merge, move, leader, drain]}
         state: {type: string, enum: [running, saving, cancelling, done, cancelled]}
         shards: {type: array, items: *count}
         nodes: {type: array, items: *text}
+        table: *Name
         reason: {type: string, description: "Why the job was started and, if applicable, why it was cancelled."}
         waits_for: {type: string, description: What the job is waiting for. Absent once it has finished.}
     Cluster:
@@ -427,26 +430,35 @@ paths:
     parameters: *common
     post:
       operationId: lookup
-      summary: Read up to 10000 rows of one table at one timestamp
+      summary: Read up to 10000 rows of each of up to 64 tables at one timestamp
       parameters: [*read, *inTransaction, *lock]
       requestBody:
         required: true
         content:
           application/json:
             schema:
-              type: object
-              additionalProperties: false
-              required: [table, keys]
-              properties: {table: *Name, keys: {type: array, maxItems: 10000, items: *Key}, columns: *names}
+              oneOf:
+                - &lookup
+                  type: object
+                  additionalProperties: false
+                  required: [table, keys]
+                  properties: {table: *Name, keys: {type: array, maxItems: 10000, items: *Key}, columns: *names}
+                - type: object
+                  additionalProperties: false
+                  required: [lookups]
+                  properties: {lookups: {type: array, minItems: 1, maxItems: 64, items: *lookup}}
             example: {table: packages, keys: [bash, zsh], columns: [name]}
       responses:
         <<: *readErrors
         "200":
-          description: The rows in request order, with null for missing rows.
+          description: The rows in request order, with null for missing rows. For `lookups`, one result per lookup.
           headers: *readHeaders
           content:
             application/json:
-              schema: {type: object, required: [rows], properties: {rows: {type: array, items: {anyOf: [*Row, {type: "null"}]}}}}
+              schema:
+                oneOf:
+                  - &found {type: object, required: [rows], properties: {rows: {type: array, items: {anyOf: [*Row, {type: "null"}]}}}}
+                  - {type: object, required: [results], properties: {results: {type: array, items: *found}}}
         "415": *problem
 
   /v1/batch:
@@ -637,6 +649,19 @@ paths:
       responses: &jobAccepted
         <<: *adminErrors
         "202": {description: The job., content: &job {application/json: {schema: &Job {$ref: "#/components/schemas/Job"}}}}
+
+  /v1/shards/{shard}/detach:
+    parameters: *shard
+    post:
+      operationId: detachTable
+      summary: Move a colocated table from its shared shard to a shard of its own
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {type: object, additionalProperties: false, required: [table], properties: {table: *Name}}
+            example: {table: orders}
+      responses: *jobAccepted
 
   /v1/shards/{shard}/merge:
     parameters: *shard

@@ -2,6 +2,8 @@
 //
 // A `Request` carries an `Operation` and a deadline. Its `Reply` has either a result or a `Problem`, which says whether
 // the request may be retried. The server translates HTTP and gRPC to these types, and the simulator uses them directly.
+// They have no status codes and no URLs. Rows are either encoded (`TypedRead`, `TypedWrite`), or are the JSON that an HTTP
+// client sent, which only the shard's leader parses (Docs/Decisions/0050).
 //
 // This target also has their binary encodings, with which nodes forward requests to each other (Docs/Formats.md). It
 // does not depend on Node.

@@ -58,6 +58,19 @@ extension ByteReader {
   package mutating func readOptionalBytes() throws(DecodeError) -> [UInt8]? {
     try readFlag() ? try readOwned(limit: PeerLimits.textBytesMax) : nil
   }
+  /// Reads a count within `counts`, and then that many elements.
+  mutating func readList<Element>(
+    _ counts: ClosedRange<Int>, _ element: (inout ByteReader) throws(DecodeError) -> Element
+  )
+    throws(DecodeError) -> [Element]
+  {
+    guard let count = Int(exactly: try readVarint()), counts.contains(count) else {
+      throw .invalid("list length out of range")
+    }
+    var list: [Element] = []
+    for _ in 0..<count { list.append(try element(&self)) }
+    return list
+  }
   package mutating func readTexts() throws(DecodeError) -> [String] {
     let count = try readVarint()
     guard count <= 1000 else { throw .invalid("too many strings in message") }

@@ -18,6 +18,8 @@ extension Operation {
     switch self {
     case .get(let path, _), .put(let path, _, _), .patch(let path, _, _), .delete(let path, _): path.table
     case .scan(let query): query.table
+    case .read(let read): read.table.name
+    case .write(let write): write.isBatch ? nil : write.changes[0].table.name
     case .snapshot(_, let read), .follower(let read): read.table
     case .idempotent(_, let write): write.table
     case .describeTable(let name), .dropTable(let name): name
@@ -39,6 +41,7 @@ extension Operation {
     case .put: .put
     case .patch: .patch
     case .delete: .delete
+    case .write(let write): write.isBatch ? nil : write.changes[0].kind
     default: nil
     }
   }
@@ -69,6 +72,8 @@ extension Catalog {
     switch operation {
     case .get(let path, _), .put(let path, _, _), .patch(let path, _, _), .delete(let path, _): table(named: path.table)
     case .scan(let query): table(named: query.table)
+    case .read(let read): table(named: read.table.name)
+    case .write(let write): table(named: write.changes[0].table.name)
     case .snapshot(_, let read), .follower(let read): table(of: read)
     case .idempotent(_, let write): table(of: write)
     case .lookup(let body): body.withBytes { table(ofLookup: $0) }
@@ -83,6 +88,7 @@ extension Catalog {
     switch operation {
     case .idempotent(_, let write): return usesOtherTables(write, than: first)
     case .batch(let body): return body.withBytes { first.isOnlyTable(ofBatch: $0) == false }
+    case .write(let write): return write.changes.contains { Name($0.table.name) != Name(first.name) }
     case .shard(let request):
       switch request.action {
       case .commit(let writes, _): return writes.contains { StateKey.table(of: $0.key) != first.id }
@@ -104,6 +110,8 @@ extension Table {
     case .lookup(let body): body.withBytes { place(ofLookup: $0) }
     case .batch(let body): body.withBytes { place(ofBatch: $0) }
     case .shard(let request): request.place
+    case .read(let read): place(of: read)
+    case .write(let write): .at(write.changes[0].key)
     default: nil
     }
   }

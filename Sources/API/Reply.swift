@@ -77,7 +77,8 @@ package struct Reply: Equatable, Sendable {
   /// committed yet has version zero.
   package var batchOutcomes: [RowOutcome] {
     guard outcome == .batch,
-      case .batch(let outcomes)? = try? decode(body, { (reader) throws(DecodeError) in try CommandResult(from: &reader) })
+      case .batch(let outcomes)? = try? decode(
+        body, { (reader) throws(DecodeError) in try CommandResult(from: &reader) })
     else { return [] }
     return outcomes
   }

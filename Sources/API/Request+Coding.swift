@@ -110,6 +110,16 @@ extension Operation {
     case .shard(let request):
       writer.write(UInt8(31))
       request.encode(into: &writer)
+    case .read(let read):
+      writer.write(UInt8(32))
+      read.encode(into: &writer)
+    case .write(let write):
+      writer.write(UInt8(33))
+      write.encode(into: &writer)
+    case .lookups(let lookups):
+      writer.write(UInt8(34))
+      writer.writeVarint(UInt64(lookups.count))
+      for lookup in lookups { lookup.encode(into: &writer) }
     case .follower, .clusterStatus, .nodesStatus, .recover: preconditionFailure("local operations are never forwarded")
     }
   }
@@ -180,8 +190,18 @@ extension Operation {
       self = .idempotent(key, write)
     case 30 where !isInner: self = .transaction(try TransactionCall(from: &reader))
     case 31: self = .shard(try ShardRequest(from: &reader))
+    case 32: self = .read(try TypedRead(from: &reader))
+    case 33: self = .write(try TypedWrite(from: &reader))
+    case 34: self = .lookups(try reader.readList(1...Operation.lookupsMax, Self.readLookup))
     default: throw .invalid("unknown operation")
     }
+  }
+
+  private static func readLookup(_ reader: inout ByteReader) throws(DecodeError) -> Operation {
+    var ahead = reader
+    guard [6, 32].contains(try ahead.read(UInt8.self)), case let lookup = try Operation(from: &reader), lookup.isLookup
+    else { throw .invalid("operation is not a lookup") }
+    return lookup
   }
 }
 

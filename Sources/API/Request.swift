@@ -42,6 +42,12 @@ package enum Operation: Equatable, Sendable {
   case delete(RowPath, Condition)
   case scan(ScanQuery)
   case lookup(body: [UInt8])
+  /// A get, lookup or scan, and a row write or batch, with encoded keys and rows instead of JSON.
+  indirect case read(TypedRead)
+  indirect case write(TypedWrite)
+  /// Lookups in several tables at one timestamp: 1 to `lookupsMax` JSON lookups, or as many typed ones. The reply is
+  /// `{"results":[…]}` for the former, and all rows in order for the latter.
+  case lookups([Operation])
   /// A get, scan or lookup that reads the rows as of this timestamp.
   indirect case snapshot(Timestamp, Operation)
   /// A get, scan or lookup served from the receiving node's own replica. The reply includes a bound on staleness.
@@ -94,12 +100,14 @@ package enum Operation: Equatable, Sendable {
 
   /// The largest count of `takeTimestamps`.
   package static let timestampsMax = 1 << 18
+  package static let lookupsMax = 64
 
   /// Whether the operation changes state. Writes other than `idempotent` are never resent, so their outcome is unknown
   /// after a lost connection.
   package var isWrite: Bool {
     switch self {
-    case .get, .scan, .lookup, .snapshot, .follower, .latestVersion, .takeTimestamps, .listTables, .describeTable,
+    case .get, .scan, .lookup, .read, .lookups, .snapshot, .follower, .latestVersion, .takeTimestamps, .listTables,
+      .describeTable,
       .listShards, .listSnapshots, .listJobs, .clusterStatus, .nodesStatus, .recover:
       false
     case .shardAdmin(_, let command): command.isWrite
@@ -123,7 +131,8 @@ package enum Operation: Equatable, Sendable {
   package var isRowRead: Bool {
     switch self {
     case .get: true
-    case .transaction: false
+    case .transaction, .lookups: false
+    case .snapshot(_, let read), .follower(let read): read.isRowRead
     case .shard(let request): !request.isWrite && !request.takesLocks
     default: !isWrite && !isNodeLevel
     }
@@ -132,7 +141,16 @@ package enum Operation: Equatable, Sendable {
   /// Whether the operation can read from a snapshot.
   package var supportsSnapshots: Bool {
     switch self {
-    case .get, .scan, .lookup: true
+    case .get, .scan, .lookup, .read, .lookups: true
+    default: false
+    }
+  }
+
+  /// Whether the operation reads a list of rows of one table by their keys.
+  package var isLookup: Bool {
+    switch self {
+    case .lookup: true
+    case .read(let read): if case .rows = read.target { true } else { false }
     default: false
     }
   }
@@ -140,7 +158,7 @@ package enum Operation: Equatable, Sendable {
   /// Whether the operation writes rows, and so can have an idempotency key.
   package var isRowWrite: Bool {
     switch self {
-    case .put, .patch, .delete, .batch: true
+    case .put, .patch, .delete, .batch, .write: true
     default: false
     }
   }
@@ -152,6 +170,9 @@ package enum Operation: Equatable, Sendable {
     case .put(let path, let body, _), .patch(let path, let body, _): path.key.count + body.count + 64
     case .lookup(let body), .batch(let body), .createTable(let body): body.count + 64
     case .scan(let query): (query.start?.count ?? 0) + (query.end?.count ?? 0) + (query.cursor?.count ?? 0) + 128
+    case .read(let read): read.byteCount
+    case .write(let write): write.byteCount
+    case .lookups(let lookups): lookups.reduce(0) { $0 + $1.byteCount }
     case .snapshot(_, let read), .follower(let read): read.byteCount
     case .idempotent(let key, let write): write.byteCount + key.key.count + 64
     case .transaction(let call): call.statement?.byteCount ?? 64
@@ -179,4 +200,3 @@ package struct Request: Equatable, Sendable {
     self.operation = operation
   }
 }
-

@@ -84,7 +84,7 @@ extension Node {
   package var catalogGeneration: UInt64 { lane.catalog.generation }
 
   /// Returns a table's description, as of this node's applied state.
-  package func table(named name: String) -> TableDescription? { lane.catalog.table(named: name)?.description }
+  package func table(named name: String) -> Table? { lane.catalog.table(named: name) }
 
   package var leader: NodeID? { lane.system.leader }
   package var isLeader: Bool { lane.system.isLeader }
@@ -137,7 +137,9 @@ extension Node {
   package var pinnedSnapshotCount: Int { lane.catalog.pins.count }
 
   /// The names of the user tables, as of this node's applied state.
-  package var tableNames: [String] { lane.catalog.allTables.filter { !$0.id.isSystem && !$0.description.isParent }.map(\.name) }
+  package var tableNames: [String] {
+    lane.catalog.allTables.filter { !$0.id.isSystem && !$0.description.isParent }.map(\.name)
+  }
   package var catalog: Catalog { lane.catalog }
   package var shards: [ShardID] { replicaSet.replicas.map(\.shard) }
   /// The shards that were touched in the current or the previous turn.

@@ -17,7 +17,8 @@
 //       ▼
 //     CommandResult                                   created(version), conditionFailed(current), …
 //
-// Reads are similar: `ReadWriter` encodes a request, and `ShardMachine.read` returns JSON.
+// Reads are similar: `ReadWriter` encodes a request, and `ShardMachine.read` returns the rows. Typed requests
+// (`Typed/`) arrive with encoded keys and rows, and get binary rows back instead of JSON.
 //
 // # Components, from the bottom up
 //

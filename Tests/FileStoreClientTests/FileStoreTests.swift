@@ -134,10 +134,12 @@ import Testing
       let other = try await FileStore(client.store.configuration).table("counters", of: CounterRow.self)
       try await eventually {
         let before = client.calls.count
-        let counts = try await other.lookup(keys).map { $0?.count }
-        #expect(counts == [30, 1, 20, 2])
+        _ = await other.batchByShard(keys.map { .put($0, CounterRow(count: $0)) })
         return client.calls.count == before + 2
       }
+      let before = client.calls.count
+      #expect(try await other.lookup(keys).map { $0?.count } == [30, 1, 20, 2])
+      #expect(client.calls.count == before + 1, "one request reads both shards at one timestamp")
       let half = await other.batchByShard([.delete(30), .delete(1), .delete(21)])
       let failed = half.map { result -> Int? in
         guard case .failure(let error) = result else { return nil }

@@ -75,8 +75,8 @@ enum PeerSamples {
   ]
 
   static var replies: [ForwardOutcome] {
-    var full = Reply(status: 201, etag: Timestamp(1 << 20), body: [4])
-    full.location = [1]
+    var full = Reply(outcome: .created, etag: Timestamp(1 << 20), body: [4])
+    full.resource = .row(RowPath(table: "t", key: [1]))
     full.cursor = [2]
     var problem = Problem(.conditionFailed, "It changed.")
     problem.leader = "n1"
@@ -232,10 +232,10 @@ private func encoded(_ messages: [PeerMessage]) -> [UInt8] {
           2, 1, 0x74, 5, 0x61, 0x25, 0x32, 0x46, 0x62, 2, 0x7B, 0x7D, 1, 5, 0, 0, 0, 0, 0, 0, 0,
         ].withLength())
     #expect(
-      encoded([.forwardReply(id: 42, .replied(Reply(status: 204)))])
+      encoded([.forwardReply(id: 42, .replied(Reply(outcome: .done)))])
         == [
           3, 0, 0, 0, 0,
-          42, 0, 0, 0, 0, 0, 0, 0, 1, 0xCC, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0,
+          42, 0, 0, 0, 0, 0, 0, 0, 1, 4, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0,
           0xFF, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF, 0, 0,
         ].withLength())
   }
@@ -270,7 +270,7 @@ private func encoded(_ messages: [PeerMessage]) -> [UInt8] {
 
   /// Covers the kinds of message that have no golden test of their own.
   @Test func allSamplesHaveTheirGoldenChecksum() {
-    #expect(crc32c(encoded(PeerSamples.all)) == 0xEB9C_1702)
+    #expect(crc32c(encoded(PeerSamples.all)) == 0x9811_696C)
   }
 
   @Test func aTruncatedPayloadIsRejectedAtEveryLength() {

@@ -1,4 +1,5 @@
 import FSSchema
+import FSServer
 import FSTables
 
 @testable import FSNode
@@ -13,4 +14,9 @@ extension Replica { var totals: ShardTotals { machine.totals } }
 extension Harness {
   /// The shard of the first table.
   static let rows = TableID.firstUserTable.shard
+}
+
+extension NodeReply {
+  /// The transaction that the request began.
+  var transaction: TransactionID? { if case .transaction(let id)? = resource { id } else { nil } }
 }

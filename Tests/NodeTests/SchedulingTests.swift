@@ -12,6 +12,14 @@ import Testing
   private typealias World = ShardTests.World
   private let autoSplit = #","auto_split":true"#
 
+  @Test func aShardThatAnOperatorSplitOffIsNotMergedAutomatically() throws {
+    let world = try World { ($0.placement.mergeAfter, $0.placement.coolDown) = (.seconds(1), .milliseconds(200)) }
+    try world.fill(30)
+    try world.split(at: 10)
+    world.harness.pass(.seconds(15))
+    #expect(world.shards.count == 2)
+  }
+
   /// Four nodes, three of which hold the table. The first holder leads every shard.
   private struct FourNodes {
     let world: World

@@ -19,8 +19,7 @@ import Testing
 
   private func begin(_ level: Isolation = .serializable, at node: Int = 0) throws -> TransactionID {
     let call = TransactionCall(user: "ada", .begin(level, isReadOnly: false, now: DateTime(microseconds: 0)))
-    let location = try world.execute(.transaction(call), at: node).location ?? []
-    return try #require(TransactionID(text: location.suffix(32)))
+    return try #require(try world.execute(.transaction(call), at: node).transaction)
   }
 
   private func call(_ id: TransactionID, _ step: TransactionCall.Step) -> Operation {

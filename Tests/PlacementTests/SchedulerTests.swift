@@ -268,4 +268,15 @@ private struct World {
     #expect(splitKey { $0 % 10 == 0 ? $0 : 100 } == nil, "one hot key")
     #expect(splitKey { $0 } == nil, "keys that only grow")
   }
+
+  @Test func aTableIsBusyOnItsOwnUnlessRequestsSpanTables() {
+    func busiest(load: UInt64, _ key: (Int) -> [UInt8]) -> [UInt8]? {
+      var sample = LoadSample()
+      for number in 0..<200 { sample.add(key(number)) }
+      return sample.busiestKey(load: load, loadMin: 1000)
+    }
+    #expect(busiest(load: 1400) { $0 % 4 == 0 ? [1] : [2] } == [2])
+    #expect(busiest(load: 1200) { $0 % 4 == 0 ? [1] : [2] } == nil, "its share is below the limit")
+    #expect(busiest(load: 9000) { $0 % 10 == 0 ? LoadSample.undivided : [2] } == nil)
+  }
 }

@@ -39,8 +39,10 @@ private func code<T>(_ bytes: [UInt8], _ read: (UnsafeRawBufferPointer) throws -
   ]
 
   @Test(arguments: values) func valuesRoundTrip(type: ColumnType, json: String, bytes: [UInt8]) throws {
-    #expect(Array(json.utf8).withUnsafeBytes { RowTypes.message(JSONPart($0), type) }?.bytes == bytes)
-    #expect(try bytes.withUnsafeBytes { try RowTypes.json(ProtoMessage($0), type, column: "c") } == Array(json.utf8))
+    let value = try bytes.withUnsafeBytes { try ProtoValue.value(ProtoMessage($0), type, column: "c") }
+    var printed: [UInt8] = []
+    value.appendJSON(to: &printed)
+    #expect(printed == Array(json.utf8) && ProtoValue.message(value).bytes == bytes)
   }
 
   @Test func aValueThatItsColumnCannotHoldIsRejected() {
@@ -49,7 +51,7 @@ private func code<T>(_ bytes: [UInt8], _ read: (UnsafeRawBufferPointer) throws -
       (.timestamp, field(7, is: .max)), (.float64, ProtoWriter { $0.add(3, double: .nan) }.bytes),
     ]
     for (type, bytes) in values {
-      #expect(code(bytes) { try RowTypes.json(ProtoMessage($0), type, column: "c") } == .typeMismatch)
+      #expect(code(bytes) { try ProtoValue.value(ProtoMessage($0), type, column: "c") } == .typeMismatch)
     }
   }
 
@@ -62,11 +64,22 @@ private func code<T>(_ bytes: [UInt8], _ read: (UnsafeRawBufferPointer) throws -
   }
 
   @Test func mapOrderDoesNotAffectTheRow() throws {
-    let table = #"{"columns":[{"name":"a","type":"text"},{"name":"b","type":"text"}]}"#
-    let types = Array(table.utf8).withUnsafeBytes { RowTypes(described: JSONPart($0)) }
-    let row = entry("b", field(5, "old")) + entry("a", []) + entry("b", field(5, "new"))
-    #expect(try row.withUnsafeBytes { try types.json(row: ProtoMessage($0)) } == Array(#"{"a":null,"b":"new"}"#.utf8))
-    #expect(code(Array(#"{"a":1}"#.utf8)) { try types.message(row: JSONPart($0)) } == .conflict)
+    let columns = ["k", "a", "b"].enumerated().map {
+      Column(id: UInt16($0 + 1), name: $1, type: .text, nullable: $0 > 0)
+    }
+    let table = Table(TableDescription(id: TableID(100), name: "t", columns: columns, primaryKey: [1]))
+    func update(_ row: [UInt8]) throws -> FSAPI.Operation {
+      var (message, key, encoder) = (ProtoWriter(), ProtoWriter(), RowEncoder())
+      key.add(1, bytes: field(5, "key"))
+      message.add(1, "t")
+      message.add(2, key)
+      message.add(3, bytes: row)
+      var request = RowRequest { _ in table }
+      return try message.bytes.withUnsafeBytes { try request.operation(.update, ProtoMessage($0), &encoder) }
+    }
+    let sorted = try update(entry("a", []) + entry("b", field(5, "new")))
+    #expect(try update(entry("b", field(5, "old")) + entry("a", []) + entry("b", field(5, "new"))) == sorted)
+    #expect(try update(entry("a", []) + entry("b", field(5, "old"))) != sorted)
   }
 
   @Test func aTimeoutLeavesTimeForTheResponse() {

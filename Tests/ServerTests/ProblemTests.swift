@@ -1,6 +1,7 @@
 import FSAPI
 import FSNode
 import FSPrimitives
+import FSTables
 import Testing
 
 @testable import FSServer
@@ -33,5 +34,16 @@ import Testing
       #expect(!code.title.isEmpty && code.name.utf8.allSatisfy { $0 == 0x2D || (0x61...0x7A).contains($0) })
     }
     #expect(Set(ErrorCode.allCases.map(\.name)).count == ErrorCode.allCases.count)
+  }
+
+  @Test func theResultsOfABatchHaveStatusesAndETags() {
+    let version = Timestamp(2)
+    let outcomes: [RowOutcome] = [
+      .created(version), .patched(version), .deleted(version), .checked(nil), .replaced(.zero),
+    ]
+    #expect(
+      String(decoding: batchResultsJSON(outcomes), as: UTF8.self) == """
+        {"results":[{"status":201,"etag":"2"},{"status":200,"etag":"2"},{"status":204},{"status":200},{"status":200}]}
+        """)
   }
 }

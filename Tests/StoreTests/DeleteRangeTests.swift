@@ -32,6 +32,26 @@ import Testing
     #expect(harness.verify().findings == [])
   }
 
+  @Test func theSizeOfARangeIsEstimatedFromAFewPages() throws {
+    let (harness, _) = try filledStore(leaves: 900)
+    func estimate(_ from: [UInt8], _ to: [UInt8]) throws -> Int {
+      try from.withUnsafeBytes { from in
+        try to.withUnsafeBytes { to in
+          Int(
+            try harness.retry { () throws(PageMissing) in try harness.store.estimatedBytes(shard, from: from, to: to) })
+        }
+      }
+    }
+    let rowBytes = numbered(0).count + 1_000
+    for (first, count) in [(3, 0), (3, 5), (10, 25), (100, 600), (7, 13_000)] {
+      let (loads, bytes) = (harness.loads, try estimate(numbered(first), numbered(first + count)))
+      #expect(abs(bytes - count * rowBytes) <= (count < 30 ? 0 : count * rowBytes / 4), "\(count) rows")
+      #expect(harness.loads - loads < 10)
+    }
+    try harness.put(numbered(20_000), filled(500_000, 1))
+    #expect(try estimate(numbered(20_000), numbered(20_001)) > 500_000, "overflow pages count")
+  }
+
   @Test func deletingRangesDoesNotGrowTheTree() throws {
     var (harness, model) = try filledStore(leaves: 60)
     for i in 0..<50 {

@@ -123,14 +123,6 @@ import Testing
     #expect(
       reply
         == .batch([.created(v), .patched(v), .checked(v), .created(v), .deleted(v), .checked(nil), .created(v)]))
-    guard case .batch(let outcomes) = reply else { return }
-    var json: [UInt8] = []
-    CommandResult.appendResults(Array(outcomes.prefix(6)), to: &json)
-    #expect(
-      text(json) == """
-        {"results":[{"status":201,"etag":"2"},{"status":200,"etag":"2"},{"status":200,"etag":"2"},\
-        {"status":201,"etag":"2"},{"status":204},{"status":200}]}
-        """)
     let table = try #require(shard.machine.catalog.table(named: "simple"))
     #expect(try shard.get(table, "a").json == "{\"k\":\"a\",\"v\":\"2\",\"n\":1}")
     #expect(try shard.get(table, "b").json == "{\"k\":\"b\",\"v\":\"y\",\"n\":null}")

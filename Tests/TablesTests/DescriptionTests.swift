@@ -136,4 +136,4 @@ import Testing
   }
 }
 
-private let systemTablesHash: UInt64 = 14_059_895_446_313_693_296
+private let systemTablesHash: UInt64 = 11_620_915_783_696_324_474

@@ -45,6 +45,11 @@ struct Shard {
     return apply(writer.bytes)
   }
 
+  /// Completes a command that has left a definition pending.
+  func define(_ command: [UInt8]) {
+    command.withBytes { raw in disk.run { (store) throws(PrepareFailure) in try machine.define(raw, store: store) } }
+  }
+
   mutating func create(_ json: String) throws -> Table {
     let description = try TableDescription.parse(bytes(json))
     _ = try apply { (writer) throws(Rejection) in writer.createTable(description) }
@@ -163,6 +168,7 @@ struct Shard {
   func checkTotals() {
     var totals = ShardTotals()
     totals.history = machine.totals.history
+    totals.tables = machine.totals.tables
     (totals.history.records, totals.history.bytes) = (0, 0)
     for (key, value) in entries() {
       if key[0] == StateKey.rowKind { totals.rows += 1 }

@@ -226,10 +226,10 @@ class Database:
 
     # -- shards
 
-    def create(self, table, cuts=()):
+    def create(self, table, cuts=(), **options):
         """Creates a table whose shards are led by n1, n2, n3, n1, …, and returns a client for it."""
         columns = [{"name": "k", "type": "int64"}, {"name": "v", "type": "int64"}, {"name": "padding", "type": "text", "nullable": True}]
-        self.client.call("POST", "/v1/tables", {"name": table, "columns": columns, "primary_key": ["k"]})
+        self.client.call("POST", "/v1/tables", {"name": table, "columns": columns, "primary_key": ["k"], **options})
         for position, cut in enumerate(cuts):
             self.split(table, position, cut)
         self.spread_leaders(table)
@@ -244,6 +244,9 @@ class Database:
 
     def split(self, table, position, key):
         self._run_job(table, position, "split", {"at": str(key)})
+
+    def detach(self, table):
+        self._run_job(table, 0, "detach", {"table": table})
 
     def merge(self, table, position):
         self._run_job(table, position, "merge", None)

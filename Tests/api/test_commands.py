@@ -213,8 +213,9 @@ class Data(CommandTest):
         self.assertRegex(self.fscluster("tables", "describe", name).stdout, r"note +json +yes")
         description = self.fscluster("tables", "describe", name, "--json").stdout
         self.assertIn(json.loads(description), self.json_lines("tables")[0]["tables"])
-        copy = self.fscluster("tables", "create", "copy", "--schema", "-", "--replicas", "2", "--auto-split", "--json", input=description)
-        self.assertEqual(json.loads(copy.stdout), {**json.loads(description), "name": "copy", "replicas": 2, "auto_split": True})
+        copy = self.fscluster("tables", "create", "copy", "--schema", "-", "--replicas", "2", "--no-auto-split", "--colocation", "g",
+                              "--json", input=description)
+        self.assertEqual(json.loads(copy.stdout), {**json.loads(description), "name": "copy", "replicas": 2, "auto_split": False, "colocation": "g"})
         self.put(name, {"x:y": "a", "n,m": 1})
         self.assertEqual(self.json_lines("get", name, "1", "a", "--columns", '"n,m",note'), [{"n,m": 1, "note": None}])
         self.assertIn("--yes", self.fscluster("tables", "drop", name, input=name + "\n", code=2).stderr)

@@ -191,6 +191,38 @@ class G1_Rows(Case):
         found = self.rows.Lookup(fs.LookupRequest(table="t", keys=[key("b2"), key("b1")], columns=["int64"])).results
         self.assertEqual((found[0].HasField("row"), found[1].row), (False, row(int64=7)))
 
+    def test_batches_and_lookups_span_tables(self):
+        other = described("other", int64="int64")
+        other.colocation, other.auto_split = "group", False
+        created = self.tables.Create(other)
+        self.assertEqual((created.colocation, created.HasField("auto_split"), created.auto_split), ("group", True, False))
+        self.addCleanup(self.tables.Drop, fs.TableName(name="other"))
+        batch = fs.BatchRequest(table="t", operations=[
+            fs.Operation(kind="PUT", key=key("m"), row=row(int64=1)),
+            fs.Operation(kind="PUT", table="other", key=key("m"), row=row(int64=2), if_none_match=True)])
+        self.assertEqual([one.created for one in nodes[2].rows.Batch(batch).results], [True, True])
+        error = self.fails("FAILED_PRECONDITION", "condition-failed", self.rows.Batch, batch)
+        self.assertEqual((error.operation, error.table, error.key), (1, "other", "m"))
+        lookups = [fs.LookupRequest(table=table, keys=[key("absent"), key("m")], columns=["int64"]) for table in ("other", "t")]
+        found = nodes[3].rows.MultiLookup(fs.MultiLookupRequest(lookups=lookups))
+        self.assertEqual([[one.row for one in result.results] for result in found.results], [[fs.Row(), row(int64=2)], [fs.Row(), row(int64=1)]])
+        self.assertGreater(found.snapshot, 0)
+        self.fails("INVALID_ARGUMENT", "invalid-argument", self.rows.MultiLookup, fs.MultiLookupRequest())
+        lookups[1].table = "absent"
+        self.fails("NOT_FOUND", "table-not-found", self.rows.MultiLookup, fs.MultiLookupRequest(lookups=lookups))
+
+    def test_pages_of_wide_rows_fit_the_default_message_limit(self):
+        self.tables.Create(described("wide", **{f"column_with_a_long_name_{number:03}": "int64" for number in range(200)}))
+        self.addCleanup(self.tables.Drop, fs.TableName(name="wide"))
+        self.rows.Batch(fs.BatchRequest(table="wide", operations=[fs.Operation(kind="PUT", key=key(f"k{number}")) for number in range(1000)]))
+        pages = list(self.rows.Scan(fs.ScanRequest(table="wide")))
+        self.assertEqual(sum(len(page.rows) for page in pages), 1000)
+        self.assertLess(max(page.ByteSize() for page in pages), 2 << 20)
+
+    def test_a_lookup_is_limited_by_its_encoded_keys(self):
+        lookup = fs.LookupRequest(table="t", keys=[key("\0" * 2000)] * 5000, columns=["int64"])
+        self.fails("INVALID_ARGUMENT", "too-large", self.rows.Lookup, lookup)
+
     def test_scans(self):
         names = [f"s{number:04}" for number in range(1200)]
         for part in (names[:600], names[600:]):

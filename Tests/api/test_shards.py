@@ -253,10 +253,10 @@ class S1_Shards(unittest.TestCase):
         self.assertEqual(self.fscluster("import", "t", self.file(rows), "--batch", 50, "--json")["acknowledged"], 1000)
         self.assertEqual(self.export(), sorted(rows[-251:], key=lambda row: row["k"]))
 
-    def test_import_creates_a_table_that_splits_itself(self):
-        self.fscluster("import", "grows", self.file(ROWS), "--create", "--key", "k", "--auto-split")
+    def test_import_creates_a_table_that_does_not_split_itself(self):
+        self.fscluster("import", "grows", self.file(ROWS), "--create", "--key", "k", "--no-auto-split")
         self.addCleanup(self.expect, 204, "DELETE", "/v1/tables/grows?confirm=grows")
-        self.assertIs(self.get("/v1/tables/grows")["auto_split"], True)
+        self.assertIs(self.get("/v1/tables/grows")["auto_split"], False)
         self.assertNotIn("auto_split", self.get("/v1/tables/t"))
 
     def test_dropping_a_table_removes_all_its_shards(self):

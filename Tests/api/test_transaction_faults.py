@@ -84,10 +84,10 @@ class Bank:
     BALANCE = 1000
     ACCOUNTS = range(0, 300, 10)
 
-    def __init__(self, test, name):
+    def __init__(self, test, name, cuts=CUTS, **options):
         self.test = test
-        self.accounts = test.database.create(name, CUTS).using({"fs-timeout-ms": "2000"})
-        self.receipts = test.database.create(f"{name}_receipts")
+        self.accounts = test.database.create(name, cuts, **options).using({"fs-timeout-ms": "2000"})
+        self.receipts = test.database.create(f"{name}_receipts", **options)
         retrying(self.accounts.write, dict.fromkeys(self.ACCOUNTS, self.BALANCE))
         self.transfers = {}
         self.audits = []
@@ -175,7 +175,7 @@ class Bank:
             if transfer.state == "unknown":
                 transfer.state = self.test.outcome(transfer.transaction, random.choice(NODES))["state"]
         committed = {number: transfer for number, transfer in self.transfers.items() if transfer.state == "committed"}
-        self.test.assertEqual(dict(retrying(self.receipts.scan)), {number: transfer.amount for number, transfer in committed.items()})
+        self.test.assertEqual(dict(retrying(self.receipts.scan, "&start=0")), {number: transfer.amount for number, transfer in committed.items()})
         balances = dict.fromkeys(self.ACCOUNTS, self.BALANCE)
         for transfer in committed.values():
             balances[transfer.source] -= transfer.amount
@@ -463,6 +463,35 @@ class F3_Limits(Case):
         self.assertEqual(transaction.get(A), 1)
         transaction.commit()
         self.cluster.wait(lambda: self.fails("snapshot-too-old", past.get, A), "the old version is garbage collected")
+
+
+class F5_Colocation(Case):
+    settings = {"FILESTORED_BALANCE": "on"}
+
+    def shard_ids(self, client):
+        return [shard["id"] for shard in self.database.shards(client.table)]
+
+    def test_a_colocated_table_moves_out_and_splits_under_load(self):
+        with Bank(self, "shared", cuts=(), colocation="bank") as bank:
+            shared = self.shard_ids(bank.accounts)
+            self.assertEqual(self.shard_ids(bank.receipts), shared)
+            bank.wait_for_progress()
+            # 80 MB take the receipts beyond the limit of 64 MiB. Negative keys are not receipts.
+            for keys in chunks(range(-8000, 0), 50):
+                retrying(bank.receipts.write, dict.fromkeys(keys, 0), 10_000)
+            self.cluster.wait(lambda: len(self.shard_ids(bank.receipts)) > 1, "the receipts move out and split", 120)
+            self.assertEqual(self.shard_ids(bank.accounts), shared)
+            bank.wait_for_progress()
+            self.cluster.kill(2)
+            bank.wait_for_progress()
+            self.cluster.start(2)
+            self.cluster.wait_ready()
+            self.database.detach(bank.accounts.table)
+            self.database.split(bank.accounts.table, 0, CUTS[0])
+            bank.wait_for_progress()
+        bank.check()
+        self.assertEqual(len(retrying(bank.receipts.scan, "&end=0")), 8000)
+        self.assertNotIn(shared[0], self.shard_ids(bank.accounts) + self.shard_ids(bank.receipts))
 
 
 @unittest.skipUnless(LONG, "--long")

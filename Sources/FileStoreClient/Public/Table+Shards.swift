@@ -1,20 +1,19 @@
 import Foundation
 
-// Multi-row calls, which are sent to all relevant shard leaders in parallel. The cached shard map only saves network
-// hops: a node that receives another shard's keys fetches those rows for a read, and runs a transaction for a write.
+// Calls about rows in several shards. The cached shard map only saves network hops: a node that receives another shard's
+// keys fetches those rows for a read, and runs a transaction for a write.
 
 extension FileStore.Table {
-  /// Returns up to 10 000 rows in the order of `keys`, with nil for each missing row. Rows from the same shard are read
-  /// at one timestamp.
+  /// Returns up to 10 000 rows in the order of `keys`, with nil for each missing row. All rows are read at one timestamp,
+  /// except in a follower read of several shards.
   public func lookup(_ keys: [some FileStoreKey], columns: [String]? = nil) async throws(FileStoreError) -> [Row?] {
+    guard !keys.isEmpty else { return [] }
     let keys = keys.map(\.fileStoreKey)
-    var rows: [Row?] = []
-    let found = await inParallel(await store.ranges(of: name).parts(of: keys), count: keys.count) { part in
-      await results(of: part) { () async throws(FileStoreError) in
-        try await lookup(part: part.map { keys[$0] }, columns)
-      }
-    }
-    for result in found { rows.append(try result.get()) }
+    let body = try RowCoding.encode(Lookup(table: name, keys: keys.map(\.inBody), columns: columns))
+    var request = ClientRequest(.post, "/v1/lookup", body: body, isSafeToRetry: true)
+    request.firstKey = keys.first
+    let rows = try RowCoding.decode(Found.self, await send("lookup", request).body).rows
+    guard rows.count == keys.count else { throw .coding("the response has \(rows.count) rows for \(keys.count) keys") }
     return rows
   }
 
@@ -62,13 +61,6 @@ extension FileStore.Table {
   }
 
   private struct Found: Decodable { var rows: [Row?] }
-
-  func lookup(part keys: [FileStore.Key], _ columns: [String]?) async throws(FileStoreError) -> [Row?] {
-    let body = try RowCoding.encode(Lookup(table: name, keys: keys.map(\.inBody), columns: columns))
-    var request = ClientRequest(.post, "/v1/lookup", body: body, isSafeToRetry: true)
-    request.firstKey = keys.first
-    return try RowCoding.decode(Found.self, await send("lookup", request).body).rows
-  }
 }
 
 /// Returns one result per position: its value, or the error of the whole call.

@@ -31,7 +31,7 @@ extension FileStore.TransactionTable {
     _ keys: [some FileStoreKey], columns: [String]? = nil, lock: FileStore.LockMode? = nil
   ) async throws(FileStoreError) -> [Row?] {
     guard !keys.isEmpty else { return [] }
-    return try await locking(lock).lookup(part: keys.map(\.fileStoreKey), columns)
+    return try await locking(lock).lookup(keys, columns: columns)
   }
 
   /// Scans rows as `Table.scan` does. `lock` locks the rows of each page that is fetched, but not the gaps between them.

@@ -262,6 +262,12 @@ final class JobRunner {
   /// that accepts writes may still lack the space to prepare a whole chunk.
   private func step(of job: Job, after step: JobProgress.Step, rejectedWith problem: Problem) -> JobProgress.Step? {
     if job.kind == .leader { return .end(.cancelled, why: problem.detail) }
+    // The drop waits for the detach, and a shard that a quorum recovery has lost will never answer.
+    if let table = job.detachedTable, lane.catalog.dropping.contains(table),
+      problem == .unrecoverable(job.shard) || problem == .unrecoverable(job.other)
+    {
+      return job.state == .saving ? .end(.done, why: nil) : .end(.cancelled, why: "its table was dropped")
+    }
     guard case .absorb(let chunk, _) = step, problem.code == .diskFull else { return nil }
     return SplitMergeCommand.half(of: chunk).map { .absorb($0.bytes, next: $0.next) }
   }
@@ -285,8 +291,11 @@ final class JobRunner {
     }
     if job.createsShard {
       if job.kind == .split ? span.end == job.key : layout.lastChild == job.other { return .end(.saving, why: nil) }
-      if let table = job.detachedTable, lane.catalog.dropping.contains(table) { return cancelledStep("its table was dropped") }
-      return cancelledStep("the shard's members changed, or there is too much history or too many idempotency keys to copy")
+      if let table = job.detachedTable, lane.catalog.dropping.contains(table) {
+        return cancelledStep("its table was dropped")
+      }
+      return cancelledStep(
+        "the shard's members changed, or there is too much history or too many idempotency keys to copy")
     }
     return span.isFrozen
       ? .read(from: [])

@@ -227,7 +227,9 @@ final class ShardLifecycle {
 
   private func isAwaitingSplit(_ child: Replica) -> Bool {
     child.isPlaceholder && child.appliedIndex == .zero && !child.isRemovedFromShard
-      && lane.catalog.shard(child.shard).map { !$0.startsEmpty && $0.initialVoters.contains(lane.settings.me.initialVoter) }
+      && lane.catalog.shard(child.shard).map {
+        !$0.startsEmpty && $0.initialVoters.contains(lane.settings.me.initialVoter)
+      }
         == true
   }
 

@@ -36,7 +36,8 @@ final class ShardReporter {
 
   init(
     lane: Lane, replicaSet: ReplicaSet, pageLoader: PageLoader, spaceBudget: SpaceBudget, activity: ShardActivity,
-    peerSet: PeerSet, router: RequestRouter, leadership: LeadershipTransfer, lifecycle: ShardLifecycle, sharedShards: SharedShards
+    peerSet: PeerSet, router: RequestRouter, leadership: LeadershipTransfer, lifecycle: ShardLifecycle,
+    sharedShards: SharedShards
   ) {
     self.lane = lane
     self.replicaSet = replicaSet

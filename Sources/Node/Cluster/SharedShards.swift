@@ -1,4 +1,5 @@
 import FSAPI
+import FSEncoding
 import FSPrimitives
 import FSSchema
 import FSStore
@@ -78,8 +79,11 @@ final class SharedShards {
   private func nextCommand(for machine: ShardMachine) -> SharedTableCommand? {
     let catalog = lane.catalog
     // A recovery from quorum loss can lose the command that closed a table. Its name may be needed again.
-    if let orphan = machine.catalog.userTables.first(where: { catalog.table($0.id) == nil }) { return .close(orphan.id) }
-    if let new = catalog.tables(sharing: machine.shard).first(where: { !machine.hasDefined($0) }).flatMap(catalog.table) {
+    if let orphan = machine.catalog.userTables.first(where: { catalog.table($0.id) == nil }) {
+      return .close(orphan.id)
+    }
+    if let new = catalog.tables(sharing: machine.shard).first(where: { !machine.hasDefined($0) }).flatMap(catalog.table)
+    {
       return .define(new.description)
     }
     return machine.catalog.dropping.isEmpty ? nil : .purge

@@ -226,7 +226,9 @@ final class ReplicaSet {
     default:
       let catalog = lane.catalog
       guard let table = catalog.table(of: operation) else { return lane.system.shard }
-      guard catalog.isSplit(table.id), let place = table.place(of: operation) else { return catalog.firstShard(of: table.id) }
+      guard catalog.isSplit(table.id), let place = table.place(of: operation) else {
+        return catalog.firstShard(of: table.id)
+      }
       return catalog.shard(of: table.id, place)
     }
   }
@@ -279,7 +281,9 @@ final class ReplicaSet {
   /// snapshot waits for the catalog in that case, as the command does.
   func isAheadOfCatalog(_ state: ReplicaRecord, of shard: ShardID) -> Bool {
     let (catalog, span, tables) = (lane.catalog, state.span, state.totals.tables)
-    for case let id? in [tables.lastDefined?.shard, tables.lastChild] where id >= catalog.nextTable.shard { return true }
+    for case let id? in [tables.lastDefined?.shard, tables.lastChild] where id >= catalog.nextTable.shard {
+      return true
+    }
     guard let record = catalog.shard(shard), span.epoch > record.span.epoch, !span.end.isEmpty,
       record.span.holds(span.end), !catalog.dropping.contains(record.table)
     else { return false }

@@ -73,7 +73,8 @@ final class ShardActivity {
 
   private func sampleLoad(_ replica: Replica, _ operation: Operation) {
     noteBusy(replica)
-    guard replica.place.load >= lane.settings.placement.splitLoad / 2, let key = sampledKey(of: operation, in: replica.machine)
+    guard replica.place.load >= lane.settings.placement.splitLoad / 2,
+      let key = sampledKey(of: operation, in: replica.machine)
     else { return }
     if replica.place.sample == nil { replica.place.sample = LoadSample() }
     replica.place.sample?.add(key)

@@ -1,4 +1,5 @@
 import FSAPI
+import FSEncoding
 import FSPrimitives
 import FSRaft
 import FSSchema
@@ -75,7 +76,7 @@ final class ReadPath {
   /// Counts a new request towards the shard's load, and serves it immediately if it is a read that need not wait.
   /// Returns false if the router has to queue the request.
   func serveAtOnce(_ replica: Replica, _ request: PendingRequest) -> Bool {
-    if case .follower = request.operation, replica.isReadable {
+    if case .follower(let read) = request.operation, replica.isReadable, read.isRowRead {
       admitFollowerRead(replica, request)
       return true
     }
@@ -168,8 +169,9 @@ final class ReadPath {
   private func wait(for blocker: Blocker, _ replica: Replica, _ handle: RequestHandle, _ request: PendingRequest) {
     switch request.operation {
     case .follower(let read): router.gather(handle, request, nil) { _ in read }
+    case .snapshot, .shard: lane.hooks.waitForIntents(replica, handle, blocker)
     // At the latest version, further transactions could block the read for ever.
-    case .lookup where lane.settings.historyRetention > .zero, .scan where lane.settings.historyRetention > .zero:
+    case let read where (read.isLookup || read.isScan) && lane.settings.historyRetention > .zero:
       lane.hooks.readAtNewTimestamp(handle)
     default: lane.hooks.waitForIntents(replica, handle, blocker)
     }
@@ -234,7 +236,8 @@ final class ReadPath {
       default: try encodeRead(replica, operation)
       }
     } catch {
-      return error.code == .tableNotFound && replica.machine.isShared ? .staleRoute : Reply(Problem(error, of: operation))
+      return error.code == .tableNotFound && replica.machine.isShared
+        ? .staleRoute : Reply(Problem(error, of: operation))
     }
     return try performEncoded(replica, operation, bytesMax: bytesMax, &partial)
   }
@@ -267,6 +270,7 @@ final class ReadPath {
     case .scan(let query):
       let table = try catalog.find(query.table)
       try query.withParameters { (parameters) throws(Rejection) in try reads.scan(table, parameters) }
+    case .read(let read): try reads.read(read, catalog: catalog)
     default: preconditionFailure("only reads are performed")
     }
   }
@@ -417,6 +421,7 @@ extension Operation {
   var isScan: Bool {
     switch self {
     case .scan: true
+    case .read(let read): if case .page = read.target { true } else { false }
     case .shard(let request): if case .scan = request.action { true } else { false }
     case .snapshot(_, let read), .follower(let read): read.isScan
     default: false
@@ -427,6 +432,7 @@ extension Operation {
   fileprivate var isStreamed: Bool {
     switch self {
     case .scan(let query): query.lines
+    case .read: isScan
     case .snapshot(_, let read), .follower(let read): read.isStreamed
     default: false
     }

@@ -104,7 +104,8 @@ final class ReplyRenderer {
       reply.isReplayed = true
       return reply
     case .wrongShard: return .staleRoute
-    case .keyMismatch, .superseded, .tooManyKeys, .jobRejected, .joinRejected, .notStaged, .transactionsPending, .tableNotDefined:
+    case .keyMismatch, .superseded, .tooManyKeys, .jobRejected, .joinRejected, .notStaged, .transactionsPending,
+      .tableNotDefined:
       guard let rejection = outcome.rejection(table: operation.table) else {
         preconditionFailure("these outcomes are rejections")
       }
@@ -113,7 +114,8 @@ final class ReplyRenderer {
     case .batch: return Reply(outcome: .batch, body: outcome.encoded())
     case .batchFailed(let position, let row): return reply(row, to: operation, position: position)
     case .tableCreated(let description): return created(description)
-    case .tableDropped, .tableRemoved, .revoked, .nodeSet, .renewed, .released, .closed, .held, .definitionPending, .purged:
+    case .tableDropped, .tableRemoved, .revoked, .nodeSet, .renewed, .released, .closed, .held, .definitionPending,
+      .purged:
       return Reply(outcome: .done)
     case .pinned(let pin): return pinned(pin)
     case .pinNotFound: return Reply(.snapshotNotPinned)

@@ -266,7 +266,9 @@ final class Proposer {
   /// Queues a large batch unparsed if another one is being staged. Returns true if it did.
   func waitsToStage(_ handle: RequestHandle, _ operation: Operation) -> Bool {
     if case .idempotent(_, let write) = operation { return waitsToStage(handle, write) }
-    guard case .batch(let body) = operation, body.count > TableLimits.partBytesMax else { return false }
+    guard operation.isRowWrite, operation.kind == nil, operation.byteCount > TableLimits.partBytesMax else {
+      return false
+    }
     staged.planned.removeAll { $0.handle == handle }
     guard staged.hasLong else { return false }
     staged.waiting.append(handle)

@@ -373,31 +373,29 @@ final class RequestRouter {
 
   // MARK: Scatter-gather reads
 
-  /// Starts a lookup that spans several shards. Returns false for any other request.
+  /// Starts a lookup that spans several shards or tables. Returns false for any other request.
   private func scatter(_ handle: RequestHandle, _ request: PendingRequest) -> Bool {
-    guard let body = request.operation.lookupBody else { return false }
-    if case .peer = request.origin { return false }
-    let catalog = lane.catalog
-    guard let table = catalog.table(of: request.operation), catalog.isSplit(table.id),
-      let lookup = body.withBytes({ ScatteredLookup($0, of: table, catalog) })
-    else { return false }
-    if case .lookup = request.operation, lane.settings.historyRetention > .zero {
+    if case .peer = request.origin, request.operation.lookups == nil { return false }
+    guard let lookup = DividedLookup(request.operation, lane.catalog) else { return false }
+    // Unless the read names a timestamp or accepts stale rows, all parts need the same one.
+    if request.operation.supportsSnapshots, lane.settings.historyRetention > .zero {
       lane.hooks.readAtNewTimestamp(handle)
       return true
     }
-    gather(handle, request, lookup) { request.operation.withLookup(lookup.body($0)) }
+    gather(handle, request, lookup) { lookup.parts[$0] }
     return true
   }
 
   func gather(
-    _ handle: RequestHandle, _ request: PendingRequest, _ lookup: ScatteredLookup?, _ operation: (Int) -> Operation
+    _ handle: RequestHandle, _ request: PendingRequest, _ lookup: DividedLookup?, _ operation: (Int) -> Operation
   ) {
+    let count = lookup?.parts.count ?? 1
     routing.gatherings[handle] = Gathering(lookup, at: lane.now)
-    requests.setStage(.gathering(lookup?.count ?? 1), of: handle)
+    requests.setStage(.gathering(count), of: handle)
     // The parts share the response limit, unless it already allows the largest possible response.
     let bytesMax = request.responseBytesMax
-    let partBytesMax = bytesMax < TableLimits.pageBytesMax ? bytesMax / (lookup?.count ?? 1) : bytesMax
-    for number in 0..<(lookup?.count ?? 1) where requests[handle] != nil {
+    let partBytesMax = bytesMax < TableLimits.pageBytesMax ? bytesMax / count : bytesMax
+    for number in 0..<count where requests[handle] != nil {
       let part = operation(number)
       admit(
         PendingRequest(
@@ -432,7 +430,7 @@ final class RequestRouter {
       routing.gatherings[handle] = gathering
       return requests.setStage(.gathering(left - 1), of: handle)
     }
-    guard let body = lookup.gathered(gathering.bodies) else {
+    guard let body = lookup.combine(gathering.bodies) else {
       return finish(handle, Reply(Problem(.internalError, "A shard's rows could not be read.")))
     }
     // The parts of a follower read each have their own timestamp.

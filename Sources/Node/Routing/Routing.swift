@@ -24,17 +24,17 @@ struct Routing {
   }
 }
 
-/// A read that is served by sub-requests: a lookup that spans shards, or a follower read that goes to the leader
+/// A read that is served by sub-requests: a lookup that spans shards or tables, or a follower read that goes to the leader
 /// because there is no usable local replica.
 final class Gathering {
-  let lookup: ScatteredLookup?
+  let lookup: DividedLookup?
   /// The result reflects every write acknowledged before this time.
   var freshAt: Instant
   var bodies: [[UInt8]]
   var bytes = 0
 
-  init(_ lookup: ScatteredLookup?, at now: Instant) {
-    (self.lookup, freshAt, bodies) = (lookup, now, Array(repeating: [], count: lookup?.count ?? 1))
+  init(_ lookup: DividedLookup?, at now: Instant) {
+    (self.lookup, freshAt, bodies) = (lookup, now, Array(repeating: [], count: lookup?.parts.count ?? 1))
   }
 }
 
@@ -64,24 +64,6 @@ extension Reply {
   }
 
   @inline(__always) var isStaleRoute: Bool { outcome == .staleRoute }
-}
-
-extension Operation {
-  var lookupBody: [UInt8]? {
-    switch self {
-    case .lookup(let body): body
-    case .snapshot(_, let read), .follower(let read): read.lookupBody
-    default: nil
-    }
-  }
-
-  func withLookup(_ body: [UInt8]) -> Operation {
-    switch self {
-    case .snapshot(let timestamp, _): .snapshot(timestamp, .lookup(body: body))
-    case .follower: .follower(.lookup(body: body))
-    default: .lookup(body: body)
-    }
-  }
 }
 
 extension Reply {

@@ -76,7 +76,8 @@ final class EarlyApply {
   /// Creates the first shard of a table that was created after the checkpoint.
   private func begin(_ id: ShardID) -> EarlyShard? {
     let catalog = system.machine.catalog
-    guard let shardRecord = catalog.shard(id), shardRecord.startsEmpty, let table = catalog.table(shardRecord.table) else {
+    guard let shardRecord = catalog.shard(id), shardRecord.startsEmpty, let table = catalog.table(shardRecord.table)
+    else {
       return nil
     }
     let isReady = preparing { () throws(PrepareFailure) in

@@ -1,4 +1,5 @@
 import FSEncoding
+import FSPrimitives
 
 /// A table description and the row layout derived from it. It is immutable, created once per schema version, and
 /// shared.
@@ -29,6 +30,9 @@ package final class Table: Sendable {
   /// Bytes of a key before its first component.
   package let keyOffset: Int
 
+  /// A hash of everything that determines how keys and rows are encoded. It does not cover the table's id or name.
+  package let layoutHash: UInt64
+
   package var id: TableID { description.id }
   package var name: String { description.name }
   package var schema: UInt32 { description.schema }
@@ -56,6 +60,7 @@ package final class Table: Sendable {
     var description = description
     (description.columns, description.primaryKey) = (other.description.columns, other.description.primaryKey)
     keyOffset = description.isHashed ? Self.hashBytes : 0
+    layoutHash = description.layoutHash
     self.description = description
     (plans, keyColumns, variableColumns) = (other.plans, other.keyColumns, other.variableColumns)
     (byName, labels) = (other.byName, other.labels)
@@ -66,6 +71,7 @@ package final class Table: Sendable {
   package init(_ description: TableDescription) {
     self.description = description
     keyOffset = description.isHashed ? Self.hashBytes : 0
+    layoutHash = description.layoutHash
     let layout = LayoutBuilder(description)
     plans = layout.plans
     keyColumns = layout.keyColumns
@@ -112,6 +118,14 @@ package final class Table: Sendable {
     let guess = Int(id) - 1
     if guess >= 0, guess < plans.count, plans[guess].id == id { return guess }
     return plans.firstIndex { $0.id == id }
+  }
+}
+
+extension TableDescription {
+  fileprivate var layoutHash: UInt64 {
+    var layout = TableDescription(id: TableID(0), name: "", columns: columns, primaryKey: primaryKey)
+    (layout.schema, layout.isHashed) = (schema, isHashed)
+    return layout.encoded().withBytes { stableHash($0) }
   }
 }
 

@@ -1,6 +1,6 @@
 import FSEncoding
 
-/// Encodes JSON objects as rows and patches. Reuse one instance per thread, so that its arrays keep their capacity.
+/// Encodes JSON objects, or lists of values, as rows and patches. Reuse one instance per thread, so that its arrays keep their capacity.
 package struct RowEncoder {
   private struct Change {
     var column: Int
@@ -24,6 +24,20 @@ package struct RowEncoder {
     _ table: Table, json: UnsafeRawBufferPointer, part: Range<Int>, key: Range<Int>, to out: inout [UInt8]
   ) throws(Rejection) {
     try scan(table, json, part)
+    try finishRow(table, json, key, to: &out)
+  }
+
+  /// Like `appendRow` for JSON, with a value for each of some columns, by column index.
+  package mutating func appendRow(
+    _ table: Table, values: [(column: Int, value: Value)], key: Range<Int>, to out: inout [UInt8]
+  ) throws(Rejection) {
+    try take(values, of: table)
+    try finishRow(table, UnsafeRawBufferPointer(start: nil, count: 0), key, to: &out)
+  }
+
+  @inline(__always) private mutating func finishRow(
+    _ table: Table, _ json: UnsafeRawBufferPointer, _ key: Range<Int>, to out: inout [UInt8]
+  ) throws(Rejection) {
     try checkKey(table, json, key, in: out)
     if requiredSeen < table.requiredCount { throw missing(table) }
     builder.begin(table)
@@ -42,6 +56,20 @@ package struct RowEncoder {
     _ table: Table, json: UnsafeRawBufferPointer, part: Range<Int>, key: Range<Int>, to out: inout [UInt8]
   ) throws(Rejection) {
     try scan(table, json, part)
+    try finishPatch(table, json, key, to: &out)
+  }
+
+  /// Like `appendPatch` for JSON, with a value for each of some columns, by column index.
+  package mutating func appendPatch(
+    _ table: Table, values: [(column: Int, value: Value)], key: Range<Int>, to out: inout [UInt8]
+  ) throws(Rejection) {
+    try take(values, of: table)
+    try finishPatch(table, UnsafeRawBufferPointer(start: nil, count: 0), key, to: &out)
+  }
+
+  private mutating func finishPatch(
+    _ table: Table, _ json: UnsafeRawBufferPointer, _ key: Range<Int>, to out: inout [UInt8]
+  ) throws(Rejection) {
     try checkKey(table, json, key, in: out)
     let start = out.count
     out.appendLittleEndian(UInt16(changes.count))
@@ -63,13 +91,40 @@ package struct RowEncoder {
 
   // MARK: Scanning
 
-  private mutating func scan(_ table: Table, _ json: UnsafeRawBufferPointer, _ part: Range<Int>) throws(Rejection) {
+  @inline(__always) private mutating func reset(_ table: Table) {
     changes.removeAll(keepingCapacity: true)
     keyChanges.removeAll(keepingCapacity: true)
     scratch.removeAll(keepingCapacity: true)
     seen.removeAll(keepingCapacity: true)
     for _ in 0..<(table.plans.count + 63) / 64 { seen.append(0) }
     requiredSeen = 0
+  }
+
+  @inline(__always) private mutating func record(_ index: Int, _ plan: ColumnPlan, _ part: CellPart?) {
+    if plan.isKey {
+      keyChanges.append(Change(column: index, part: part))
+    } else {
+      if plan.nullBit == nil { requiredSeen += 1 }
+      changes.append(Change(column: index, part: part))
+    }
+  }
+
+  private mutating func take(_ values: [(column: Int, value: Value)], of table: Table) throws(Rejection) {
+    reset(table)
+    for (index, value) in values {
+      let (plan, start, bit) = (table.plans[index], scratch.count, UInt64(1) << UInt64(index % 64))
+      precondition(seen[index / 64] & bit == 0, "a column has at most one value")
+      seen[index / 64] |= bit
+      guard value != .null || plan.nullBit != nil else {
+        throw CellError.mismatch(.null).rejection(column: table.columnName(index)).of(table: table.name)
+      }
+      if value != .null { try table.appendValue(value, ofColumn: index, to: &scratch) }
+      record(index, plan, value == .null ? nil : CellPart(origin: .scratch, start: start, count: scratch.count - start))
+    }
+  }
+
+  private mutating func scan(_ table: Table, _ json: UnsafeRawBufferPointer, _ part: Range<Int>) throws(Rejection) {
+    reset(table)
     var scanner = JSONScanner(json, from: part.lowerBound, count: part.count)
     guard scanner.peek() == UInt8(ascii: "{") else { throw noObject(&scanner, table) }
     _ = scanner.take(UInt8(ascii: "{"))
@@ -109,12 +164,7 @@ package struct RowEncoder {
       part = try scanner.cell(plan.type, scratch: &scratch, names: &names)
       if part == nil, plan.nullBit == nil { throw .mismatch(.null) }
     } catch { throw error.rejection(column: table.columnName(index)).of(table: table.name) }
-    if plan.isKey {
-      keyChanges.append(Change(column: index, part: part))
-    } else {
-      if plan.nullBit == nil { requiredSeen += 1 }
-      changes.append(Change(column: index, part: part))
-    }
+    record(index, plan, part)
     return index
   }
 

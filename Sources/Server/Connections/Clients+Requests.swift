@@ -2,6 +2,7 @@ import FSAPI
 import FSNode
 import FSPrimitives
 import FSSchema
+import FSTables
 import FSTransport
 
 // Converts connection events to requests for the node, and the node's replies to responses.
@@ -94,7 +95,7 @@ extension Clients {
     let head = RequestHead(view)
     if head.method == .post, CallFraming.hasCallType(view) { return handleCall(handle, connection, session) }
     if Router.probe(head.target) == nil, !authenticate(view, handle, connection, session) { return }
-    dispatch(head, view, handle, connection, session)
+    dispatch(Router.route(head), head, view, handle, connection, session)
   }
 
   /// Authenticates a request. If the result is false, the request has already been handled.
@@ -109,11 +110,12 @@ extension Clients {
     return connection.isAdmitted || admit(view, handle, connection, session)
   }
 
+  /// Starts a routed request. If the route is a stream of rows, `typed` replaces its query.
   @inline(__always) func dispatch(
-    _ head: RequestHead, _ view: RequestView, _ handle: StreamHandle, _ connection: Connection,
-    _ session: ServerSession
+    _ route: consuming Route, typed: TypedRead? = nil, _ head: RequestHead, _ view: RequestView, _ handle: StreamHandle,
+    _ connection: Connection, _ session: ServerSession
   ) {
-    switch Router.route(head) {
+    switch route {
     case .operation(.pinSnapshot(_, let milliseconds)):
       let user = authenticator.user(view.header(.authorization), connection.transport.identity, connection.cachedToken)
       submit(
@@ -139,7 +141,7 @@ extension Clients {
       let timeout = Nanoseconds.milliseconds(Router.timeoutMilliseconds(head) ?? Router.timeoutDefault)
       connection.streams[handle.rawValue] = RowStream(
         query: query, rowsLeft: rowsMax, timeout: timeout, snapshot: snapshot, transaction: transaction,
-        isDirect: head.route != nil)
+        isDirect: head.route != nil, typed: typed)
       fetch(handle, connection, session)
     case .watchShards(let table): watchShards(of: table, head, handle, connection, session)
     case .probe(let probe): respond(probe, to: handle, session)
@@ -234,7 +236,9 @@ extension Clients {
     else { return }
     if request.isStream {
       handlePage(reply, request.stream, connection, session)
-    } else if request.isConditionalRead, reply.matches(ifNoneMatch: session.request(request.stream)?.header(.ifNoneMatch)) {
+    } else if request.isConditionalRead,
+      reply.matches(ifNoneMatch: session.request(request.stream)?.header(.ifNoneMatch))
+    {
       counters.responses[3] += 1
       responder.sendNotModified(reply, to: request.stream, of: session)
     } else if !connection.hasCalled || !respondToCall(reply, request.stream, connection, session) {

@@ -1,6 +1,7 @@
 import FSAPI
 import FSNode
 import FSPrimitives
+import FSSchema
 import FSTransport
 
 // Streaming scans. The next page is requested from the node when the client has read most of the previous one. A stream
@@ -51,7 +52,7 @@ extension Clients {
       connection.streams[handle.rawValue] = nil
       return responder.endLines(cursor: nil, of: handle, in: session)
     }
-    if let left = stream.rowsLeft { stream.rowsLeft = left - min(left, lines(in: reply.body)) }
+    if let left = stream.rowsLeft { stream.rowsLeft = left - min(left, rows(in: reply.body, of: stream)) }
     let waiting = body.withUnsafeBytes { session.write(handle, $0) }
     stream.query.cursor = reply.cursor
     guard let cursor = reply.cursor, stream.rowsLeft != 0 else {
@@ -83,7 +84,8 @@ extension Clients {
       ["request_id": "\(id)", "code": "\(problem.code.name)", "detail": "\(problem.detail)"])
   }
 
-  private func lines(in body: [UInt8]) -> UInt64 {
+  private func rows(in body: [UInt8], of stream: RowStream) -> UInt64 {
+    guard stream.typed == nil else { return body.withUnsafeBytes { UInt64(ResultFormat.rows(in: $0)?.count ?? 0) } }
     var count: UInt64 = 0
     for byte in body where byte == 10 { count += 1 }
     return count

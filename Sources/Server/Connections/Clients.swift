@@ -1,6 +1,7 @@
 import FSNode
 import FSPrimitives
 import FSRing
+import FSSchema
 import FSTransport
 import Glibc
 import Logging
@@ -33,7 +34,7 @@ package final class Clients {
   private var dirty: [Connection] = []
   private var wakeUps = WakeUps()
   var pending = PendingTable()
-  var rowTypes = RecentRowTypes()
+  var rowEncoder = RowEncoder()
   var inflater = MessageInflater()
   var watches = ShardWatches()
   let admission: AdmissionController

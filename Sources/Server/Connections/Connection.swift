@@ -1,6 +1,7 @@
 import FSAPI
 import FSNode
 import FSPrimitives
+import FSTables
 import FSTransport
 
 /// An accepted connection from a client or a peer.
@@ -87,18 +88,25 @@ struct RowStream {
   var isDirect = false
   /// If set, pages are sent as gRPC messages.
   var call: Call?
+  /// If set, this scan is read instead of `query`, which then only holds the cursor.
+  var typed: TypedRead?
 
   /// The operation that reads the next page.
   var nextRead: Operation {
-    let read = Operation.scan(nextPage)
+    let read = nextPage
     return transaction?.call(read) ?? snapshot.map { .snapshot($0, read) } ?? read
   }
 
-  private var nextPage: ScanQuery {
+  private var nextPage: Operation {
+    let limit = min(Self.pageRows, rowsLeft ?? Self.pageRows)
+    if var read = typed, case .page(var scan) = read.target {
+      (scan.cursor, scan.limit) = (query.cursor, min(scan.limit, Int(limit)))
+      read.target = .page(scan)
+      return .read(read)
+    }
     var page = query
-    page.lines = true
-    page.limit = Array(String(min(Self.pageRows, rowsLeft ?? Self.pageRows)).utf8)
-    return page
+    (page.lines, page.limit) = (true, Array(String(limit).utf8))
+    return .scan(page)
   }
 }
 
@@ -135,7 +143,9 @@ enum RequestKind: UInt8, CaseIterable {
     switch operation {
     case .get: self = .read
     case .put, .patch, .delete: self = .write
-    case .scan, .lookup: self = .scan
+    case .scan, .lookup, .lookups: self = .scan
+    case .read(let read): if case .row = read.target { self = .read } else { self = .scan }
+    case .write(let write): self = write.isBatch ? .batch : .write
     case .snapshot(_, let read), .follower(let read): self = RequestKind(read)
     case .idempotent(_, let write): self = RequestKind(write)
     case .batch: self = .batch

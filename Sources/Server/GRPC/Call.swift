@@ -10,22 +10,23 @@ struct Call {
   let method: CallMethod
   /// The deadline from `grpc-timeout`.
   var deadline: Instant?
-  var table = ""
-  /// The table that had this name on this node when the call arrived.
-  var tableID: TableID?
-  var types = RowTypes()
-  /// Whether the call is waiting for its table's description.
-  var awaitsTypes = false
+  /// The descriptions that were fetched from the leader, because this node's own were missing or may be out of date.
+  var fetched: [Name: Table] = [:]
+  /// Whether the call is waiting for another such description.
+  var awaitsTable = false
+  /// See `RowRequest`.
+  var selections: [RowSelection] = []
+  var rows: [(table: Table, key: [UInt8])] = []
 
   func message(_ reply: Reply) throws(Problem) -> ProtoWriter {
     try reply.body.withBytes { (body) throws(Problem) in
       let json = JSONPart(body)
       switch method {
-      case .get: return try row(json, reply)
-      case .put, .update: return written(etag: reply.etag?.rawValue, status: UInt64(reply.status))
-      case .lookup: return try found(json, reply)
-      case .batch: return results(json)
-      case .scan: return try page(body, reply)
+      case .get, .lookup, .multiLookup, .scan:
+        guard let rows = ResultFormat.rows(in: body) else { throw .unreadableRows }
+        return try message(rows[...], reply)
+      case .put, .update: return written(etag: reply.etag, isCreated: reply.outcome == .created)
+      case .batch: return results(reply.batchOutcomes)
       case .createTable, .getTable: return MessageShape.table.message(json)
       case .listTables: return MessageShape.tableList.message(json)
       case .status: return MessageShape.clusterStatus.message(json)
@@ -49,46 +50,63 @@ struct Call {
     return message
   }
 
-  private func row(_ json: JSONPart, _ reply: Reply) throws(Problem) -> ProtoWriter {
+  /// Adds the table and the key of the row that an error concerns.
+  func describingRow(of problem: Problem) -> Problem {
+    guard let position = method == .batch ? problem.operation : problem.table == nil ? nil : 0,
+      rows.indices.contains(position), problem.key == nil
+    else { return problem }
+    var (problem, path) = (problem, [UInt8]())
+    rows[position].key.withBytes { rows[position].table.appendPath(key: $0, to: &path) }
+    (problem.table, problem.key) = (rows[position].table.name, String(decoding: path, as: UTF8.self))
+    return problem
+  }
+
+  private func written(etag: Timestamp?, isCreated: Bool) -> ProtoWriter {
     var message = ProtoWriter()
-    message.add(1, try types.message(row: json))
-    if let etag = reply.etag { message.add(2, unsigned: etag.rawValue) }
+    if let etag, etag > .zero { message.add(1, unsigned: etag.rawValue) }
+    if isCreated { message.add(2, bool: true) }
     return message
   }
 
-  private func written(etag: UInt64?, status: UInt64?) -> ProtoWriter {
+  private func results(_ outcomes: [RowOutcome]) -> ProtoWriter {
     var message = ProtoWriter()
-    if let etag { message.add(1, unsigned: etag) }
-    if status == 201 { message.add(2, bool: true) }
-    return message
-  }
-
-  private func results(_ json: JSONPart) -> ProtoWriter {
-    var message = ProtoWriter()
-    for result in json["results"]?.elements ?? [] {
-      message.add(1, written(etag: result["etag"]?.unsigned, status: result["status"]?.unsigned))
+    for outcome in outcomes {
+      message.add(1, written(etag: outcome.etag, isCreated: Reply.Outcome(outcome) == .created))
     }
     return message
   }
 
-  private func found(_ json: JSONPart, _ reply: Reply) throws(Problem) -> ProtoWriter {
+  /// Returns the response of a read.
+  private func message(_ rows: ArraySlice<UnsafeRawBufferPointer>, _ reply: Reply) throws(Problem) -> ProtoWriter {
+    var (message, rest) = (ProtoWriter(), rows)
+    switch method {
+    case .lookup: message = try found(rows, selections[0])
+    case .multiLookup:
+      for selection in selections {
+        message.add(1, try found(rest.prefix(selection.keyCount), selection))
+        rest = rest.dropFirst(selection.keyCount)
+      }
+    default:
+      for bytes in rows {
+        guard let row = try selections[0].message(bytes) else { throw .unreadableRows }
+        message.add(1, row)
+      }
+    }
+    if let number = method == .get ? reply.etag : reply.snapshot { message.add(2, unsigned: number.rawValue) }
+    if let cursor = reply.cursor { message.add(3, bytes: cursor) }
+    return message
+  }
+
+  private func found(_ rows: ArraySlice<UnsafeRawBufferPointer>, _ selection: RowSelection) throws(Problem)
+    -> ProtoWriter
+  {
+    guard rows.count == selection.keyCount else { throw .unreadableRows }
     var message = ProtoWriter()
-    for row in json["rows"]?.elements ?? [] {
+    for bytes in rows {
       var result = ProtoWriter()
-      if !row.isNull { result.add(1, try types.message(row: row)) }
+      if let row = try selection.message(bytes) { result.add(1, row) }
       message.add(1, result)
     }
-    if let snapshot = reply.snapshot { message.add(2, unsigned: snapshot.rawValue) }
-    return message
-  }
-
-  private func page(_ lines: UnsafeRawBufferPointer, _ reply: Reply) throws(Problem) -> ProtoWriter {
-    var message = ProtoWriter()
-    for line in lines.split(separator: 10) {
-      message.add(1, try types.message(row: JSONPart(UnsafeRawBufferPointer(rebasing: line))))
-    }
-    if let snapshot = reply.snapshot { message.add(2, unsigned: snapshot.rawValue) }
-    if let cursor = reply.cursor { message.add(3, bytes: cursor) }
     return message
   }
 }

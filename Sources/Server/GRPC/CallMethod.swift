@@ -8,6 +8,7 @@ enum CallMethod: String, CaseIterable {
   case update = "/filestore.v1.Rows/Update"
   case delete = "/filestore.v1.Rows/Delete"
   case lookup = "/filestore.v1.Rows/Lookup"
+  case multiLookup = "/filestore.v1.Rows/MultiLookup"
   case batch = "/filestore.v1.Rows/Batch"
   case scan = "/filestore.v1.Rows/Scan"
   case createTable = "/filestore.v1.Tables/Create"
@@ -42,18 +43,22 @@ enum CallMethod: String, CaseIterable {
   var knownFields: Int {
     switch self {
     case .listTables, .status, .nodes, .jobs, .events: 0
-    case .getTable, .dropTable, .shards, .getJob, .cancelJob, .drain, .commit, .rollback, .transactionStatus: 1
+    case .getTable, .dropTable, .shards, .getJob, .cancelJob, .drain, .commit, .rollback, .transactionStatus,
+      .multiLookup:
+      1
     case .batch, .transferLeadership, .begin, .savepoint, .rollbackToSavepoint, .releaseSavepoint: 2
     case .get, .lookup: 3
     case .delete: 4
     case .put, .update: 5
-    case .createTable: 7
-    case .scan: 8
+    case .createTable, .scan: 8
     }
   }
 
-  /// Whether field 1 of the request names a table whose column types are needed.
-  var isAboutRows: Bool { readsRows || self == .put || self == .update || self == .delete || self == .batch }
-
-  var readsRows: Bool { self == .get || self == .lookup || self == .scan }
+  /// Whether the method belongs to the service `Rows`, whose calls are translated to typed operations.
+  var isAboutRows: Bool {
+    switch self {
+    case .get, .put, .update, .delete, .lookup, .multiLookup, .batch, .scan: true
+    default: false
+    }
+  }
 }

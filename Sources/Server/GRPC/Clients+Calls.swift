@@ -6,10 +6,11 @@ import FSSchema
 import FSTables
 import FSTransport
 
-// gRPC support. Each call is translated to the equivalent JSON API request and follows the same path, including
-// headers, limits and forwarding. The reply is translated back to a message (Docs/Decisions/0026).
+// gRPC support. A call about rows becomes a typed operation, without any JSON (Docs/Decisions/0050). Any other call is
+// translated to the equivalent JSON API request. Both then follow the path of an HTTP request, including headers, limits
+// and forwarding, and the reply is translated back to a message.
 //
-//     call ─► authenticate ─► column types ─► JSONRequest ─► dispatch … reply ─► Call.message
+//     call ─► authenticate ─► RowRequest or JSONRequest ─► dispatch … reply ─► Call.message
 //                               └─ unknown table or mismatched values: fetch the description from the leader first
 //
 // Compressed responses and gRPC-Web are not supported.
@@ -66,33 +67,55 @@ extension Clients {
     _ session: ServerSession
   ) throws(Problem) {
     var call = call
-    let usesLocalTypes = call.method.isAboutRows && !call.awaitsTypes
-    if usesLocalTypes {
-      call.table = try message.string(1)
-      guard let table = node.table(named: call.table) else { return try fetchTypes(call, view, handle, connection) }
-      (call.tableID, call.types) = (table.id, rowTypes.of(table))
-    }
-    let request: JSONRequest
-    do throws(Problem) { request = try JSONRequest(call.method, message, call.types) } catch {
-      // This node's description may be that of a table that has since been replaced.
-      if usesLocalTypes, [.typeMismatch, .unknownColumn, .invalidKey].contains(error.code) {
-        return try fetchTypes(call, view, handle, connection)
+    var typed: TypedRead?
+    let route: Route
+    if call.method.isAboutRows {
+      var request = RowRequest { [fetched = call.fetched, node] in fetched[Name($0)] ?? node.table(named: $0) }
+      let operation: Operation
+      do throws(Problem) { operation = try request.operation(call.method, message, &rowEncoder) } catch {
+        return try handleFailure(error, of: request, call, view, handle, connection)
       }
-      var problem = error
-      if call.method.isAboutRows { problem.table = call.table }
-      throw problem
+      (call.selections, call.rows) = (request.selections, request.rows)
+      var plain = Route.operation(operation)
+      if case .read(let read) = operation, case .page(let scan) = read.target {
+        var query = ScanQuery(table: read.table.name)
+        query.cursor = scan.cursor
+        (plain, typed) = (.stream(query, rowsMax: request.rowsMax), read)
+      }
+      route = Router.applyHeaders(RequestHead(view), to: plain)
+    } else {
+      route = try JSONRequest(call.method, message).route(metadata: RequestHead(view))
     }
-    request.withHead(metadata: RequestHead(view), milliseconds: try milliseconds(call, view)) { head in
-      dispatch(head, view, handle, connection, session)
+    Array(String(try milliseconds(call, view)).utf8).withUnsafeBytes { timeout in
+      var head = RequestHead(view)
+      head.timeout = timeout
+      dispatch(route, typed: typed, head, view, handle, connection, session)
     }
     guard !view.hasResponse else { return }
-    call.awaitsTypes = false
+    call.awaitsTable = false
     session.dropBody(handle)
     if call.method == .scan {
       connection.streams[handle.rawValue]?.call = call
     } else {
       connection.setPendingCall(call, handle)
     }
+  }
+
+  /// Throws the error of a call that could not be translated, unless a newer description of its table may help.
+  private func handleFailure(
+    _ error: Problem, of request: RowRequest, _ call: Call, _ view: RequestView, _ handle: StreamHandle,
+    _ connection: Connection
+  ) throws(Problem) {
+    let name = request.tableName
+    // This node's description may be missing, or be that of a table that has since been replaced.
+    if [.tableNotFound, .typeMismatch, .unknownColumn, .invalidKey, .invalidRow].contains(error.code),
+      call.fetched[Name(name)] == nil, node.table(named: name)?.id.isSystem != true
+    {
+      return try fetchTable(name, for: call, view, handle, connection)
+    }
+    var (problem, failed) = (error, call)
+    (problem.table, failed.rows) = (name, request.rows)
+    throw failed.describingRow(of: problem)
   }
 
   /// Returns the time left until the earlier of `grpc-timeout` and `fs-timeout-ms`.
@@ -105,13 +128,13 @@ extension Clients {
   }
 
   /// Requests the table's description. Meanwhile the message stays in its stream and counts against the body budget.
-  private func fetchTypes(_ call: Call, _ view: RequestView, _ handle: StreamHandle, _ connection: Connection)
-    throws(Problem)
-  {
+  private func fetchTable(
+    _ name: String, for call: Call, _ view: RequestView, _ handle: StreamHandle, _ connection: Connection
+  ) throws(Problem) {
     if let problem = overload(.other, connection) { throw problem }
     let deadline = now + .milliseconds(try milliseconds(call, view))
     var call = call
-    call.awaitsTypes = true
+    call.awaitsTable = true
     if call.method != .scan { call.deadline = deadline }
     connection.setPendingCall(call, handle)
     let id = pending.insert(
@@ -119,7 +142,7 @@ extension Clients {
         connection: connection.number, slot: Int32(connection.slot), kind: .other, isStream: false, stream: handle,
         startedAt: now))
     passToNode(
-      Request(id: id, deadline: deadline, operation: .describeTable(call.table)), .other, slot: connection.slot)
+      Request(id: id, deadline: deadline, operation: .describeTable(name)), .other, slot: connection.slot)
   }
 
   // MARK: - Replies
@@ -129,16 +152,23 @@ extension Clients {
   func respondToCall(_ reply: Reply, _ handle: StreamHandle, _ connection: Connection, _ session: ServerSession)
     -> Bool
   {
-    guard var call = connection.calls.removeValue(forKey: handle.rawValue), reply.problem == nil else { return false }
+    guard var call = connection.calls.removeValue(forKey: handle.rawValue) else { return false }
+    if let problem = reply.problem {
+      respond(call.describingRow(of: problem), Provenance(reply), to: handle, session)
+      return true
+    }
     guard let view = session.request(handle) else { return true }
     do throws(Problem) {
-      if call.awaitsTypes {
+      if call.awaitsTable {
         // The connection caches only its last token, which may be another user's by now.
         guard authenticate(view, handle, connection, session) else { return true }
-        call.types = reply.body.withUnsafeBytes { RowTypes(described: JSONPart($0)) }
+        guard let description = try? TableDescription.parse(reply.body) else {
+          throw Problem(.internalError, "The table's description could not be read.")
+        }
+        call.fetched[Name(description.name)] = Table(description)
         try begin(call, view, handle, connection, session)
       } else {
-        let message = try message(reply, of: call)
+        let message = try call.message(reply)
         counters.responses[2] += 1
         responder.beginCall(reply, handle, of: session)
         responder.write(message, to: handle, of: session)
@@ -151,14 +181,7 @@ extension Clients {
   /// Returns a page of a scan as a framed message.
   func page(_ reply: Reply, of call: Call) throws(Problem) -> [UInt8] {
     if let deadline = call.deadline, deadline <= now { throw .callExpired }
-    return CallFraming.framed(try message(reply, of: call))
-  }
-
-  private func message(_ reply: Reply, of call: Call) throws(Problem) -> ProtoWriter {
-    if call.method.readsRows, case let table = node.table(named: call.table), table?.id != call.tableID {
-      guard table.map(RowTypes.init) == call.types else { throw .tableReplaced }
-    }
-    return try call.message(reply)
+    return CallFraming.framed(try call.message(reply))
   }
 
   // MARK: - Standard gRPC services

@@ -29,7 +29,7 @@ struct MessageShape: ExpressibleByDictionaryLiteral, Sendable {
       case .bool: message.add(number, bool: json.text.equals("true"))
       case .message(let shape): for one in all { message.add(number, shape.message(one)) }
       case .columnType: message.add(number, unsigned: UInt64(type?.rawValue ?? 0))
-      case .value: if let type, let value = RowTypes.message(json, type) { message.add(number, value) }
+      case .value: if let value = type.flatMap(json.value) { message.add(number, ProtoValue.message(value)) }
       }
     }
     return message

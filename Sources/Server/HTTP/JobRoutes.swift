@@ -7,7 +7,9 @@ enum JobRoutes {
   /// `POST /v1/shards/{id}/{leader,split,detach,merge,move}`. Returns nil for any other path.
   static func shard(_ head: RequestHead, _ target: Target) -> Route? {
     let verb = target[3].text
-    guard let names = ["leader": ["to"], "split": ["at"], "detach": ["table"], "merge": [], "move": ["from", "to"]][verb] else { return nil }
+    guard
+      let names = ["leader": ["to"], "split": ["at"], "detach": ["table"], "merge": [], "move": ["from", "to"]][verb]
+    else { return nil }
     return posted(head, target, names) { (fields) throws(Problem) in
       guard let number = target[2].decimal, number > 0, number < 1 << 32 else {
         throw Problem(.notFound, "There is no shard `\(target[2].text)`. GET /v1/shards lists all shards.")

@@ -79,6 +79,10 @@ extension Router {
   /// Converts a read to a follower read.
   static func asFollowerRead(_ route: Route) -> Route {
     switch route {
+    case .operation(.lookups):
+      return .rejected(
+        Problem(
+          .invalidArgument, "Follower reads of several tables would not be consistent. Send one lookup per table."))
     case .operation(let operation) where operation.supportsSnapshots: return .operation(.follower(operation))
     case .rejected: return route
     default:

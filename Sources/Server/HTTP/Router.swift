@@ -46,14 +46,17 @@ package enum Router {
     }
     let target = Target(head.target)
     guard target.isWellFormed, target.count >= 2, target[0].equals("v1") else { return unknownPath(head) }
-    if head.transaction != nil || head.lock != nil { return TransactionRoutes.join(head, routePath(head, target)) }
-    guard let key = head.idempotencyKey else { return routeWithReadMode(head, target) }
-    return once(key, head, routeWithReadMode(head, target))
+    return applyHeaders(head, to: routePath(head, target))
   }
 
-  @inline(__always) private static func routeWithReadMode(_ head: RequestHead, _ target: Target) -> Route {
-    guard let read = head.read, !read.equals("linearizable") else { return routePath(head, target) }
-    return read.equals("follower") ? asFollowerRead(routePath(head, target)) : atSnapshot(read, routePath(head, target))
+  /// Adds the transaction, the read mode and the idempotency key that the headers or a call's metadata name.
+  @inline(__always) static func applyHeaders(_ head: RequestHead, to route: consuming Route) -> Route {
+    if head.transaction != nil || head.lock != nil { return TransactionRoutes.join(head, route) }
+    if let read = head.read, !read.equals("linearizable") {
+      route = read.equals("follower") ? asFollowerRead(route) : atSnapshot(read, route)
+    }
+    guard let key = head.idempotencyKey else { return route }
+    return once(key, head, route)
   }
 
   private static func routePath(_ head: RequestHead, _ target: Target) -> Route {
@@ -65,7 +68,7 @@ package enum Router {
       return .rejected(Problem(.forbidden, "This path requires a token from `fscluster token --join`."))
     }
     guard target.count == 2 else { return deepPath(head, target) }
-    if collection.equals("lookup") { return posted(head, target) { .lookup(body: $0) } }
+    if collection.equals("lookup") { return LookupRoutes.divided(posted(head, target) { .lookup(body: $0) }) }
     if collection.equals("batch") { return posted(head, target) { .batch(body: $0) } }
     if collection.equals("revocations") { return revocation(head, target) }
     if collection.equals("cluster") { return bodiless(head, target, .clusterStatus) }

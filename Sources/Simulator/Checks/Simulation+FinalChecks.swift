@@ -124,7 +124,8 @@ extension Simulation {
     let holders = members.filter { configuration.voters.contains(member($0)) }.compactMap(\.node)
     let wanted = min(members.count, node.catalog.table(of: shard).map { Int($0.description.replicas) } ?? .max)
     let span = node.catalog.shard(shard)?.span ?? ShardSpan()
-    guard !node.catalog.isShared(shard) || leader.tables.dropFirst().elementsEqual(node.catalog.tables(sharing: shard)) else {
+    guard !node.catalog.isShared(shard) || leader.tables.dropFirst().elementsEqual(node.catalog.tables(sharing: shard))
+    else {
       return nil
     }
     let isEven = members.allSatisfy { machine in

@@ -57,7 +57,8 @@ final class TransactionClients {
       for _ in 0..<Self.clients { actLater() }
       return
     }
-    let description = Workload.description(of: name, replicas: world.traits.hasPlacement ? 3 : 5, group: world.mainGroup)
+    let description = Workload.description(
+      of: name, replicas: world.traits.hasPlacement ? 3 : 5, group: world.mainGroup)
     call(.createTable(body: Array(description.utf8)), at: anyNode()) { [self] reply in
       let exists = reply?.outcome == .created || reply?.problem?.code == .tableExists
       after(.milliseconds(exists ? 0 : 200)) { self.createTables(exists ? names.dropFirst() : names) }
@@ -85,7 +86,7 @@ final class TransactionClients {
     pending[number] = { [self] reply in
       if world.options.recordsTrace {
         let text = reply.map {
-          "\($0.status) \($0.problem?.detail ?? String(decoding: $0.body.prefix(200), as: UTF8.self))"
+          "\($0.outcome) \($0.problem?.detail ?? String(decoding: $0.body.prefix(200), as: UTF8.self))"
         }
         world.trace.log(world.now, "transaction request \(number) receives \(text ?? "nothing")")
       }

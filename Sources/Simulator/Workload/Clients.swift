@@ -90,7 +90,8 @@ struct Client {
 /// The keys and values of the workload, as the API sees them.
 enum Workload {
   static let table = "register"
-  static func description(of table: String, replicas: Int = 3, autoSplits: Bool = false, group: String? = nil) -> String {
+  static func description(of table: String, replicas: Int = 3, autoSplits: Bool = false, group: String? = nil) -> String
+  {
     #"{"name":"\#(table)","columns":[{"name":"k","type":"text"},{"name":"v","type":"int64"},"#
       + #"{"name":"pad","type":"text","nullable":true}],"primary_key":["k"],"#
       + (group.map { #""colocation":"\#($0)","# } ?? "") + #""replicas":\#(replicas),"auto_split":\#(autoSplits)}"#

@@ -72,7 +72,7 @@ extension Simulation {
   func sendReply(_ reply: NodeReply, number: UInt64, from machine: Machine) {
     guard let request = outstanding.first(where: { $0.number == number }) else { return }
     outstanding.removeAll { $0.number == number }
-    trace.feed(now.nanoseconds, number << 16 | UInt64(reply.status))
+    trace.feed(now.nanoseconds, number << 16 | UInt64(reply.outcome.rawValue))
     trace.feed(reply.body, at: reply.etag?.rawValue ?? 0)
     if let problem = reply.problem { trace.feed(Array(problem.detail.utf8), at: UInt64(problem.code.rawValue)) }
     let response = ClientReply(number: number, client: request.client, reply: reply, repliedAt: machine.turnBeganAt)
@@ -84,7 +84,7 @@ extension Simulation {
     if response.client == Client.creatorIndex { return tableCreated(response.reply) }
     if response.client == Client.probeIndex { return handleProbeReply(response.number, response.reply) }
     if response.client == Client.operatorIndex {
-      return trace.log(now, "the operator receives \(response.reply.status) \(response.reply.problem?.detail ?? "")")
+      return trace.log(now, "the operator receives \(response.reply.outcome) \(response.reply.problem?.detail ?? "")")
     }
     if response.client >= 0, clients[response.client].waiting?.number == response.number {
       compareFreshness(response, client: response.client)

@@ -105,7 +105,9 @@ extension Store {
         let (page, slots) = middle.map { ($0, 0..<$0.count) } ?? (after.isEmpty ? (high, before) : (low, after))
         middle = try access(page.child(slots.lowerBound + slots.count / 2), .tree, level: level)
       }
-      (low, high) = (try access(low.child(first), .tree, level: level), try access(high.child(last), .tree, level: level))
+      (low, high) = (
+        try access(low.child(first), .tree, level: level), try access(high.child(last), .tree, level: level)
+      )
     }
     let (start, end) = (low.find(from).index, high.find(to).index)
     if low.base == high.base { return UInt64(low.bytes(start..<end)) }

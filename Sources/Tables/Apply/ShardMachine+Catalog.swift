@@ -89,7 +89,8 @@ extension ShardMachine {
     _ = try markDropping(parent, version, store)
   }
 
-  private func markDropping(_ id: TableID, _ version: Timestamp, _ store: Store) throws(PrepareFailure) -> CommandResult {
+  private func markDropping(_ id: TableID, _ version: Timestamp, _ store: Store) throws(PrepareFailure) -> CommandResult
+  {
     guard let table = catalog.table(id), var placement = catalog.placement(id), !placement.isDropping else {
       return .tableNotFound
     }

@@ -180,7 +180,8 @@ struct Staging {
     let middle = start + from.count
     ranges.append(
       DroppedRange(
-        from: start..<middle, to: middle..<bytes.count, rows: sums.count, bytes: sums.bytes, hash: sums.hash, isRows: from[0] == StateKey.rowKind))
+        from: start..<middle, to: middle..<bytes.count, rows: sums.count, bytes: sums.bytes, hash: sums.hash,
+        isRows: from[0] == StateKey.rowKind))
   }
 
   private mutating func add(_ key: UnsafeRawBufferPointer, _ new: Step) {

@@ -48,7 +48,8 @@ package enum SystemTables {
     8, "fs_jobs",
     [
       ("job", .int64, false), ("kind", .text, false), ("shard", .int64, false), ("other", .int64, false),
-      ("key", .bytes, false), ("members", .text, false), ("reason", .text, false), ("state", .text, false), ("manual", .bool, false),
+      ("key", .bytes, false), ("members", .text, false), ("reason", .text, false), ("state", .text, false),
+      ("manual", .bool, false),
     ], key: 1)
 
   package static let joins = make(

@@ -16,7 +16,8 @@ extension ShardMachine {
     guard !isClosed else { return .closed }
     switch command {
     case .define(let description):
-      let isChild = description.colocation?.parent.shard == shard && description.id.shard > shard
+      let parent = catalog.allTables[0].id
+      let isChild = description.colocation?.parent == parent && description.id > parent
       return isChild ? .definitionPending(description.id) : .malformed
     case .close(let id): return try closeTable(id, store)
     case .purge: return try purge(store)
@@ -44,7 +45,7 @@ extension ShardMachine {
   package func hasDefined(_ table: TableID) -> Bool { totals.tables.lastDefined.map { table <= $0 } ?? false }
 
   /// Whether this is a shared shard that serves the table.
-  func hosts(_ table: TableID) -> Bool { isShared && table.shard != shard && catalog.table(table) != nil }
+  func hosts(_ table: TableID) -> Bool { isShared && catalog.table(table)?.description.isParent == false }
 
   /// Whether a transaction has intents in the table, or depends on its keys to be resolved.
   func hasTransactions(on table: TableID, _ store: Store) throws(PrepareFailure) -> Bool {
@@ -82,7 +83,9 @@ extension ShardMachine {
       while isOn, try StateKey.hasRowPrefix(cursor.key(), id) {
         guard sums.bytes < Self.purgedBytesMax else { return end = Array(try cursor.key()) }
         let (key, value) = try cursor.row()
-        sums = (sums.count + 1, sums.bytes + UInt64(key.count + value.count), sums.hash &+ entryHash(key: key, value: value))
+        sums = (
+          sums.count + 1, sums.bytes + UInt64(key.count + value.count), sums.hash &+ entryHash(key: key, value: value)
+        )
         isOn = try cursor.next()
       }
     }

@@ -124,15 +124,19 @@ package struct CommandWriter {
       do throws(Rejection) {
         table = try append(request, json, catalog, last: table)
       } catch { throw error.of(operation: count) }
-      guard bytes.count <= TableLimits.batchBytesMax else {
-        throw Rejection(
-          .tooLarge, "The batch is over \(TableLimits.batchBytesMax) bytes when encoded: split it.", operation: count,
-          limit: TableLimits.batchBytesMax)
-      }
+      try checkBatchSize(at: count)
       count += 1
     }
     guard count > 0 else { throw Rejection(.invalidArgument, "The batch has no operations: give at least one.") }
     bytes.patch(UInt16(count), at: countOffset)
+  }
+
+  private func checkBatchSize(at position: Int) throws(Rejection) {
+    guard bytes.count <= TableLimits.batchBytesMax else {
+      throw Rejection(
+        .tooLarge, "The batch is over \(TableLimits.batchBytesMax) bytes when encoded: split it.", operation: position,
+        limit: TableLimits.batchBytesMax)
+    }
   }
 
   /// Appends one operation and returns its table, which the next operation usually shares.
@@ -152,6 +156,37 @@ package struct CommandWriter {
     }
     try body(request.kind, table, json, request.row ?? 0..<0, key)
     return table
+  }
+
+  // MARK: Typed writes
+
+  /// Encodes a typed write as an operation or a batch. A rejection of a batch identifies the failing operation.
+  package mutating func write(_ write: TypedWrite, catalog: Catalog) throws(Rejection) {
+    begin(write.isBatch ? .batch : .operation)
+    if write.isBatch { bytes.appendLittleEndian(UInt16(write.changes.count)) }
+    for (position, change) in write.changes.enumerated() {
+      do throws(Rejection) { try append(change, to: try catalog.find(change.table)) } catch {
+        throw write.isBatch ? error.of(operation: position) : error
+      }
+      try checkBatchSize(at: position)
+    }
+  }
+
+  private mutating func append(_ change: TypedWrite.Change, to table: Table) throws(Rejection) {
+    _ = try operation(change.kind, table, change.condition) { (out) throws(Rejection) in
+      try table.appendKey(encoded: change.key, to: &out)
+    }
+    // A patch is checked when it is applied.
+    guard
+      change.kind == .put
+        ? change.body.withBytes({ table.isValidRow($0) }) : change.kind == .patch || change.body.isEmpty
+    else {
+      throw Rejection(
+        .invalidRow, "The row was not encoded for table \(table.name). This is a bug: please report it.",
+        table: table.name)
+    }
+    bytes.appendLittleEndian(UInt32(change.body.count))
+    bytes += change.body
   }
 
   // MARK: Staged batches

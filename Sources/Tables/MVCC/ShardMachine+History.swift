@@ -168,7 +168,8 @@ extension ShardMachine {
   private func dropRetained(through end: Timestamp, _ chunk: HistoryChunk, _ store: Store) throws(PrepareFailure) {
     var upper: [UInt8] = []
     HistoryKey.appendRetained(Timestamp(end.rawValue + 1), 0, to: &upper)
-    try buffers.staging.dropRange(from: [HistoryKey.retainedKind], to: upper, (chunk.records, chunk.bytes, chunk.hash), shard: shard, store: store)
+    try buffers.staging.dropRange(
+      from: [HistoryKey.retainedKind], to: upper, (chunk.records, chunk.bytes, chunk.hash), shard: shard, store: store)
     buffers.staging.history.records -= chunk.records
     buffers.staging.history.bytes -= chunk.bytes
   }

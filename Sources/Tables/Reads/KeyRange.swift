@@ -26,13 +26,39 @@ package struct KeyRange: Hashable, Sendable {
   /// optional.
   init(_ table: Table, _ parameters: ScanParameters) throws(Rejection) {
     let requested = try KeyRange.isDescending(parameters.order, table)
-    self.init(table, isDescending: requested ?? false)
     func encoded(_ text: UnsafeRawBufferPointer?, openEnd: Bool = false) throws(Rejection) -> [UInt8]? {
       guard let text else { return nil }
       return try KeyRange.bound(table, text, isText: parameters.hasTextBounds, openEnd: openEnd)
     }
     let (start, end) = (try encoded(parameters.start), try encoded(parameters.end))
     let prefix = try encoded(parameters.prefix, openEnd: true)
+    let cursor = try parameters.cursor.map { (text) throws(Rejection) in try ScanCursor(text, table) }
+    try self.init(table, start: start, end: end, prefix: prefix, isDescending: requested, cursor: cursor)
+  }
+
+  /// Like the initializer for `ScanParameters`, for a typed read.
+  init(_ table: Table, _ scan: TypedRead.Scan) throws(Rejection) {
+    func stateKey(_ bound: [UInt8]?) throws(Rejection) -> [UInt8]? {
+      guard let bound else { return nil }
+      guard bound.count <= TableLimits.keyBytesMax,
+        table.keyOffset == 0 || bound.withBytes({ table.hasFirstComponent($0) })
+      else {
+        throw table.invalidKey("A bound was not encoded for table \(table.name). This is a bug: please report it.")
+      }
+      return StateKey.rowPrefix(table.id) + bound
+    }
+    let cursor = try scan.cursor.map { (text) throws(Rejection) in
+      try text.withBytes { (text) throws(Rejection) in try ScanCursor(text, table) }
+    }
+    try self.init(
+      table, start: try stateKey(scan.start), end: try stateKey(scan.end), prefix: try stateKey(scan.prefix),
+      isDescending: scan.isDescending ? true : nil, cursor: cursor)
+  }
+
+  private init(
+    _ table: Table, start: [UInt8]?, end: [UInt8]?, prefix: [UInt8]?, isDescending requested: Bool?, cursor: ScanCursor?
+  ) throws(Rejection) {
+    self.init(table, isDescending: requested ?? false)
     if table.keyOffset > 0, start != nil || end != nil { try KeyRange.checkHashed(table, [start, end, prefix]) }
     if let start { narrow(from: start) }
     if let end { narrow(to: end) }
@@ -40,8 +66,7 @@ package struct KeyRange: Hashable, Sendable {
       narrow(from: beginning)
       narrow(to: prefixEnd(beginning))
     }
-    if let text = parameters.cursor {
-      let cursor = try ScanCursor(text, table)
+    if let cursor {
       guard requested == nil || requested == cursor.range.isDescending else {
         throw Rejection(.invalidArgument, "The cursor belongs to a scan in the opposite order.", table: table.name)
       }

@@ -5,7 +5,7 @@ import FSSchema
 // The format of a read request, which a node sends to the shard's leader, whether local or remote.
 //
 //     format     1        2
-//     kind       1        1 get, 2 lookup, 3 scan
+//     kind       1        1 get, 2 lookup, 3 scan; plus 128 to return rows in `ResultFormat` instead of JSON
 //     table      4
 //     schema     4        the schema version that it was encoded for
 //     columns    2, 2n    count and column ids; FFFF without ids: all columns
@@ -26,6 +26,7 @@ enum ReadKind: UInt8 {
 
 enum ReadFormat {
   static let version: UInt8 = 2
+  static let typed: UInt8 = 128
   static let allColumns: UInt16 = 0xFFFF
   static let descending: UInt8 = 1
   static let lines: UInt8 = 2
@@ -101,6 +102,39 @@ package struct ReadWriter {
     bytes.appendLittleEndian(UInt32(try limit(parameters.limit, table)))
     appendSized(range.lower)
     appendSized(range.upper)
+  }
+
+  /// A typed read. Throws if the catalog lacks the table, or has another layout for it.
+  package mutating func read(_ read: TypedRead, catalog: Catalog) throws(Rejection) {
+    let table = try catalog.find(read.table)
+    let columns = read.columns?.compactMap { table.column(id: $0) }
+    guard columns?.count == read.columns?.count else {
+      throw Rejection(.unknownColumn, "Table \(table.name) lacks a selected column.", table: table.name)
+    }
+    switch read.target {
+    case .row(let encoded):
+      begin(.get, table, columns)
+      try key(table) { (out) throws(Rejection) in try table.appendKey(encoded: encoded, to: &out) }
+    case .rows(let keys):
+      begin(.lookup, table, columns)
+      bytes.appendLittleEndian(UInt16(keys.count))
+      for encoded in keys {
+        try key(table) { (out) throws(Rejection) in try table.appendKey(encoded: encoded, to: &out) }
+      }
+    case .page(let scan):
+      begin(.scan, table, columns)
+      let range = try KeyRange(table, scan)
+      bytes.append(range.isDescending ? ReadFormat.descending : 0)
+      bytes.appendLittleEndian(UInt32(min(max(1, scan.limit), TableLimits.scanRowsMax)))
+      appendSized(range.lower)
+      appendSized(range.upper)
+    }
+  }
+
+  private mutating func begin(_ kind: ReadKind, _ table: Table, _ typedColumns: [Int]?) {
+    begin(kind, table)
+    bytes[1] |= ReadFormat.typed
+    appendColumns(table, typedColumns)
   }
 
   private func limit(_ text: UnsafeRawBufferPointer?, _ table: Table) throws(Rejection) -> Int {

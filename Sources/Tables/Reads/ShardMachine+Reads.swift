@@ -45,7 +45,7 @@ package struct ReadProgress: Sendable {
 }
 
 extension ShardMachine {
-  /// Executes one read (see `ReadWriter`) and appends JSON to `out`. If it throws, load the page and call it again with
+  /// Executes one read (see `ReadWriter`) and appends its rows to `out`. If it throws, load the page and call it again with
   /// the same `progress` and an unmodified `out`. If the read does not succeed, `out` is restored. `latestVersion` is
   /// the version of the last applied command.
   ///
@@ -137,6 +137,7 @@ private struct PageLimits {
 /// The decoded header of a read. It borrows the request's bytes.
 struct ReadView {
   var kind: ReadKind
+  var isTyped: Bool
   var table: TableID
   var schema: UInt32
   /// Column ids; nil for all columns.
@@ -148,11 +149,11 @@ struct ReadView {
 
   init(_ bytes: UnsafeRawBufferPointer) throws(DecodeError) {
     var reader = ByteReader(bytes)
-    let format: UInt8 = try reader.read()
-    guard format == ReadFormat.version, let kind = ReadKind(rawValue: try reader.read()) else {
+    let (format, tag) = (try reader.read(UInt8.self), try reader.read(UInt8.self))
+    guard format == ReadFormat.version, let kind = ReadKind(rawValue: tag & ~ReadFormat.typed) else {
       throw .invalid("an unknown read format")
     }
-    self.kind = kind
+    (self.kind, isTyped) = (kind, tag & ReadFormat.typed != 0)
     table = TableID(try reader.read())
     schema = try reader.read()
     let count: UInt16 = try reader.read()
@@ -194,29 +195,21 @@ struct ReadView {
 /// One read of one table.
 private struct TableRead {
   let reader: ByteReader
-  let table: Table
+  let printer: ResponsePrinter
   let shard: ShardID
   let store: Store
-  /// Column indexes; nil for all columns.
-  let columns: [Int]?
   let snapshot: Snapshot?
+
+  private var table: Table { printer.table }
 
   init?(_ view: ReadView, _ table: Table, _ shard: ShardID, _ store: Store) {
     reader = view.rest
     snapshot = view.snapshot.map { Snapshot(shard: shard, store: store, version: $0) }
-    self.table = table
     self.shard = shard
     self.store = store
-    guard let ids = view.columns else {
-      columns = nil
-      return
-    }
-    var indexes: [Int] = []
-    for id in ids {
-      guard let index = table.column(id: id) else { return nil }
-      indexes.append(index)
-    }
-    columns = indexes
+    let columns = view.columns?.compactMap { table.column(id: $0) }
+    guard columns?.count == view.columns?.count else { return nil }
+    printer = ResponsePrinter(table: table, columns: columns, format: view.isTyped ? .typed : .json)
   }
 
   func get(bytesMax: Int, _ out: inout [UInt8]) throws(PageMissing) -> ReadOutcome {
@@ -249,7 +242,7 @@ private struct TableRead {
     var reader = reader
     guard let count = number(&reader, UInt16.self) else { return .malformed }
     let start = progress.start ?? 0
-    if progress.rows == 0 { append("{\"rows\":[", to: &out) }
+    if progress.rows == 0 { printer.openList(&out) }
     for i in 0..<Int(count) {
       guard let key = sized(&reader), isKey(key) else { return .malformed }
       if i < progress.rows { continue }
@@ -258,9 +251,9 @@ private struct TableRead {
         noteMisses(ahead: reader)
         throw error
       }
-      if i > 0 { out.append(UInt8(ascii: ",")) }
+      if i > 0 { printer.separate(&out) }
       switch found {
-      case nil: append("null", to: &out)
+      case nil: printer.appendMissing(to: &out)
       case .tooLong(let bytes): return .rowTooLong(bytes: bytes)
       case .value(let value): print(key, value, &out)
       }
@@ -269,7 +262,7 @@ private struct TableRead {
       progress.completed(out)
     }
     guard reader.isAtEnd else { return .malformed }
-    append("]}", to: &out)
+    printer.closeList(cursor: nil, &out)
     return .rows(cursor: nil)
   }
 
@@ -294,8 +287,10 @@ private struct TableRead {
     range.lower = Array(lower)
     range.upper = Array(upper)
     let (here, beyond) = range.divided(by: span)
+    var printer = printer
+    if flags & ReadFormat.lines != 0 { printer.format = .lines }
     let page = ScanPage(
-      table: table, columns: columns, range: here, whole: range, beyond: beyond, asLines: flags & ReadFormat.lines != 0,
+      printer: printer, range: here, whole: range, beyond: beyond,
       limit: Int(limit), bytesMax: limits.bytesMax, rowBytesMax: limits.rowBytesMax)
     if limits.endsHere { return .rows(cursor: page.end(progress, &out)) }
     if let snapshot {
@@ -307,8 +302,7 @@ private struct TableRead {
   }
 
   private func print(_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer, _ out: inout [UInt8]) {
-    table.appendJSON(
-      key: key.rest(StateKey.rowPrefixBytes), row: StoredValue.row(value), columns: columns, to: &out)
+    printer.append(key: key, row: StoredValue.row(value), to: &out)
   }
 
   private func isBound(_ key: UnsafeRawBufferPointer) -> Bool {
@@ -330,13 +324,11 @@ private struct TableRead {
 
 /// One page of a scan.
 private struct ScanPage {
-  let table: Table
-  let columns: [Int]?
+  let printer: ResponsePrinter
   /// This shard's part of the scan, the whole scan, and the part in other shards.
   let range: KeyRange
   let whole: KeyRange
   let beyond: KeyRange?
-  let asLines: Bool
   let limit: Int
   let bytesMax: Int
   let rowBytesMax: Int
@@ -362,7 +354,7 @@ private struct ScanPage {
     let start = progress.start ?? 0
     // Bounds the work of a scan that selects small columns of large rows.
     var storedBytes = 0
-    if progress.rows == 0, !asLines { append("{\"rows\":[", to: &out) }
+    if progress.rows == 0 { printer.openList(&out) }
     var isCut = false
     var isOnRow = try seek(cursor, progress)
     while isOnRow, try isInRange(cursor) {
@@ -375,7 +367,8 @@ private struct ScanPage {
         isCut = true
         break
       }
-      appendRow(try cursor.key(), value, isFirst: progress.rows == 0, &out)
+      if progress.rows > 0 { printer.separate(&out) }
+      printer.append(key: try cursor.key(), row: StoredValue.row(value), to: &out)
       if progress.rows > 0 && out.count - start > bytesMax {
         out.removeLast(out.count - progress.end)
         isCut = true
@@ -388,15 +381,15 @@ private struct ScanPage {
     }
     if isCut { return .rows(cursor: end(progress, &out)) }
     guard !cursor.isExhausted else { return .rows(cursor: nil) }
-    let token = beyond.map { ScanCursor($0).encoded(table) }
-    if !asLines { close(token, &out) }
+    let token = beyond.map { ScanCursor($0).encoded(printer.table) }
+    printer.closeList(cursor: token, &out)
     return .rows(cursor: token)
   }
 
   /// Ends the page after the completed rows and returns the cursor.
   func end(_ progress: ReadProgress, _ out: inout [UInt8]) -> [UInt8] {
-    let token = ScanCursor(progress.last.withBytes { whole.rest(after: $0) }).encoded(table)
-    if !asLines { close(token, &out) }
+    let token = ScanCursor(progress.last.withBytes { whole.rest(after: $0) }).encoded(printer.table)
+    printer.closeList(cursor: token, &out)
     return token
   }
 
@@ -412,24 +405,5 @@ private struct ScanPage {
     let key = try cursor.key()
     if range.isDescending { return range.lower.withBytes { key.order($0) >= 0 } }
     return range.upper.withBytes { key.order($0) < 0 }
-  }
-
-  private func appendRow(
-    _ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer, isFirst: Bool, _ out: inout [UInt8]
-  ) {
-    if !isFirst, !asLines { out.append(UInt8(ascii: ",")) }
-    table.appendJSON(
-      key: key.rest(StateKey.rowPrefixBytes), row: StoredValue.row(value), columns: columns, to: &out)
-    if asLines { out.append(UInt8(ascii: "\n")) }
-  }
-
-  private func close(_ token: [UInt8]?, _ out: inout [UInt8]) {
-    out.append(UInt8(ascii: "]"))
-    if let token {
-      append(",\"cursor\":\"", to: &out)
-      out.append(contentsOf: token)
-      out.append(UInt8(ascii: "\""))
-    }
-    out.append(UInt8(ascii: "}"))
   }
 }

@@ -103,6 +103,38 @@ package struct ScatteredLookup {
   }
 }
 
+/// A typed read of several rows, divided into one read per shard.
+package struct ScatteredRead {
+  package private(set) var reads: [TypedRead] = []
+  /// For each key, the index of the read that contains it.
+  private var parts: [Int] = []
+
+  /// Returns nil if the read is not a lookup, or all its keys are in one shard.
+  package init?(_ read: TypedRead, of table: Table, _ catalog: Catalog) {
+    guard case .rows(let keys) = read.target else { return nil }
+    var (numbers, groups) = ([ShardID: Int](), [[[UInt8]]]())
+    for key in keys {
+      let shard = catalog.shard(of: table.id, .at(key))
+      let part = numbers[shard] ?? groups.count
+      numbers[shard] = part
+      if part == groups.count { groups.append([]) }
+      groups[part].append(key)
+      parts.append(part)
+    }
+    guard groups.count > 1 else { return nil }
+    reads = groups.map { TypedRead(read.table, columns: read.columns, .rows($0)) }
+  }
+
+  /// Merges the responses to the parts, with the rows in request order. Returns nil if a response is malformed.
+  package func gathered(_ responses: [[UInt8]]) -> [UInt8]? {
+    var rows = responses.map { response in
+      response.withBytes { (ResultFormat.rows(in: $0) ?? []).map { Array($0) }[...] }
+    }
+    let ordered = parts.compactMap { rows[$0].popFirst() }
+    return ordered.count == parts.count ? Array(ordered.joined()) : nil
+  }
+}
+
 /// Returns up to `countMax` elements of the array at the start of `part`.
 private func elements(_ json: UnsafeRawBufferPointer, _ part: Range<Int>, countMax: Int) -> [UnsafeRawBufferPointer]? {
   var scanner = JSONScanner(json, from: part.lowerBound, count: part.count)

@@ -1,3 +1,4 @@
+import FSEncoding
 import FSPrimitives
 import FSSchema
 
@@ -105,19 +106,17 @@ package struct RowQuery {
   package enum Kind {
     case get([UInt8])
     case lookup([[UInt8]])
-    case scan(KeyRange, limit: Int, asLines: Bool)
+    case scan(KeyRange, limit: Int)
   }
 
   package let kind: Kind
-  package let table: Table
-  /// Column indexes; nil for all columns.
-  let columns: [Int]?
+  package let printer: ResponsePrinter
 
-  /// Appends the selected columns of a row as a JSON object.
-  package func appendJSON(key: [UInt8], row: [UInt8], to out: inout [UInt8]) {
-    key.withBytes { key in
-      row.withBytes { table.appendJSON(key: key.rest(StateKey.rowPrefixBytes), row: $0, columns: columns, to: &out) }
-    }
+  package var table: Table { printer.table }
+
+  /// Appends the selected columns of a row.
+  package func append(key: [UInt8], row: [UInt8], to out: inout [UInt8]) {
+    withBytes(key, row) { printer.append(key: $0, row: $1, to: &out) }
   }
 
   /// Returns the cursor with which a client continues a scan in `rest`.
@@ -138,7 +137,8 @@ extension RowQuery {
   fileprivate init(_ bytes: UnsafeRawBufferPointer, _ catalog: Catalog) throws(DecodeError) {
     let view = try ReadView(bytes)
     guard let table = catalog.table(view.table) else { throw .invalid("an unknown table") }
-    (self.table, columns) = (table, view.columns?.compactMap { table.column(id: $0) })
+    var printer = ResponsePrinter(
+      table: table, columns: view.columns?.compactMap { table.column(id: $0) }, format: view.isTyped ? .typed : .json)
     var (reader, keys) = (view.rest, view.keys)
     switch view.kind {
     case .get: kind = .get(keys.next().map { Array($0) } ?? [])
@@ -146,7 +146,9 @@ extension RowQuery {
     case .scan:
       let (flags, limit) = (try reader.read(UInt8.self), try reader.read(UInt32.self))
       guard let range = view.range else { throw .truncated }
-      kind = .scan(range, limit: Int(limit), asLines: flags & ReadFormat.lines != 0)
+      kind = .scan(range, limit: Int(limit))
+      if flags & ReadFormat.lines != 0 { printer.format = .lines }
     }
+    self.printer = printer
   }
 }

@@ -49,7 +49,9 @@ struct Import: ParsableCommand {
     if resume, file == "-" { throw ValidationError("--resume needs a file; standard input cannot be read again.") }
     if create, key == nil, schema == nil { throw ValidationError("--create needs --key COLUMNS or --schema FILE.") }
     if !create, key != nil || schema != nil { throw ValidationError("--key and --schema require --create.") }
-    if !sharding.members.isEmpty, !create { throw ValidationError("--no-auto-split and --colocation require --create.") }
+    if !sharding.members.isEmpty, !create {
+      throw ValidationError("--no-auto-split and --colocation require --create.")
+    }
     if key != nil, schema != nil { throw ValidationError("--key cannot be combined with --schema.") }
     if !fileFormat.isDelimited, header != nil || columns != nil {
       throw ValidationError("--header, --no-header and --columns do not apply to \(fileFormat.rawValue).")

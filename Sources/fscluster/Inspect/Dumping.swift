@@ -134,7 +134,8 @@ private struct RowLines {
         catalog.shard($0)?.table == id
       }
       // A shared shard that lags may still have the rows of a table whose own shards arrived as snapshots.
-      let isLeftBehind = table.description.colocation?.parent.shard == shard && catalog.shards(of: id).contains { sources.has($0.id) }
+      let isLeftBehind =
+        table.description.colocation?.parent.shard == shard && catalog.shards(of: id).contains { sources.has($0.id) }
       if isOwn, !isLeftBehind { append(table, key, value) }
     case .history: break
     case .wrong(let text): if wrong.count < 1000 { wrong.append("lane-0/pages: \(text)") }

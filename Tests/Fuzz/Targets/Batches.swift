@@ -1,6 +1,7 @@
 import FSPrimitives
 
 @testable import FSSchema
+@testable import FSServer
 @testable import FSTables
 
 extension FuzzTarget {
@@ -16,9 +17,7 @@ extension FuzzTarget {
     guard let reply = shard.apply(writer.bytes) else { return }
     switch reply {
     case .batch(let outcomes):
-      var json: [UInt8] = []
-      CommandResult.appendResults(outcomes, to: &json)
-      checkJSON(json)
+      checkJSON(batchResultsJSON(outcomes))
     case .batchFailed(_, let outcome):
       require(outcome != .malformed, "a generated batch is well-formed")
       require(shard.machine.totals == before, "a failed batch changes nothing")

@@ -19,7 +19,12 @@ extension FuzzTarget {
       _ = try? CallFraming.time(timeout: message)
       _ = try? Reflection.response(message)
       do throws(Problem) {
-        checkTranslated(try JSONRequest(method, ProtoMessage(message, known: method.knownFields), callTypes))
+        let parsed = try ProtoMessage(message, known: method.knownFields)
+        if method.isAboutRows {
+          try checkRowCall(method, parsed)
+        } else {
+          checkTranslated(try JSONRequest(method, parsed))
+        }
       } catch { require(error.retry == .never, "a rejection is a client error") }
     }
   }
@@ -27,29 +32,49 @@ extension FuzzTarget {
 
 private func checkTranslated(_ request: JSONRequest) {
   require(request.target.utf8.allSatisfy { $0 > 0x20 && $0 < 0x7F }, "a target is percent-encoded")
-  request.withHead(metadata: RequestHead(), milliseconds: 1) { head in
-    require(head.body.isEmpty || head.body.count == 2 || !JSONPart(head.body).members.isEmpty, "a body is an object")
-    if case .rejected(_, let allow) = Router.route(head) { require(allow == nil, "a message cannot change the route") }
-    // The PUT of a savepoint has no body.
-    guard head.method == .put, !head.body.isEmpty else { return }
-    // Invalid decimals and UUIDs cannot be converted to a message.
-    guard let row = try? callTypes.message(row: JSONPart(head.body)) else { return }
-    let again = row.bytes.withUnsafeBytes { try? callTypes.json(row: ProtoMessage($0)) }
-    require(again == request.body, "a row survives a round trip")
+  require(request.body.withUnsafeBytes { $0.count <= 2 || !JSONPart($0).members.isEmpty }, "a body is an object")
+  if case .rejected(_, let allow) = request.route(metadata: RequestHead()) {
+    require(allow == nil, "a message cannot change the route")
   }
 }
 
-private let callTypes: RowTypes = {
-  let columns = ColumnType.allCases.map { #"{"name":"\#($0.name)","type":"\#($0.name)"}"# }.joined(separator: ",")
-  let description = utf8(#"{"columns":[\#(columns)],"primary_key":["text","bytes"]}"#)
-  return description.withUnsafeBytes { RowTypes(described: JSONPart($0)) }
+private func checkRowCall(_ method: CallMethod, _ message: ProtoMessage) throws(Problem) {
+  var (request, encoder, writer) = (RowRequest { _ in callTable }, RowEncoder(), ByteWriter())
+  let operation = try request.operation(method, message, &encoder)
+  operation.encode(into: &writer)
+  let decoded = try? decode(writer.bytes) { (reader) throws(DecodeError) in try Operation(from: &reader) }
+  require(decoded == operation, "another node accepts the operation")
+  guard case .write(let write) = operation else { return }
+  var commands = CommandWriter()
+  require((try? commands.write(write, catalog: Catalog(only: callTable))) != nil, "the leader accepts the write")
+  for change in write.changes where change.kind == .put {
+    var result: [UInt8] = []
+    withBytes(change.key, change.body) { callTable.appendResult(key: $0, row: $1, columns: nil, to: &result) }
+    let selection = RowSelection(table: callTable, columns: Array(callTable.description.columns.indices))
+    require(result.withUnsafeBytes { try? selection.message($0) } != nil, "a written row can be read")
+  }
+}
+
+private let callTable: Table = {
+  let columns = ColumnType.allCases.map { Column(id: UInt16($0.rawValue), name: $0.name, type: $0) }
+  let key = [ColumnType.text, .bytes].map { UInt16($0.rawValue) }
+  return Table(TableDescription(id: .firstUserTable, name: "t", columns: columns, primaryKey: key))
 }()
 
 @Sendable private func callSeeds() -> [[UInt8]] {
-  let json = utf8(
-    #"{"bool":true,"int64":-1,"float64":0.5,"decimal":"1.5","timestamp":"2025-01-31T00:00:00Z","json":[{"a":1}]}"#)
-  guard let row = json.withUnsafeBytes({ try? callTypes.message(row: JSONPart($0)) }) else {
-    fatalError("the seed row does not match its table")
+  let values: [Value] = [
+    .bool(true), .int64(-1), .float64(0.5), Decimal("1.5").map(Value.decimal) ?? .null, .uuid(Array(1...16)),
+    .timestamp(DateTime(microseconds: 1)), .json(utf8(#"[{"a":1}]"#)),
+  ]
+  let row = ProtoWriter { row in
+    for value in values {
+      row.add(
+        1,
+        ProtoWriter {
+          $0.add(1, value.type?.name ?? "")
+          $0.add(2, ProtoValue.message(value))
+        })
+    }
   }
   let key = ProtoWriter { key in for field in [5, 6] { key.add(1, ProtoWriter { $0.add(field, "a,b") }) } }
   let table = ProtoWriter { $0.add(1, "t") }.bytes

@@ -124,7 +124,7 @@ extension FuzzTarget {
     var problem = Problem(.conditionFailed, "no")
     (problem.table, problem.operation, problem.currentETag) = ("pairs", 3, Timestamp(9))
     return operations.map { .forward(ShardID(1), id: 1, remaining: .seconds(1), $0) } + [
-      .forwardReply(id: 2, .replied(Reply(status: 200, etag: Timestamp(3), body: utf8("{}")))),
+      .forwardReply(id: 2, .replied(Reply(outcome: .result, etag: Timestamp(3), body: utf8("{}")))),
       .forwardReply(id: 2, .replied(Reply(problem))), .forwardReply(id: 3, .notLeader(NodeID(2))),
     ]
   }()

@@ -131,7 +131,9 @@ final class CrossShardBatches {
     if problem.endsTransaction || problem.retry == .unknown && problem.code != .internalError {
       return lane.tasks.at(lane.now + Self.retryPause) { self.attempt(handle, isConfirmed: isConfirmed) }
     }
-    guard problem.code == .tableNotFound, !isConfirmed else { return router.finish(handle, Reply(problem)) }
+    guard [.tableNotFound, .conflict].contains(problem.code), !isConfirmed else {
+      return router.finish(handle, Reply(problem))
+    }
     client.refreshCatalog(until: request.deadline) { [self] problem in
       if let problem { router.finish(handle, Reply(problem)) } else { attempt(handle, isConfirmed: true) }
     }

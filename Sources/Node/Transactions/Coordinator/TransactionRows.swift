@@ -43,7 +43,9 @@ final class TransactionRows {
   func run(_ call: Call, then done: @escaping (Reply) -> Void) {
     attempt(call) { [self] reply in
       // The table may be so new that the local catalog lacks it, or has its predecessor under that name.
-      guard reply.problem?.code == .tableNotFound, call.transaction.end == nil else { return done(reply) }
+      guard [.tableNotFound, .conflict].contains(reply.problem?.code), call.transaction.end == nil else {
+        return done(reply)
+      }
       client.refreshCatalog(until: call.deadline) { [self] problem in
         guard problem == nil, call.transaction.end == nil else { return done(problem.map(Reply.init) ?? reply) }
         attempt(call, then: done)
@@ -53,6 +55,9 @@ final class TransactionRows {
 
   private func attempt(_ call: Call, then done: @escaping (Reply) -> Void) {
     do throws(Rejection) {
+      if case .lookups(let lookups) = call.operation {
+        return lookUp(lookups, try lookups.map(readPath.query), call, then: done)
+      }
       guard call.operation.isWrite else { return read(try readPath.query(call.operation), call, then: done) }
       try writePath.encode(lane.system, call.operation)
       write(lane.commands.rowOperations(), call, then: done)
@@ -91,8 +96,7 @@ final class TransactionRows {
 
   private func read(_ query: RowQuery, _ call: Call, then done: @escaping (Reply) -> Void) {
     guard call.lock == nil || !query.table.id.isSystem else {
-      return done(
-        Reply(Problem(.forbidden, "Table \(query.table.name) is a system table, and its rows cannot be locked.")))
+      return done(Self.cannotLock(query.table))
     }
     func finish<Value>(_ render: @escaping (Value) -> Reply) -> (Result<Value, Problem>) -> Void {
       { result in
@@ -110,47 +114,82 @@ final class TransactionRows {
     case .lookup(let keys):
       statements.get(
         keys, in: transaction, lock: lock, until: deadline, then: finish { Self.rows($0, keys, query, call) })
-    case .scan(let range, let limit, let asLines):
+    case .scan(let range, let limit):
       statements.scan(
         range, limit: limit, in: transaction, lock: lock, until: deadline,
-        then: finish { Self.page($0.rows, of: range, rest: $0.rest, asLines: asLines, query, call) })
+        then: finish { Self.page($0.rows, of: range, rest: $0.rest, query, call) })
     }
+  }
+
+  /// Reads the rows of several lookups in one statement.
+  private func lookUp(_ lookups: [Operation], _ queries: [RowQuery], _ call: Call, then done: @escaping (Reply) -> Void)
+  {
+    if call.lock != nil, let system = queries.first(where: \.table.id.isSystem) {
+      return done(Self.cannotLock(system.table))
+    }
+    let keys = queries.map { if case .lookup(let keys) = $0.kind { keys } else { [[UInt8]]() } }
+    statements.get(Array(keys.joined()), in: call.transaction, lock: call.lock, until: call.deadline) { result in
+      var (states, bodies, bytes) = (ArraySlice<RowState>(), [[UInt8]](), 0)
+      do throws(Problem) { states = try result.get()[...] } catch { return done(Reply(error)) }
+      for (query, keys) in zip(queries, keys) {
+        let part = Self.rows(Array(states.prefix(keys.count)), keys, query, call, after: bytes)
+        guard part.problem == nil else { return done(part) }
+        (states, bytes) = (states.dropFirst(keys.count), bytes + part.body.count)
+        bodies.append(part.body)
+      }
+      done(Reply(outcome: .result, body: lookups.combine(bodies: bodies)))
+    }
+  }
+
+  private static func cannotLock(_ table: Table) -> Reply {
+    Reply(Problem(.forbidden, "Table \(table.name) is a system table, and its rows cannot be locked."))
   }
 
   private static func row(_ state: RowState, _ key: [UInt8], _ query: RowQuery, _ call: Call) -> Reply {
     guard let row = state.row else { return rejected(.rowNotFound, call) }
     guard row.count <= call.responseBytesMax else { return Reply(responseBytesNeeded: row.count) }
     var reply = Reply(outcome: .result, etag: state.isOwn ? nil : state.version)
-    query.appendJSON(key: key, row: row, to: &reply.body)
+    query.append(key: key, row: row, to: &reply.body)
     return reply
   }
 
-  private static func rows(_ states: [RowState], _ keys: [[UInt8]], _ query: RowQuery, _ call: Call) -> Reply {
-    var body = Array(#"{"rows":["#.utf8)
+  /// Renders the rows of a lookup. `earlier` is the size of the response so far, in bytes.
+  private static func rows(
+    _ states: [RowState], _ keys: [[UInt8]], _ query: RowQuery, _ call: Call, after earlier: Int = 0
+  )
+    -> Reply
+  {
+    var body: [UInt8] = []
+    query.printer.openList(&body)
     for (position, (key, state)) in zip(keys, states).enumerated() {
-      if position > 0 { body.append(UInt8(ascii: ",")) }
-      if let row = state.row { query.appendJSON(key: key, row: row, to: &body) } else { body += "null".utf8 }
-      guard body.count <= TableLimits.pageBytesMax else { return rejected(.tooLarge, call) }
-      guard body.count <= call.responseBytesMax else { return .lookupTooLarge(for: call.responseBytesMax) }
+      if position > 0 { query.printer.separate(&body) }
+      if let row = state.row {
+        query.append(key: key, row: row, to: &body)
+      } else {
+        query.printer.appendMissing(to: &body)
+      }
+      guard earlier + body.count <= TableLimits.pageBytesMax else { return rejected(.tooLarge, call) }
+      guard earlier + body.count <= call.responseBytesMax else { return .lookupTooLarge(for: call.responseBytesMax) }
     }
-    return Reply(outcome: .result, body: body + "]}".utf8)
+    query.printer.closeList(cursor: nil, &body)
+    return Reply(outcome: .result, body: body)
   }
 
-  private static func page(
-    _ rows: [KeyedRow], of range: KeyRange, rest: KeyRange?, asLines: Bool, _ query: RowQuery, _ call: Call
-  ) -> Reply {
-    var (body, rest) = (asLines ? [] : Array(#"{"rows":["#.utf8), rest)
+  private static func page(_ rows: [KeyedRow], of range: KeyRange, rest: KeyRange?, _ query: RowQuery, _ call: Call)
+    -> Reply
+  {
+    var (body, rest) = ([UInt8](), rest)
+    query.printer.openList(&body)
     for (position, row) in rows.enumerated() {
       if position > 0, body.count >= min(call.responseBytesMax, TableLimits.pageBytesMax / 2) {
         rest = range.rest(after: range.through(rows[position - 1].key))
         break
       }
-      if position > 0, !asLines { body.append(UInt8(ascii: ",")) }
-      query.appendJSON(key: row.key, row: row.row, to: &body)
-      if asLines { body.append(UInt8(ascii: "\n")) }
+      if position > 0 { query.printer.separate(&body) }
+      query.append(key: row.key, row: row.row, to: &body)
     }
     let cursor = rest.map(query.cursor)
-    if !asLines { body += cursor.map { Array(#"],"cursor":""#.utf8) + $0 + #""}"#.utf8 } ?? Array("]}".utf8) }
+    query.printer.closeList(cursor: cursor, &body)
     var reply = Reply(outcome: .result, body: body)
     reply.cursor = cursor
     return reply

@@ -70,6 +70,9 @@ final class TransactionParticipant {
     let catalog = lane.catalog
     // The table may be so new that this node has not applied its creation.
     if replica === lane.system, request.table >= catalog.nextTable { return .wrongShard }
+    // A leader that is still applying its log may have the table's transactions ahead of it.
+    let machine = replica.machine
+    if machine.isShared, !machine.isClosed, !machine.hasDefined(request.table) { return response }
     // The shards of a dropped table are removed one by one, and their keys are then routed to a neighbour.
     guard catalog.dropping.contains(request.table), !catalog.isDetaching(request.table) else { return response }
     let isRemoved = !catalog.shards(of: request.table).contains {

@@ -1,0 +1,67 @@
+import FSEncoding
+
+// Encodes keys from values, for protocols whose values are typed already.
+
+extension Value {
+  /// Parses the text form of a decimal or a UUID. Throws the reason if the text is not a valid value.
+  package init(_ type: ColumnType, text: UnsafeRawBufferPointer) throws(Mismatch) {
+    precondition(type == .decimal || type == .uuid, "the other types have a binary form in every protocol")
+    var cell: [UInt8] = []
+    try FSSchema.appendCell(type, written: text, base64: .standard, to: &cell)
+    self = cell.withBytes { Value(type, cell: $0) }
+  }
+
+  /// The text form of a decimal or a UUID.
+  package var plainText: [UInt8] {
+    precondition(type == .decimal || type == .uuid, "the other types have a binary form in every protocol")
+    var quoted: [UInt8] = []
+    appendJSON(to: &quoted)
+    return Array(quoted.dropFirst().dropLast())
+  }
+}
+
+extension Table {
+  /// Appends the cell of a value that is not null. Throws `type-mismatch` unless the column can hold the value.
+  func appendValue(_ value: Value, ofColumn index: Int, to out: inout [UInt8]) throws(Rejection) {
+    let (type, start) = (plans[index].type, out.count)
+    value.appendCell(to: &out)
+    guard value.type == type, out.withBytes({ isValidCell(type, $0.rest(start)) }) else {
+      throw Rejection(
+        .typeMismatch, "The value of column \(columnName(index)) is not a valid \(type.name) or is out of range.",
+        table: name, column: columnName(index))
+    }
+  }
+
+  /// Encodes a complete key. Throws `invalid-key`, `type-mismatch` or `too-large`.
+  package func encodedKey(_ values: [Value]) throws(Rejection) -> [UInt8] {
+    guard values.count == keyColumns.count else { throw wrongCount(values.count) }
+    return try encodedBound(values, openEnd: false)
+  }
+
+  /// Encodes the leading components of a key, for use as a scan bound. With `openEnd`, a final text or bytes value is
+  /// treated as a prefix. Throws like `encodedKey`.
+  package func encodedBound(_ values: [Value], openEnd: Bool) throws(Rejection) -> [UInt8] {
+    guard (1...keyColumns.count).contains(values.count) else { throw wrongCount(values.count) }
+    var key: [UInt8] = []
+    for (position, value) in values.enumerated() {
+      var cell: [UInt8] = []
+      try appendValue(value, ofColumn: keyColumns[position], to: &cell)
+      let type = plans[keyColumns[position]].type
+      // A hashed component must be complete.
+      let isOpen = openEnd && position == values.count - 1 && (position > 0 || keyOffset == 0) && type.fixedWidth == nil
+      cell.withBytes { isOpen ? appendEscaped($0, to: &key) : appendKeyComponent(type, cell: $0, to: &key) }
+      if position == 0 { addHash(at: 0, of: &key) }
+      try checkKeyLength(key.count)
+    }
+    return key
+  }
+
+  /// Whether an encoded bound includes a complete first component.
+  package func hasFirstComponent(_ bound: UnsafeRawBufferPointer) -> Bool {
+    bound.count >= keyOffset && keyComponentEnd(plans[keyColumns[0]].type, bound, from: keyOffset) != nil
+  }
+
+  private func wrongCount(_ count: Int) -> Rejection {
+    invalidKey("The key columns are \(keyList), but \(count) values were given.")
+  }
+}
