@@ -61,13 +61,14 @@ def grpc(message):
 
 
 class Etcd:
-    """A three-node cluster. `certificate` and `key` are for its TLS ports; `arguments` are extra etcd flags."""
+    """A three-node cluster. `certificate` and `key` enable its TLS ports; `arguments` are extra etcd flags."""
 
-    def __init__(self, program, directory, processes, certificate, key, arguments=()):
+    def __init__(self, program, directory, processes, certificate=None, key=None, arguments=()):
         self.program, self.directory, self.processes, self.children = program, directory, processes, []
         ports = free_ports(9, first=23300)
         self.plain, self.tls, self.peers = ports[0:3], ports[3:6], ports[6:9]
-        self.arguments = ["--cert-file", certificate, "--key-file", key, *arguments]
+        self.has_tls = certificate is not None
+        self.arguments = (["--cert-file", certificate, "--key-file", key] if self.has_tls else []) + list(arguments)
         self.start()
 
     def start(self):
@@ -81,10 +82,11 @@ class Etcd:
     def member(self, i):
         peers = [f"http://127.0.0.1:{port}" for port in self.peers]
         plain, members = f"http://127.0.0.1:{self.plain[i]}", ",".join(f"e{k}={peers[k]}" for k in range(3))
+        clients = f"{plain},https://127.0.0.1:{self.tls[i]}" if self.has_tls else plain
         return ["--name", f"e{i}", "--data-dir", os.path.join(self.directory, f"e{i}"), "--logger", "zap",
                 "--log-outputs", "stderr", "--initial-cluster", members, "--initial-cluster-state", "new",
                 "--listen-peer-urls", peers[i], "--initial-advertise-peer-urls", peers[i],
-                "--listen-client-urls", f"{plain},https://127.0.0.1:{self.tls[i]}", "--advertise-client-urls", plain]
+                "--listen-client-urls", clients, "--advertise-client-urls", plain]
 
     def restart(self):
         """Restarts all nodes with their existing data."""

@@ -25,6 +25,14 @@ def pids(children):
     return ",".join(str(child.pid) for child in children)
 
 
+def write_token(store):
+    """Writes a FileStore cluster's token to a private file, and returns the path for fsbench's --token-file."""
+    path = os.path.join(store.path, "token")
+    with open(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "w", encoding="ascii") as file:
+        file.write(store.token)
+    return path
+
+
 def arguments(fsbench, store, other, options, token_file):
     """`store` and `other` are the running FileStore and etcd."""
     return [
@@ -61,9 +69,7 @@ def call(arguments):
 
 def run(fsbench, store, other, options):
     """Fills both systems, restarts etcd (`fsbench keys --help` explains why), and measures."""
-    token_file = os.path.join(store.path, "token")
-    with open(os.open(token_file, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "w", encoding="ascii") as file:
-        file.write(store.token)
+    token_file = write_token(store)
     call(arguments(fsbench, store, other, options, token_file) + ["--fill-only"])
     other.restart()
     return parse(call(arguments(fsbench, store, other, options, token_file) + measuring(store, other, options)))

@@ -15,7 +15,7 @@ struct EtcdTarget {
 }
 
 /// Calls `body` for every field of a response message.
-private func fields(
+func forEachField(
   _ message: UnsafeRawBufferPointer, _ body: (ProtobufReader.Field) throws(UnexpectedResponse) -> Void
 ) throws(UnexpectedResponse) {
   var reader = ProtobufReader(message)
@@ -43,9 +43,9 @@ final class EtcdPut: Call {
 
   func check(_ response: ResponseView, to item: UInt64) throws(UnexpectedResponse) {
     var revision: UInt64 = 0
-    try fields(try GRPC.message(of: response)) { field throws(UnexpectedResponse) in
+    try forEachField(try GRPC.message(of: response)) { field throws(UnexpectedResponse) in
       guard field.number == 1, let header = field.bytes else { return }
-      try fields(header) { if $0.number == 3 { revision = $0.integer ?? 0 } }
+      try forEachField(header) { if $0.number == 3 { revision = $0.integer ?? 0 } }
     }
     if revision == 0 { throw UnexpectedResponse("a put without a revision") }
   }
@@ -68,11 +68,11 @@ final class EtcdRange: Call {
 
   func check(_ response: ResponseView, to item: UInt64) throws(UnexpectedResponse) {
     var found = 0
-    try fields(try GRPC.message(of: response)) { field throws(UnexpectedResponse) in
+    try forEachField(try GRPC.message(of: response)) { field throws(UnexpectedResponse) in
       guard field.number == 2, let keyValue = field.bytes else { return }
       found += 1
       var right = 0
-      try fields(keyValue) { part in
+      try forEachField(keyValue) { part in
         if part.number == 1, part.bytes.map({ sameBytes($0, key.bytes(for: item)) }) == true { right += 1 }
         if part.number == 5, part.bytes.map({ sameBytes($0, value.bytes(for: item)) }) == true { right += 1 }
       }
@@ -108,7 +108,7 @@ final class EtcdTxn: Call {
 
   func check(_ response: ResponseView, to item: UInt64) throws(UnexpectedResponse) {
     var (succeeded, puts) = (false, 0)
-    try fields(try GRPC.message(of: response)) { field in
+    try forEachField(try GRPC.message(of: response)) { field in
       if field.number == 2 { succeeded = field.integer == 1 }
       if field.number == 3 { puts += 1 }
     }
@@ -137,7 +137,7 @@ final class EtcdCount: Call {
 
   func check(_ response: ResponseView, to item: UInt64) throws(UnexpectedResponse) {
     var count: UInt64 = 0
-    try fields(try GRPC.message(of: response)) { if $0.number == 4 { count = $0.integer ?? 0 } }
+    try forEachField(try GRPC.message(of: response)) { if $0.number == 4 { count = $0.integer ?? 0 } }
     guard count >= least else { throw UnexpectedResponse("etcd holds \(count) of \(least) keys") }
   }
 }

@@ -37,9 +37,15 @@ final class EtcdSystem: LoadedSystem {
     _ = try Load(endpoint, tls: tls, plan: plan).run(EtcdCount(place, atLeast: keys), .sequence(0))
   }
 
-  func counters(_ task: KeyTask) throws(BenchError) -> [Counter] {
+  /// Returns the node's metrics. Throws if the node is not the leader.
+  @discardableResult func leaderMetrics() throws(BenchError) -> MetricsPage {
     let page = MetricsPage(try PlainHTTP.get(metricsEndpoint, "/metrics"))
     guard page.total("etcd_server_is_leader") == 1 else { throw .failed("\(endpoint) is not etcd's leader") }
+    return page
+  }
+
+  func counters(_ task: KeyTask) throws(BenchError) -> [Counter] {
+    let page = try leaderMetrics()
     let method = task == .write ? "Put" : "Range"
     let responses = Counter(
       name: "OK responses to \(method)",

@@ -25,7 +25,7 @@ struct FileStoreTarget {
 
 extension ResponseView {
   /// Returns an error that describes this unsuccessful response.
-  fileprivate func fault() -> UnexpectedResponse {
+  func fault() -> UnexpectedResponse {
     UnexpectedResponse("status \(status): \(String(decoding: body.prefix(300), as: UTF8.self))")
   }
 }

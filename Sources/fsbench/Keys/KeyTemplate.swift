@@ -71,10 +71,13 @@ enum Items {
   case sequence(UInt64)
   /// A separate sequence for each connection.
   case routed(ItemRoutes)
+  /// The number of the connection. With one stream per connection, it identifies a client.
+  case connection
 
   mutating func next(on connection: Int = 0) -> UInt64 {
     switch self {
     case .routed(let routes): return routes.next(on: connection)
+    case .connection: return UInt64(connection)
     case .random(var generator, let count):
       let item = generator.below(count)
       self = .random(generator, count: count)

@@ -12,6 +12,9 @@ import FileStoreClient
 /// connections with a free stream, sends each connection's frames together, and checks and times the responses. The
 /// generator shares the machine with the system under test, so it does not allocate per request.
 ///
+/// **Sequences.** If the call `continues` an item, the item's next request follows on the same connection, even after
+/// the plan's time is over. The plan and the result count such a sequence once, with the latency of its last request.
+///
 /// **Invariants.** When `run` returns, every request sent has received a correct response. An error, a wrong response
 /// or a timeout fails the run. A load runs only once.
 final class Load {
@@ -24,7 +27,10 @@ final class Load {
   private let head = HeaderBlock()
   /// The number of connections that have completed the handshake.
   private var opened = 0
+  /// The number of items that have begun and not finished.
   private var inFlight = 0
+  /// The items whose next request is due. Each counts toward `inFlight`.
+  private var continuing: [(item: UInt64, connection: LoadConnection)] = []
   private var nextConnection = 0
   private var result = LoadResult()
   private var lastResponseAt = Instant.zero
@@ -111,18 +117,26 @@ final class Load {
 
   /// Submits due requests round-robin to connections with a free stream. A batch goes to a single connection.
   private func send(_ call: any Call, _ items: inout Items, _ schedule: inout Schedule, _ now: Instant) {
+    for (item, connection) in continuing {
+      guard submit(call, .init(item: item, arrived: now), on: connection) else { return }
+    }
+    continuing.removeAll(keepingCapacity: true)
     while inFlight < plan.shape.inFlight, let arrived = schedule.begin(at: now) {
       while !connections[nextConnection].hasFreeStream { goToNextConnection() }
       let item = items.next(on: nextConnection)
-      let body = call.make(item, into: head)
-      guard connections[nextConnection].submit(head, body: body, .init(item: item, arrived: arrived)) else {
-        failure = "a connection rejected a request"
-        return
-      }
+      guard submit(call, .init(item: item, arrived: arrived), on: connections[nextConnection]) else { return }
       inFlight += 1
       if plan.batchWindow == .zero { goToNextConnection() }
     }
     if plan.batchWindow > .zero { goToNextConnection() }
+  }
+
+  /// Returns false, and fails the run, if the connection rejects the request.
+  private func submit(_ call: any Call, _ request: LoadConnection.Request, on connection: LoadConnection) -> Bool {
+    let body = call.make(request.item, into: head)
+    if connection.submit(head, body: body, request) { return true }
+    failure = "a connection rejected a request"
+    return false
   }
 
   private func goToNextConnection() { nextConnection = (nextConnection + 1) % connections.count }
@@ -163,12 +177,13 @@ final class Load {
       preconditionFailure("an announced response must be available")
     }
     let request = connection.finish(handle)
-    inFlight -= 1
     do throws(UnexpectedResponse) { try call.check(received, to: request.item) } catch {
       failure = failure ?? "\(error)"
     }
     connection.http.http2.release(handle)
     lastResponseAt = ring.now()
+    if call.continues(request.item) { return continuing.append((request.item, connection)) }
+    inFlight -= 1
     result.add(lastResponseAt - request.arrived)
     observe?(request.arrived, lastResponseAt)
   }
