@@ -132,7 +132,7 @@ components:
                  conflict, node-in-use, snapshot-too-old, condition-failed, too-large, unsupported-type, wrong-node, idempotency-mismatch, overloaded,
                  internal, not-supported, no-quorum, not-ready, disk-full, draining, outcome-unknown, deadline-exceeded,
                  serialization-failure, deadlock, transaction-expired, transaction-not-found, transaction-finished, transaction-busy,
-                 read-only-transaction, savepoint-not-found]
+                 read-only-transaction, savepoint-not-found, cursor-too-old, subscription-not-found, subscription-exists]
         retry:
           type: string
           enum: [never, later, elsewhere, unknown]
@@ -605,6 +605,86 @@ paths:
     delete:
       operationId: releaseSnapshot
       summary: Release a pinned snapshot
+      responses: {<<: *errors, "204": *done, "404": *problem}
+
+  /v1/changes:
+    parameters: *common
+    get:
+      operationId: readChanges
+      summary: Stream the changes of one table or of all tables
+      parameters:
+        - {name: table, in: query, schema: *text, example: packages}
+        - {name: subscription, in: query, schema: *text}
+        - {name: after, in: query, description: The `resolved` of a checkpoint., schema: *version}
+        - {name: snapshot, in: query, allowEmptyValue: true, schema: {type: boolean, default: false}}
+        - {name: follow, in: query, allowEmptyValue: true, schema: {type: boolean, default: true}}
+      responses:
+        <<: *errors
+        "200":
+          description: One row change, schema change or checkpoint per line. The stream is endless unless `follow` is false.
+          content: {application/x-ndjson: {}}
+        "404": *problem
+        "410": *problem
+
+  /v1/subscriptions:
+    parameters: *common
+    post:
+      operationId: createSubscription
+      summary: Retain changes until they are acknowledged
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              required: [name]
+              properties: {name: *Name, table: {type: [string, "null"], description: The default is all tables.}}
+            example: {name: search, table: packages}
+      responses:
+        <<: *adminErrors
+        "201":
+          description: Created.
+          content: &subscription
+            application/json:
+              schema: &Subscription
+                type: object
+                required: [name, table, cursor, owner]
+                properties: {name: *text, table: {type: [string, "null"]}, cursor: *version, owner: *text}
+        "410": *problem
+    get:
+      operationId: listSubscriptions
+      summary: List the subscriptions
+      responses:
+        <<: *errors
+        "200":
+          description: Sorted by name.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [subscriptions, retained_bytes]
+                properties: {subscriptions: {type: array, items: *Subscription}, retained_bytes: *count}
+
+  /v1/subscriptions/{subscription}:
+    parameters: [{name: subscription, in: path, required: true, schema: *Name, example: search}, *timeout, *route]
+    get:
+      operationId: getSubscription
+      summary: Describe a subscription
+      responses: {<<: *errors, "200": {description: The subscription., content: *subscription}, "404": *problem}
+    patch:
+      operationId: acknowledgeChanges
+      summary: Move a subscription's cursor forward to a checkpoint
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {type: object, additionalProperties: false, required: [cursor], properties: {cursor: *version}}
+            example: {cursor: "1048577"}
+      responses: {<<: *adminErrors, "200": {description: The subscription., content: *subscription}}
+    delete:
+      operationId: dropSubscription
+      summary: Drop a subscription and release its changes
       responses: {<<: *errors, "204": *done, "404": *problem}
 
   /v1/shards:

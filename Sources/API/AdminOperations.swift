@@ -27,6 +27,8 @@ package enum ShardAdminCommand: Equatable, Sendable {
   case close
   /// Defines, closes or purges a table of a shared shard.
   case sharedTable(SharedTableCommand)
+  /// Trims or stops the change index. A shard's leader sends this one to itself.
+  case capture(CaptureCommand)
   /// Moves the shard to these voters. The command expires unless it is sent again.
   case place([Member])
   /// Applies one step of a split, detach or merge. The reply contains a `ShardLayout`.
@@ -110,6 +112,9 @@ extension ShardAdminCommand {
     case .sharedTable(let command):
       writer.writeVarints(7)
       command.encode(into: &writer)
+    case .capture(let command):
+      writer.writeVarints(8)
+      command.encode(into: &writer)
     case .place(let voters):
       writer.writeVarints(3)
       writer.writeSized(Configuration(voters: voters).encoded())
@@ -131,6 +136,7 @@ extension ShardAdminCommand {
     case 2: self = .close
     case 6: self = .confirmSaved
     case 7: self = .sharedTable(try SharedTableCommand(from: &reader))
+    case 8: self = .capture(try CaptureCommand(from: &reader))
     case 3: self = .place(try Configuration(decoding: reader.readOwned(limit: Configuration.encodedBytesMax)).voters)
     case 4: self = .splitOrMerge(try SplitMergeCommand(from: &reader))
     case 5: self = .readChunk(from: try reader.readOwned(limit: TableLimits.stateKeyBytesMax))

@@ -79,6 +79,7 @@ extension Catalog {
     case .lookup(let body): body.withBytes { table(ofLookup: $0) }
     case .batch(let body): body.withBytes { table(ofBatch: $0) }
     case .shard(let request): table(request.table)
+    case .changes(let request): request.span.tables.first.flatMap(table)
     default: nil
     }
   }
@@ -110,6 +111,7 @@ extension Table {
     case .lookup(let body): body.withBytes { place(ofLookup: $0) }
     case .batch(let body): body.withBytes { place(ofBatch: $0) }
     case .shard(let request): request.place
+    case .changes(let request): .at(request.span.start)
     case .read(let read): place(of: read)
     case .write(let write): .at(write.changes[0].key)
     default: nil

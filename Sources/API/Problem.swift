@@ -23,6 +23,7 @@ package enum ErrorCode: UInt8, CaseIterable, Sendable {
   case jobNotFound
   case deadlock, transactionExpired, transactionNotFound, transactionFinished, transactionBusy
   case readOnlyTransaction, savepointNotFound
+  case cursorTooOld, subscriptionNotFound, subscriptionExists
 
   package var name: String {
     switch self {
@@ -66,6 +67,9 @@ package enum ErrorCode: UInt8, CaseIterable, Sendable {
     case .idempotencyMismatch: "idempotency-mismatch"
     case .nodeInUse: "node-in-use"
     case .jobNotFound: "job-not-found"
+    case .cursorTooOld: "cursor-too-old"
+    case .subscriptionNotFound: "subscription-not-found"
+    case .subscriptionExists: "subscription-exists"
     }
   }
 
@@ -111,6 +115,9 @@ package enum ErrorCode: UInt8, CaseIterable, Sendable {
     case .savepointNotFound: "Savepoint not found"
     case .idempotencyMismatch: "The idempotency key belongs to another request"
     case .nodeInUse: "The node name or address is already in use"
+    case .cursorTooOld: "The changes after the cursor are not available"
+    case .subscriptionNotFound: "Subscription not found"
+    case .subscriptionExists: "The subscription already exists"
     }
   }
 

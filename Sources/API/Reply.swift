@@ -6,7 +6,7 @@ package struct Reply: Equatable, Sendable {
   package enum Outcome: UInt8, CaseIterable, Sendable {
     /// The request succeeded, and `body` or the other fields have its result.
     case result = 1
-    /// The request created a row, a table, a pinned snapshot or a transaction.
+    /// The request created a row, a table, a pinned snapshot, a transaction or a subscription.
     case created
     /// The request started work that continues in the background.
     case started
@@ -35,6 +35,7 @@ package struct Reply: Equatable, Sendable {
     case table(String)
     case snapshot(Timestamp)
     case transaction(TransactionID)
+    case subscription(String)
   }
 
   package var outcome: Outcome
@@ -51,6 +52,8 @@ package struct Reply: Equatable, Sendable {
   /// The rows of a typed read in `ResultFormat`, the encoded response to an internal request, or else JSON.
   package var body: [UInt8]
   package var problem: Problem?
+  /// The events of a change feed. Such a reply never leaves its node.
+  package var page: FeedPage?
   /// Set if the read exceeded `Request.responseBytesMax`: the limit in bytes to try next.
   package var responseBytesNeeded: Int?
 

@@ -120,7 +120,17 @@ extension Operation {
       writer.write(UInt8(34))
       writer.writeVarint(UInt64(lookups.count))
       for lookup in lookups { lookup.encode(into: &writer) }
-    case .follower, .clusterStatus, .nodesStatus, .recover: preconditionFailure("local operations are never forwarded")
+    case .changes(let request):
+      writer.write(UInt8(35))
+      request.encode(into: &writer)
+    case .subscription(let command):
+      writer.write(UInt8(36))
+      command.encode(into: &writer)
+    case .listSubscriptions(let name):
+      writer.write(UInt8(37))
+      writer.writeOptional(name)
+    case .follower, .feed, .clusterStatus, .nodesStatus, .recover:
+      preconditionFailure("local operations are never forwarded")
     }
   }
 
@@ -193,6 +203,9 @@ extension Operation {
     case 32: self = .read(try TypedRead(from: &reader))
     case 33: self = .write(try TypedWrite(from: &reader))
     case 34: self = .lookups(try reader.readList(1...Operation.lookupsMax, Self.readLookup))
+    case 35: self = .changes(try ChangeRequest(from: &reader))
+    case 36: self = .subscription(try SubscriptionCommand(from: &reader))
+    case 37: self = .listSubscriptions(name: try reader.readOptionalText())
     default: throw .invalid("unknown operation")
     }
   }
@@ -360,6 +373,9 @@ extension Reply.Resource {
     case .transaction(let id):
       writer.write(UInt8(4))
       id.encode(into: &writer)
+    case .subscription(let name):
+      writer.write(UInt8(5))
+      writer.writeSized(name)
     }
   }
 
@@ -371,6 +387,7 @@ extension Reply.Resource {
     case 2: self = .table(try reader.readText(limit: PeerLimits.textBytesMax))
     case 3: self = .snapshot(Timestamp(try reader.read()))
     case 4: self = .transaction(try TransactionID(from: &reader))
+    case 5: self = .subscription(try reader.readText(limit: PeerLimits.textBytesMax))
     default: throw .invalid("unknown kind of resource")
     }
   }

@@ -58,6 +58,13 @@ package enum Operation: Equatable, Sendable {
   indirect case transaction(TransactionCall)
   /// A transaction's request to a shard. The reply's body is an encoded `ShardResponse`.
   indirect case shard(ShardRequest)
+  /// A call to a change feed. A page is in `Reply.page`.
+  indirect case feed(FeedCall)
+  /// A feed's request to a shard. The reply's body is an encoded `ChangeResponse`.
+  indirect case changes(ChangeRequest)
+  indirect case subscription(SubscriptionCommand)
+  /// Describes one named subscription, or all of them.
+  case listSubscriptions(name: String?)
   /// Returns the version of the last command that the leader has applied.
   case latestVersion
   /// Allocates this many consecutive timestamps. Served by the system shard.
@@ -108,11 +115,13 @@ package enum Operation: Equatable, Sendable {
     switch self {
     case .get, .scan, .lookup, .read, .lookups, .snapshot, .follower, .latestVersion, .takeTimestamps, .listTables,
       .describeTable,
-      .listShards, .listSnapshots, .listJobs, .clusterStatus, .nodesStatus, .recover:
+      .listShards, .listSnapshots, .listSubscriptions, .listJobs, .clusterStatus, .nodesStatus, .recover:
       false
     case .shardAdmin(_, let command): command.isWrite
     case .transaction(let call): call.isWrite
     case .shard(let request): request.isWrite
+    case .changes(let request): request.isWrite
+    case .feed(let call): if case .subscribe = call { true } else { false }
     default: true
     }
   }
@@ -127,11 +136,27 @@ package enum Operation: Equatable, Sendable {
 
   package var isTransactionCall: Bool { if case .transaction = self { true } else { false } }
 
+  /// Whether the node that receives the operation handles it, whichever shards it concerns.
+  package var isCoordinated: Bool {
+    switch self {
+    case .transaction, .feed: true
+    default: false
+    }
+  }
+
+  /// Whether the operation finds its tables by their names.
+  package var namesTables: Bool {
+    switch self {
+    case .snapshot, .follower, .idempotent: true
+    default: isRowWrite || supportsSnapshots
+    }
+  }
+
   /// Whether a shard's leader can serve the operation from its applied state alone.
   package var isRowRead: Bool {
     switch self {
     case .get: true
-    case .transaction, .lookups: false
+    case .transaction, .lookups, .feed: false
     case .snapshot(_, let read), .follower(let read): read.isRowRead
     case .shard(let request): !request.isWrite && !request.takesLocks
     default: !isWrite && !isNodeLevel
@@ -177,6 +202,7 @@ package enum Operation: Equatable, Sendable {
     case .idempotent(let key, let write): write.byteCount + key.key.count + 64
     case .transaction(let call): call.statement?.byteCount ?? 64
     case .shard(let request): request.byteCount
+    case .changes(let request): 4 * request.span.tables.count + 256
     case .setNode(let record): record.address.utf8.count + 64
     case .pinSnapshot(let owner, _): owner.utf8.count + 64
     default: 64

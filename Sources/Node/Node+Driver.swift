@@ -134,11 +134,14 @@ extension Node {
   /// The number of applied commands of the entry after `appliedIndex`.
   package var appliedOrdinal: UInt32 { lane.system.appliedOrdinal }
   package var totals: ShardTotals { lane.system.machine.totals }
+  /// The number and size of the old row versions, and the size of the change indexes, in all replicas on this node.
+  package var retained: (versions: UInt64, versionBytes: UInt64, changeBytes: UInt64) { replicaSet.retained }
   package var pinnedSnapshotCount: Int { lane.catalog.pins.count }
 
   /// The names of the user tables, as of this node's applied state.
   package var tableNames: [String] {
-    lane.catalog.allTables.filter { !$0.id.isSystem && !$0.description.isParent }.map(\.name)
+    lane.catalog.allTables.filter { !$0.id.isSystem && !$0.description.isParent && !lane.catalog.isRetained($0.id) }
+      .map(\.name)
   }
   package var catalog: Catalog { lane.catalog }
   package var shards: [ShardID] { replicaSet.replicas.map(\.shard) }

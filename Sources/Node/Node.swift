@@ -14,6 +14,7 @@
 //
 //     Dispatch                      picks the component for a request or a peer message
 //     Cluster, Repair, Storage      background work
+//     Changes                       change feeds and the retention of their changes
 //     Transactions                  coordinators, row locks, the resolution of intents
 //     Replication, Reads, MVCC      the data path
 //     Routing, Peers                pending requests, links
@@ -88,6 +89,8 @@ package final class Node {
   let applier: Applier
   let historyGC: HistoryGC
   let transactions: Transactions
+  let feeds: ChangeFeeds
+  let changeRetention: ChangeRetention
   let catchUpPacer: CatchUpPacer
   let snapshotSender: SnapshotSender
   let checkpointer: Checkpointer
@@ -155,6 +158,10 @@ package final class Node {
     transactions = Transactions(
       lane: lane, replicaSet: replicaSet, pageLoader: pageLoader, spaceBudget: spaceBudget, peerSet: peerSet,
       renderer: renderer, router: router, readPath: readPath, proposer: proposer, writePath: writePath)
+    feeds = ChangeFeeds(lane: lane, router: router, client: transactions.client)
+    changeRetention = ChangeRetention(
+      lane: lane, replicaSet: replicaSet, spaceBudget: spaceBudget, timestamps: timestamps, proposer: proposer,
+      client: transactions.client)
     catchUpPacer = CatchUpPacer(lane: lane, spaceBudget: spaceBudget, raftDriver: raftDriver)
     snapshotSender = SnapshotSender(
       lane: lane, pageLoader: pageLoader, spaceBudget: spaceBudget, peerSet: peerSet, applier: applier)
@@ -214,7 +221,7 @@ package final class Node {
     requestDispatcher = RequestDispatcher(
       lane: lane, router: router, leadership: leadership, readPath: readPath, proposer: proposer, writePath: writePath,
       historyGC: historyGC, placementAdvisor: placementAdvisor, jobRunner: jobRunner, membership: membership,
-      statusCollector: statusCollector, transactions: transactions)
+      statusCollector: statusCollector, transactions: transactions, feeds: feeds)
     peerDispatcher = PeerDispatcher(
       lane: lane, replicaSet: replicaSet, activity: activity, peerSet: peerSet, fencing: fencing, router: router,
       raftDriver: raftDriver, timestamps: timestamps, snapshotSender: snapshotSender, checkpointer: checkpointer,
@@ -256,6 +263,7 @@ package final class Node {
     case .memoryMeasured(let status): statusCollector.noteMemory(status)
     case .problemsObserved(let problems): statusCollector.noteDriverProblems(problems)
     case .fileSystemMeasured(let bytes): spaceBudget.noteFileSystem(freeBytes: bytes)
+    case .wallClockRead(let time): lane.noteWallClock(time)
     case .turnEnded: endTurn()
     }
   }
@@ -351,6 +359,7 @@ package final class Node {
   private func work() {
     lifecycle.followTables()
     if quorumRecovery.recovery.hasPendingShards { quorumRecovery.recoverTables() }
+    changeRetention.work()
     leadSystem()
     if lane.now >= router.routing.dueAt { router.retryRouting() }
     if !router.routing.forwardWindows.isEmpty { router.resumeForwards() }
@@ -359,6 +368,7 @@ package final class Node {
     if lane.system.isLeader { replicaSet.prefetchProposing(replicaSet.readySet.touched) }
     replicaSet.forEachTouched {
       if $0.machine.isShared { sharedShards.maintain($0) }
+      if $0.machine.totals.changes.isActive { changeRetention.maintain($0) }
       proposer.proposeWithinWindow($0)
       if $0.locks != nil { transactions.participant.passBarriers($0) }
       historyGC.proposeAdvance($0)
@@ -558,6 +568,7 @@ extension Node: NodeHooks {
       transactions.resolver.commandApplied(replica, id, response)
       return transactions.participant.commandApplied(replica, handle, id, response)
     case .transactionsPending: transactions.participant.drain(replica)
+    case .tableRetained(let table): tableDropper.tableRemoved(table)
     default: break
     }
     writePath.commandApplied(replica, handle, outcome)

@@ -2,6 +2,7 @@ import FSAPI
 import FSJournal
 import FSPrimitives
 import FSRaft
+import FSSchema
 import FSStore
 import FSTables
 
@@ -33,6 +34,8 @@ package enum NodeEvent {
   case problemsObserved([String])
   /// A periodic measurement of the free space on the data file system, for the scheduler.
   case fileSystemMeasured(freeBytes: UInt64)
+  /// A periodic reading of the wall clock, for the times in change feeds.
+  case wallClockRead(DateTime)
   /// Starts a graceful stop: the node transfers leadership and rejects new requests.
   case drainRequested
   /// After draining, makes everything durable and seals the log. `isClosed` reports completion.
@@ -112,6 +115,8 @@ package enum Notice: Equatable, Sendable {
   case snapshotLacksSpace(ShardID, bytes: UInt64)
   /// A pinned snapshot was released because writes are being rejected for lack of space.
   case pinnedSnapshotReleased(Timestamp, owner: String)
+  /// A shard's change index is too large, and loses its oldest changes although a subscription may need them.
+  case changesEvicted(ShardID, bytesMax: UInt64)
   /// This leader found that a node's state differs from the majority's after this entry.
   case stateDiverged(ShardID, NodeID, LogIndex)
   /// The local replica has an unreadable page, which the string describes and locates. The node requests a snapshot

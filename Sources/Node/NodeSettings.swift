@@ -29,6 +29,7 @@ package struct NodeSettings: Sendable {
   package var placement = PlacementSettings()
   package var labels = NodeLabels()
   package var transactions = TransactionSettings()
+  package var changes = ChangeSettings()
   /// How long replaced and deleted versions are retained at least. The leader's value applies. Zero, which is for tests,
   /// retains none and must then be set on all nodes. Only read committed transactions work without the history.
   package var historyRetention = Nanoseconds.zero
@@ -36,6 +37,8 @@ package struct NodeSettings: Sendable {
   package var scrubEvery = Nanoseconds.zero
   /// How often a leader proposes an advance command while old versions are retained.
   var advanceInterval: Nanoseconds { max(.seconds(1), Nanoseconds(historyRetention.rawValue / 8)) }
+  /// The same for the system shard, whose clock also times pins and temporary subscriptions. It lags by up to this much.
+  var systemAdvanceInterval: Nanoseconds { min(advanceInterval, .seconds(2)) }
   /// The seed for election timeouts: random in the server, fixed in the simulator.
   package var seed: UInt64
 

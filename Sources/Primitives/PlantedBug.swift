@@ -57,6 +57,18 @@
     case detachIgnoresIntents = "detach-ignores-intents"
     /// A shared shard keeps serving a table that it has detached.
     case detachedTableServed = "detached-table-served"
+    /// A shard's resolved timestamp ignores prepared transactions.
+    case resolvedPassesPrepared = "resolved-passes-prepared"
+    /// The new shard of a split or a detach gets none of its rows' changes.
+    case changesLostInSplit = "changes-lost-in-split"
+    /// A merge discards the right shard's changes.
+    case changesLostInMerge = "changes-lost-in-merge"
+    /// A shard serves a cursor from before the start of its change index.
+    case trimmedChangesSkipped = "trimmed-changes-skipped"
+    /// A shard removes the changes that a subscription has not acknowledged.
+    case neededChangesTrimmed = "needed-changes-trimmed"
+    /// A dropped table is removed together with its unread changes, and feeds are not told.
+    case droppedChangesForgotten = "dropped-changes-forgotten"
     /// A merge drops the recorded outcomes of writes.
     case mergeForgetsKeys = "merge-forgets-keys"
 

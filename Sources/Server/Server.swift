@@ -45,6 +45,7 @@ import FSJournal
 import FSNode
 import FSPrimitives
 import FSRing
+import FSSchema
 import FSSealing
 import FSStore
 import FSTransport
@@ -218,6 +219,7 @@ package final class Server {
     nextMeasurement = now + .seconds(1)
     step(.memoryMeasured(MemoryStatus(resident: memoryMonitor.resident, budget: memoryMonitor.budget.total)))
     if let free = try? FileSystem.freeBytes(directory.path) { step(.fileSystemMeasured(freeBytes: free)) }
+    step(.wallClockRead(DateTime(microseconds: Int64(wallTime() / 1000))))
     certificates.check()
     observeHealth()
     step(.problemsObserved(certificates.problems + links.problems + limitMonitor.problems + memoryMonitor.problems))

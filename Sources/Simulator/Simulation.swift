@@ -22,6 +22,7 @@
 //   machine that knows it was removed may get an empty disk.
 // - In half, shards are split, merged and moved.
 // - In a third, further clients run transactions (Transactions/).
+// - In a third, a client rebuilds the tables from a change feed (Changes/).
 //
 // A `Scenario` replaces the random plan with one named failure mode. In a build with `PLANTED_BUGS`, `simulate --bug
 // NAME` plants a bug, to verify that the faults are severe enough to reveal it.
@@ -62,6 +63,8 @@ package struct SimulationOptions: Sendable {
   package var transactions: Bool?
   /// Whether tables are colocated. If nil, they are in a third of the seeds.
   package var colocation: Bool?
+  /// Whether a client follows a change feed. If nil, one does in a third of the seeds.
+  package var changes: Bool?
   /// The indexes of the planned faults to inject, or nil for all. See Shrinking.swift.
   package var faults: Set<Int>?
   package init(seed: UInt64) { self.seed = seed }
@@ -89,6 +92,7 @@ final class Simulation {
   var clients: [Client] = []
   var history = History()
   var transactions: TransactionClients?
+  var consumer: FeedConsumer?
   var trace: Trace
   var trackers: [ShardID: InvariantTracker] = [:]
   var equality = ReplicaEquality()
@@ -185,11 +189,15 @@ final class Simulation {
     if traits.hasTransactions { transactions = TransactionClients(self) }
     transactions?.start()
     defer { transactions?.stop() }
+    if traits.hasFeed { consumer = FeedConsumer(self) }
+    consumer?.start()
+    defer { consumer?.stop() }
     let end = max(.zero + options.duration, plan.faults.last?.time ?? .zero)
     runWhile { self.now < end || self.counters.operations < self.options.operationsMin }
     checkOutage()
     healAndSettle()
     if violation == nil { transactions?.finish() }
+    if violation == nil { consumer?.finish() }
     if violation == nil { checkAtTheEnd() }
   }
 
@@ -208,6 +216,12 @@ final class Simulation {
     trace.log(now, "VIOLATION \(rule): \(detail)")
   }
 
+  /// Continues the scripted client that made the request or set the timer.
+  func resumeScripts(_ number: UInt64, _ reply: NodeReply?) {
+    transactions?.resume(number, reply)
+    consumer?.resume(number, reply)
+  }
+
   func handle(_ event: WorldEvent) {
     switch event {
     case .tick(let index, let generation): tick(machines[index], generation)
@@ -222,7 +236,7 @@ final class Simulation {
     case .requestArrives(let request): requestArrives(request)
     case .replyArrives(let reply): replyArrives(reply)
     case .connectionLost(let number): connectionLost(number)
-    case .transactionTimer(let number): transactions?.resume(number, nil)
+    case .scriptedTimer(let number): resumeScripts(number, nil)
     case .fault(let fault): inject(fault)
     case .restart(let index): restart(machines[index])
     case .resume(let index): resume(machines[index])

@@ -55,7 +55,8 @@ package enum SimulatorProgram {
     if name == nil || count == 1 { for line in total.lines { print("  \(line)") } }
     let (missing, label) = (
       total.missing(
-        in: options.scenario, hasPlacement: options.placement != false, hasTransactions: options.transactions != false),
+        in: options.scenario, hasPlacement: options.placement != false, hasTransactions: options.transactions != false,
+        hasFeed: options.changes != false),
       name.map { "\($0): " } ?? ""
     )
     if needsCoverage, count >= options.scenario?.seeds ?? seedsForCoverage, !missing.isEmpty {
@@ -74,6 +75,7 @@ extension SimulationOptions {
     var words = ["simulate --seed \(seed)"]
     if let placement { words.append(placement ? "--placement" : "--no-placement") }
     if let transactions { words.append(transactions ? "--transactions" : "--no-transactions") }
+    if let changes { words.append(changes ? "--changes" : "--no-changes") }
     if let colocation { words.append(colocation ? "--colocation" : "--no-colocation") }
     if let scenario { words.append("--scenario \(scenario.name)") }
     if duration != usual.duration { words.append("--seconds \(duration.rawValue / 1_000_000_000)") }

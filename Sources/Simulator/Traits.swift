@@ -36,6 +36,10 @@ struct Traits {
   /// Whether further clients run transactions, and the level of those that append to lists.
   var hasTransactions: Bool
   var isolation: Isolation
+  /// Whether a client follows a change feed, whether with a named subscription, and whether only for the clients' table.
+  var hasFeed: Bool
+  var hasSubscription: Bool
+  var feedsOneTable: Bool
 
   // Nodes
   /// Whether a turn applies only one command, so that checkpoints start in the middle of entries.
@@ -85,6 +89,8 @@ struct Traits {
     hasIdempotencyKeys = seed % 11 < 5
     hasTransactions = (options.transactions ?? (seed % 47 % 3 == 1)) && !options.killsLeaders && options.scenario == nil
     isolation = [.serializable, .repeatableRead, .serializable, .readCommitted][Int(seed % 53 % 4)]
+    hasFeed = (options.changes ?? (seed % 59 % 3 == 0)) && !options.killsLeaders && options.scenario == nil
+    (hasSubscription, feedsOneTable) = (seed % 61 % 3 > 0, seed % 67 % 4 == 0)
     hasLulls = seed % 4 == 2
     appliesSlowly = seed % 7 == 3
     hasNarrowWindow = seed % 37 % 4 == 1

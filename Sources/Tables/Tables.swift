@@ -31,6 +31,7 @@
 // - *Span*: the keys that a shard owns. *Job*: the catalog's record of a split, detach, merge or move. (`Shards/`)
 // - *Idempotency record*: the outcome of a write that may be retried. (`Idempotency/`)
 // - *Intent*, *participant* and *transaction record*: a shard's part in transactions. (`Transactions/`)
+// - *Change index* and *subscription*: the changes that feeds read, and the claims that retain them. (`Changes/`)
 // - *Staged batch*: a batch that is too large for one command, divided into parts. (`Batches/`)
 //
 // Docs/Formats-tables.md documents the byte layouts, and golden tests fail when they change.

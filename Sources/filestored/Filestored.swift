@@ -38,6 +38,8 @@ struct Filestored: ParsableCommand {
   @Option(help: "How long the event loop polls before sleeping under load, such as 200us, or off.")
   var busyPoll: String?
   @Option(help: "How long old row versions are retained at least, such as 1m.") var historyRetention: String?
+  @Option(help: "How long a change feed can be resumed, such as 5m.") var changeRetention: String?
+  @Option(help: "The changes that one shard retains at most, such as 1GiB.") var changeRetentionSize: String?
   @Option(help: "Roll back a transaction after this time without a request, such as 60s.") var transactionIdleTimeout:
     String?
   @Option(help: "Roll back a transaction that has been open for this long, such as 1h.") var transactionTimeout: String?
@@ -69,6 +71,7 @@ struct Filestored: ParsableCommand {
       (.cluster, cluster), (.node, node), (.address, address), (.data, data), (.ca, ca), (.certificate, certificate),
       (.key, key), (.peers, peers), (.cores, cores), (.lanes, lanes), (.pin, pin), (.memory, memory),
       (.leases, leases), (.busyPoll, busyPoll), (.historyRetention, historyRetention), (.scrubEvery, scrubEvery),
+      (.changeRetention, changeRetention), (.changeRetentionSize, changeRetentionSize),
       (.diskLimit, diskLimit), (.encryptionKeyFile, encryptionKeyFile), (.faults, faults), (.insecure, insecure),
       (.datacenter, datacenter), (.zone, zone), (.preferLeading, preferLeading), (.balance, balance), (.log, log),
       (.catchUpRate, catchUpRate), (.deadAfter, deadAfter), (.listen, listen), (.advertise, advertise),

@@ -58,25 +58,6 @@ import Testing
 
   private var twoPhaseCommits: UInt64 { harness.machines.reduce(0) { $0 + $1.node.lane.statistics.twoPhaseCommits } }
 
-  /// Checks that the totals of every replica match its tree.
-  private func audit(sourceLocation: SourceLocation = #_sourceLocation) throws {
-    for machine in harness.machines {
-      for replica in machine.node.replicaSet.replicas.dropFirst() where !replica.isPlaceholder {
-        var audit = try #require(machine.node.installer.audit(for: replica))
-        let cursor = try machine.node.lane.store.cursor(replica.shard)
-        var isOn = try [UInt8(0)].withUnsafeBytes { try cursor.seek(atOrAfter: $0) }
-        while isOn {
-          let (key, value) = try cursor.row()
-          if case .wrong(let text) = audit.take(key: key, value: value) {
-            Issue.record("\(text)", sourceLocation: sourceLocation)
-          }
-          isOn = try cursor.next()
-        }
-        #expect(audit.differences(from: replica.totals) == [], sourceLocation: sourceLocation)
-      }
-    }
-  }
-
   @Test func writesToSeveralTablesOfAGroupCommitWithOneCommand() throws {
     #expect(world.shards == [shared] && world.catalog.userTables.map(\.name) == ["t", "u"])
     #expect(try world.execute(batch([("u", 30), ("t", 30)]), at: 1).status == 200)
@@ -111,7 +92,7 @@ import Testing
     #expect(try create("u").status == 201 && keys("u") == [] && keys("t") == Array(0..<30))
     harness.pass(.seconds(1))
     #expect(harness.machines.map { $0.node.replicaSet.replica(shared)?.totals.rows } == [30, 30, 30])
-    try audit()
+    try world.audit()
     try world.crashAll()
     let status = String(decoding: try send(.status, in: id, at: 1).body, as: UTF8.self)
     #expect(status.contains("committed"), "the record outlives the table")
@@ -127,12 +108,12 @@ import Testing
     try world.execute(.delete(path("t", 3), .none))
     #expect(try world.run(.detach(shared, table: "t")) == .done)
     #expect(try shards(of: "t") != [shared] && shards(of: "u") == [shared])
-    try audit()
+    try world.audit()
     #expect(try keys("t", at: before) == Array(0..<30) + [40] && keys("u") == Array(0..<30))
     #expect(try world.execute(keyed, at: 1).isReplayed)
     try world.split(at: 10)
     #expect(try world.execute(batch([("u", 50), ("t", 3), ("t", 50)])).status == 200 && twoPhaseCommits == 1)
-    try audit()
+    try world.audit()
     #expect(try world.run(.merge(shards(of: "t")[0])) == .done)
     try world.crashAll()
     #expect(try keys("t") == Array(0..<30) + [40, 50])
@@ -154,7 +135,7 @@ import Testing
     #expect(try send(.rollback, in: onT).status == 200)
     harness.pass(.seconds(4))
     #expect(world.catalog.jobs.first?.state == .done)
-    try audit()
+    try world.audit()
     #expect(try send(.commit, in: onU).status == 200)
     #expect(try world.execute(get("u", 11)).body.count > 100_000 && world.execute(get("t", 11)).body.count < 100)
   }

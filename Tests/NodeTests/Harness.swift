@@ -128,6 +128,7 @@ final class Harness {
     var appendBytesMax = RaftSettings().appendBytesMax
     var waitingBytesMax = JournalSettings().waitingBytesMax
     var placement = PlacementSettings()
+    var changes = ChangeSettings()
     /// Maps a node number to the size limit of its page file, in pages.
     var pagesMax: (UInt32) -> UInt32 = { _ in 2048 }
   }
@@ -165,6 +166,7 @@ final class Harness {
     var settings = settings(identity.node.rawValue, of: count, limits)
     settings.historyRetention = retention
     (settings.scrubEvery, settings.placement) = (resources.scrubEvery, resources.placement)
+    settings.changes = resources.changes
     (settings.raft.cacheBytesMax, settings.raft.appendBytesMax) = (resources.cacheBytesMax, resources.appendBytesMax)
     var boots = files.boots
     let node = try Node.open(

@@ -1,6 +1,7 @@
 import FSPlacement
 import FSPrimitives
 import FSRaft
+import FSSchema
 import FSStore
 import FSTables
 import Testing
@@ -72,6 +73,12 @@ enum PeerSamples {
     .setNode(NodeRecord(node: NodeID(0), incarnation: Incarnation(0), address: "", isRemoved: true)),
     .renewSnapshot(Timestamp(7), milliseconds: .max),
     .pinSnapshot(owner: "ada", milliseconds: .max), .releaseSnapshot(Timestamp(.max)), .listSnapshots, .latestVersion,
+    .listSubscriptions(name: "s"), .subscription(.drop(name: "s")),
+    .shardAdmin(ShardID(100), .capture(CaptureCommand(isCapturing: true, catalogVersion: Timestamp(3)))),
+    .changes(ChangeRequest(ChangeSpan([]), .resolve(after: Timestamp(1), through: Timestamp(2)))),
+    .changes(ChangeRequest(ChangeSpan([TableID(100), TableID(101)]), .start(Timestamp(1)))),
+    .changes(ChangeRequest(ChangeSpan([TableID(100)], start: [1], end: [2]), .scan(at: Timestamp(1)))),
+    .changes(ChangeRequest(ChangeSpan([TableID(100)]), .read(after: Timestamp(1), through: Timestamp(2), from: [3]))),
   ]
 
   static var replies: [ForwardOutcome] {
@@ -270,7 +277,7 @@ private func encoded(_ messages: [PeerMessage]) -> [UInt8] {
 
   /// Covers the kinds of message that have no golden test of their own.
   @Test func allSamplesHaveTheirGoldenChecksum() {
-    #expect(crc32c(encoded(PeerSamples.all)) == 0x9811_696C)
+    #expect(crc32c(encoded(PeerSamples.all)) == 0x1201_17E1)
   }
 
   @Test func aTruncatedPayloadIsRejectedAtEveryLength() {

@@ -111,13 +111,13 @@ import Testing
 
   @Test func aShardRecordHasItsGoldenBytes() {
     let configuration = record.configuration.encoded()
-    var expected: [UInt8] = [6, 9, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 4, 0, 0, 0, 0, 0, 0, 0]
+    var expected: [UInt8] = [7, 9, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 4, 0, 0, 0, 0, 0, 0, 0]
     expected += [0x99, 0, 0, 0, 0, 0, 0, 0]
     expected += [0x55, 0, 0, 0, 0, 0, 0, 0, 3, 0, 0, 0, 0, 0, 0, 0]
     expected += [1, 0x66, 0, 0, 0, 0, 0, 0, 0, 0x77, 0, 0, 0, 0, 0, 0, 0] + [UInt8](repeating: 0, count: 48)
     expected += [1, 0, 0, 0, 0, 0, 0, 0]
     expected += [UInt8(configuration.count), 0, 0, 0] + configuration
-    expected += [0, 5, 0, 0, 0, 0, 0, 0, 0, 1, 2, 0, 0, 0, 0x22, 0, 0, 0, 0, 0, 0, 0]
+    expected += [0, 0, 5, 0, 0, 0, 0, 0, 0, 0, 1, 2, 0, 0, 0, 0x22, 0, 0, 0, 0, 0, 0, 0]
     #expect(record.encoded() == expected)
   }
 
@@ -128,13 +128,24 @@ import Testing
     changed.totals.transactions.bytes = 3
     var expected = record.encoded()
     // The flags precede the term and the vote.
-    let flags = expected.count - 22
+    let flags = expected.count - 23
     expected[flags] = 64
     expected += [1, 0, 0, 0, 0, 0, 0, 0, 2, 0, 0, 0, 0, 0, 0, 0, 3, 0, 0, 0, 0, 0, 0, 0]
     #expect(changed.encoded() == expected)
     #expect(try ReplicaRecord(decoding: expected) == changed)
     expected[flags] = 192
     #expect(throws: DecodeError.self) { try ReplicaRecord(decoding: expected) }
+  }
+
+  @Test func changeTotalsHaveTheirGoldenBytes() throws {
+    var changed = record
+    changed.totals.changes = ChangeTotals(isCapturing: true)
+    (changed.totals.changes.completeAfter, changed.totals.changes.catalogVersion) = (Timestamp(2), Timestamp(3))
+    changed.totals.changes.bytes = 4
+    var expected = record.encoded()
+    expected[expected.count - 22] = 1
+    expected += [1, 2, 0, 0, 0, 0, 0, 0, 0, 3, 0, 0, 0, 0, 0, 0, 0, 4, 0, 0, 0, 0, 0, 0, 0]
+    #expect(try changed.encoded() == expected && ReplicaRecord(decoding: expected) == changed)
   }
 
   @Test func aRecordRoundTripsWithAndWithoutAVote() throws {

@@ -75,6 +75,25 @@ import Testing
       return keys
     }
 
+    /// Checks that the totals of every replica match its tree.
+    func audit(sourceLocation: SourceLocation = #_sourceLocation) throws {
+      for machine in harness.machines {
+        for replica in machine.node.replicaSet.replicas.dropFirst() where !replica.isPlaceholder {
+          var audit = try #require(machine.node.installer.audit(for: replica))
+          let cursor = try machine.node.lane.store.cursor(replica.shard)
+          var isOn = try [UInt8(0)].withUnsafeBytes { try cursor.seek(atOrAfter: $0) }
+          while isOn {
+            let (key, value) = try cursor.row()
+            if case .wrong(let text) = audit.take(key: key, value: value) {
+              Issue.record("\(text)", sourceLocation: sourceLocation)
+            }
+            isOn = try cursor.next()
+          }
+          #expect(audit.differences(from: replica.totals) == [], sourceLocation: sourceLocation)
+        }
+      }
+    }
+
     func crashAll() throws {
       harness.isolated = Set(harness.machines.map(\.identity.node.rawValue))
       for index in harness.machines.indices { try harness.restart(index) }

@@ -252,9 +252,9 @@ import Testing
     ]
     let description = try TableDescription.parse(bytes(simple))
     _ = try shard.apply { (writer) throws(Rejection) in writer.createTable(description, initialVoters: initialVoters) }
+    let placement = try #require(shard.machine.catalog.placement(TableID(100)))
     #expect(
-      shard.machine.catalog.placement(TableID(100))
-        == InitialPlacement(table: TableID(100), initialVoters: initialVoters))
+      placement.initialVoters == initialVoters && placement.state == .ready && placement.createdAt == Timestamp(1))
     #expect(TableID(100).shard == ShardID(100) && SystemTables.tables.id.shard == ShardID(1))
     shard.checkInvariants()
   }

@@ -168,10 +168,12 @@ struct Shard {
   func checkTotals() {
     var totals = ShardTotals()
     totals.history = machine.totals.history
-    totals.tables = machine.totals.tables
+    (totals.tables, totals.changes) = (machine.totals.tables, machine.totals.changes)
+    totals.changes.bytes = 0
     (totals.history.records, totals.history.bytes) = (0, 0)
     for (key, value) in entries() {
       if key[0] == StateKey.rowKind { totals.rows += 1 }
+      if key[0] == ChangeKey.kind { totals.changes.bytes += UInt64(key.count + value.count) }
       if key[0] == HistoryKey.retainedKind {
         totals.history.records += 1
         totals.history.bytes += UInt64(key.count + value.count)

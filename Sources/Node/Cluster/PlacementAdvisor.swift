@@ -229,6 +229,7 @@ final class PlacementAdvisor {
       if !missing.isEmpty, areStaying(view.voters) { view.plannedKey = missing[missing.count / 2] }
       if bounds.contains(record.span.start) { view.mayMerge = false }
     }
+    if lane.catalog.isRetained(table.id) { (view.splitKey, view.plannedKey, view.mayMerge) = ([], [], false) }
     if let job, job.kind == .leader { view.leader = job.members[0].node }
     if let job, job.kind == .move { view.move(to: job.members.map(Member.init)) }
     return view

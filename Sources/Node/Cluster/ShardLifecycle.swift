@@ -133,7 +133,7 @@ final class ShardLifecycle {
     store.createShard(shard)
     store.endWrite()
     let log = logs.removeValue(forKey: shard)
-    var record = ReplicaRecord.bootstrap(shardRecord, lane.settings)
+    var record = ReplicaRecord.bootstrap(shardRecord, lane.catalog, lane.settings)
     // The members are usually those of the previous replica, so share the array.
     if let last = replicaSet.replicas.last?.raft.configuration, last == record.configuration {
       record.configuration = last
@@ -340,9 +340,10 @@ extension TableID {
 
 extension ReplicaRecord {
   /// Returns the initial record of a new shard on a node that has applied the shard's creation.
-  static func bootstrap(_ shardRecord: ShardRecord, _ settings: NodeSettings) -> ReplicaRecord {
+  static func bootstrap(_ shardRecord: ShardRecord, _ catalog: Catalog, _ settings: NodeSettings) -> ReplicaRecord {
     let (me, initialVoters) = (settings.me, shardRecord.initialVoters.map(Member.init))
-    let totals = ShardTotals(retainsHistory: shardRecord.startsEmpty && settings.historyRetention > .zero)
+    var totals = ShardTotals(retainsHistory: shardRecord.startsEmpty && settings.historyRetention > .zero)
+    totals.changes.isCapturing = shardRecord.startsEmpty && catalog.placement(shardRecord.table)?.isCaptured == true
     var record = ReplicaRecord(
       appliedIndex: .zero, appliedTerm: .zero, totals: totals, configurationIndex: .zero,
       configuration: initialVoters.contains(me) ? Configuration(voters: initialVoters) : .unknown,

@@ -1,6 +1,7 @@
 import FSJournal
 import FSPrimitives
 import FSRaft
+import FSSchema
 import FSStore
 import FSTables
 
@@ -21,6 +22,8 @@ final class Lane {
   let system: Replica
   /// The current time. It never decreases, even if the driver's clock does.
   private(set) var now: Instant
+  /// The driver's last reading of the wall clock.
+  private var wallClock = (time: DateTime(microseconds: 0), readAt: Instant.zero)
   private(set) var fault: NodeFault?
   /// Whether the log's start block is durable, which records this start of the node.
   private(set) var isOpen = false
@@ -61,6 +64,11 @@ final class Lane {
   var catalog: Catalog { @inline(__always) _read { yield system.machine.catalog } }
 
   func advance(to time: Instant) { now = max(now, time) }
+  func noteWallClock(_ time: DateTime) { wallClock = (time, now) }
+  /// The wall-clock time, which is only reported and never decides anything.
+  var wallTime: DateTime {
+    DateTime(microseconds: wallClock.time.microseconds + Int64((now - wallClock.readAt).rawValue / 1000))
+  }
   func markOpen() { isOpen = true }
   func beginDraining() { isDraining = true }
   func beginClosing() { (isClosing, isDraining) = (true, true) }

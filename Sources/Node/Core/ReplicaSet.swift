@@ -254,8 +254,21 @@ final class ReplicaSet {
   /// Returns the key and value bytes in the shard's tree, split into rows and everything else.
   func bytes(of replica: Replica) -> (rows: UInt64, rest: UInt64) {
     let (all, totals) = ((try? lane.store.statistics(of: replica.shard))?.bytes ?? 0, replica.machine.totals)
-    let rest = min(all, totals.history.bytes + totals.idempotency.bytes + totals.transactions.bytes)
+    let rest = min(
+      all, totals.history.bytes + totals.idempotency.bytes + totals.transactions.bytes + totals.changes.bytes)
     return (all - rest, rest)
+  }
+
+  /// The number and size of the old row versions, and the size of the change indexes, in all replicas.
+  var retained: (versions: UInt64, versionBytes: UInt64, changeBytes: UInt64) {
+    var sums = (versions: UInt64(0), versionBytes: UInt64(0), changeBytes: UInt64(0))
+    for replica in replicas {
+      let totals = replica.machine.totals
+      sums.versions += totals.history.records
+      sums.versionBytes += totals.history.bytes
+      sums.changeBytes += totals.changes.bytes
+    }
+    return sums
   }
 
   /// Returns whether this leader's shard is unrecoverable: no survivor had its rows, or the last split or merge that

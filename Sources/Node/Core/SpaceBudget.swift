@@ -126,7 +126,10 @@ final class SpaceBudget {
   func spaceProblem(_ replica: Replica, _ patchedPages: Int) -> Problem? {
     let pages = store.freeSpace
     let claimed = pagesUnapplied
-    let wanted = lane.commands.pagesMax(retainingHistory: replica.machine.totals.history.isRetained) + patchedPages
+    let (isRetained, isCapturing) = (
+      replica.machine.totals.history.isRetained, replica.machine.totals.changes.isCapturing
+    )
+    let wanted = lane.commands.pagesMax(retainingHistory: isRetained, capturingChanges: isCapturing) + patchedPages
     if lane.commands.addsData {
       let left = pages.total - claimed
       if left < pages.low { state.pages = pages.isLimitedByDisk ? .disk : .pages }
@@ -143,7 +146,12 @@ final class SpaceBudget {
   /// Returns the pages that the patches in `Lane.commands` will need. Each patch writes a row as large as the existing
   /// one.
   func patchedPages(_ replica: Replica) -> Int {
-    lane.commands.bytes.withBytes { replica.machine.patchedBytes(of: $0, store: store) } / Store.pageBytes
+    // Only the reserve for deletes is too small to absorb a wrong guess.
+    let isInReserve = isShortOfPages(replica)
+    return lane.commands.bytes.withBytes {
+      replica.machine.patchedBytes(of: $0, assumesLargest: isInReserve, store: store)
+    }
+      / Store.pageBytes
   }
 
   /// Returns whether an internal command fits. Such commands free space in small steps, so they are admitted like
@@ -154,11 +162,15 @@ final class SpaceBudget {
       && pages.totalForDeletes >= pages.lowest + CommandWriter.internalCommandPagesMax
   }
 
-  /// The number of intents that one command can resolve in the space that is left for deletes; at least one.
-  var resolvableIntents: Int {
+  /// Returns whether this node, or a majority of the replica's voters, rejects writes for lack of pages.
+  func isShortOfPages(_ replica: Replica) -> Bool { state.pages != nil || replica.voterSpace.isMajorityShort }
+
+  /// Returns the number of intents that one command can resolve in the space that is left for deletes; at least one.
+  func resolvableIntents(at replica: Replica) -> Int {
     let pages = store.freeSpace
     let left = pages.totalForDeletes - pagesUnapplied - pages.lowest - CommandWriter.internalCommandPagesMax
-    return max(1, left / CommandWriter.resolvedIntentPages)
+    let captured = replica.machine.totals.changes.isCapturing ? 2 * CommandWriter.capturedRowPages : 0
+    return max(1, left / (CommandWriter.resolvedIntentPages + captured))
   }
 
   /// Returns whether a snapshot of this size would fill the page file without finishing, blocking writes to all tables.
@@ -169,12 +181,14 @@ final class SpaceBudget {
   }
 
   /// The used and free space for pages, as limited by `disk-limit` and by the file system.
-  var diskUse: DiskUse {
+  var diskUse: DiskUse { DiskUse(used: diskBytes.used, free: diskBytes.free) }
+
+  var diskBytes: (used: UInt64, free: UInt64) {
     let (pages, size) = (store.statistics, UInt64(Store.pageBytes))
     let allowed = UInt64(max(0, Int(store.limits.pagesMax) - pages.livePages))
     let possible = UInt64(max(0, pages.filePages - pages.livePages)) + fileSystemFreeBytes / size
     let (free, reserve) = (min(allowed, possible), UInt64(store.freeSpace.high))
-    return DiskUse(used: UInt64(pages.livePages) * size, free: (free - min(free, reserve)) * size)
+    return (UInt64(pages.livePages) * size, (free - min(free, reserve)) * size)
   }
 
   func checkInvariants() {

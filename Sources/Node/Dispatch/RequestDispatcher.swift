@@ -19,11 +19,12 @@ final class RequestDispatcher {
   private let membership: Membership
   private let statusCollector: StatusCollector
   private let transactions: Transactions
+  private let feeds: ChangeFeeds
 
   init(
     lane: Lane, router: RequestRouter, leadership: LeadershipTransfer, readPath: ReadPath, proposer: Proposer,
     writePath: WritePath, historyGC: HistoryGC, placementAdvisor: PlacementAdvisor, jobRunner: JobRunner,
-    membership: Membership, statusCollector: StatusCollector, transactions: Transactions
+    membership: Membership, statusCollector: StatusCollector, transactions: Transactions, feeds: ChangeFeeds
   ) {
     self.lane = lane
     self.router = router
@@ -37,6 +38,7 @@ final class RequestDispatcher {
     self.membership = membership
     self.statusCollector = statusCollector
     self.transactions = transactions
+    self.feeds = feeds
   }
 
   /// Executes a request on this node, which leads the shard unless any node can serve the operation.
@@ -46,6 +48,12 @@ final class RequestDispatcher {
     case .follower: return readPath.readHere(replica, handle)
     case .transaction(let call): return transactions.calls.handle(handle, request, call)
     case .shard(let request): return transactions.participant.execute(replica, handle, request)
+    case .feed(let call): return feeds.handle(handle, call)
+    case .changes(let request):
+      guard case .start(let created) = request.action,
+        let reply = readPath.changeReader.replyToStart(request.span, for: created, at: replica)
+      else { break }
+      return router.finish(handle, reply)
     case .transferLeadership(let shard, let target):
       guard shard == replica.shard else {
         let text = "There is no shard \(shard.rawValue). GET /v1/shards lists all shards."
@@ -91,6 +99,11 @@ final class RequestDispatcher {
       }
       record.isRemoved = true
       try lane.commands.setNode(record)
+    case .subscription(let command): lane.commands.subscription(command)
+    case .changes(let request):
+      guard case .start(let created) = request.action else { preconditionFailure("only writes are planned") }
+      lane.commands.capture(CaptureCommand(isCapturing: true, catalogVersion: created))
+    case .shardAdmin(replica.shard, .capture(let command)): lane.commands.capture(command)
     case .shardAdmin(let shard, _) where replica === lane.system || shard != replica.shard: throw noShard(shard)
     case .shardAdmin(_, .hold(let milliseconds, _)): lane.commands.hold(milliseconds: milliseconds)
     case .shardAdmin(_, .close): lane.commands.close()

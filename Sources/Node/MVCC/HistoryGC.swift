@@ -45,7 +45,7 @@ final class HistoryGC {
 
   /// Makes every user shard retain versions, which is the first step of pinning a snapshot.
   func holdTables(_ handle: RequestHandle, _ request: PendingRequest) {
-    let shards = lane.catalog.servingShards
+    let shards = lane.catalog.servingShards.filter { lane.catalog.placement($0.table)?.droppedAt == nil }
     router.setStage(.waitingForParts(shards.count), of: handle)
     guard !shards.isEmpty else { return resume(handle) }
     for shard in shards {
@@ -74,13 +74,9 @@ final class HistoryGC {
     router.route(handle)
   }
 
-  private func isShortOfPages(_ replica: Replica) -> Bool {
-    spaceBudget.state.pages != nil || replica.voterSpace.isMajorityShort
-  }
-
   /// Releases pinned snapshots, oldest first, while space is short. Accepting writes takes priority over a pin.
   func releaseOldestPinIfShortOfSpace(_ replica: Replica) {
-    guard isShortOfPages(replica), let oldest = replica.machine.catalog.pins.first, replica.isLeader,
+    guard spaceBudget.isShortOfPages(replica), let oldest = replica.machine.catalog.pins.first, replica.isLeader,
       lane.now >= replica.history.nextPinReleaseAt, !replica.raft.isTransferring,
       spaceBudget.hasSpaceForInternalCommands(of: replica)
     else { return }
@@ -99,7 +95,8 @@ final class HistoryGC {
   /// and collects a bounded number of old versions. Nothing is proposed while there are no old versions.
   func proposeAdvance(_ replica: Replica) {
     guard lane.now >= replica.history.advanceAt, replica.isLeader else { return }
-    replica.history.advanceAt = lane.now + lane.settings.advanceInterval
+    replica.history.advanceAt =
+      lane.now + (replica === system ? lane.settings.systemAdvanceInterval : lane.settings.advanceInterval)
     guard !replica.raft.isTransferring, !replica.history.advanceInFlight,
       spaceBudget.hasSpaceForInternalCommands(of: replica)
     else { return }
@@ -125,7 +122,7 @@ final class HistoryGC {
       _ = replica.takeElapsed(lane.now)
     }
     replica.history.isClockLagging = false
-    if replica.machine.totals.history.isHeld, isShortOfPages(replica), lane.catalog.pins.isEmpty {
+    if replica.machine.totals.history.isHeld, spaceBudget.isShortOfPages(replica), lane.catalog.pins.isEmpty {
       lane.commands.hold(milliseconds: 0)
       proposer.proposeInternal(replica)
     }
@@ -139,7 +136,7 @@ final class HistoryGC {
   /// Returns the oldest timestamp that must stay readable, besides the pins that the system shard knows itself. Accepting
   /// writes takes priority over a transaction's snapshot.
   private func oldestSnapshot(for replica: Replica) -> Timestamp? {
-    let isProtected = lane.settings.historyRetention > .zero && !isShortOfPages(replica)
+    let isProtected = lane.settings.historyRetention > .zero && !spaceBudget.isShortOfPages(replica)
     let pinned = replica === system ? nil : lane.catalog.pins.first?.version
     return [pinned, isProtected ? lane.hooks.oldestTransaction : nil].compactMap { $0 }.min()
   }
@@ -169,7 +166,7 @@ final class HistoryGC {
     let history = replica.machine.totals.history
     let pins = lane.catalog.pins
     return history.records > 0 || history.isRetained != (lane.settings.historyRetention > .zero || !pins.isEmpty)
-      || replica === system && !pins.isEmpty
+      || replica === system && (!pins.isEmpty || lane.catalog.subscriptions.contains(where: \.isTemporary))
   }
 
   /// Notes that an advance command was applied. If it left old versions behind, the next one is due at once.

@@ -53,6 +53,8 @@ final class TimestampClient {
   private var pending = TimestampRequests()
   /// Counts the timestamps that each node uses, so that the oracle can move to the node with the most writes.
   private var census = WriteCensus(at: .zero)
+  /// Whether the oracle has served anything but the system shard since `takeActivity`.
+  private var hasServed = false
 
   init(lane: Lane, replicaSet: ReplicaSet, router: RequestRouter) {
     self.lane = lane
@@ -63,6 +65,12 @@ final class TimestampClient {
 
   /// Returns true if the oracle needs a newly committed entry soon.
   func isLow(at committed: LogIndex) -> Bool { oracle.isLow(at: committed) }
+
+  /// Returns whether the oracle has served anything but the system shard since the previous call.
+  func takeActivity() -> Bool {
+    defer { hasServed = false }
+    return hasServed
+  }
 
   func restartCensus() { census = WriteCensus(at: lane.now) }
   func countOwnDemand(_ count: Int) { census.own &+= UInt64(count) }
@@ -77,6 +85,7 @@ final class TimestampClient {
   func takeTimestamps(_ count: Int, for replica: Replica) -> Timestamp? {
     // The system shard needs no lease: if its entry commits, no other node can have led it in the meantime.
     guard replica === system || system.raft.canServeRead(at: lane.now) else { return nil }
+    if replica !== system { hasServed = true }
     return takeTimestamps(count)
   }
 
@@ -88,6 +97,7 @@ final class TimestampClient {
   /// Serves a timestamp request from another node or from this one.
   func performTakeTimestamps(_ count: UInt32) -> Reply {
     guard let first = takeTimestamps(Int(count)) else { return Reply(.overloaded) }
+    hasServed = true
     var reply = Reply(outcome: .result)
     reply.snapshot = first
     return reply

@@ -53,6 +53,8 @@ final class ReadPath {
     self.timestamps = timestamps
   }
 
+  var changeReader: ChangeReader { ChangeReader(lane: lane, replicaSet: replicaSet) }
+
   /// Serves a read without entering it in the request table. Returns false if a page is missing, a staged batch is
   /// partly written, a transaction is in the way, or the rows are in another shard.
   private func serveNow(_ replica: Replica, _ request: PendingRequest) -> Bool {
@@ -81,7 +83,8 @@ final class ReadPath {
       return true
     }
     guard replica.isLeader else { return false }
-    activity.countLoad(replica, request.operation)
+    // Feeds poll every shard, which must not make an idle one look busy.
+    if case .changes = request.operation {} else { activity.countLoad(replica, request.operation) }
     return request.operation.isRowRead && replica.canRead(at: lane.now) && router.isHere(request)
       && (replica === system ? !router.isBeingDropped(replica, request) : !replica.machine.isClosed)
       && !needsTimestampCheck(replica, request) && serveNow(replica, request)
@@ -94,6 +97,7 @@ final class ReadPath {
     switch request.operation {
     case .snapshot(let snapshot, _): timestamp = snapshot
     case .shard(let request): timestamp = request.readTimestamp
+    case .changes(let request): timestamp = request.readTimestamp
     default: return false
     }
     return !request.isPrepared && timestamp ?? .zero > replica.latestTimestamp()
@@ -206,6 +210,7 @@ final class ReadPath {
       return try mergeChunk(of: shard, replica, from: start)
     }
     if case .shard(let request) = operation { return try perform(replica, request) }
+    if case .changes(let request) = operation { return try changeReader.read(request, at: replica) }
     do throws(Rejection) {
       switch operation {
       case .listTables:
@@ -224,6 +229,8 @@ final class ReadPath {
         return replica.shard == shard && replica.isSavedByMajority
           ? Reply(outcome: .done) : Reply(Problem(.conflict, "A majority has not checkpointed the new shard yet."))
       case .listSnapshots: return renderer.listPinnedSnapshots()
+      case .listSubscriptions(let name):
+        return name.map(renderer.subscriptions.describe) ?? renderer.subscriptions.list()
       case .latestVersion:
         var reply = Reply(outcome: .result)
         reply.snapshot = replica.latestVersion

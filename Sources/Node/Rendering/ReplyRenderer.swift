@@ -19,6 +19,8 @@ final class ReplyRenderer {
     self.peerSet = peerSet
   }
 
+  var subscriptions: SubscriptionRenderer { SubscriptionRenderer(lane: lane, replicaSet: replicaSet) }
+
   // MARK: - Shard listings
 
   // `GET /v1/shards` names the leader of each shard, for clients that do their own routing.
@@ -115,8 +117,11 @@ final class ReplyRenderer {
     case .batchFailed(let position, let row): return reply(row, to: operation, position: position)
     case .tableCreated(let description): return created(description)
     case .tableDropped, .tableRemoved, .revoked, .nodeSet, .renewed, .released, .closed, .held, .definitionPending,
-      .purged:
+      .purged, .captured, .tableRetained:
       return Reply(outcome: .done)
+    case .subscription(let result):
+      guard case .subscription(let command) = operation else { preconditionFailure("the result matches the command") }
+      return subscriptions.reply(result, to: command)
     case .pinned(let pin): return pinned(pin)
     case .pinNotFound: return Reply(.snapshotNotPinned)
     case .tooManyPins:
@@ -189,8 +194,8 @@ final class ReplyRenderer {
     let clock = lane.system.machine.totals.history.clock
     var json = JSONObjectWriter()
     json.add("snapshots", lane.catalog.pins.map { self.json($0, at: clock) })
-    json.add("retained_versions", replicaSet.replicas.reduce(0) { $0 + $1.machine.totals.history.records })
-    json.add("retained_bytes", replicaSet.replicas.reduce(0) { $0 + $1.machine.totals.history.bytes })
+    json.add("retained_versions", replicaSet.retained.versions)
+    json.add("retained_bytes", replicaSet.retained.versionBytes)
     return Reply(outcome: .result, body: json.finish())
   }
 

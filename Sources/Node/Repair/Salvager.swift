@@ -183,7 +183,9 @@ final class Salvager {
       return
     }
     var record = replica.record
-    let hasHistory = record.totals.history.records > 0 || all.entries != all.audit.rows + all.audit.idempotency.entries
+    let hasHistory =
+      record.totals.history.records > 0 || record.totals.changes.isActive
+      || all.entries != all.audit.rows + all.audit.idempotency.entries
     guard replica !== lane.system, !replica.machine.isShared, !hasHistory, snapshotSender.isStateTrusted(replica),
       replica.point.isBefore(salvage.goal)
     else {

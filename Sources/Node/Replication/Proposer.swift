@@ -80,7 +80,8 @@ final class Proposer {
     if !replica.machine.span.isPristine, leavesShard(replica, handle) { return }
     if replica.locks != nil, lane.hooks.waitsForLock(replica, handle) { return }
     activity.countLoad(replica, bytes: lane.commands.bytes.count)
-    let patchedPages = lane.commands.hasPatches ? spaceBudget.patchedPages(replica) : 0
+    let copiesRows = lane.commands.hasPatches || replica.machine.totals.changes.isCapturing
+    let patchedPages = copiesRows ? spaceBudget.patchedPages(replica) : 0
     if lane.commands.needsStaging(partOperations: lane.settings.limits.partOperations) {
       return queueToStage(replica, handle, patchedPages)
     }
@@ -105,8 +106,9 @@ final class Proposer {
   /// Like `append`, for a transaction's command. Its rows are locked, so lock requests need not wait for it.
   func appendLocked(_ replica: Replica, _ handle: RequestHandle) {
     activity.countLoad(replica, bytes: lane.commands.bytes.count)
-    guard admitCommand(replica, handle, 0) else { return }
-    batchCommand(replica, handle, 0, holdsLocks: true)
+    let copiedPages = replica.machine.totals.changes.isCapturing ? spaceBudget.patchedPages(replica) : 0
+    guard admitCommand(replica, handle, copiedPages) else { return }
+    batchCommand(replica, handle, copiedPages, holdsLocks: true)
   }
 
   /// Returns whether there is capacity for the command in `Lane.commands`. If not, rejects its request.

@@ -116,7 +116,13 @@ final class WritePath {
     case .partStaged: router.setStage(.waitingToStage, of: handle)
     case .held, .splitMergeApplied, .splitPending: router.finish(handle, shardCommandReply(request))
     case .tableCreated(let description): router.setStage(.waitingForTable(description.id), of: handle)
-    case .tableDropped(let table): router.setStage(.waitingForRemoval(table), of: handle)
+    case .captured:
+      // A feed's request is answered from the state that results.
+      guard case .changes = request.operation else { return router.finish(handle, Reply(outcome: .done)) }
+      router.setStage(.waitingForLeader, of: handle)
+      router.route(handle)
+    case .tableDropped(let table) where request.operation.table != nil:
+      router.setStage(.waitingForRemoval(table), of: handle)
     default: router.finish(handle, renderer.reply(outcome, to: request.operation))
     }
   }

@@ -102,10 +102,12 @@ final class RequestRouter {
   func isBeingDropped(_ replica: Replica, _ request: PendingRequest) -> Bool {
     guard replica !== system else {
       let catalog = lane.catalog
-      guard !catalog.dropping.isEmpty, let name = request.operation.table else { return false }
+      guard !catalog.dropping.isEmpty || !catalog.retained.isEmpty, let name = request.operation.table else {
+        return false
+      }
       return catalog.table(named: name) == nil && catalog.isDroppingTable(Array(name.utf8))
     }
-    return replica.machine.isClosed && request.operation.table != nil
+    return replica.machine.isClosed && request.operation.namesTables
   }
 
   /// Returns false if the request was routed to the system shard but its table has since become known.
@@ -136,8 +138,8 @@ final class RequestRouter {
   /// Runs a request locally, forwards it, or makes it wait for a leader. The request must not have been executed.
   func route(_ handle: RequestHandle) {
     guard var request = requests[handle] else { return }
-    if request.operation.isTransactionCall { return lane.hooks.dispatch(system, handle, request) }
-    if request.shard == system.shard || replicaSet.replica(request.shard) == nil {
+    if request.operation.isCoordinated { return lane.hooks.dispatch(system, handle, request) }
+    if request.shard == system.shard || replicaSet.replica(request.shard)?.machine.isClosed ?? true {
       // The table may have been created or dropped since the request was last routed.
       let shard = replicaSet.shard(of: request.operation)
       if shard != request.shard {

@@ -86,7 +86,7 @@ final class EarlyApply {
       store.createShard(id)
     }
     guard isReady else { return nil }
-    let record = ReplicaRecord.bootstrap(shardRecord, settings)
+    let record = ReplicaRecord.bootstrap(shardRecord, system.machine.catalog, settings)
     let shard = EarlyShard(ShardMachine(table, shard: id, totals: record.totals, beside: system.machine), record)
     shards[id] = shard
     return shard

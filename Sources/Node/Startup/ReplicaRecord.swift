@@ -6,7 +6,7 @@ import FSTables
 /// The metadata that a checkpoint stores for a shard in addition to its rows.
 ///
 ///     offset  size  field
-///          0     1  format, 6
+///          0     1  format, 7
 ///          1     8  applied index
 ///          9     4  applied ordinal: the number of applied commands of the next entry
 ///         13     8  term of the applied index
@@ -14,15 +14,16 @@ import FSTables
 ///         29    89  totals: state hash, rows, history
 ///        118     8  index of the configuration
 ///        126     4  length of the configuration, then the configuration
-///          …     1  flags: 1 closed (its table was dropped); 2 divergent; 4 has a promise;
+///          …     2  flags: 1 closed (its table was dropped); 2 divergent; 4 has a promise;
 ///                        8 has had idempotency keys; 16 placeholder; 32 has a span; 64 has transaction entries;
-///                        128 has had table definitions
+///                        128 has had table definitions; 256 has had a change index
 ///          …     8  term of the hard state
 ///          …     1  1 if a vote was cast; then node u32, incarnation u64
 ///          …    16  a promise: index, term (see `HardState`)
 ///          …     …  a `ShardSpan`
 ///          …    24  transaction totals: participants, records, bytes
 ///          …    16  `TableTotals`
+///          …    25  `ChangeTotals`
 ///          …    16  idempotency key totals: clock, bytes
 package struct ReplicaRecord: Equatable, Sendable {
   package var appliedIndex: LogIndex
@@ -43,7 +44,7 @@ package struct ReplicaRecord: Equatable, Sendable {
   package var span = ShardSpan()
   package var hardState: HardState
 
-  private static let formatVersion: UInt8 = 6
+  private static let formatVersion: UInt8 = 7
 
   package func encoded() -> [UInt8] {
     let configuration = configuration.encoded()
@@ -59,10 +60,12 @@ package struct ReplicaRecord: Equatable, Sendable {
     writer.writeBytes(configuration)
     let hasKeys = totals.idempotency != IdempotencyTotals()
     let hasTransactions = totals.transactions != TransactionTotals()
-    let flags = UInt8((isClosed ? 1 : 0) | (isDivergent ? 2 : 0) | (hardState.promised == nil ? 0 : 4))
-    let parts = UInt8((hasKeys ? 8 : 0) | (span.isPristine ? 0 : 32) | (hasTransactions ? 64 : 0))
-    let hasTables = totals.tables != TableTotals()
-    writer.write(flags | parts | (isPlaceholder ? 16 : 0) | (hasTables ? 128 : 0))
+    let (hasTables, hasChanges) = (totals.tables != TableTotals(), totals.changes != ChangeTotals())
+    let flags = [
+      isClosed, isDivergent, hardState.promised != nil, hasKeys, isPlaceholder, !span.isPristine, hasTransactions,
+      hasTables, hasChanges,
+    ]
+    writer.write(flags.reversed().reduce(UInt16(0)) { $0 << 1 | ($1 ? 1 : 0) })
     writer.write(hardState.term.rawValue)
     writer.write(UInt8(hardState.vote == nil ? 0 : 1))
     if let vote = hardState.vote {
@@ -79,6 +82,7 @@ package struct ReplicaRecord: Equatable, Sendable {
       for number in [transactions.participants, transactions.records, transactions.bytes] { writer.write(number) }
     }
     if hasTables { totals.tables.encode(into: &writer) }
+    if hasChanges { totals.changes.encode(into: &writer) }
     if hasKeys {
       writer.write(totals.idempotency.clock)
       writer.write(totals.idempotency.bytes)
@@ -117,7 +121,8 @@ package struct ReplicaRecord: Equatable, Sendable {
     configurationIndex = try ReplicaRecord.index(&reader)
     let count: UInt32 = try reader.read()
     configuration = try Configuration(decoding: [UInt8](try reader.readBytes(Int(count))))
-    let flags: UInt8 = try reader.read()
+    let flags: UInt16 = try reader.read()
+    guard flags < 512 else { throw .invalid("unknown flags in shard record") }
     (isClosed, isDivergent, isPlaceholder) = (flags & 1 != 0, flags & 2 != 0, flags & 16 != 0)
     let term = try ReplicaRecord.term(&reader)
     let voted = try reader.readFlag()
@@ -142,6 +147,10 @@ package struct ReplicaRecord: Equatable, Sendable {
     if flags & 128 != 0 {
       totals.tables = try TableTotals(from: &reader)
       guard totals.tables != TableTotals() else { throw .invalid("invalid table totals") }
+    }
+    if flags & 256 != 0 {
+      totals.changes = try ChangeTotals(from: &reader)
+      guard totals.changes != ChangeTotals() else { throw .invalid("invalid totals of a change index") }
     }
     guard flags & 8 != 0 else { return }
     (totals.idempotency.clock, totals.idempotency.bytes) = (try reader.read(), try reader.read())

@@ -48,7 +48,8 @@ final class ShardClient {
     }
   }
 
-  private func call(_ operation: Operation, until deadline: Instant, then done: @escaping (Reply) -> Void) {
+  /// Executes an operation, and repeats it while the node is overloaded or not ready.
+  func call(_ operation: Operation, until deadline: Instant, then done: @escaping (Reply) -> Void) {
     lastCall += 1
     calls[lastCall] = { [self] reply in
       guard let problem = reply.problem, [.overloaded, .draining, .notReady].contains(problem.code),
@@ -64,6 +65,7 @@ final class ShardClient {
   }
 
   private static func isEssential(_ operation: Operation) -> Bool {
+    if case .changes = operation { return false }
     guard case .shard(let request) = operation else { return true }
     switch request.action {
     case .decide, .abort, .resolve, .forget: return true
@@ -192,7 +194,7 @@ final class ShardClient {
     }
   }
 
-  private func awaitCatalog(_ version: Timestamp, until deadline: Instant, then done: @escaping Completion) {
+  func awaitCatalog(_ version: Timestamp, until deadline: Instant, then done: @escaping Completion) {
     guard lane.system.latestVersion < version else { return done(nil) }
     guard lane.now < deadline else { return done(.deadlinePassed(executed: false)) }
     lane.tasks.at(lane.now + .milliseconds(5)) { self.awaitCatalog(version, until: deadline, then: done) }

@@ -17,6 +17,8 @@ package enum URLText {
   /// Returns `/v1/tables/{table}` with the name percent-encoded.
   package static func tablePath(_ table: String) -> String { "/v1/tables/" + encoded(table) }
 
+  package static func subscriptionPath(_ name: String) -> String { "/v1/subscriptions/" + encoded(name) }
+
   /// Returns the path and query of the DELETE request that drops a table.
   package static func dropTarget(_ table: String) -> String { tablePath(table) + "?confirm=" + encoded(table) }
 

@@ -174,7 +174,7 @@ package enum Boot {
     (settings.labels.prefersLeading, settings.placement.balances) = (configuration.preferLeading, configuration.balance)
     settings.placement.deadAfter = configuration.deadAfter
     settings.historyRetention = configuration.historyRetention
-    settings.transactions = configuration.transactions
+    (settings.transactions, settings.changes) = (configuration.transactions, configuration.changes)
     settings.scrubEvery = configuration.scrubEvery
     settings.limits.setCatchUpRate(configuration.catchUpRate)
     let memoryBudget = MemoryBudget(configuration)

@@ -44,6 +44,7 @@ package struct Configuration: Sendable {
   /// How long overwritten and deleted row versions remain readable, at least.
   package var historyRetention = Nanoseconds.seconds(10)
   package var transactions = TransactionSettings()
+  package var changes = ChangeSettings()
   /// The period in which all data on disk is scrubbed. Zero disables scrubbing.
   package var scrubEvery = Nanoseconds.seconds(168 * 3600)
   /// The rate limit for snapshots, in bytes per second. The other catch-up rates are derived from it.
@@ -161,6 +162,8 @@ package struct Configuration: Sendable {
     case .transactionIdleTimeout: transactions.idleTimeout = try parseLongTime(text)
     case .transactionTimeout: transactions.timeout = try parseLongTime(text)
     case .transactionSize: transactions.writtenBytesMax = Int(clamping: try parseSize(text))
+    case .changeRetention: changes.retention = try parseLongTime(text)
+    case .changeRetentionSize: changes.retainedBytesMax = try parseSize(text)
     case .scrubEvery: scrubEvery = try parseScrubTime(text)
     case .catchUpRate: catchUpRate = try parseRate(text)
     case .diskLimit: diskLimit = text == "none" ? nil : try parseSize(text)
@@ -376,6 +379,8 @@ extension Configuration {
       case .transactionIdleTimeout: formatTime(transactions.idleTimeout)
       case .transactionTimeout: formatTime(transactions.timeout)
       case .transactionSize: formatSize(UInt64(transactions.writtenBytesMax))
+      case .changeRetention: formatTime(changes.retention)
+      case .changeRetentionSize: formatSize(changes.retainedBytesMax)
       case .scrubEvery: scrubEvery == .zero ? "off" : formatTime(scrubEvery)
       case .catchUpRate: formatSize(catchUpRate) + "/s"
       case .diskLimit: diskLimit.map(formatSize) ?? "none"

@@ -7,6 +7,8 @@ package enum Setting: String, CaseIterable, Sendable {
   case transactionIdleTimeout = "transaction-idle-timeout"
   case transactionTimeout = "transaction-timeout"
   case transactionSize = "transaction-size"
+  case changeRetention = "change-retention"
+  case changeRetentionSize = "change-retention-size"
   case scrubEvery = "scrub-every"
   case catchUpRate = "catch-up-rate"
   case diskLimit = "disk-limit"

@@ -46,10 +46,12 @@ extension Clients {
     case .expectsContinue(let handle): handleExpectContinue(handle, connection, session)
     case .closed(let handle, _):
       connection.streams[handle.rawValue] = nil
+      connection.feeds[handle.rawValue] = nil
       connection.healthWatches.remove(handle)
     case .part(let handle): handleCall(handle, connection, session)
     case .drained(let handle):
       fetchMore(handle, connection, session)
+      fetchFeed(handle, connection)
       watchDrained(handle, connection)
     }
   }
@@ -130,9 +132,15 @@ extension Clients {
           isolation, isReadOnly: isReadOnly, now: DateTime(microseconds: Int64(wallSeconds) * 1_000_000))
       }
       submit(.transaction(call), head, view.startedAt, handle, connection, session)
+    case .operation(.feed(.subscribe(let name, let table, _))):
+      let user = authenticator.user(view.header(.authorization), connection.transport.identity, connection.cachedToken)
+      let owner = String(decoding: user.utf8.prefix(TableLimits.pinOwnerBytesMax - 3), as: UTF8.self)
+      submit(
+        .feed(.subscribe(name: name, table: table, owner: owner)), head, view.startedAt, handle, connection, session)
     case .operation(let operation):
       submit(operation, head, view.startedAt, handle, connection, session)
-    case .stream where !view.allowsStreaming, .watchShards where !view.allowsStreaming:
+    case .stream where !view.allowsStreaming, .watchShards where !view.allowsStreaming,
+      .feed where !view.allowsStreaming:
       respond(.streamOverHTTP10, to: handle, session)
     case .stream(let query, let rowsMax, let snapshot, var transaction):
       if let problem = overload(.scan, connection) { return respond(problem, to: handle, session) }
@@ -144,6 +152,10 @@ extension Clients {
         isDirect: head.route != nil, typed: typed)
       fetch(handle, connection, session)
     case .watchShards(let table): watchShards(of: table, head, handle, connection, session)
+    case .feed(var options):
+      options.user = authenticator.user(
+        view.header(.authorization), connection.transport.identity, connection.cachedToken)
+      openFeed(options, head, handle, connection, session)
     case .probe(let probe): respond(probe, to: handle, session)
     case .openAPI: describeAPI(to: handle, connection, session)
     case .certificates: serveCertificates(view, handle, connection, session)
@@ -226,7 +238,8 @@ extension Clients {
   package func reply(_ id: RequestID, _ reply: Reply) {
     guard admission.complete(id, responseBytesNeeded: reply.responseBytesNeeded) else { return }
     guard let request = pending.remove(id) else { preconditionFailure("the node replies to each request once") }
-    counters.latencies[Int(request.kind.rawValue)].record(now - request.startedAt)
+    // A feed's request mostly waits for changes.
+    if reply.page == nil { counters.latencies[Int(request.kind.rawValue)].record(now - request.startedAt) }
     respond(reply, to: request)
   }
 
@@ -236,6 +249,7 @@ extension Clients {
     else { return }
     if request.isStream {
       handlePage(reply, request.stream, connection, session)
+      if request.kind == .other { handleFeedPage(reply, request.stream, connection, session) }
     } else if request.isConditionalRead,
       reply.matches(ifNoneMatch: session.request(request.stream)?.header(.ifNoneMatch))
     {

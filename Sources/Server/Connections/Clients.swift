@@ -257,7 +257,7 @@ package final class Clients {
     if !connection.isEnding {
       connection.isEnding = true
       connection.transport.inputEnded()
-      connection.streams = [:]
+      (connection.streams, connection.feeds) = ([:], [:])
       for id in admission.close(slot: connection.slot) { _ = pending.remove(id) }
       connection.waitingBytes = 0
       if let peer = connection.peer { arrivals.ended(peer, connection.number) }
@@ -363,6 +363,7 @@ package final class Clients {
     }
     if let session = connection.transport.session, session.openStreams > 0 {
       serveHealthWatches(connection)
+      checkFeeds(connection, session)
       checkStreams(connection, session)
     } else if now - connection.lastReceived > limits.idleTime {
       connection.transport.session?.closeIdle()
@@ -374,7 +375,7 @@ package final class Clients {
   /// have their own timeouts.
   private func isWindowClosed(_ connection: Connection) -> Bool {
     guard let session = connection.transport.session else { return false }
-    let isOtherwiseWatched = connection.socket.isSending || !connection.streams.isEmpty
+    let isOtherwiseWatched = connection.socket.isSending || !connection.streams.isEmpty || !connection.feeds.isEmpty
     if session.waitingBytes == 0 || isOtherwiseWatched || connection.bodyBytesSeen != session.bodyBytesSent {
       (connection.bodyBytesSeen, connection.bodyMovedAt) = (session.bodyBytesSent, now)
     }

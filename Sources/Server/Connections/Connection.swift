@@ -42,6 +42,8 @@ final class Connection {
   var hasReleasedBuffers = false
   /// The open row streams, by stream handle. There are usually few.
   var streams: [UInt64: RowStream] = [:]
+  /// The open change feeds, by stream handle.
+  var feeds: [UInt64: FeedStream] = [:]
   /// The gRPC calls that wait for the node, by stream handle. `hasCalled` avoids the lookup if there never was one.
   var calls: [UInt64: Call] = [:]
   var hasCalled = false

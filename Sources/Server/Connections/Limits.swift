@@ -13,6 +13,8 @@ package struct EdgeLimits: Sendable {
   package var admission = AdmissionLimits()
   /// The number of open `GET /v1/shards?watch=true` streams.
   package var watchesMax = 1024
+  /// The number of open change feeds.
+  package var feedsMax = 128
   /// The total size of request bodies being received.
   package var bodyBytesMax = 64 << 20
   /// Additional memory that only small bodies may use, so that large uploads cannot lock them out.

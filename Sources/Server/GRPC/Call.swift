@@ -35,9 +35,13 @@ struct Call {
       case .jobs: return MessageShape.jobList.message(json)
       case .events: return MessageShape.eventList.message(json)
       case .getJob, .cancelJob, .drain: return MessageShape.job.message(json)
+      case .subscribe, .getSubscription, .acknowledge: return MessageShape.subscription.message(json)
+      case .listSubscriptions: return MessageShape.subscriptionList.message(json)
+      case .watch: preconditionFailure("the events of a feed are translated one by one")
       case .begin: return transaction(json)
       case .commit, .rollback, .transactionStatus: return MessageShape.transactionStatus.message(json)
-      case .delete, .dropTable, .transferLeadership, .savepoint, .rollbackToSavepoint, .releaseSavepoint:
+      case .delete, .dropTable, .transferLeadership, .savepoint, .rollbackToSavepoint, .releaseSavepoint,
+        .dropSubscription:
         return ProtoWriter()
       }
     }

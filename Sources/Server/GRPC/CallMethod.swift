@@ -11,6 +11,12 @@ enum CallMethod: String, CaseIterable {
   case multiLookup = "/filestore.v1.Rows/MultiLookup"
   case batch = "/filestore.v1.Rows/Batch"
   case scan = "/filestore.v1.Rows/Scan"
+  case watch = "/filestore.v1.Changes/Watch"
+  case subscribe = "/filestore.v1.Changes/CreateSubscription"
+  case getSubscription = "/filestore.v1.Changes/GetSubscription"
+  case listSubscriptions = "/filestore.v1.Changes/ListSubscriptions"
+  case acknowledge = "/filestore.v1.Changes/Acknowledge"
+  case dropSubscription = "/filestore.v1.Changes/DropSubscription"
   case createTable = "/filestore.v1.Tables/Create"
   case getTable = "/filestore.v1.Tables/Get"
   case listTables = "/filestore.v1.Tables/List"
@@ -42,14 +48,16 @@ enum CallMethod: String, CaseIterable {
   /// The highest field number in the method's request.
   var knownFields: Int {
     switch self {
-    case .listTables, .status, .nodes, .jobs, .events: 0
+    case .listTables, .status, .nodes, .jobs, .events, .listSubscriptions: 0
     case .getTable, .dropTable, .shards, .getJob, .cancelJob, .drain, .commit, .rollback, .transactionStatus,
-      .multiLookup:
+      .multiLookup, .getSubscription, .dropSubscription:
       1
-    case .batch, .transferLeadership, .begin, .savepoint, .rollbackToSavepoint, .releaseSavepoint: 2
+    case .batch, .transferLeadership, .begin, .savepoint, .rollbackToSavepoint, .releaseSavepoint, .subscribe,
+      .acknowledge:
+      2
     case .get, .lookup: 3
     case .delete: 4
-    case .put, .update: 5
+    case .put, .update, .watch: 5
     case .createTable, .scan: 8
     }
   }

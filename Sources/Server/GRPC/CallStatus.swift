@@ -16,7 +16,7 @@ enum CallStatus: UInt64 {
       case 401: .unauthenticated
       case 403: .permissionDenied
       case 404: .notFound
-      case 409 where problem.code == .tableExists: .alreadyExists
+      case 409 where problem.code == .tableExists || problem.code == .subscriptionExists: .alreadyExists
       // `aborted` tells a client to run its transaction again, but a busy transaction is still open.
       case 409 where problem.code == .transactionBusy: .failedPrecondition
       case 409 where problem.retry == .later: .aborted

@@ -96,6 +96,8 @@ extension Clients {
     session.dropBody(handle)
     if call.method == .scan {
       connection.streams[handle.rawValue]?.call = call
+    } else if call.method == .watch {
+      connection.feeds[handle.rawValue]?.call = call
     } else {
       connection.setPendingCall(call, handle)
     }
@@ -259,5 +261,5 @@ extension Connection {
 }
 
 extension Problem {
-  fileprivate static let callExpired = Problem(.deadlineExceeded, "Nothing was changed. Retry with a later deadline.")
+  static let callExpired = Problem(.deadlineExceeded, "Nothing was changed. Retry with a later deadline.")
 }

@@ -19,6 +19,19 @@ struct JSONRequest {
     switch call {
     case .get, .put, .update, .delete, .lookup, .multiLookup, .batch, .scan:
       preconditionFailure("`RowRequest` translates the calls about rows")
+    case .watch: target = "/v1/changes" + Self.query(try Self.feedParameters(message))
+    case .subscribe:
+      var json = JSONObjectWriter()
+      json.add("name", try message.string(1))
+      if case let table = try message.string(2), !table.isEmpty { json.add("table", table) }
+      post("/v1/subscriptions", json.finish())
+    case .getSubscription: target = URLText.subscriptionPath(try message.string(1))
+    case .listSubscriptions: target = "/v1/subscriptions"
+    case .acknowledge:
+      var json = JSONObjectWriter()
+      json.add("cursor", "\(try message.unsigned(2))")
+      (method, target, body) = (.patch, URLText.subscriptionPath(try message.string(1)), json.finish())
+    case .dropSubscription: (method, target) = (.delete, URLText.subscriptionPath(try message.string(1)))
     case .createTable: post("/v1/tables", try Self.table(message))
     case .getTable: target = try Self.tablePath(message)
     case .listTables: target = "/v1/tables"
@@ -70,6 +83,13 @@ struct JSONRequest {
   private static func savepointPath(_ message: ProtoMessage) throws(Problem) -> String {
     let name = try message.string(2)
     return try transactionPath(message) + "/savepoints/" + URLText.encoded(name)
+  }
+
+  private static func feedParameters(_ message: ProtoMessage) throws(Problem) -> [String] {
+    let (table, subscription) = (try message.string(1), try message.string(2))
+    let (after, isSnapshot) = (try message.unsigned(3), try message.bool(4))
+    let flags = ["snapshot=\(isSnapshot)", "follow=\(try !message.bool(5))"] + (after > 0 ? ["after=\(after)"] : [])
+    return parameter("table", table) + parameter("subscription", subscription) + flags
   }
 
   private static func query(_ parameters: [String]) -> String {

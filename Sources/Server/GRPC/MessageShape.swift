@@ -42,6 +42,9 @@ struct MessageShape: ExpressibleByDictionaryLiteral, Sendable {
   ]
   static let tableList: Self = ["tables": .message(table)]
 
+  static let subscription: Self = ["name": .string, "table": .string, "cursor": .unsigned, "owner": .string]
+  static let subscriptionList: Self = ["subscriptions": .message(subscription), "retained_bytes": .unsigned]
+
   static let transactionStatus: Self = ["state": .string, "timestamp": .unsigned]
 
   static let clusterStatus: Self = [

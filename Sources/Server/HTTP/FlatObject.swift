@@ -9,7 +9,8 @@ struct FlatObject {
 
   subscript(name: String) -> String? { fields.first { $0.name == name }?.value }
 
-  init(_ bytes: UnsafeRawBufferPointer, names: [String]) throws(Problem) {
+  /// A field in `nullable` may be null, which is the same as leaving it out.
+  init(_ bytes: UnsafeRawBufferPointer, names: [String], nullable: [String] = []) throws(Problem) {
     let expected = "The body must be a JSON object with string values"
     let object: JSONValue
     do throws(JSONError) { object = try JSONValue(parsing: bytes) } catch {
@@ -21,6 +22,7 @@ struct FlatObject {
         throw Problem(
           .invalidArgument, "Unknown field `\(member.name)`; this call takes \(names.joined(separator: ", ")).")
       }
+      if case .null = member.value, nullable.contains(member.name) { continue }
       guard case .string(let value) = member.value else {
         throw Problem(.invalidJSON, "\(expected); `\(member.name)` is not a string.")
       }

@@ -12,13 +12,14 @@ extension ErrorCode {
     case .invalidJSON, .invalidKey, .invalidRow, .invalidArgument, .unknownColumn, .typeMismatch: 400
     case .unauthenticated: 401
     case .forbidden: 403
-    case .notFound, .tableNotFound, .rowNotFound, .nodeNotFound, .jobNotFound, .transactionNotFound, .savepointNotFound:
+    case .notFound, .tableNotFound, .rowNotFound, .nodeNotFound, .jobNotFound, .transactionNotFound, .savepointNotFound,
+      .subscriptionNotFound:
       404
     case .methodNotAllowed: 405
     case .tableExists, .conflict, .nodeInUse, .serializationFailure, .deadlock, .transactionExpired,
-      .transactionFinished, .transactionBusy, .readOnlyTransaction:
+      .transactionFinished, .transactionBusy, .readOnlyTransaction, .subscriptionExists:
       409
-    case .snapshotTooOld: 410
+    case .snapshotTooOld, .cursorTooOld: 410
     case .conditionFailed: 412
     case .tooLarge: 413
     case .unsupportedType: 415
@@ -58,6 +59,7 @@ extension Reply.Resource {
     case .table(let name): Array(URLText.tablePath(name).utf8)
     case .snapshot(let timestamp): Array("/v1/snapshots/\(timestamp.rawValue)".utf8)
     case .transaction(let id): Array("/v1/transactions/\(id)".utf8)
+    case .subscription(let name): Array(URLText.subscriptionPath(name).utf8)
     }
   }
 }

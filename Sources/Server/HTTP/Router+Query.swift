@@ -61,15 +61,26 @@ extension Router {
     try eachParameter(target) { (name, value) throws(Problem) in
       switch name {
       case "table": query.table = try text(value)
-      case "watch":
-        guard let watches = ["": true, "true": true, "false": false][try text(value)] else {
-          throw Problem(.invalidArgument, "`watch` must be `true` or `false`.")
-        }
-        query.watches = watches
+      case "watch": query.watches = try flag(value, name: name)
       default: throw unknownParameter(name, "table and watch")
       }
     }
     return query
+  }
+
+  static func feedQuery(_ target: Target) throws(Problem) -> FeedOptions {
+    var options = FeedOptions()
+    try eachParameter(target) { (name, value) throws(Problem) in
+      switch name {
+      case "table": options.table = try text(value)
+      case "subscription": options.subscription = try text(value)
+      case "after": options.after = try ChangeRoutes.timestamp(text(value), name: name)
+      case "snapshot": options.startsWithSnapshot = try flag(value, name: name)
+      case "follow": options.follows = try flag(value, name: name)
+      default: throw unknownParameter(name, "table, subscription, after, snapshot and follow")
+      }
+    }
+    return options
   }
 
   static func scanQuery(_ target: Target, table: String) throws(Problem) -> ScanQuery {
@@ -154,6 +165,13 @@ extension Router {
   private static func text(_ value: UnsafeRawBufferPointer) throws(Problem) -> String {
     guard let text = replacingPlus(value).withUnsafeBytes(decodedText) else { throw .badEncoding }
     return text
+  }
+
+  private static func flag(_ value: UnsafeRawBufferPointer, name: String) throws(Problem) -> Bool {
+    guard let flag = ["": true, "true": true, "false": false][try text(value)] else {
+      throw Problem(.invalidArgument, "`\(name)` must be `true` or `false`.")
+    }
+    return flag
   }
 
   private static func add(_ value: UnsafeRawBufferPointer, to columns: inout [UInt8]?) {

@@ -12,6 +12,8 @@ package enum Route: Equatable {
   case stream(ScanQuery, rowsMax: UInt64?, snapshot: Timestamp? = nil, transaction: StreamTransaction? = nil)
   /// A stream of shard lists for one table or all tables: one line now and one after each change.
   case watchShards(table: String?)
+  /// A stream of changes.
+  case feed(FeedOptions)
   case probe(Probe)
   /// The OpenAPI description.
   case openAPI
@@ -64,12 +66,14 @@ package enum Router {
     if collection.equals("tables") { return tables(head, target) }
     if collection.equals("snapshots") { return SnapshotRoutes.route(head, target) }
     if collection.equals("transactions") { return TransactionRoutes.route(head, target) }
+    if collection.equals("subscriptions") { return ChangeRoutes.subscriptions(head, target) }
     if collection.equals("join") {
       return .rejected(Problem(.forbidden, "This path requires a token from `fscluster token --join`."))
     }
     guard target.count == 2 else { return deepPath(head, target) }
     if collection.equals("lookup") { return LookupRoutes.divided(posted(head, target) { .lookup(body: $0) }) }
     if collection.equals("batch") { return posted(head, target) { .batch(body: $0) } }
+    if collection.equals("changes") { return ChangeRoutes.feed(head, target) }
     if collection.equals("revocations") { return revocation(head, target) }
     if collection.equals("cluster") { return bodiless(head, target, .clusterStatus) }
     if collection.equals("nodes") { return bodiless(head, target, .nodesStatus) }

@@ -81,6 +81,10 @@ struct NoticeLog {
       log.warning(
         "released a pinned snapshot to free space for writes",
         metadata: ["snapshot": "\(snapshot.rawValue)", "owner": "\(owner)"])
+    case .changesEvicted(let shard, let bytesMax):
+      log.warning(
+        "removing the oldest changes of a shard; a consumer that has not read them must start again from a snapshot",
+        metadata: ["shard": "\(shard)", "limit_bytes": "\(bytesMax)"])
     case .stateDiverged(let shard, let node, let index):
       log.error(
         "a replica has diverged from the majority; repairing it from the leader",

@@ -145,9 +145,10 @@ extension Server {
     page.gauge("disk_log_bytes", "Total size of all log segments.", disk.log)
     page.gauge(
       "disk_limit_bytes", "Limit for page file and log together (setting disk-limit); 0 if unlimited.", disk.limit)
-    let history = node.totals.history
-    page.gauge("history_versions", "Old row versions retained in the MVCC history.", history.records)
-    page.gauge("history_bytes", "Bytes of keys and values in the MVCC history.", history.bytes)
+    let retained = node.retained
+    page.gauge("history_versions", "Old row versions retained in the MVCC history.", retained.versions)
+    page.gauge("history_bytes", "Bytes of keys and values in the MVCC history.", retained.versionBytes)
+    page.gauge("retained_change_bytes", "Bytes of changes retained for change feeds.", retained.changeBytes)
     page.gauge("snapshots_pinned", "Snapshots pinned by clients.", UInt64(node.pinnedSnapshotCount))
     page.counter("pages_read_total", "Pages read from the page file.", pageFile.pagesRead)
     page.counter("pages_written_total", "Pages written to the page file.", pageFile.pagesWritten)

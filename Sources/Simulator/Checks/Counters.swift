@@ -36,11 +36,15 @@ enum InterestingState: Int, CaseIterable {
   case shardSplit, shardsMerged, shardMoved, splitOrMergeAborted, jobResumed, rowsVacated, staleRoute, splitMissed
   case oldCopyRejected, leadersDiffer, staleLeaderResumed, slowLeaderTransferred
   case stateSalvaged, stateReplayed, superblockRotted, snapshotDamaged, divergenceFound, majorityDiedInJoint, overloaded
+  case feedResumed, cursorTooOld, dropInFeed
   case transactionCommitted, twoPhaseCommit, crossShardBatch, serializationFailure, deadlock, transactionAbandoned
   case statusFound, statusForgotten, readSkew, writeSkew
 
   /// States that only seeds with transactions reach. The two skews show that the checker can find anomalies.
   static let ofTransactions = allCases.filter { $0.rawValue >= transactionCommitted.rawValue }
+
+  /// States that only seeds with a change feed reach.
+  static let ofChanges: [InterestingState] = [.feedResumed, .cursorTooOld, .dropInFeed]
 
   /// States that random fault plans rarely or never reach.
   static let ofScenarios: [InterestingState] = [
@@ -60,6 +64,9 @@ enum InterestingState: Int, CaseIterable {
     case .crossShardBatch: "batch across tables"
     case .serializationFailure: "serialization failure"
     case .deadlock: "deadlock"
+    case .feedResumed: "change feed resumed from a checkpoint"
+    case .cursorTooOld: "change feed restarted from a snapshot"
+    case .dropInFeed: "dropped table in a change feed"
     case .transactionAbandoned: "intents of a silent coordinator discarded"
     case .statusFound: "transaction status queried"
     case .statusForgotten: "transaction status no longer known"
@@ -174,10 +181,13 @@ extension SimulationCounters {
 
   /// Returns what never occurred, out of the scenario's required states or, without a scenario, everything that random
   /// plans reach.
-  package func missing(in scenario: Scenario?, hasPlacement: Bool = true, hasTransactions: Bool = true) -> [String] {
+  package func missing(
+    in scenario: Scenario?, hasPlacement: Bool = true, hasTransactions: Bool = true, hasFeed: Bool = true
+  ) -> [String] {
     if let scenario { return scenario.shows.filter { states[$0.rawValue] == 0 }.map(\.name) }
     let excluded =
       (hasPlacement ? [] : InterestingState.ofPlacement) + (hasTransactions ? [] : InterestingState.ofTransactions)
+      + (hasFeed ? [] : InterestingState.ofChanges)
     let excused = (InterestingState.ofScenarios + excluded).map { "state: \($0.name)" }
     return named.filter { $0.count == 0 && !excused.contains($0.name) }.map(\.name)
   }

@@ -124,10 +124,8 @@ extension Simulation {
     let holders = members.filter { configuration.voters.contains(member($0)) }.compactMap(\.node)
     let wanted = min(members.count, node.catalog.table(of: shard).map { Int($0.description.replicas) } ?? .max)
     let span = node.catalog.shard(shard)?.span ?? ShardSpan()
-    guard !node.catalog.isShared(shard) || leader.tables.dropFirst().elementsEqual(node.catalog.tables(sharing: shard))
-    else {
-      return nil
-    }
+    let tables = node.catalog.tables(sharing: shard).filter { !node.catalog.isRetained($0) }
+    guard !node.catalog.isShared(shard) || leader.tables.dropFirst().elementsEqual(tables) else { return nil }
     let isEven = members.allSatisfy { machine in
       guard let view = machine.node?.view(of: shard) else { return false }
       guard configuration.contains(member(machine)) else { return view.totals.rows == 0 }

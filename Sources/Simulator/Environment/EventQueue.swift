@@ -76,7 +76,7 @@ enum WorldEvent {
   indirect case requestArrives(ClientRequest)
   indirect case replyArrives(ClientReply)
   case connectionLost(request: UInt64)
-  case transactionTimer(UInt64)
+  case scriptedTimer(UInt64)
   indirect case fault(Fault)
   case restart(Int)
   case resume(Int)

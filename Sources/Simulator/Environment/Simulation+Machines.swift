@@ -95,6 +95,7 @@ extension Simulation {
     case .removed: counters.count(.removalLearned)
     case .snapshotAbandoned: counters.count(.snapshotAbandoned)
     case .undecodable: counters.count(.snapshotDamaged)
+    case .changesEvicted: consumer?.noteEviction()
     case .pinnedSnapshotReleased(let snapshot, _):
       counters.count(.pinnedReleased)
       pinned.removeAll { $0.snapshot == snapshot }

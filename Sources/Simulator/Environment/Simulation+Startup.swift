@@ -194,7 +194,16 @@ extension Simulation {
     }
     settings.historyRetention = traits.historyRetention
     settings.scrubEvery = .seconds(1 + options.seed % 3)
-    settings.transactions = transactionSettings()
+    (settings.transactions, settings.changes) = (transactionSettings(), changeSettings())
+    return settings
+  }
+
+  /// Small limits give rounds many pages, and make slow consumers lose their changes.
+  private func changeSettings() -> ChangeSettings {
+    var settings = ChangeSettings()
+    (settings.retention, settings.pollInterval) = (.seconds(4), .milliseconds(200))
+    if options.seed % 2 == 0 { (settings.roundEntries, settings.pageBytes) = (24, 600) }
+    if options.seed % 71 % 5 == 0 { settings.retainedBytesMax = 64 << 10 }
     return settings
   }
 

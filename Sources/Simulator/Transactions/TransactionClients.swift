@@ -8,7 +8,7 @@ import FSTables
 
 /// The clients that run transactions, on two tables of their own. This file has the calls; the workloads and their
 /// checks are in TransactionWorkloads.swift.
-final class TransactionClients {
+final class TransactionClients: ScriptedClient {
   /// A transaction as its client sees it.
   final class Session {
     let id: TransactionID
@@ -25,32 +25,13 @@ final class TransactionClients {
     }
   }
 
-  unowned let world: Simulation
-  var random: SeededRandom
   var history: [ListTransaction] = []
   var lastValue: UInt64 = 0
-  /// The continuations of requests and timers, by request number. Never iterated.
-  private var pending: [UInt64: (NodeReply?) -> Void] = [:]
 
   static let tables = ["tx0", "tx1"]
   private static let clients = 4
 
-  init(_ world: Simulation) {
-    self.world = world
-    random = world.random.fork()
-  }
-
-  var isIdle: Bool { pending.isEmpty }
-
   func start() { after(.milliseconds(900)) { self.createTables(Self.tables[...]) } }
-
-  /// Drops the continuations, which refer to this object.
-  func stop() { pending = [:] }
-
-  /// The errors that a well-formed request never gets.
-  private static let unexpectedErrors: [ErrorCode] = [
-    .internalError, .invalidJSON, .invalidKey, .invalidRow, .invalidArgument, .unknownColumn, .typeMismatch,
-  ]
 
   private func createTables(_ names: ArraySlice<String>) {
     guard let name = names.first else {
@@ -72,45 +53,6 @@ final class TransactionClients {
   }
 
   // MARK: - Requests
-
-  func after(_ pause: Nanoseconds, _ action: @escaping () -> Void) {
-    world.requestNumber += 1
-    pending[world.requestNumber] = { _ in action() }
-    world.queue.add(.transactionTimer(world.requestNumber), at: world.now + pause)
-  }
-
-  /// Sends a request. The reply is nil if the connection was refused or lost.
-  func call(_ operation: ClientOperation, at node: Int, then done: @escaping (NodeReply?) -> Void) {
-    world.requestNumber += 1
-    let number = world.requestNumber
-    pending[number] = { [self] reply in
-      if world.options.recordsTrace {
-        let text = reply.map {
-          "\($0.outcome) \($0.problem?.detail ?? String(decoding: $0.body.prefix(200), as: UTF8.self))"
-        }
-        world.trace.log(world.now, "transaction request \(number) receives \(text ?? "nothing")")
-      }
-      if let problem = reply?.problem, Self.unexpectedErrors.contains(problem.code) {
-        world.fail("valid requests are understood", problem.detail)
-      }
-      done(reply)
-    }
-    world.trace.log(world.now, "transaction request \(number) to \(world.machines[node].id): \(operation)")
-    let request = ClientRequest(
-      number: number, client: Client.transactionsIndex, node: node, operation: operation,
-      timeout: .milliseconds(world.isHealing ? 5000 : 200 + random.below(5000)))
-    world.queue.add(.requestArrives(request), at: world.now + .microseconds(30 + random.below(200)))
-  }
-
-  func resume(_ number: UInt64, _ reply: NodeReply?) { pending.removeValue(forKey: number)?(reply) }
-
-  func anyNode() -> Int {
-    let ready = world.machines.indices.filter { world.machines[$0].node?.isReady == true }
-    return ready.isEmpty || !world.isHealing && random.chance(1, outOf: 10)
-      ? pick(Array(world.machines.indices)) : pick(ready)
-  }
-
-  func pick<T>(_ list: [T]) -> T { list[Int(random.below(UInt64(list.count)))] }
 
   private func call(_ step: TransactionCall.Step, _ session: Session, then done: @escaping (NodeReply?) -> Void) {
     let node = step == .status || random.chance(1, outOf: 4) ? anyNode() : session.node

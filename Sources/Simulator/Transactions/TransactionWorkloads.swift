@@ -258,12 +258,6 @@ extension TransactionClients {
   /// Waits until every transaction has a final status and has left nothing behind, and checks the final state.
   func finish() {
     var contents: Contents?
-    let deadline = world.now + .seconds(30)
-    func wait(for what: String, _ isDone: () -> Bool) {
-      world.queue.add(.clientActs(-1), at: deadline)
-      world.runWhile { !isDone() && world.now < deadline }
-      if !isDone() { world.fail("liveness", "after healing, waited in vain until \(what)") }
-    }
     wait(for: "every transaction has a final status") { isIdle }
     wait(for: "all locks and intents are gone") { !hasLeftovers }
     readFinalState(of: Self.tables[...], found: [:]) { contents = $0 }

@@ -26,7 +26,7 @@ struct Client {
   static let creatorIndex = -1
   static let probeIndex = -2
   static let operatorIndex = -3
-  static let transactionsIndex = -4
+  static let scriptedIndex = -4
 
   let index: Int
   var random: SeededRandom

@@ -73,6 +73,7 @@ extension Simulation {
     guard let request = outstanding.first(where: { $0.number == number }) else { return }
     outstanding.removeAll { $0.number == number }
     trace.feed(now.nanoseconds, number << 16 | UInt64(reply.outcome.rawValue))
+    consumer?.note(reply)
     trace.feed(reply.body, at: reply.etag?.rawValue ?? 0)
     if let problem = reply.problem { trace.feed(Array(problem.detail.utf8), at: UInt64(problem.code.rawValue)) }
     let response = ClientReply(number: number, client: request.client, reply: reply, repliedAt: machine.turnBeganAt)
@@ -110,7 +111,7 @@ extension Simulation {
   private func finish(_ number: UInt64, _ index: Int, _ reply: NodeReply?, executed: Bool?) {
     guard index >= 0 else {
       if index == Client.creatorIndex { createTable() }
-      if index == Client.transactionsIndex { transactions?.resume(number, reply) }
+      if index == Client.scriptedIndex { resumeScripts(number, reply) }
       return
     }
     guard let waiting = clients[index].waiting, waiting.number == number else { return }

@@ -62,6 +62,9 @@ extension Catalog {
     case SystemTables.joins.id:
       guard let join = JoinRecord(key: key, row: row) else { break }
       return add(join)
+    case SystemTables.subscriptions.id:
+      guard let subscription = Subscription(key: key, row: row) else { break }
+      return set(subscription)
     default:
       guard case .text(let kind) = key[0], case .text(let serial) = key[1] else { break }
       let isToken = kind.elementsEqual(Revocation.Kind.token.name.utf8)
@@ -84,6 +87,12 @@ extension Catalog {
       return TableID(id)
     }
     if name.elementsEqual(SystemTables.nextTableSetting.utf8) { return setNextTable(id) }
+    if name.elementsEqual(SystemTables.changeHorizonSetting.utf8) {
+      guard let number = UInt64(String(decoding: value, as: UTF8.self)) else {
+        preconditionFailure("a stored timestamp must be a number")
+      }
+      return changeHorizon = Timestamp(number)
+    }
     let prefix = SystemTables.firstTableSetting.utf8
     guard name.starts(with: prefix), let number = UInt8(String(decoding: name.dropFirst(prefix.count), as: UTF8.self))
     else { return }

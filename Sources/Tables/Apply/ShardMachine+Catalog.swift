@@ -28,7 +28,8 @@ extension ShardMachine {
     // Only the user's description can be rejected, so it is staged first.
     for description in new.reversed() {
       let table = Table(description, like: catalog.allTables.last)
-      let placement = InitialPlacement(table: table.id, initialVoters: voters)
+      var placement = InitialPlacement(table: table.id, initialVoters: voters)
+      (placement.createdAt, placement.isCaptured) = (version, catalog.subscriptions.contains { $0.table == nil })
       guard try stagePut(table, placement, version, store) else { return .malformed }
       buffers.staging.catalogChanges.append(.added(table, placement))
     }
@@ -57,7 +58,7 @@ extension ShardMachine {
     let row: [Value] = [
       .int64(Int64(table.id.rawValue)), .int64(Int64(table.schema)), .json(json), .bytes(table.description.encoded()),
     ]
-    try stagePut(SystemTables.tables, [.text(table.nameBytes)], row + placement.columns, version, store)
+    try stagePut(SystemTables.tables, placement.rowKey(of: table), row + placement.columns, version, store)
     return true
   }
 
@@ -75,8 +76,13 @@ extension ShardMachine {
     _ reader: inout ByteReader, _ version: Timestamp, _ store: Store
   ) throws(PrepareFailure) -> CommandResult {
     guard let number = number(&reader, as: UInt32.self), reader.isAtEnd else { return .malformed }
-    guard catalog.table(TableID(number))?.description.isParent != true else { return .tableNotFound }
-    return try markDropping(TableID(number), version, store)
+    guard let table = catalog.table(TableID(number)), !table.description.isParent,
+      var placement = catalog.placement(table.id), placement.state == .ready
+    else { return .tableNotFound }
+    guard mustRetain(table.id, at: version) else { return try markDropping(table.id, version, store) }
+    placement.state = .closing
+    try stageState(placement, of: table, version, store)
+    return .tableDropped(table.id)
   }
 
   /// Starts dropping the parent of a shared shard if `table` was the last one in it and no other detach is unfinished.
@@ -89,15 +95,22 @@ extension ShardMachine {
     _ = try markDropping(parent, version, store)
   }
 
-  private func markDropping(_ id: TableID, _ version: Timestamp, _ store: Store) throws(PrepareFailure) -> CommandResult
-  {
+  func markDropping(_ id: TableID, _ version: Timestamp, _ store: Store) throws(PrepareFailure) -> CommandResult {
     guard let table = catalog.table(id), var placement = catalog.placement(id), !placement.isDropping else {
       return .tableNotFound
     }
-    placement.isDropping = true
-    guard try stagePut(table, placement, version, store) else { return .malformed }
-    buffers.staging.catalogChanges.append(.dropping(id))
+    placement.state = .leaving
+    try stageState(placement, of: table, version, store)
+    if !table.description.isParent { try raiseChangeHorizon(to: placement.droppedAt ?? version, version, store) }
     return .tableDropped(id)
+  }
+
+  func stageState(_ placement: InitialPlacement, of table: Table, _ version: Timestamp, _ store: Store)
+    throws(PrepareFailure)
+  {
+    let isStored = try stagePut(table, placement, version, store)
+    precondition(isStored, "a description that was stored once is within its limit")
+    buffers.staging.catalogChanges.append(.stateSet(placement))
   }
 
   /// Removes a closed shard of a dropped table. The first shard is removed last, together with the table. For a
@@ -108,8 +121,8 @@ extension ShardMachine {
     guard let number = number(&reader, as: UInt32.self), reader.isAtEnd else { return .malformed }
     let id = TableID(number)
     let record = catalog.shard(id.shard)
-    guard let table = catalog.table(record?.table ?? id), catalog.dropping.contains(table.id),
-      !catalog.isDetaching(table.id)
+    guard let table = catalog.table(record?.table ?? id), let placement = catalog.placement(table.id),
+      placement.isDropping, !catalog.isDetaching(table.id)
     else { return .tableNotFound }
     if let record {
       guard !record.isFirst || !catalog.isSplit(table.id) else { return .tableNotFound }
@@ -121,7 +134,8 @@ extension ShardMachine {
       guard let shared = catalog.sharedShard(of: id) else { return .tableNotFound }
       try dropGroupIfEmpty(shared, without: id, version, store)
     }
-    try stageDelete(SystemTables.tables, [.text(table.nameBytes)], version, store)
+    try stageDelete(SystemTables.tables, placement.rowKey(of: table), version, store)
+    try removeSubscriptions(where: { $0.table == table.id }, version, store)
     buffers.staging.catalogChanges.append(.removed(table.id))
     return .tableRemoved(table.id)
   }

@@ -58,21 +58,30 @@ extension ShardMachine {
     if let page = missing(key, store), !pages.contains(page) { pages.append(page) }
   }
 
-  /// Returns the total size in bytes of the rows that `command` patches. A row whose page is not in memory counts as
-  /// the maximum row size.
-  package func patchedBytes(of command: UnsafeRawBufferPointer, store: Store) -> Int {
+  /// Returns the total size in bytes of the existing rows that `command` copies: those that it patches and, while changes
+  /// are captured, all that it writes. A row whose page is not in memory counts as the maximum row size. Without
+  /// `assumesLargest`, that applies only to patches.
+  package func patchedBytes(of command: UnsafeRawBufferPointer, assumesLargest: Bool, store: Store) -> Int {
     var reader = ByteReader(IdempotentWriteView(command)?.write ?? command)
-    var bytes = 0
+    var (patched, captured) = (0, 0)
+    func capture(_ key: UnsafeRawBufferPointer) {
+      guard totals.changes.isCapturing else { return }
+      captured += assumesLargest ? valueCount(key, store) : (try? store.valueCountToWrite(shard, key)) ?? 0
+    }
     do throws(DecodeError) {
       _ = try reader.read(UInt8.self)
-      let kind: UInt8 = try reader.read()
-      let count: UInt16 = kind == CommandKind.batch.rawValue ? try reader.read() : 1
+      let kind = CommandKind(rawValue: try reader.read())
+      if kind == .transaction, case .commit(let writes, _) = try ShardRequest(from: &reader).action {
+        for write in writes { write.key.withBytes(capture) }
+      }
+      let count: UInt16 = kind == .batch ? try reader.read() : kind == .operation ? 1 : 0
       for _ in 0..<count {
         let view = try OperationView(from: &reader)
-        if view.kind == .patch { bytes += valueCount(view.stateKey, store) }
+        if view.kind == .patch { patched += valueCount(view.stateKey, store) }
+        if view.kind != .check { capture(view.stateKey) }
       }
-    } catch { return bytes }
-    return bytes
+    } catch {}
+    return (totals.changes.isCapturing ? 2 : 1) * patched + min(captured, TableLimits.partRowBytesMax)
   }
 
   private func valueCount(_ key: UnsafeRawBufferPointer, _ store: Store) -> Int {

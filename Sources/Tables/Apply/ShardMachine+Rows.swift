@@ -103,6 +103,7 @@ extension ShardMachine {
     buffers.staging.rowBytes += view.body.count
     try buffers.staging.put(
       view.stateKey, valueStart: start, old: found?.hash, retaining: retained, shard: shard, store: store)
+    try capture(view.stateKey, at: version, store)
     return found == nil ? .created(version) : .replaced(version)
   }
 
@@ -124,6 +125,7 @@ extension ShardMachine {
     buffers.staging.rowBytes += count
     try buffers.staging.put(
       view.stateKey, valueStart: start, old: found.hash, retaining: retained, shard: shard, store: store)
+    try capture(view.stateKey, at: version, store)
     return .patched(version)
   }
 

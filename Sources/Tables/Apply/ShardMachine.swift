@@ -157,6 +157,9 @@ package final class ShardMachine {
     case .transaction: return try transaction(&reader, version, store)
     case .expireRecords: return try expireRecords(&reader, store)
     case .sharedTable: return try sharedTable(&reader, store)
+    case .capture: return try setCapture(&reader, version, store)
+    case .subscription: return try subscription(&reader, version, store)
+    case .markTime: return try markTime(&reader, version, store)
     }
   }
 
@@ -191,9 +194,11 @@ package final class ShardMachine {
       switch change {
       case .spanSet(let next): span = next
       case .tableTotalsSet(let next): totals.tables = next
+      case .changeTotalsSet(let next): totals.changes = next
       default: catalog.take(change)
       }
     }
+    totals.changes.bytes &+= UInt64(truncatingIfNeeded: buffers.staging.changeBytes)
   }
 }
 
@@ -251,7 +256,7 @@ extension Catalog {
   fileprivate mutating func take(_ change: Staging.CatalogChange) {
     switch change {
     case .added(let table, let placement): add(table, placement)
-    case .dropping(let id): markDropping(id)
+    case .stateSet(let placement): setState(placement)
     case .removed(let id): remove(id)
     case .revoked(let revocation): add(revocation)
     case .nodeSet(let record): set(record)
@@ -265,7 +270,10 @@ extension Catalog {
     case .firstTableSet(let id, let generation): setFirstTable(id, of: generation)
     case .defined(let table): define(table)
     case .closed(let id): close(id)
-    case .spanSet, .tableTotalsSet: break
+    case .subscriptionSet(let subscription): set(subscription)
+    case .subscriptionRemoved(let name): removeSubscription(named: name)
+    case .changeHorizonSet(let timestamp): changeHorizon = timestamp
+    case .spanSet, .tableTotalsSet, .changeTotalsSet: break
     }
   }
 }

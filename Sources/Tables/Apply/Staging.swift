@@ -35,7 +35,7 @@ struct Staging {
 
   enum CatalogChange {
     case added(Table, InitialPlacement)
-    case dropping(TableID)
+    indirect case stateSet(InitialPlacement)
     case removed(TableID)
     case revoked(Revocation)
     case nodeSet(NodeRecord)
@@ -47,6 +47,10 @@ struct Staging {
     indirect case jobSet(Job)
     case jobRemoved(UInt64)
     case firstTableSet(TableID, Generation)
+    indirect case subscriptionSet(Subscription)
+    case subscriptionRemoved(String)
+    case changeHorizonSet(Timestamp)
+    case changeTotalsSet(ChangeTotals)
     // These occur only in user shards.
     case spanSet(ShardSpan)
     case defined(Table)
@@ -62,6 +66,8 @@ struct Staging {
   var history = HistoryTotals()
   var idempotency = IdempotencyTotals()
   var transactions = TransactionTotals()
+  /// The growth of the change index, in bytes.
+  var changeBytes = 0
   /// Whether more history is due for garbage collection.
   var isHistoryUnfinished = false
   /// The ordinal of the next version that this command retains, and the state hash contribution of the earlier ones.
@@ -84,7 +90,7 @@ struct Staging {
     (history, idempotency, transactions) = (totals.history, totals.idempotency, totals.transactions)
     isHistoryUnfinished = false
     retainedCount = 0
-    retainedHash = 0
+    (retainedHash, changeBytes) = (0, 0)
     steps.removeAll(keepingCapacity: true)
     if !ranges.isEmpty { ranges.removeAll(keepingCapacity: true) }
     bytes.removeAll(keepingCapacity: true)
@@ -98,7 +104,7 @@ struct Staging {
   /// Discards all steps after a batch has failed.
   mutating func abandon(_ history: HistoryTotals) {
     self.history = history
-    retainedHash = 0
+    (retainedHash, changeBytes) = (0, 0)
     steps.removeAll(keepingCapacity: true)
     latest.removeAll(keepingCapacity: true)
     ranges.removeAll(keepingCapacity: true)

@@ -19,6 +19,9 @@ package struct Catalog: Sendable {
     var nodes: [NodeRecord] = []
     var pins: [SnapshotPin] = []
     var joins: [JoinRecord] = []
+    var subscriptions: [Subscription] = []
+    var retained: [TableID] = []
+    var changeHorizon = Timestamp.zero
     var directory = ShardDirectory()
     var nextTable = TableID.firstUserTable
     /// The first table id allocated in each generation after the first, in no particular order.
@@ -39,6 +42,7 @@ package struct Catalog: Sendable {
       (byID, byName, byHash) = (other.byID, other.byName, other.byHash)
       (placements, dropping, revoked) = (other.placements, other.dropping, other.revoked)
       (directory, joins, firstTables) = (other.directory, other.joins, other.firstTables)
+      (subscriptions, retained, changeHorizon) = (other.subscriptions, other.retained, other.changeHorizon)
       (nodes, pins, nextTable, generation) = (other.nodes, other.pins, other.nextTable, other.generation)
     }
   }
@@ -88,6 +92,21 @@ package struct Catalog: Sendable {
   package private(set) var pins: [SnapshotPin] {
     get { parts.pins }
     _modify { ensureUnique(); yield &parts.pins }
+  }
+  /// The subscriptions, sorted by name. Changing one does not increment `generation`.
+  package private(set) var subscriptions: [Subscription] {
+    get { parts.subscriptions }
+    _modify { ensureUnique(); yield &parts.subscriptions }
+  }
+  /// The tables in the states `closing` and `retained`, sorted.
+  package private(set) var retained: [TableID] {
+    get { parts.retained }
+    _modify { ensureUnique(); yield &parts.retained }
+  }
+  /// A feed of all tables cannot start before this timestamp, because the changes of a dropped table are gone.
+  package internal(set) var changeHorizon: Timestamp {
+    get { parts.changeHorizon }
+    set { ensureUnique(); parts.changeHorizon = newValue }
   }
   /// The shards and jobs. Changing a job does not increment `generation`.
   var directory: ShardDirectory {
@@ -177,7 +196,9 @@ package struct Catalog: Sendable {
   }
 
   /// Whether a table that is being dropped still has this name.
-  package func isDroppingTable(_ name: [UInt8]) -> Bool { dropping.contains { table($0)?.nameBytes == name } }
+  package func isDroppingTable(_ name: [UInt8]) -> Bool {
+    (dropping + retained).contains { table($0)?.nameBytes == name && placement($0)?.droppedAt == nil }
+  }
 
   /// Appends `{"tables":[…]}` with the user tables sorted by name.
   package func appendJSON(to out: inout [UInt8]) {
@@ -219,7 +240,7 @@ package struct Catalog: Sendable {
     }
     placements.insert(placement, at: placements.partition { $0.table >= placement.table })
     nextTable = max(nextTable, TableID(table.id.rawValue + 1))
-    if placement.isDropping { markDropping(table.id) }
+    if placement.state != .ready { setState(placement) }
     generation += 1
   }
 
@@ -251,14 +272,28 @@ package struct Catalog: Sendable {
     parts.byHash.removeAll { $0.table.id == id }
   }
 
-  /// Marks a table as being dropped.
-  mutating func markDropping(_ id: TableID) {
+  /// Moves a table to a later state than `ready`.
+  mutating func setState(_ placement: InitialPlacement) {
+    let id = placement.table
     forgetName(of: id)
     byName.removeAll { $0.id == id }
-    placements[placements.partition { $0.table >= id }].isDropping = true
-    dropping.insert(id, at: dropping.partition { $0 >= id })
+    placements[placements.partition { $0.table >= id }] = placement
+    retained.removeAll { $0 == id }
+    if placement.isDropping {
+      dropping.insert(id, at: dropping.partition { $0 >= id })
+    } else {
+      retained.insert(id, at: retained.partition { $0 >= id })
+    }
     generation += 1
   }
+
+  /// Adds a subscription, in place of any with the same name.
+  mutating func set(_ subscription: Subscription) {
+    removeSubscription(named: subscription.name)
+    subscriptions.insert(subscription, at: subscriptions.partition { Name($0.name) >= Name(subscription.name) })
+  }
+
+  mutating func removeSubscription(named name: String) { subscriptions.removeAll { Name($0.name) == Name(name) } }
 
   /// Removes a table completely.
   mutating func remove(_ id: TableID) {
@@ -338,7 +373,7 @@ package struct Catalog: Sendable {
 extension Array {
   /// Returns the first index whose element satisfies the predicate. All elements that satisfy it must follow those that
   /// do not.
-  func partition(_ predicate: (Element) -> Bool) -> Int {
+  package func partition(_ predicate: (Element) -> Bool) -> Int {
     var low = 0
     var high = count
     while low < high {

@@ -17,8 +17,25 @@ package struct InitialPlacement: Hashable, Sendable {
   package var table: TableID
   /// 1 to `TableLimits.initialVotersMax` voters.
   package var initialVoters: [InitialVoter]
-  /// Whether the table is being dropped. Its name no longer resolves, but cannot be reused yet.
-  package var isDropping = false
+  package var state = State.ready
+  package var createdAt = Timestamp.zero
+  /// Set from the state `retained` on.
+  package var droppedAt: Timestamp?
+  /// Whether a subscription covered all tables at the creation, so that the first shard captures changes from its start.
+  package var isCaptured = false
+
+  /// A table's name resolves only while it is `ready`.
+  package enum State: String, Sendable {
+    case ready
+    /// The table is being dropped, and its changes are needed. Its shards are being closed.
+    case closing
+    /// The table is dropped. Its closed shards are kept, and are moved and repaired like any others.
+    case retained
+    /// The table's shards are being closed and removed.
+    case leaving
+  }
+
+  package var isDropping: Bool { state == .leaving }
 
   package init(table: TableID, initialVoters: [InitialVoter]) {
     self.table = table
@@ -34,22 +51,29 @@ extension TableID {
 // MARK: Row and command encoding
 
 extension InitialPlacement {
-  private static let readyName = "ready"
-  private static let droppingName = "leaving"
+  /// Returns the key of the table's row in `fs_tables`.
+  func rowKey(of table: Table) -> [Value] {
+    [droppedAt == nil ? .text(table.nameBytes) : .string("fs_dropped_\(table.id.rawValue)")]
+  }
 
   /// The columns of `fs_tables` that follow the definition.
   var columns: [Value] {
-    [Self.column(initialVoters), .string(isDropping ? InitialPlacement.droppingName : InitialPlacement.readyName)]
+    [
+      Self.column(initialVoters), .string(state.rawValue), .int64(Int64(createdAt.rawValue)),
+      droppedAt.map { .int64(Int64($0.rawValue)) } ?? .null, .bool(isCaptured),
+    ]
   }
 
   /// Decodes `columns`. Returns nil if they are malformed.
-  init?(table: TableID, columns: some RandomAccessCollection<Value>) {
-    guard columns.count == 2, let initialVoters = columns.first.flatMap(Self.initialVoters),
-      case .text(let state)? = columns.last
+  init?(table: TableID, columns: some Sequence<Value>) {
+    let columns = Array(columns)
+    guard columns.count == 5, let initialVoters = Self.initialVoters(columns[0]),
+      let state = columns[1].stringValue.flatMap(State.init), let createdAt = columns[2].count
     else { return nil }
     self.init(table: table, initialVoters: initialVoters)
-    isDropping = state.elementsEqual(InitialPlacement.droppingName.utf8)
-    guard !initialVoters.isEmpty, self.columns.elementsEqual(columns) else { return nil }
+    (self.state, self.createdAt, droppedAt) = (state, Timestamp(createdAt), columns[3].count.map { Timestamp($0) })
+    isCaptured = columns[4] == .bool(true)
+    guard !initialVoters.isEmpty, self.columns == columns else { return nil }
   }
 
   static func column(_ initialVoters: [InitialVoter]) -> Value {

@@ -9,8 +9,8 @@ import FSStore
 //
 // The first byte is the kind. Old versions (MVCC/HistoryKey.swift) and idempotency records
 // (Idempotency/IdempotencyRecord.swift) have their own kinds, and so do the entries of transactions
-// (Transactions/TransactionEntries.swift) and table definitions (Colocation/TableEntries.swift). 00 and FF are unused,
-// so that some key sorts before and after every kind.
+// (Transactions/TransactionEntries.swift), table definitions (Colocation/TableEntries.swift) and the change index
+// (Changes/ChangeIndex.swift). 00 and FF are unused, so that some key sorts before and after every kind.
 //
 // *previous* links to the preceding version, which is stored in the history under (version, previous). FFFF means that
 // none is retained.
@@ -86,6 +86,8 @@ package struct ShardTotals: Equatable, Sendable {
   package var transactions = TransactionTotals()
   /// Stored like `idempotency`.
   package var tables = TableTotals()
+  /// Stored like `idempotency`.
+  package var changes = ChangeTotals()
 
   package static let encodedBytes = 16 + HistoryTotals.encodedBytes
 

@@ -2,9 +2,11 @@
 // commands change them.
 //
 //     fs_tables    name → id, schema, description (JSON, for users), definition (binary), initial_voters (the first
-//                  replicas of its shard), state ("ready", or "leaving" while it is being dropped)
+//                  replicas of its shard), state (`InitialPlacement.State`), created_at and dropped_at (timestamps),
+//                  captured.  A dropped table that is kept for its changes is named fs_dropped_ID
 //     fs_settings  name → value (JSON).  next_table_id: the id of the next table or shard;
-//                  first_table_id_G: the first id allocated in generation G, for G ≥ 1
+//                  first_table_id_G: the first id allocated in generation G, for G ≥ 1;
+//                  change_horizon: the timestamp before which a table whose changes are gone may have been written
 //     fs_revoked   kind, serial → expires.  kind is "token" or "certificate"; expired rows may be deleted
 //     fs_nodes     node → incarnation (hexadecimal), address (HOST:PORT), state ("member" or "removed")
 //     fs_snapshots snapshot → owner, since, until (milliseconds on the shard's clock).  Pinned snapshots
@@ -12,6 +14,7 @@
 //                  split, and for shards that a table was detached from or into
 //     fs_jobs      job → kind, shard, other, key, members, reason, state, manual
 //     fs_joins     token → node, incarnation, public_key.  Used join tokens
+//     fs_subscriptions  name → owner, table, created_at, cursor; if it is temporary, also lowest, since and until
 //
 // Their descriptions are compiled in. Changing one requires a new cluster format version.
 
@@ -23,7 +26,7 @@ package enum SystemTables {
     [
       ("name", .text, false), ("id", .int64, false), ("schema", .int64, false),
       ("description", .json, false), ("definition", .bytes, false), ("initial_voters", .text, false),
-      ("state", .text, false),
+      ("state", .text, false), ("created_at", .int64, false), ("dropped_at", .int64, true), ("captured", .bool, false),
     ], key: 1)
   package static let settings = make(2, "fs_settings", [("name", .text, false), ("value", .json, false)], key: 1)
   package static let revoked = make(
@@ -57,10 +60,18 @@ package enum SystemTables {
     [("token", .text, false), ("node", .int64, false), ("incarnation", .text, false), ("public_key", .text, false)],
     key: 1)
 
+  package static let subscriptions = make(
+    10, "fs_subscriptions",
+    [
+      ("name", .text, false), ("owner", .text, false), ("table", .int64, true), ("created_at", .int64, false),
+      ("cursor", .int64, false), ("lowest", .int64, true), ("since", .int64, true), ("until", .int64, true),
+    ], key: 1)
+
   /// All system tables, sorted by id.
-  package static let all: [Table] = [tables, settings, revoked, nodes, snapshots, shards, jobs, joins]
+  package static let all: [Table] = [tables, settings, revoked, nodes, snapshots, shards, jobs, joins, subscriptions]
 
   static let nextTableSetting = "next_table_id"
+  static let changeHorizonSetting = "change_horizon"
   /// A prefix, followed by a generation number.
   static let firstTableSetting = "first_table_id_"
 

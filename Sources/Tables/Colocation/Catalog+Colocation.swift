@@ -28,7 +28,7 @@ extension Catalog {
   /// Whether the table with this row prefix is in the shared shard and is not being dropped.
   package func mayDetach(_ prefix: [UInt8], from shard: ShardID) -> Bool {
     guard prefix.count == StateKey.rowPrefixBytes, case let table = StateKey.table(of: prefix) else { return false }
-    return sharedShard(of: table) == shard && !dropping.contains(table)
+    return sharedShard(of: table) == shard && placement(table)?.state == .ready
   }
 
   /// Whether an unfinished job is moving the table out of its shared shard.

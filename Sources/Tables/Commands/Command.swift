@@ -7,7 +7,8 @@ import FSSchema
 //     kind       1        1 operation, 2 batch, 3 create table, 4 drop table, 5 remove table, 6 revoke, 7 advance,
 //                         8 set node, 9 pin, 10 release, 11 close, 12 hold, 13 idempotent, 14 expire, 15 job,
 //                         16 split or merge, 17 join, 18 stage part, 19 check part, 20 conclude batch,
-//                         21 write part, 22 renew, 23 transaction, 24 expire records, 25 shared table
+//                         21 write part, 22 renew, 23 transaction, 24 expire records, 25 shared table, 26 capture,
+//                         27 subscription, 28 mark time
 //
 //     operation:          one operation
 //     batch:     2, …     count, operations
@@ -37,6 +38,9 @@ import FSSchema
 //     transaction: …      a `ShardRequest` that is a write
 //     expire records: 4, 8, 2  retention in milliseconds, begin of the oldest active transaction, most records to remove
 //     shared table: …     a `SharedTableCommand`
+//     capture:   25       a `CaptureCommand`
+//     subscription: …     a `SubscriptionCommand`
+//     mark time: 8        microseconds since 1970
 //
 // An operation:
 //
@@ -77,6 +81,9 @@ enum CommandKind: UInt8 {
   case transaction = 23
   case expireRecords = 24
   case sharedTable = 25
+  case capture = 26
+  case subscription = 27
+  case markTime = 28
 }
 
 package enum OperationKind: UInt8, Sendable, CaseIterable {

@@ -130,6 +130,11 @@ extension CommandResult {
       writer.write(id.rawValue)
     case .tableNotDefined: writer.write(44 as UInt8)
     case .purged: writer.write(45 as UInt8)
+    case .captured: writer.write(46 as UInt8)
+    case .subscription(let result): writer.writeBytes([47, result.rawValue])
+    case .tableRetained(let id):
+      writer.write(48 as UInt8)
+      writer.write(id.rawValue)
     }
   }
 
@@ -197,6 +202,11 @@ extension CommandResult {
     case 43: self = .definitionPending(TableID(try reader.read()))
     case 44: self = .tableNotDefined
     case 45: self = .purged
+    case 46: self = .captured
+    case 47:
+      guard let result = SubscriptionResult(rawValue: try reader.read()) else { throw .invalid("an unknown reply") }
+      self = .subscription(result)
+    case 48: self = .tableRetained(TableID(try reader.read()))
     default: throw .invalid("an unknown reply")
     }
   }

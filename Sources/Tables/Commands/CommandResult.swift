@@ -131,6 +131,11 @@ package enum CommandResult: Hashable, Sendable {
   case tableNotDefined
   /// Some rows of a closed table were removed, or none were left.
   case purged
+  /// A command for the change index was applied.
+  case captured
+  case subscription(SubscriptionResult)
+  /// The table is dropped and its name is free, but its changes are kept.
+  case tableRetained(TableID)
   /// The hold command was applied.
   case held
   /// The recorded reply to an earlier write with the same idempotency key. Nothing was changed.
@@ -171,7 +176,7 @@ package enum CommandResult: Hashable, Sendable {
     case .batch, .tableCreated, .tableDropped, .tableRemoved, .revoked, .advanced, .nodeSet, .pinned, .renewed,
       .released,
       .closed, .held, .expired, .splitMergeApplied, .splitPending, .jobSet, .partStaged, .partApplied, .transaction,
-      .recordsExpired, .definitionPending, .purged:
+      .recordsExpired, .definitionPending, .purged, .captured, .subscription, .tableRetained:
       nil
     case .tableNotDefined: Rejection(.conflict, "The table is still being created: retry shortly.", table: table)
     case .transactionsPending:

@@ -27,11 +27,14 @@ package struct CommandWriter {
 
   /// Returns the maximum number of pages that the store may reserve to prepare the command. The store normally uses far
   /// fewer (a copy of each leaf, plus the row data), but it reserves for the worst case, in which every row splits
-  /// every level of the tree. If history is retained, a deleted row also leaves its last version and two tombstones.
-  package func pagesMax(retainingHistory: Bool) -> Int {
+  /// every level of the tree. If history is retained, a deleted row also leaves its last version and two tombstones. If
+  /// changes are captured, every row adds two entries to the change index.
+  package func pagesMax(retainingHistory: Bool, capturingChanges: Bool = false) -> Int {
     let perRow = retainingHistory ? (addsData && !hasDeletes ? 12 : 20) : (addsData ? 8 : 3)
-    return 16 + recordPages + operations * perRow + bytes.count / 8192
+    let captured = capturingChanges ? operations * Self.capturedRowPages + bytes.count / 8192 : 0
+    return 16 + recordPages + operations * perRow + bytes.count / 8192 + captured
   }
+  package static let capturedRowPages = 14
   /// The same bound for the cluster's internal commands, whose rows are adjacent.
   package static let internalCommandPagesMax = 96
 
@@ -348,6 +351,26 @@ package struct CommandWriter {
     command.encode(into: &writer)
     (bytes, operations) = (writer.bytes, 3)
     if case .define = command { addsData = true }
+  }
+
+  package mutating func capture(_ command: CaptureCommand) {
+    begin(.capture)
+    var writer = ByteWriter(continuing: bytes)
+    command.encode(into: &writer)
+    bytes = writer.bytes
+  }
+
+  package mutating func subscription(_ command: SubscriptionCommand) {
+    begin(.subscription)
+    var writer = ByteWriter(continuing: bytes)
+    command.encode(into: &writer)
+    (bytes, operations) = (writer.bytes, 3)
+    if case .create = command { addsData = true }
+  }
+
+  package mutating func markTime(_ time: DateTime) {
+    begin(.markTime)
+    bytes.appendLittleEndian(time.microseconds)
   }
 
   /// Closes a user shard, which then accepts no more commands.

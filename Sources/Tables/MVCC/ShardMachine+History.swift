@@ -27,6 +27,7 @@ extension ShardMachine {
   ) throws(PrepareFailure) {
     let (previous, retained) = displace(found, version)
     try buffers.staging.delete(stateKey, old: found.hash, retaining: retained, shard: shard, store: store)
+    try capture(stateKey, at: version, store)
     guard previous != StoredValue.noPrevious else { return }
     var key: [UInt8] = []
     HistoryKey.appendDeleted(stateKey, version, to: &key)
@@ -117,6 +118,7 @@ extension ShardMachine {
     buffers.staging.history.clock += UInt64(min(elapsed, TableLimits.advanceMax))
     let remotePin = pinnedElsewhere == 0 ? nil : Timestamp(pinnedElsewhere)
     let pinned = try expirePins(retaining: retention > 0, remotePin, version, store)
+    try expireSubscription(version, store)
     let isClosed = try closeChunk(version, store)
     let isFinished = try dropOldest(UInt64(retention), pinned, store)
     buffers.staging.isHistoryUnfinished = !isFinished || (isClosed && !buffers.staging.history.isRetained)

@@ -9,7 +9,7 @@ package struct StateAudit {
     /// A row of a table that exists.
     case row(TableID)
     /// A valid entry that is not a row: an old row version, a tombstone, an idempotency record, a part of a batch,
-    /// an entry of a transaction or a table's definition.
+    /// an entry of a transaction or of the change index, or a table's definition.
     case history
     /// An invalid entry, with a description of the problem.
     case wrong(String)
@@ -27,6 +27,8 @@ package struct StateAudit {
   package private(set) var transactions = TransactionTotals()
   /// The entries that define or close a table.
   package private(set) var tableEntries: UInt32 = 0
+  /// The size of the change index.
+  package private(set) var changeBytes: UInt64 = 0
   /// The tables that those entries define. They sort before all rows. Never iterated.
   private var defined: [TableID: Table] = [:]
 
@@ -41,6 +43,10 @@ package struct StateAudit {
       guard let entry = TableEntry(key, value) else { return .wrong("an invalid table definition") }
       if case .definition(let description) = entry { defined[description.id] = Table(description) }
       tableEntries += 1
+      return .history
+    }
+    if ChangeKey.isEntry(key, value) {
+      changeBytes += UInt64(key.count + value.count)
       return .history
     }
     if IdempotencyRecord.isEntry(key, value) {
@@ -70,6 +76,9 @@ package struct StateAudit {
     }
     if tableEntries != totals.tables.entries {
       found.append("\(tableEntries) table definitions, not \(totals.tables.entries)")
+    }
+    if changeBytes != totals.changes.bytes {
+      found.append("\(changeBytes) bytes of changes, not \(totals.changes.bytes)")
     }
     if stateHash != totals.stateHash {
       found.append("state hash \(String(stateHash, radix: 16)), not \(String(totals.stateHash, radix: 16))")
@@ -120,21 +129,22 @@ package struct StateAudit {
       return nil
     case SystemTables.jobs.id: return Job(key: key, row: row) == nil ? "an invalid job record" : nil
     case SystemTables.joins.id: return JoinRecord(key: key, row: row) == nil ? "an invalid join record" : nil
+    case SystemTables.subscriptions.id: return Subscription(key: key, row: row) == nil ? "an invalid subscription" : nil
     default: return nil
     }
   }
 
   private mutating func learnTable(_ row: [Value]) -> String? {
-    guard row.count == 6, case .bytes(let definition) = row[3] else { return "a table without a definition" }
+    guard row.count == 9, case .bytes(let definition) = row[3] else { return "a table without a definition" }
     do throws(DecodeError) {
       let table = Table(
         try decode(definition) { (reader) throws(DecodeError) in try TableDescription(from: &reader) })
-      guard catalog.table(table.id) == nil, catalog.table(named: table.name) == nil, !table.id.isSystem else {
-        return "a table with a duplicate name or id"
-      }
       guard let placement = InitialPlacement(table: table.id, columns: row[4...]) else {
         return "a table with an invalid initial placement"
       }
+      guard catalog.table(table.id) == nil, placement.droppedAt != nil || catalog.table(named: table.name) == nil,
+        !table.id.isSystem
+      else { return "a table with a duplicate name or id" }
       catalog.add(table, placement)
       return nil
     } catch { return "an invalid table definition: \(error.message)" }

@@ -102,6 +102,8 @@ extension Catalog {
       return Rejection(.conflict, "Shard \(job.shard.rawValue) serves no rows: GET /v1/shards lists those that do.")
     }
     switch job.kind {
+    case _ where job.changesSpans && isRetained(record.table):
+      return Rejection(.conflict, "The table of shard \(job.shard.rawValue) was dropped.")
     case .detach where !mayDetach(job.key, from: job.shard):
       return Rejection(
         .invalidArgument,

@@ -29,6 +29,7 @@ extension ShardMachine {
       guard chunk.isLast else { return .splitMergeApplied }
       next = span.extended(to: chunk.span.end)
       buffers.staging.history.horizon = max(totals.history.horizon, chunk.horizon)
+      finishAbsorbingChanges(completeAfter: chunk.changesAfter)
     }
     buffers.staging.catalogChanges.append(.spanSet(next))
     return .splitMergeApplied
@@ -39,6 +40,7 @@ extension ShardMachine {
     return !span.end.isEmpty && chunk.span.start == span.end
       && chunk.entries.allSatisfy { entry in
         let found = entry.key.withBytes { key in entry.value.withBytes { audit.take(key: key, value: $0) } }
+        if entry.key[0] == ChangeKey.kind { return found == .history && entry.key.count > ChangeKey.prefixBytes }
         return found == .row(table.id)
           ? !span.holds(entry.key.dropFirst(StateKey.rowPrefixBytes)) : found == .history && entry.isMerged
       }
@@ -50,6 +52,7 @@ extension ShardMachine {
       switch entry.key[0] {
       case StateKey.rowKind: try absorbRow(entry, store)
       case HistoryKey.retainedKind, HistoryKey.deletionKind: try absorbHistory(entry, store)
+      case ChangeKey.kind: try absorbChange(entry, store)
       case TransactionKey.recordKind: try absorbTransactionRecord(entry, store)
       default: try absorbRecord(entry, clock: chunk.clock, store)
       }
@@ -74,6 +77,7 @@ extension ShardMachine {
   {
     var chunk = MergeChunk(
       span: span, horizon: totals.history.isRetained ? totals.history.horizon : latestVersion,
+      changesAfter: totals.changes.isCapturing ? totals.changes.completeAfter : latestVersion,
       clock: totals.idempotency.clock)
     let cursor = try store.cursor(shard)
     var isOn = try (start.isEmpty ? [0] : start).withBytes { (key) throws(PageMissing) in
@@ -101,7 +105,7 @@ extension ShardMachine.Entry {
   /// Whether a merge transfers this entry. Expiry entries, tombstones by key and history chunks are rebuilt.
   fileprivate var isMerged: Bool {
     [
-      StateKey.rowKind, HistoryKey.retainedKind, HistoryKey.deletionKind, TransactionKey.recordKind,
+      StateKey.rowKind, HistoryKey.retainedKind, HistoryKey.deletionKind, TransactionKey.recordKind, ChangeKey.kind,
       IdempotencyRecord.rowRecordKind, IdempotencyRecord.slotRecordKind,
     ].contains(key[0])
   }

@@ -5,7 +5,8 @@ import FSStore
 
 /// Applies a split or a detach incrementally (Docs/Decisions/0029 and 0049). The departing rows are read once to compute
 /// their share of the totals, and their pages are then moved to the child's tree. Old versions and records are not
-/// ordered by row key, so both shards get all of them and they expire normally. Intents stay, because none of them is on
+/// ordered by row key, so both shards get all of them and they expire normally. The child also gets a copy of its rows'
+/// changes. Intents stay, because none of them is on
 /// a departing row.
 ///
 /// The parent does not change before the last step, so after a crash the split simply restarts.
@@ -24,7 +25,7 @@ package final class ShardSplitter {
   /// The state key at which reading resumes; nil when reading is complete.
   private var next: [UInt8]?
   private var rows = (count: UInt64(0), bytes: UInt64(0), hash: UInt64(0))
-  private var copied = (hash: UInt64(0), transactions: TransactionTotals())
+  private var copied = (hash: UInt64(0), transactions: TransactionTotals(), changeBytes: UInt64(0))
 
   /// Creates a splitter for a command to which `parent` replied `.splitPending`.
   package init(_ command: UnsafeRawBufferPointer, of parent: ShardMachine) {
@@ -86,11 +87,20 @@ package final class ShardSplitter {
         next?.append(0)
       } else {
         guard fillsChild, key[0] < TransactionKey.intentKind else { return nil }
-        copies.append(.init(key: Array(key), value: Array(value)))
+        if key[0] != ChangeKey.kind || isDeparting(ChangeKey.row(of: key)) {
+          copies.append(.init(key: Array(key), value: Array(value)))
+        }
       }
       isOn = try cursor.next()
     }
     return nil
+  }
+
+  private func isDeparting(_ row: (table: TableID, key: UnsafeRawBufferPointer)) -> Bool {
+    #if PLANTED_BUGS
+      if PlantedBug.changesLostInSplit.isPlanted { return false }
+    #endif
+    return row.table == table.id && spans.right.holds(row.key)
   }
 
   private func append(_ copies: [ShardMachine.Entry], _ store: Store) throws(PrepareFailure) {
@@ -112,6 +122,7 @@ package final class ShardSplitter {
     }
     for entry in copies {
       copied.hash &+= entry.hash
+      if entry.key[0] == ChangeKey.kind { copied.changeBytes += UInt64(entry.byteCount) }
       guard entry.key[0] == TransactionKey.recordKind else { continue }
       copied.transactions.count(key: entry.key, valueBytes: entry.value.count)
     }
@@ -128,6 +139,7 @@ package final class ShardSplitter {
     (left.rows, left.stateHash) = (left.rows - rows.count, left.stateHash &- rows.hash)
     (right.rows, right.stateHash) = (rows.count, rows.hash &+ copied.hash &+ (definition?.hash ?? 0))
     (right.transactions, right.tables) = (copied.transactions, TableTotals(entries: definition == nil ? 0 : 1))
+    right.changes.bytes = copied.changeBytes
     if fillsChild { childMachine = ShardMachine(table, shard: child, totals: right, span: spans.right, beside: parent) }
     if parent.isShared, let definition {
       (left.stateHash, left.tables.entries) = (left.stateHash &- definition.hash, left.tables.entries - 1)

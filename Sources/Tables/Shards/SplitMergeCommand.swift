@@ -72,11 +72,13 @@ package struct SplitMergeCommand: Equatable, Sendable {
 
 /// A group of entries from a frozen shard, to be replicated through its left neighbour's log.
 ///
-///     span | horizon 8 | clock 8 | last 1 | per entry: sized key, sized value
+///     span | horizon 8 | changes after 8 | clock 8 | last 1 | per entry: sized key, sized value
 struct MergeChunk {
   var span: ShardSpan
   /// The earliest timestamp at which the rows can be read.
   var horizon: Timestamp
+  /// The source shard has every change after this timestamp.
+  var changesAfter: Timestamp
   /// The source shard's idempotency clock.
   var clock: UInt64
   var isLast = false
@@ -86,6 +88,7 @@ struct MergeChunk {
     var writer = ByteWriter()
     span.encode(into: &writer)
     writer.write(horizon.rawValue)
+    writer.write(changesAfter.rawValue)
     writer.write(clock)
     writer.write(UInt8(isLast ? 1 : 0))
     for entry in entries {
@@ -100,7 +103,8 @@ extension MergeChunk {
   init(_ bytes: [UInt8]) throws(DecodeError) {
     self = try decode(bytes) { (reader) throws(DecodeError) in
       var chunk = MergeChunk(
-        span: try ShardSpan(from: &reader), horizon: Timestamp(try reader.read()), clock: try reader.read())
+        span: try ShardSpan(from: &reader), horizon: Timestamp(try reader.read()),
+        changesAfter: try reader.readTimestamp() ?? .zero, clock: try reader.read())
       chunk.isLast = try reader.read(UInt8.self) == 1
       while !reader.isAtEnd, chunk.entries.count < TableLimits.partOperationsMax {
         let key = Array(try reader.readSized(limit: StateKey.bytesMax + IdempotencyKey.nameBytes))

@@ -28,7 +28,7 @@ extension ShardMachine {
     }
   }
 
-  private func canRead(at timestamp: Timestamp?) -> Bool {
+  func canRead(at timestamp: Timestamp?) -> Bool {
     timestamp.map { totals.history.isRetained && $0 >= totals.history.horizon } ?? true
   }
 
@@ -156,36 +156,41 @@ extension ShardMachine {
     }
     let hasIntents = try participant(request.transaction, store) != nil
     let own = hasIntents ? try ownWrites(in: here, request, store) : (writes: [], covered: here)
-    let (rows, covered) = try committedRows(in: own.covered, limit: limit, at: timestamp, store)
+    var rows: [KeyedRow] = []
+    let covered = try visitCommittedRows(
+      in: own.covered, limit: limit, bytesMax: TransactionLimits.responseBytes, at: timestamp, store
+    ) { rows.append(KeyedRow(key: Array($0), row: Array(StoredValue.row($1)))) }
     return .page(covered.overlay(rows, with: own.writes), covered: covered)
   }
 
-  private func committedRows(in range: KeyRange, limit: Int, at timestamp: Timestamp, _ store: Store)
-    throws(PageMissing) -> (rows: [KeyedRow], covered: KeyRange)
-  {
+  /// Calls `visit` with the state key and the stored value of the first rows in a snapshot. Returns the part of the range
+  /// that it has covered.
+  func visitCommittedRows(
+    in range: KeyRange, limit: Int, bytesMax: Int, at timestamp: Timestamp, _ store: Store,
+    _ visit: (UnsafeRawBufferPointer, UnsafeRawBufferPointer) -> Void
+  ) throws(PageMissing) -> KeyRange {
     let cursor = try SnapshotCursor(
       Snapshot(shard: shard, store: store, version: timestamp), from: range.lower, to: range.upper,
       keysMax: TransactionLimits.examinedMax)
-    var (rows, bytes) = ([KeyedRow](), 0)
-    var examined: [UInt8]? { cursor.lastSkipped.isEmpty ? rows.last?.key : cursor.lastSkipped }
+    var (last, count, bytes) = ([UInt8](), 0, 0)
+    var examined: [UInt8]? { cursor.lastSkipped.isEmpty ? count > 0 ? last : nil : cursor.lastSkipped }
     do throws(PageMissing) {
       var isOn = try (range.isDescending ? range.upper : range.lower).withBytes { (key) throws(PageMissing) in
         range.isDescending ? try cursor.seek(before: key) : try cursor.seek(atOrAfter: key)
       }
       while isOn {
         // Stop only when another row exists, so that a complete scan has no cursor.
-        if rows.count == limit || bytes >= TransactionLimits.responseBytes, let last = rows.last {
-          return (rows, range.through(last.key))
-        }
-        rows.append(KeyedRow(key: Array(cursor.key()), row: Array(StoredValue.row(cursor.value()))))
-        bytes += cursor.key().count + cursor.value().count
+        if count > 0, count == limit || bytes >= bytesMax { return range.through(last) }
+        visit(cursor.key(), cursor.value())
+        last.replaceSubrange(last.indices, with: cursor.key())
+        (count, bytes) = (count + 1, bytes + last.count + cursor.value().count)
         isOn = range.isDescending ? try cursor.previous() : try cursor.next()
       }
     } catch {
       guard let examined else { throw error }
-      return (rows, range.through(examined))
+      return range.through(examined)
     }
-    return (rows, cursor.isExhausted ? examined.map(range.through) ?? range : range)
+    return cursor.isExhausted ? examined.map(range.through) ?? range : range
   }
 
   // MARK: Validation

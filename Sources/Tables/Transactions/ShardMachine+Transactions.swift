@@ -108,6 +108,7 @@ extension ShardMachine {
         row.withBytes { buffers.staging.appendValue($0) }
         try buffers.staging.put(
           key, valueStart: start, old: found?.hash, retaining: retained, shard: shard, store: store)
+        try capture(key, at: version, store)
       }
     }
     try record(id, committedAt: version, store)
@@ -251,6 +252,7 @@ extension ShardMachine {
       } else if let found {
         try buffers.staging.delete(key, old: found.hash, retaining: retained, shard: shard, store: store)
       }
+      if row != nil || found != nil { try capture(key, at: timestamp, store) }
       #if PLANTED_BUGS
         if PlantedBug.lateVersionUnlinked.isPlanted { return oldBytes }
       #endif

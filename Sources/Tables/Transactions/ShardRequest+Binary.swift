@@ -312,7 +312,7 @@ extension ByteWriter {
   /// Writes nil as zero, which is no command's timestamp.
   mutating func writeTimestamp(_ timestamp: Timestamp?) { write(timestamp?.rawValue ?? 0) }
 
-  fileprivate mutating func writeRow(_ row: [UInt8]?) {
+  mutating func writeRow(_ row: [UInt8]?) {
     writeBool(row != nil)
     if let row { writeSized(row) }
   }
@@ -355,7 +355,7 @@ extension ByteReader {
     return Array(key)
   }
 
-  fileprivate mutating func readRow() throws(DecodeError) -> [UInt8]? {
+  mutating func readRow() throws(DecodeError) -> [UInt8]? {
     try readBool() ? Array(try readSized(limit: TableLimits.rowBytesMax)) : nil
   }
 

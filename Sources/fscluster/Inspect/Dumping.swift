@@ -126,9 +126,9 @@ private struct RowLines {
   mutating func take(_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer, of shard: ShardID) {
     switch audit.take(key: key, value: value) {
     case .row(let id):
-      guard let table = audit.catalog.table(id), only.map({ Name($0) == Name(table.name) }) ?? !id.isSystem else {
-        return
-      }
+      guard let table = audit.catalog.table(id), only.map({ Name($0) == Name(table.name) }) ?? !id.isSystem,
+        audit.catalog.placement(id)?.droppedAt == nil
+      else { return }
       let catalog = audit.catalog
       let isOwn = sources.isAuthoritative(key.dropFirst(StateKey.rowPrefixBytes), from: shard) {
         catalog.shard($0)?.table == id

@@ -114,7 +114,8 @@ extension FuzzTarget {
     ]
     var seeds: [[UInt8]] = []
     for flow in flows {
-      var seed = framed(put)
+      writer.capture(CaptureCommand(isCapturing: true, catalogVersion: Timestamp(1), bytesMax: 100))
+      var seed = framed(writer.bytes) + framed(put)
       for action in flow {
         writer.transaction(ShardRequest(id, action))
         seed += framed(writer.bytes)

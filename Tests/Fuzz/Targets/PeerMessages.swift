@@ -1,5 +1,6 @@
 import FSPrimitives
 import FSRaft
+import FSSchema
 import FSTables
 
 @testable import FSAPI
@@ -53,6 +54,9 @@ extension FuzzTarget {
     let operations: [Operation] = [
       .transaction(TransactionCall(user: "ada", .on(id, .commit))),
       .shard(ShardRequest(id, .abort(StateKey.systemShardKey))),
+      .subscription(.renew(table: nil, position: nil, period: 5)),
+      .changes(ChangeRequest(ChangeSpan([]), .resolve(after: Timestamp(1), through: Timestamp(2)))),
+      .changes(ChangeRequest(ChangeSpan([TableID(100)]), .read(after: Timestamp(1), through: Timestamp(2), from: []))),
     ]
     var messages: [PeerMessage] = snapshots.map { .snapshot(Node.systemShard, $0) }
     for operation in operations {

@@ -33,9 +33,12 @@ final class StatusSearch {
       client.refreshCatalog(until: deadline) { [self] problem in
         findings.failure = findings.failure ?? problem
         let catalog = lane.catalog
-        let colocated = catalog.sharedShards.flatMap(catalog.tables(sharing:))
-        abort(id, in: catalog.shards.filter { !$0.isPending }.map { ($0.table, $0.span) }, findings, until: deadline) {
-          [self] in
+        let colocated = catalog.sharedShards.flatMap(catalog.tables(sharing:)).filter { !catalog.isRetained($0) }
+        // A dropped table may be kept for its changes.
+        let shards = catalog.shards.filter {
+          !$0.isPending && catalog.placement($0.table)?.droppedAt ?? id.begin >= id.begin
+        }
+        abort(id, in: shards.map { ($0.table, $0.span) }, findings, until: deadline) { [self] in
           followDetached(id, colocated, findings, until: deadline) {
             if let committed = findings.committed { return done(.success(committed)) }
             done(findings.failure.map { .failure($0) } ?? .success(findings.isForgotten ? .forgotten : .aborted))

@@ -74,6 +74,9 @@ final class TransactionParticipant {
     let machine = replica.machine
     if machine.isShared, !machine.isClosed, !machine.hasDefined(request.table) { return response }
     // The shards of a dropped table are removed one by one, and their keys are then routed to a neighbour.
+    if catalog.isRetained(request.table), !catalog.isResharding(request.table) {
+      return catalog.sharedShard(of: request.table) == replica.shard ? .tableDropped : response
+    }
     guard catalog.dropping.contains(request.table), !catalog.isDetaching(request.table) else { return response }
     let isRemoved = !catalog.shards(of: request.table).contains {
       $0.id != replica.shard && !$0.isPending && request.place.isIn($0.span)
@@ -312,7 +315,7 @@ final class TransactionParticipant {
         return router.finish(handle, Reply(.spansShards))
       }
       locked = writes.map(\.key) + checks.filter(\.isLocked).map(\.key)
-    default: request.intentsMax = min(request.intentsMax, spaceBudget.resolvableIntents)
+    default: request.intentsMax = min(request.intentsMax, spaceBudget.resolvableIntents(at: replica))
     }
     if let conflict = lostLock(among: locked, of: id, replica) { return router.finish(handle, Reply(conflict)) }
     replica.locks?.holders[id]?.hasProposed = true

@@ -1,0 +1,110 @@
+import FSPrimitives
+import FSSchema
+import FSTables
+
+/// A call to the change feeds of the node that receives it (Docs/Decisions/0051).
+package enum FeedCall: Equatable, Sendable {
+  /// Returns the first page of a feed.
+  case open(FeedOptions)
+  /// Returns the next page, after waiting for about a second if nothing happens. Repeating the call is safe.
+  case next(FeedCursor)
+  /// Creates a named subscription for one table, or for all.
+  case subscribe(name: String, table: String?, owner: String)
+}
+
+package struct FeedOptions: Equatable, Sendable {
+  /// With neither a table nor a subscription, the feed has all tables.
+  package var table: String?
+  package var subscription: String?
+  /// The feed starts after this timestamp. The default is the subscription's cursor, or else the present.
+  package var after: Timestamp?
+  /// Whether the feed starts with the current rows. `after` must then be nil.
+  package var startsWithSnapshot = false
+  /// If false, the feed ends once it has returned what was committed before it began.
+  package var follows = true
+  /// Owns the pinned snapshot.
+  package var user = ""
+
+  package init(table: String? = nil, subscription: String? = nil, after: Timestamp? = nil, snapshot: Bool = false) {
+    (self.table, self.subscription, self.after, startsWithSnapshot) = (table, subscription, after, snapshot)
+  }
+}
+
+/// The position of a feed. Only the node that returned it can continue from it; any other needs a checkpoint.
+package struct FeedCursor: Equatable, Sendable {
+  /// The changes between two checkpoints, or the rows of the snapshot, as far as they have not been returned.
+  package struct Round: Equatable, Sendable {
+    package struct Part: Equatable, Sendable {
+      package var span: ChangeSpan
+      /// See `ChangeRequest.Action.read`.
+      package var from: [UInt8]
+
+      package init(_ span: ChangeSpan, from: [UInt8] = []) { (self.span, self.from) = (span, from) }
+    }
+
+    /// The round's checkpoint.
+    package var through: Timestamp
+    package var isSnapshot = false
+    /// Never empty. The last one is not earlier than `through`.
+    package var marks: [TimeMark]
+    /// Returned in this order.
+    package var created: [TableID] = []
+    package var parts: [Part] = []
+    package var dropped: TableID?
+
+    package init(through: Timestamp, marks: [TimeMark]) { (self.through, self.marks) = (through, marks) }
+  }
+
+  /// Nil stands for all tables.
+  package var table: TableID?
+  package var subscription: String?
+  /// A feed that does not follow ends at the first checkpoint from `end` on.
+  package var follows = true
+  package var end: Timestamp?
+  /// The last checkpoint.
+  package var after = Timestamp.zero
+  package var round: Round?
+  /// When the next round may begin, and when a checkpoint is due although nothing has changed.
+  package var pollAt = Instant.zero
+  package var checkpointAt = Instant.zero
+  /// When the temporary subscription and the pinned snapshot have to be renewed.
+  package var renewAt = Instant.zero
+  package var pinAt = Instant.zero
+
+  package init() {}
+}
+
+/// One line of a change feed. Each has a timestamp, and a wall-clock time that is at most about a second later.
+package enum FeedEvent: Sendable {
+  case created(Table, TimeMark)
+  case dropped(Table, TimeMark)
+  case change(RowChange, Table, DateTime)
+  /// A row of the snapshot. Its time is the snapshot's.
+  case row(RowChange, Table, DateTime)
+  /// The feed has returned every change up to this timestamp, and no later one.
+  case checkpoint(TimeMark)
+}
+
+/// Consecutive events of a feed; at least one.
+package final class FeedPage: Equatable, Sendable {
+  package let events: [FeedEvent]
+  /// Nil if the feed has ended.
+  package let next: FeedCursor?
+
+  package init(_ events: [FeedEvent], next: FeedCursor?) { (self.events, self.next) = (events, next) }
+
+  package static func == (a: FeedPage, b: FeedPage) -> Bool { a === b }
+}
+
+extension Problem {
+  /// The error for a feed whose changes are not all retained. `reason` completes the sentence "… because".
+  package static func cursorTooOld(because reason: String) -> Problem {
+    Problem(
+      .cursorTooOld,
+      "The changes after this cursor are not available, because \(reason). Start again with `snapshot=true`.")
+  }
+
+  package static func subscriptionNotFound(_ name: String) -> Problem {
+    Problem(.subscriptionNotFound, "There is no subscription \(name). GET /v1/subscriptions lists them.")
+  }
+}

@@ -1,0 +1,380 @@
+// Change feeds (Docs/Decisions/0051).
+//
+// A feed runs on the node that its client has connected to, and advances in *rounds*:
+//
+//     take a timestamp ─► catch up with the catalog ─► ask all shards how far their changes are final ─► read them
+//
+// A round returns the changes between the previous checkpoint and the lowest of the answers, and ends with a checkpoint
+// at that timestamp. A shard lowers its answer to stay below prepared transactions, and to keep the round small.
+//
+// # Invariants
+//
+// 1. At a checkpoint, the feed has returned exactly the changes up to it.
+// 2. The changes of one row are returned in order, after its table's creation and before its drop.
+// 3. A feed that cannot return every change fails with `cursor-too-old`. It never skips one.
+
+import FSAPI
+import FSPrimitives
+import FSSchema
+import FSTables
+
+/// The limits and intervals of change feeds on one node.
+package struct ChangeSettings: Sendable {
+  /// How long the consumer of a feed without a subscription may be away and still resume.
+  package var retention = Nanoseconds.seconds(300)
+  /// The size of one shard's change index, beyond which its oldest changes are removed even if they are needed.
+  package var retainedBytesMax: UInt64 = 1 << 30
+  /// The time between the rounds of a feed that is up to date, and between the checkpoints of an idle one.
+  package var pollInterval = Nanoseconds.milliseconds(50)
+  package var checkpointInterval = Nanoseconds.seconds(1)
+  /// The entries that one shard contributes to a round, unless they have the same timestamp.
+  package var roundEntries = 8_000
+  package var pageBytes = 256 << 10
+
+  package init() {}
+
+  var renewalInterval: Nanoseconds { Nanoseconds(retention.rawValue / 4) }
+}
+
+/// Serves the calls of change feeds.
+///
+/// It has no state of its own. A feed's state is its cursor, which the caller holds between pages.
+final class ChangeFeeds {
+  private let lane: Lane
+  private let router: RequestRouter
+  private let client: ShardClient
+
+  /// The shards that a feed reads from at the same time.
+  private static let readsMax = 4
+  private static let tablesPerPage = 16
+  /// A snapshot is pinned for longer than a client may stop reading.
+  private static let pinTime = Nanoseconds.seconds(90)
+  private static let pinRenewalInterval = Nanoseconds.seconds(15)
+  /// Lengthens the pause after an empty round, which costs a request for each shard.
+  private static let idlePausePerShard = Nanoseconds.milliseconds(2)
+
+  init(lane: Lane, router: RequestRouter, client: ShardClient) {
+    self.lane = lane
+    self.router = router
+    self.client = client
+  }
+
+  private var settings: ChangeSettings { lane.settings.changes }
+
+  func handle(_ handle: RequestHandle, _ call: FeedCall) {
+    guard let request = router.detach(handle) else { return }
+    let run = FeedRun(handle, until: request.deadline, lane: lane, router: router, client: client)
+    switch call {
+    case .open(let options): run.refreshCatalog { self.open(options, run) }
+    case .next(let cursor):
+      run.cursor = cursor
+      renewIfDue(run) { self.proceed(run) }
+    case .subscribe(let name, let table, let owner): run.refreshCatalog { self.subscribe(name, to: table, owner, run) }
+    }
+  }
+
+  // MARK: - Starting
+
+  private func subscribe(_ name: String, to table: String?, _ owner: String, _ run: FeedRun) {
+    guard lane.catalog.subscription(named: name) == nil else { return run.fail(.subscriptionExists(name)) }
+    do throws(Problem) { run.cursor.table = try table.map(findTable) } catch { return run.fail(error) }
+    // The temporary subscription keeps the shards capturing until the named one exists.
+    startCapturing(run) { [self] in
+      router.setStage(.coordinating(mayTakeEffect: true), of: run.handle)
+      client.call(.subscription(.create(name: name, table: run.cursor.table, owner: owner)), until: run.deadline) {
+        self.router.finish(run.handle, $0)
+      }
+    }
+  }
+
+  private func open(_ options: FeedOptions, _ run: FeedRun) {
+    run.cursor.follows = options.follows
+    let after: Timestamp?
+    do throws(Problem) { after = try position(of: options, &run.cursor) } catch { return run.fail(error) }
+    if let after {
+      run.cursor.after = after
+      return renewIfDue(run) { self.beginRound(run) }
+    }
+    startCapturing(run) { [self] in
+      guard !options.startsWithSnapshot else { return beginSnapshot(for: options.user, run) }
+      run.takeTimestamp { [self] timestamp in
+        run.cursor.round = FeedCursor.Round(through: timestamp, marks: [TimeMark(timestamp, lane.wallTime)])
+        proceed(run)
+      }
+    }
+  }
+
+  /// Sets the cursor's table and subscription. Returns the timestamp after which the feed starts, or nil for the present.
+  private func position(of options: FeedOptions, _ cursor: inout FeedCursor) throws(Problem) -> Timestamp? {
+    guard let name = options.subscription else {
+      guard let table = options.table else { return options.after }
+      cursor.table = droppedTable(table, after: options.after)
+      if cursor.table == nil { cursor.table = try findTable(table) }
+      return options.after
+    }
+    guard let subscription = lane.catalog.subscription(named: name), !subscription.isTemporary else {
+      throw .subscriptionNotFound(name)
+    }
+    (cursor.table, cursor.subscription) = (subscription.table, name)
+    guard options.after ?? subscription.cursor >= subscription.cursor else {
+      throw .cursorTooOld(because: "the subscription has acknowledged \(subscription.cursor)")
+    }
+    return options.startsWithSnapshot ? nil : options.after ?? subscription.cursor
+  }
+
+  private func findTable(_ name: String) throws(Problem) -> TableID {
+    let table: Table
+    do throws(Rejection) { table = try lane.catalog.find(name) } catch {
+      throw Problem(error, of: .describeTable(name))
+    }
+    guard !table.id.isSystem else {
+      throw Problem(.invalidArgument, "System tables such as \(name) have no change feed.")
+    }
+    return table.id
+  }
+
+  /// Returns the first table with this name that was dropped after the timestamp.
+  private func droppedTable(_ name: String, after timestamp: Timestamp?) -> TableID? {
+    guard let timestamp else { return nil }
+    let catalog = lane.catalog
+    return catalog.retained.first {
+      catalog.table($0).map { Name($0.name) } == Name(name) && catalog.placement($0)?.exists(after: timestamp) == true
+    }
+  }
+
+  /// Renews the temporary subscription, and makes sure that all shards of the feed's tables are capturing.
+  private func startCapturing(_ run: FeedRun, then done: @escaping () -> Void) {
+    renew(run, at: nil) { [self] created in
+      run.refreshCatalog { [self] in
+        let tables = placements(of: run.cursor).filter { $0.droppedAt == nil }.map(\.table)
+        run.cover(lane.catalog.spans(of: tables), with: { .start(created) }, { _ in }, then: done)
+      }
+    }
+  }
+
+  private func beginSnapshot(for user: String, _ run: FeedRun) {
+    run.ask(.pinSnapshot(owner: user, milliseconds: Self.pinTime.wholeMilliseconds)) { [self] reply in
+      guard case .snapshot(let timestamp)? = reply.resource else { return run.fail(.unexpectedResponse) }
+      var round = FeedCursor.Round(through: timestamp, marks: [TimeMark(timestamp, lane.wallTime)])
+      (run.cursor.after, run.cursor.pinAt) = (timestamp, lane.now + Self.pinRenewalInterval)
+      run.awaitCatalog(timestamp) { [self] in
+        if let problem = gap(before: run.cursor) { return run.fail(problem) }
+        let tables = placements(of: run.cursor).filter { $0.createdAt <= timestamp }.map(\.table)
+        (round.isSnapshot, round.parts) = (true, tables.map { .init(ChangeSpan([$0])) })
+        if run.cursor.table == nil { round.created = tables }
+        run.cursor.round = round
+        proceed(run)
+      }
+    }
+  }
+
+  // MARK: - Renewals
+
+  /// Renews the temporary subscription. `done` gets the timestamp of its creation.
+  private func renew(_ run: FeedRun, at position: Timestamp?, then done: @escaping (Timestamp) -> Void) {
+    let period = (settings.retention + settings.renewalInterval + lane.settings.systemAdvanceInterval).wholeMilliseconds
+    run.cursor.renewAt = lane.now + settings.renewalInterval
+    run.ask(.subscription(.renew(table: run.cursor.table, position: position, period: period))) { reply in
+      guard let created = reply.snapshot else { return run.fail(.unexpectedResponse) }
+      done(created)
+    }
+  }
+
+  private func renewIfDue(_ run: FeedRun, then done: @escaping () -> Void) {
+    if run.cursor.subscription == nil, lane.now >= run.cursor.renewAt {
+      return renew(run, at: run.cursor.after) { _ in self.renewIfDue(run, then: done) }
+    }
+    guard let round = run.cursor.round, round.isSnapshot, lane.now >= run.cursor.pinAt else { return done() }
+    run.cursor.pinAt = lane.now + Self.pinRenewalInterval
+    client.call(.renewSnapshot(round.through, milliseconds: Self.pinTime.wholeMilliseconds), until: run.deadline) { _ in
+      // If the pin is gone, the scan reports that its rows are.
+    }
+    done()
+  }
+
+  // MARK: - Rounds
+
+  /// Returns the feed's tables that exist after its last checkpoint.
+  private func placements(of cursor: FeedCursor) -> [InitialPlacement] {
+    let catalog = lane.catalog
+    return (cursor.table.map { catalog.placement($0).map { [$0] } ?? [] } ?? catalog.placements).filter {
+      $0.exists(after: cursor.after) && catalog.table($0.table)?.description.isParent == false
+    }
+  }
+
+  /// Returns the error if the catalog shows that the feed cannot continue from its last checkpoint.
+  private func gap(before cursor: FeedCursor) -> Problem? {
+    let catalog = lane.catalog
+    if let name = cursor.subscription, catalog.subscription(named: name) == nil { return .subscriptionNotFound(name) }
+    guard let table = cursor.table else { return cursor.after < catalog.changeHorizon ? .droppedChangesAreGone : nil }
+    guard let placement = catalog.placement(table), !placement.isDropping else { return .droppedChangesAreGone }
+    guard placement.exists(after: cursor.after) else {
+      return Problem(.tableNotFound, "The feed has ended, because its table was dropped before the cursor.")
+    }
+    // An earlier table may have had the same name.
+    return cursor.after < min(placement.createdAt, catalog.changeHorizon) ? .droppedChangesAreGone : nil
+  }
+
+  private func proceed(_ run: FeedRun) {
+    guard run.cursor.round == nil else { return fillPage(run) }
+    lane.tasks.at(run.cursor.pollAt) { if run.isWanted { self.beginRound(run) } }
+  }
+
+  private func beginRound(_ run: FeedRun) {
+    let (after, begunAt) = (run.cursor.after, lane.now)
+    run.takeTimestamp { [self] latest in
+      guard after < latest else {
+        return run.fail(Problem(.invalidArgument, "The cursor \(after) is in the future. It may be another cluster's."))
+      }
+      guard Generation(of: after) == Generation(of: latest) else {
+        return run.fail(.cursorTooOld(because: "the cluster has recovered from the loss of its majority since then"))
+      }
+      if !run.cursor.follows, run.cursor.end == nil { run.cursor.end = latest }
+      let present = TimeMark(latest, lane.wallTime)
+      run.send(ChangeSpan([]), .resolve(after: after, through: latest)) { [self] response in
+        run.awaitCatalog(response.catalogVersion) {
+          self.resolve(.init(through: response.resolved, marks: response.marks + [present]), begunAt: begunAt, run)
+        }
+      }
+    }
+  }
+
+  /// Asks the shards how far the round can go.
+  private func resolve(_ planned: FeedCursor.Round, begunAt: Instant, _ run: FeedRun) {
+    if let problem = gap(before: run.cursor) { return run.fail(problem) }
+    let (after, tables) = (run.cursor.after, placements(of: run.cursor))
+    var round = planned
+    // A round ends at a drop, because a later table may have the same name.
+    round.through = tables.compactMap(\.droppedAt).reduce(round.through, min)
+    let spans = lane.catalog.spans(of: tables.filter { $0.createdAt <= round.through }.map(\.table))
+    var changed: [(span: ChangeSpan, first: Timestamp)] = []
+    run.cover(spans, with: { .resolve(after: after, through: round.through) }) { response in
+      round.through = max(after, min(round.through, response.resolved))
+      if let first = response.first { changed.append((response.covered, first)) }
+    } then: { [self] in
+      round.created = tables.filter { after < $0.createdAt && $0.createdAt <= round.through }.map(\.table)
+      round.parts = changed.filter { $0.first <= round.through }.map { .init($0.span) }
+      round.dropped = tables.first { $0.droppedAt == round.through }?.table
+      let isEmpty = round.created.isEmpty && round.parts.isEmpty && round.dropped == nil
+      run.cursor.pollAt = nextPoll(after: round, isEmpty: isEmpty, shards: spans.count, begunAt: begunAt)
+      if isEmpty, run.cursor.follows, run.cursor.pollAt < run.cursor.checkpointAt {
+        run.cursor.after = round.through
+      } else {
+        run.cursor.round = round
+      }
+      proceed(run)
+    }
+  }
+
+  private func nextPoll(after round: FeedCursor.Round, isEmpty: Bool, shards: Int, begunAt: Instant) -> Instant {
+    // A time mark after the round's end shows that the feed is behind.
+    let isBehind = round.marks.count > 1 && round.marks[round.marks.count - 2].timestamp >= round.through
+    guard isEmpty else { return isBehind ? lane.now : begunAt + settings.pollInterval }
+    return lane.now + max(settings.pollInterval, Nanoseconds(Self.idlePausePerShard.rawValue * UInt64(shards)))
+  }
+
+  // MARK: - Pages
+
+  /// Replies with the round's next events.
+  private func fillPage(_ run: FeedRun) {
+    guard var round = run.cursor.round else { preconditionFailure("pages belong to a round") }
+    if !round.created.isEmpty {
+      for id in round.created.prefix(Self.tablesPerPage) {
+        guard let table = lane.catalog.table(id), let createdAt = lane.catalog.placement(id)?.createdAt else {
+          return run.fail(.droppedChangesAreGone)
+        }
+        run.events.append(.created(table, round.mark(at: createdAt)))
+      }
+      round.created = Array(round.created.dropFirst(Self.tablesPerPage))
+      run.cursor.round = round
+    }
+    if round.created.isEmpty, round.parts.isEmpty { return endRound(round, run) }
+    if run.events.isEmpty { read(round, run) } else { run.finish(isLast: false) }
+  }
+
+  private func read(_ round: FeedCursor.Round, _ run: FeedRun) {
+    let parts = Array(round.parts.prefix(round.isSnapshot ? 1 : Self.readsMax))
+    var (rest, isComplete) = ([FeedCursor.Round.Part](), true)
+    client.forEach(parts) { [self] part, next in
+      let action: ChangeRequest.Action =
+        round.isSnapshot
+        ? .scan(at: round.through) : .read(after: run.cursor.after, through: round.through, from: part.from)
+      run.send(part.span, action, bytesMax: max(1, settings.pageBytes / parts.count)) { [self] response in
+        if let from = response.next { rest.append(.init(response.covered, from: from)) }
+        rest += part.span.subtracting(response.covered).map { .init($0, from: part.from) }
+        isComplete = isComplete && append(response.changes, of: round, to: &run.events)
+        next(nil)
+      }
+    } then: { [self] _ in
+      guard isComplete else { return run.fail(.droppedChangesAreGone) }
+      run.cursor.round?.parts.replaceSubrange(0..<parts.count, with: rest)
+      fillPage(run)
+    }
+  }
+
+  /// Returns false if a table is no longer in the catalog.
+  private func append(_ changes: [RowChange], of round: FeedCursor.Round, to events: inout [FeedEvent]) -> Bool {
+    for change in changes {
+      guard let table = lane.catalog.table(change.table) else { return false }
+      let time = round.mark(at: change.timestamp).time
+      events.append(round.isSnapshot ? .row(change, table, time) : .change(change, table, time))
+    }
+    return true
+  }
+
+  private func endRound(_ round: FeedCursor.Round, _ run: FeedRun) {
+    let end = round.mark(at: round.through)
+    if let id = round.dropped {
+      guard let table = lane.catalog.table(id) else { return run.fail(.droppedChangesAreGone) }
+      run.events.append(.dropped(table, end))
+    }
+    if round.isSnapshot { client.call(.releaseSnapshot(round.through), until: run.deadline) { _ in } }
+    run.events.append(.checkpoint(end))
+    (run.cursor.after, run.cursor.round) = (round.through, nil)
+    run.cursor.checkpointAt = lane.now + settings.checkpointInterval
+    let hasCaughtUp = !run.cursor.follows && round.through >= run.cursor.end ?? .zero
+    run.finish(isLast: hasCaughtUp || round.dropped != nil && run.cursor.table != nil)
+  }
+}
+
+extension FeedCursor.Round {
+  /// Returns the timestamp with the time of the first mark that is not earlier.
+  fileprivate func mark(at timestamp: Timestamp) -> TimeMark {
+    TimeMark(timestamp, marks[min(marks.partition { $0.timestamp >= timestamp }, marks.count - 1)].time)
+  }
+}
+
+extension InitialPlacement {
+  /// Whether the table may have changes after the timestamp that can still be read.
+  fileprivate func exists(after timestamp: Timestamp) -> Bool {
+    !isDropping && droppedAt.map { $0 > timestamp } ?? true
+  }
+}
+
+extension Catalog {
+  /// Divides tables, which are sorted by ID, into one span for each of their shards.
+  fileprivate func spans(of tables: [TableID]) -> [ChangeSpan] {
+    var (spans, shared) = ([ChangeSpan](), [ShardID: Int]())
+    for table in tables {
+      guard let shard = sharedShard(of: table) else {
+        spans += servingShards(of: table).map { ChangeSpan([table], start: $0.span.start, end: $0.span.end) }
+        continue
+      }
+      if let index = shared[shard] {
+        spans[index].tables.append(table)
+      } else {
+        shared[shard] = spans.count
+        spans.append(ChangeSpan([table]))
+      }
+    }
+    return spans
+  }
+}
+
+extension Problem {
+  static let droppedChangesAreGone = Problem.cursorTooOld(because: "a table was dropped and its changes were removed")
+
+  static func subscriptionExists(_ name: String) -> Problem {
+    Problem(.subscriptionExists, "A subscription named \(name) already exists. Drop it, or choose another name.")
+  }
+}

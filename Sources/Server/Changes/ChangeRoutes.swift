@@ -1,0 +1,80 @@
+import FSAPI
+import FSPrimitives
+import FSSchema
+import FSTables
+
+/// Routes for `/v1/changes` and `/v1/subscriptions`.
+enum ChangeRoutes {
+  static func feed(_ head: RequestHead, _ target: Target) -> Route {
+    guard head.method == .get else { return Router.notAllowed("GET") }
+    if let problem = Router.noBody(head) ?? Router.noCondition(head) { return .rejected(problem) }
+    do throws(Problem) { return .feed(try checked(Router.feedQuery(target))) } catch { return .rejected(error) }
+  }
+
+  /// Throws `invalid-argument` for options that contradict each other.
+  static func checked(_ options: FeedOptions) throws(Problem) -> FeedOptions {
+    guard options.table == nil || options.subscription == nil else {
+      throw Problem(.invalidArgument, "Give either `table` or `subscription`. A subscription has its own table.")
+    }
+    guard options.after == nil || !options.startsWithSnapshot else {
+      throw Problem(
+        .invalidArgument, "Give either `after`, to resume from a checkpoint, or `snapshot`, to start again.")
+    }
+    guard options.after?.rawValue ?? 0 < 1 << 63 else { throw notATimestamp("after") }
+    return options
+  }
+
+  static func timestamp(_ text: String, name: String) throws(Problem) -> Timestamp {
+    guard let timestamp = Array(text.utf8).withUnsafeBytes(Condition.version), timestamp.rawValue < 1 << 63 else {
+      throw notATimestamp(name)
+    }
+    return timestamp
+  }
+
+  private static func notATimestamp(_ name: String) -> Problem {
+    Problem(.invalidArgument, "`\(name)` must be a timestamp, such as the `resolved` of a checkpoint.")
+  }
+
+  static func subscriptions(_ head: RequestHead, _ target: Target) -> Route {
+    do throws(Problem) {
+      switch target.count {
+      case 2 where head.method == .post: return try created(head, target)
+      case 2 where head.method == .get || head.method == .head:
+        return Router.bodiless(head, target, .listSubscriptions(name: nil))
+      case 2: return Router.notAllowed("GET, HEAD, POST")
+      case 3: return try one(head, target)
+      default: throw Problem(.notFound, "The path of a subscription is /v1/subscriptions/NAME.")
+      }
+    } catch { return .rejected(error) }
+  }
+
+  /// `{"name":"search","table":"packages"}`. The connection fills in the owner.
+  private static func created(_ head: RequestHead, _ target: Target) throws(Problem) -> Route {
+    if let problem = Router.checkJSONCall(head, target) { throw problem }
+    let fields = try FlatObject(head.body, names: ["name", "table"], nullable: ["table"])
+    // The name becomes a path segment.
+    guard let name = fields["name"], Subscription.isValidName(name), name != ".", name != ".." else {
+      throw Problem(
+        .invalidArgument,
+        "`name` must have 1 to \(TableLimits.nameBytesMax) bytes without NUL. It cannot be `.` or `..`, or begin with `fs_`."
+      )
+    }
+    return .operation(.feed(.subscribe(name: name, table: fields["table"], owner: "")))
+  }
+
+  private static func one(_ head: RequestHead, _ target: Target) throws(Problem) -> Route {
+    guard [.get, .head, .patch, .delete].contains(head.method) else {
+      return Router.notAllowed("GET, HEAD, PATCH, DELETE")
+    }
+    guard let name = decodedText(target[2]) else { throw .badEncoding }
+    guard Subscription.isValidName(name) else { throw .subscriptionNotFound(String(name.prefix(128))) }
+    switch head.method {
+    case .delete: return Router.bodiless(head, target, .subscription(.drop(name: name)))
+    case .patch:
+      if let problem = Router.checkJSONCall(head, target) { throw problem }
+      let cursor = try timestamp(try FlatObject(head.body, names: ["cursor"])["cursor"] ?? "", name: "cursor")
+      return .operation(.subscription(.acknowledge(name: name, cursor)))
+    default: return Router.bodiless(head, target, .listSubscriptions(name: name))
+    }
+  }
+}

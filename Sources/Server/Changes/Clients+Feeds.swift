@@ -1,0 +1,97 @@
+import FSAPI
+import FSNode
+import FSPrimitives
+import FSTransport
+
+// Open change feeds. Like a streaming scan, a feed asks the node for its next page when the client has read most of the
+// previous one, so a slow client holds one page.
+
+/// The state of one open feed.
+struct FeedStream {
+  /// The time that the node has for a page once the feed has begun. It covers a failover.
+  static let pageTime = Nanoseconds.seconds(30)
+  /// A feed ends if its client reads nothing for this long.
+  static let stallTime = Nanoseconds.seconds(60)
+
+  /// The call for the next page, or nil while one is in progress.
+  var next: FeedCall?
+  var hasBegun = false
+  /// Since when the feed has been waiting for its client to read.
+  var fullSince = Instant.never
+  /// If set, events are sent as gRPC messages.
+  var call: Call?
+}
+
+extension Clients {
+  func openFeed(
+    _ options: FeedOptions, _ head: RequestHead, _ handle: StreamHandle, _ connection: Connection,
+    _ session: ServerSession
+  ) {
+    guard connections.reduce(0, { $0 + ($1?.feeds.count ?? 0) }) < limits.feedsMax else {
+      return respond(.overloaded("too many change feeds are open"), to: handle, session)
+    }
+    if let problem = overload(.scan, connection) { return respond(problem, to: handle, session) }
+    connection.feeds[handle.rawValue] = FeedStream(next: .open(options))
+    fetchFeed(handle, connection, within: .milliseconds(Router.timeoutMilliseconds(head) ?? Router.timeoutDefault))
+  }
+
+  /// Asks the node for the feed's next page, unless it is working on one.
+  func fetchFeed(_ handle: StreamHandle, _ connection: Connection, within time: Nanoseconds = FeedStream.pageTime) {
+    guard let call = connection.feeds[handle.rawValue]?.next.take() else { return }
+    connection.feeds[handle.rawValue]?.fullSince = .never
+    let id = pending.insert(
+      PendingRequest(
+        connection: connection.number, slot: Int32(connection.slot), kind: .other, isStream: true, stream: handle,
+        startedAt: now))
+    passToNode(Request(id: id, deadline: now + time, operation: .feed(call)), .other, slot: connection.slot)
+  }
+
+  func handleFeedPage(_ reply: Reply, _ handle: StreamHandle, _ connection: Connection, _ session: ServerSession) {
+    guard var feed = connection.feeds.removeValue(forKey: handle.rawValue), let view = session.request(handle) else {
+      return
+    }
+    let body: [UInt8]
+    do throws(Problem) {
+      // A feed outlives the check of its credentials, which may have been revoked or have expired since.
+      if let problem = reply.problem ?? identityProblem(view, connection) { throw problem }
+      body = try self.body(of: reply.page?.events ?? [], feed.call)
+    } catch {
+      guard feed.hasBegun, feed.call == nil else { return respond(error, to: handle, session) }
+      return abortLines(error, cursor: nil, handle, session)
+    }
+    if !feed.hasBegun {
+      feed.hasBegun = true
+      counters.responses[2] += 1
+      if feed.call == nil {
+        responder.beginLines(handle, snapshot: nil, of: session)
+      } else {
+        responder.beginCall(reply, handle, of: session)
+      }
+    }
+    guard let waiting = body.withUnsafeBytes({ session.write(handle, $0) }) else { return }
+    guard let cursor = reply.page?.next else {
+      return feed.call == nil
+        ? responder.endLines(cursor: nil, of: handle, in: session) : responder.endCall(handle, of: session)
+    }
+    (feed.next, feed.fullSince) = (.next(cursor), now)
+    connection.feeds[handle.rawValue] = feed
+    if waiting < limits.http.streamLowBytes { fetchFeed(handle, connection) }
+  }
+
+  private func body(of events: [FeedEvent], _ call: Call?) throws(Problem) -> [UInt8] {
+    if let deadline = call?.deadline, deadline <= now { throw .callExpired }
+    var body: [UInt8] = []
+    for event in events {
+      if call == nil { event.appendLine(to: &body) } else { body += CallFraming.framed(try event.message()) }
+    }
+    return body
+  }
+
+  /// Resets the feeds whose clients have stopped reading.
+  func checkFeeds(_ connection: Connection, _ session: ServerSession) {
+    for (name, feed) in connection.feeds where now - feed.fullSince > FeedStream.stallTime {
+      connection.feeds[name] = nil
+      session.reset(StreamHandle(rawValue: name))
+    }
+  }
+}

@@ -1,0 +1,73 @@
+import FSAPI
+import FSNode
+import FSPrimitives
+
+/// A client whose behaviour is a chain of requests and pauses, each with a continuation.
+class ScriptedClient {
+  unowned let world: Simulation
+  var random: SeededRandom
+  /// The continuations of requests and timers, by request number. Never iterated.
+  private var pending: [UInt64: (NodeReply?) -> Void] = [:]
+
+  /// The errors that a well-formed request never gets.
+  private static let unexpectedErrors: [ErrorCode] = [
+    .internalError, .invalidJSON, .invalidKey, .invalidRow, .invalidArgument, .unknownColumn, .typeMismatch,
+  ]
+
+  init(_ world: Simulation) {
+    self.world = world
+    random = world.random.fork()
+  }
+
+  var isIdle: Bool { pending.isEmpty }
+
+  /// Drops the continuations, which refer to this object.
+  func stop() { pending = [:] }
+
+  func after(_ pause: Nanoseconds, _ action: @escaping () -> Void) {
+    world.requestNumber += 1
+    pending[world.requestNumber] = { _ in action() }
+    world.queue.add(.scriptedTimer(world.requestNumber), at: world.now + pause)
+  }
+
+  /// Sends a request. The reply is nil if the connection was refused or lost.
+  func call(_ operation: ClientOperation, at node: Int, then done: @escaping (NodeReply?) -> Void) {
+    world.requestNumber += 1
+    let number = world.requestNumber
+    pending[number] = { [self] reply in
+      if world.options.recordsTrace {
+        let text = reply.map {
+          "\($0.outcome) \($0.problem?.detail ?? String(decoding: $0.body.prefix(200), as: UTF8.self))"
+        }
+        world.trace.log(world.now, "scripted request \(number) receives \(text ?? "nothing")")
+      }
+      if let problem = reply?.problem, Self.unexpectedErrors.contains(problem.code) {
+        world.fail("valid requests are understood", problem.detail)
+      }
+      done(reply)
+    }
+    world.trace.log(world.now, "scripted request \(number) to \(world.machines[node].id): \(operation)")
+    let request = ClientRequest(
+      number: number, client: Client.scriptedIndex, node: node, operation: operation,
+      timeout: .milliseconds(world.isHealing ? 5000 : 200 + random.below(5000)))
+    world.queue.add(.requestArrives(request), at: world.now + .microseconds(30 + random.below(200)))
+  }
+
+  func resume(_ number: UInt64, _ reply: NodeReply?) { pending.removeValue(forKey: number)?(reply) }
+
+  func anyNode() -> Int {
+    let ready = world.machines.indices.filter { world.machines[$0].node?.isReady == true }
+    return ready.isEmpty || !world.isHealing && random.chance(1, outOf: 10)
+      ? pick(Array(world.machines.indices)) : pick(ready)
+  }
+
+  func pick<T>(_ list: [T]) -> T { list[Int(random.below(UInt64(list.count)))] }
+
+  /// Runs the healed world until `isDone`, and fails the run after 30 seconds.
+  func wait(for what: String, _ isDone: () -> Bool) {
+    let deadline = world.now + .seconds(30)
+    world.queue.add(.clientActs(-1), at: deadline)
+    world.runWhile { !isDone() && world.now < deadline }
+    if !isDone() { world.fail("liveness", "after healing, waited in vain until \(what)") }
+  }
+}

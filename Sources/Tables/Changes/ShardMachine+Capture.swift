@@ -1,0 +1,125 @@
+import FSPrimitives
+import FSSchema
+import FSStore
+
+// Writing and trimming the change index.
+
+extension ShardMachine {
+  /// A trim stops after the entry that takes it beyond this many bytes.
+  private static let trimmedBytesMax: UInt64 = 256 << 10
+
+  /// Adds the write of a row, which has just been staged, to the change index.
+  @inline(__always) func capture(_ stateKey: UnsafeRawBufferPointer, at timestamp: Timestamp, _ store: Store)
+    throws(PrepareFailure)
+  {
+    if totals.changes.isCapturing { try stageChange(of: stateKey, at: timestamp, store) }
+  }
+
+  private func stageChange(of stateKey: UnsafeRawBufferPointer, at timestamp: Timestamp, _ store: Store)
+    throws(PrepareFailure)
+  {
+    guard timestamp > totals.changes.completeAfter, !catalog.isSystemCatalog else { return }
+    let after = buffers.staging.step(stateKey)?.value.map {
+      Array(buffers.staging.bytes[$0].dropFirst(StoredValue.headerBytes))
+    }
+    // The tree is unchanged until the commit pass. A row of this timestamp was written by an earlier part of the change.
+    let before = try staging { () throws(PageMissing) in
+      try store.get(shard, stateKey).flatMap { StoredValue.version($0) == timestamp ? nil : Array($0) }
+    }
+    if let before { try setChange(ChangeKey.key(timestamp, stateKey, .before), to: before, store) }
+    try setChange(ChangeKey.key(timestamp, stateKey, .after), to: after, store)
+  }
+
+  /// Stages a change to an entry of the index; nil removes it.
+  private func setChange(_ key: [UInt8], to value: [UInt8]?, _ store: Store) throws(PrepareFailure) {
+    let old = try entry(key, store)
+    guard old?.value != value else { return }
+    if let value {
+      try stageMetadata(key, old: old?.hash, store) { $0.append(contentsOf: value) }
+    } else if let old {
+      try remove(old, store)
+    }
+    buffers.staging.changeBytes += (value.map { key.count + $0.count } ?? 0) - (old?.byteCount ?? 0)
+  }
+
+  /// Records the wall-clock time in the system shard's index.
+  func markTime(_ reader: inout ByteReader, _ version: Timestamp, _ store: Store) throws(PrepareFailure)
+    -> CommandResult
+  {
+    guard catalog.isSystemCatalog, let time = number(&reader, as: Int64.self), reader.isAtEnd,
+      DateTime(microseconds: time).isPrintable
+    else { return .malformed }
+    var value: [UInt8] = []
+    value.appendLittleEndian(time)
+    try setChange(ChangeKey.start(of: version), to: value, store)
+    return .captured
+  }
+
+  // MARK: Retention
+
+  func setCapture(_ reader: inout ByteReader, _ version: Timestamp, _ store: Store) throws(PrepareFailure)
+    -> CommandResult
+  {
+    // The state hash does not cover the index's totals, so a tree that is being reassembled must not continue.
+    guard !isReplaying else { return .unknownCommand }
+    guard let command = try? CaptureCommand(from: &reader), reader.isAtEnd else { return .malformed }
+    var next = totals.changes
+    if command.catalogVersion >= next.catalogVersion, command.neededAfter < version {
+      if command.isCapturing != next.isCapturing { next.completeAfter = version }
+      (next.isCapturing, next.catalogVersion) = (command.isCapturing, command.catalogVersion)
+      next.completeAfter = max(next.completeAfter, command.neededAfter)
+    }
+    try trim(&next, to: command.bytesMax, store)
+    buffers.staging.catalogChanges.append(.changeTotalsSet(next))
+    return .captured
+  }
+
+  /// Removes the oldest entries that are not needed, or that exceed `bytesMax`.
+  private func trim(_ index: inout ChangeTotals, to bytesMax: UInt64, _ store: Store) throws(PrepareFailure) {
+    var (next, end) = (index, [ChangeKey.kind + 1])
+    var sums = (count: UInt64(0), bytes: UInt64(0), hash: UInt64(0))
+    next.isTrimming = false
+    try staging { () throws(PageMissing) in
+      let cursor = try store.cursor(shard)
+      var isOn = try cursor.seek(atOrAfter: [ChangeKey.kind])
+      while isOn, let timestamp = ChangeKey.timestamp(of: try cursor.key()) {
+        let isDue = timestamp <= next.completeAfter || next.bytes - sums.bytes > bytesMax
+        guard isDue, sums.bytes < Self.trimmedBytesMax else {
+          (end, next.isTrimming) = (Array(try cursor.key()), isDue)
+          return
+        }
+        next.completeAfter = max(next.completeAfter, timestamp)
+        let (key, value) = try cursor.row()
+        sums = (
+          sums.count + 1, sums.bytes + UInt64(key.count + value.count), sums.hash &+ entryHash(key: key, value: value)
+        )
+        isOn = try cursor.next()
+      }
+    }
+    if sums.count > 0 {
+      try buffers.staging.dropRange(from: [ChangeKey.kind], to: end, sums, shard: shard, store: store)
+    }
+    next.bytes -= sums.bytes
+    index = next
+  }
+
+  // MARK: Merges
+
+  /// Adopts an entry from a shard that is being merged into this one. Both have the entries from before their split.
+  func absorbChange(_ new: Entry, _ store: Store) throws(PrepareFailure) {
+    #if PLANTED_BUGS
+      if PlantedBug.changesLostInMerge.isPlanted { return }
+    #endif
+    guard totals.changes.isCapturing, Timestamp(new.key.withBytes { $0.bigEndian(1) }) > totals.changes.completeAfter
+    else { return }
+    try setChange(new.key, to: new.value, store)
+  }
+
+  /// Ends a merge with a shard whose index has every change after `completeAfter`.
+  func finishAbsorbingChanges(completeAfter: Timestamp) {
+    guard totals.changes.isCapturing else { return }
+    var next = totals.changes
+    (next.completeAfter, next.isTrimming) = (max(next.completeAfter, completeAfter), true)
+    buffers.staging.catalogChanges.append(.changeTotalsSet(next))
+  }
+}

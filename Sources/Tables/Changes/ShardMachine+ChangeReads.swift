@@ -1,0 +1,160 @@
+import FSPrimitives
+import FSSchema
+import FSStore
+
+// The reads of change feeds. A read that has made enough progress returns that much when it misses a page.
+
+/// The result of a `ChangeRequest` that is not a write.
+package enum ChangeOutcome: Equatable {
+  case response(ChangeResponse)
+  /// The index or the MVCC history does not reach back far enough.
+  case tooOld
+  /// A prepared transaction is in the way. Retry shortly.
+  case blocked
+}
+
+extension ShardMachine {
+  /// Returns the first part of `wanted` if its changes are in this shard, and otherwise nil. A shared shard forgets the
+  /// tables that it has closed, so `isClosedHere` says which of the tables that it lacks were closed and not detached.
+  package func covering(_ wanted: ChangeSpan, isClosedHere: (TableID) -> Bool) -> ChangeSpan? {
+    guard !isShared else {
+      let tables = wanted.tables.filter { hosts($0) || hasDefined($0) && isClosedHere($0) }
+      return tables.first == wanted.tables[0] ? ChangeSpan(tables, start: wanted.start, end: wanted.end) : nil
+    }
+    guard span.holds(wanted.start) else { return nil }
+    let endsHere = !span.end.isEmpty && (wanted.end.isEmpty || span.end.lexicographicallyPrecedes(wanted.end))
+    return ChangeSpan([wanted.tables[0]], start: wanted.start, end: endsHere ? span.end : wanted.end)
+  }
+
+  /// Executes a request whose span is the result of `covering`, or the catalog. The state must be complete through
+  /// `request.readTimestamp`. Throws if a page has to be loaded first.
+  package func read(_ request: ChangeRequest, store: Store) throws(PageMissing) -> ChangeOutcome {
+    switch request.action {
+    case .resolve(let after, let through) where catalog.isSystemCatalog:
+      return .response(try marks(after: after, through: through, request, store))
+    case .resolve(let after, let through):
+      return hasChanges(after: after) ? .response(try resolve(after: after, through: through, request, store)) : .tooOld
+    case .read(let after, let through, let from):
+      guard hasChanges(after: after) else { return .tooOld }
+      let start = from.isEmpty ? ChangeKey.start(of: after + 1) : from
+      return .response(try page(from: start, through, request, store))
+    case .scan(let timestamp): return try scan(at: timestamp, request, store)
+    case .start: preconditionFailure("writes are applied, not read")
+    }
+  }
+
+  private func hasChanges(after timestamp: Timestamp) -> Bool {
+    #if PLANTED_BUGS
+      if PlantedBug.trimmedChangesSkipped.isPlanted { return true }
+    #endif
+    return totals.changes.isCapturing && timestamp >= totals.changes.completeAfter
+  }
+
+  private func resolve(after: Timestamp, through: Timestamp, _ request: ChangeRequest, _ store: Store)
+    throws(PageMissing) -> ChangeResponse
+  {
+    var response = ChangeResponse(covered: request.span)
+    response.resolved = through
+    for participant in try participants(store) where participant.blocksRead(at: through) {
+      #if PLANTED_BUGS
+        if PlantedBug.resolvedPassesPrepared.isPlanted { break }
+      #endif
+      guard let earliest = participant.committedAt ?? participant.preparedAt else { continue }
+      response.resolved = min(response.resolved, Timestamp(earliest.rawValue - 1))
+    }
+    guard totals.changes.bytes > 0 else { return response }
+    var (count, last) = (0, after)
+    do throws(PageMissing) {
+      let cursor = try store.cursor(shard)
+      var isOn = try cursor.seek(atOrAfter: ChangeKey.start(of: after + 1))
+      while count < request.entriesMax {
+        guard isOn, let timestamp = ChangeKey.timestamp(of: try cursor.key()), timestamp <= response.resolved else {
+          return response
+        }
+        (response.first, count, last) = (response.first ?? timestamp, count + 1, timestamp)
+        isOn = try cursor.next()
+      }
+    } catch {
+      guard count > request.entriesMax / 8 else { throw error }
+    }
+    response.resolved = last
+    return response
+  }
+
+  private func marks(after: Timestamp, through: Timestamp, _ request: ChangeRequest, _ store: Store)
+    throws(PageMissing) -> ChangeResponse
+  {
+    var response = ChangeResponse(covered: request.span)
+    response.resolved = through
+    let cursor = try store.cursor(shard)
+    var isOn = try cursor.seek(atOrAfter: ChangeKey.start(of: after + 1))
+    while isOn, let timestamp = ChangeKey.timestamp(of: try cursor.key()) {
+      response.marks.append(TimeMark(timestamp, DateTime(microseconds: try cursor.value().littleEndian(0))))
+      if response.marks.count > request.entriesMax / 8 { response.resolved = min(through, timestamp) }
+      guard timestamp < response.resolved else { break }
+      isOn = try cursor.next()
+    }
+    return response
+  }
+
+  private func page(from start: [UInt8], _ through: Timestamp, _ request: ChangeRequest, _ store: Store)
+    throws(PageMissing) -> ChangeResponse
+  {
+    var response = ChangeResponse(covered: request.span)
+    // The change that is being read, the common prefix of its entries, and the number of changes before it.
+    var (current, position, count) = (RowChange?.none, [UInt8](), -1)
+    var bytes = 0
+    do throws(PageMissing) {
+      let cursor = try store.cursor(shard)
+      var isOn = try cursor.seek(atOrAfter: start)
+      while isOn, case let key = try cursor.key(), let timestamp = ChangeKey.timestamp(of: key), timestamp <= through {
+        let isAfter = key[key.count - 1] == ChangeKey.Side.after.rawValue
+        if !key.dropLast().elementsEqual(position) {
+          if let change = current.take() { response.changes.append(change) }
+          (position, count) = (Array(key.dropLast()), count + 1)
+          guard count < request.entriesMax, bytes < request.bytesMax else {
+            response.next = position
+            return response
+          }
+          if case let row = ChangeKey.row(of: key), request.span.contains(row) {
+            current = RowChange(table: row.table, key: Array(row.key), timestamp: timestamp)
+          }
+        }
+        if current != nil {
+          let value = try cursor.value()
+          if isAfter { current?.after = Array(value) } else { current?.before = Array(StoredValue.row(value)) }
+          bytes += position.count + value.count
+        }
+        isOn = try cursor.next()
+      }
+    } catch {
+      guard count > 0 else { throw error }
+      response.next = position
+      return response
+    }
+    if let current { response.changes.append(current) }
+    return response
+  }
+
+  private func scan(at timestamp: Timestamp, _ request: ChangeRequest, _ store: Store) throws(PageMissing)
+    -> ChangeOutcome
+  {
+    let (table, wanted) = (request.span.tables[0], request.span)
+    guard !isShared || hosts(table), canRead(at: timestamp) else { return .tooOld }
+    let prefix = StateKey.rowPrefix(table)
+    let range = KeyRange(
+      lower: prefix + wanted.start, upper: wanted.end.isEmpty ? StateKey.rowsEnd(of: table) : prefix + wanted.end)
+    guard try blocker(in: range, at: timestamp, store) == nil else { return .blocked }
+    var response = ChangeResponse(covered: wanted)
+    let covered = try visitCommittedRows(
+      in: range, limit: request.entriesMax, bytesMax: request.bytesMax, at: timestamp, store
+    ) { key, value in
+      response.changes.append(
+        RowChange(
+          table: table, key: Array(key.rest(prefix.count)), timestamp: StoredValue.version(value),
+          after: Array(StoredValue.row(value))))
+    }
+    if covered.upper != range.upper { response.covered.end = Array(covered.upper.dropFirst(prefix.count)) }
+    return .response(response)
+  }
+}

@@ -1,0 +1,168 @@
+import FSPrimitives
+import FSSchema
+
+/// A consumer's claim on the changes of one table or of all tables. It is a row of `fs_subscriptions`.
+///
+/// A named subscription lasts until it is dropped, and its consumer moves the cursor. Feeds without one share a
+/// *temporary* subscription for their table, which they renew, and whose cursor follows them at a distance.
+package struct Subscription: Hashable, Sendable {
+  package var name: String
+  /// Nil stands for all tables, including future ones.
+  package var table: TableID?
+  package var owner: String
+  package var createdAt: Timestamp
+  /// The changes after this timestamp are retained.
+  package var cursor: Timestamp
+  var lease: Lease?
+
+  /// The state of a temporary subscription. Times are milliseconds on the system shard's clock.
+  struct Lease: Hashable, Sendable {
+    /// The lowest position that a feed has reported since `since`. It becomes the cursor one period later.
+    var lowest: Timestamp
+    var since: UInt64
+    var until: UInt64
+  }
+
+  package static let countMax = 1_024
+
+  package var isTemporary: Bool { lease != nil }
+
+  package func covers(_ table: TableID) -> Bool { self.table ?? table == table }
+
+  package static func temporaryName(for table: TableID?) -> String { "fs_watch_\(table?.rawValue ?? 0)" }
+
+  /// Whether a user may give a subscription this name.
+  package static func isValidName(_ name: String) -> Bool { Name(name).isValid && !Name(name).isReserved }
+}
+
+// MARK: Row encoding
+
+extension Subscription {
+  var key: [Value] { [.string(name)] }
+
+  var row: [Value] {
+    let numbers = [
+      table.map { UInt64($0.rawValue) }, createdAt.rawValue, cursor.rawValue, lease?.lowest.rawValue, lease?.since,
+      lease?.until,
+    ]
+    return [.string(owner)] + numbers.map { $0.map { .int64(Int64($0)) } ?? .null }
+  }
+
+  /// Decodes a row. Returns nil if it is malformed.
+  init?(key: [Value], row: [Value]) {
+    guard let name = key[0].stringValue, let owner = row[0].stringValue, let createdAt = row[2].count,
+      let cursor = row[3].count
+    else { return nil }
+    self.init(
+      name: name, table: row[1].count.flatMap(UInt32.init(exactly:)).map { TableID($0) }, owner: owner,
+      createdAt: Timestamp(createdAt), cursor: Timestamp(cursor))
+    if let lowest = row[4].count, let since = row[5].count, let until = row[6].count {
+      lease = Lease(lowest: Timestamp(lowest), since: since, until: until)
+    }
+    guard self.row == row else { return nil }
+  }
+}
+
+/// A change to the subscriptions, or to a dropped table that they retain. The system shard applies it.
+///
+///     1 | table 4 | sized name | sized owner        2 | table 4 | position 8 | period 4        3 | sized name | cursor 8
+///     4 | sized name                                5 | table 4                                6 | table 4
+///
+/// Table 0 stands for all tables, and position 0 for none.
+package enum SubscriptionCommand: Equatable, Sendable {
+  /// Creates a named subscription whose cursor is the command's timestamp. The shards must be capturing already.
+  case create(name: String, table: TableID?, owner: String)
+  /// Creates or renews a temporary subscription for `period` milliseconds. A feed must report its position at least once
+  /// in each period.
+  case renew(table: TableID?, position: Timestamp?, period: UInt32)
+  /// Moves the cursor forward. An older cursor has no effect.
+  case acknowledge(name: String, Timestamp)
+  case drop(name: String)
+  /// Completes the drop of a table whose shards are all closed, and keeps its changes.
+  case retain(TableID)
+  /// Starts removing such a table.
+  case release(TableID)
+
+  package func encode(into writer: inout ByteWriter) {
+    func write(_ tag: UInt8, _ table: TableID?) {
+      writer.write(tag)
+      writer.write(table?.rawValue ?? 0)
+    }
+    switch self {
+    case .create(let name, let table, let owner):
+      write(1, table)
+      writer.writeSized(name)
+      writer.writeSized(owner)
+    case .renew(let table, let position, let period):
+      write(2, table)
+      writer.writeTimestamp(position)
+      writer.write(period)
+    case .acknowledge(let name, let cursor):
+      writer.write(UInt8(3))
+      writer.writeSized(name)
+      writer.writeTimestamp(cursor)
+    case .drop(let name):
+      writer.write(UInt8(4))
+      writer.writeSized(name)
+    case .retain(let table): write(5, table)
+    case .release(let table): write(6, table)
+    }
+  }
+
+  package init(from reader: inout ByteReader) throws(DecodeError) {
+    func table() throws(DecodeError) -> TableID? {
+      let number: UInt32 = try reader.read()
+      return number == 0 ? nil : TableID(number)
+    }
+    func name() throws(DecodeError) -> String {
+      let name = try reader.readText(limit: TableLimits.nameBytesMax)
+      guard Subscription.isValidName(name) else { throw .invalid("an invalid subscription name") }
+      return name
+    }
+    switch try reader.read(UInt8.self) {
+    case 1:
+      let table = try table()
+      self = .create(name: try name(), table: table, owner: try reader.readText(limit: TableLimits.pinOwnerBytesMax))
+    case 2: self = .renew(table: try table(), position: try reader.readTimestamp(), period: try reader.read())
+    case 3: self = .acknowledge(name: try name(), try reader.readTimestamp() ?? .zero)
+    case 4: self = .drop(name: try name())
+    case 5: self = .retain(TableID(try reader.read()))
+    case 6: self = .release(TableID(try reader.read()))
+    default: throw .invalid("an unknown command for subscriptions")
+    }
+  }
+}
+
+package enum SubscriptionResult: UInt8, Sendable {
+  case done = 1
+  case exists, notFound, tooMany
+  /// The cursor is later than every timestamp that has been issued.
+  case cursorInFuture
+}
+
+extension Catalog {
+  package func subscription(named name: String) -> Subscription? { subscriptions.first { Name($0.name) == Name(name) } }
+
+  /// Returns the oldest cursor among the subscriptions that cover the table, or nil if none does.
+  package func oldestCursor(of table: TableID) -> Timestamp? {
+    subscriptions.lazy.filter { $0.covers(table) }.map(\.cursor).min()
+  }
+
+  /// Like `oldestCursor(of:)`, for all tables of a user shard.
+  package func oldestCursor(in shard: ShardID) -> Timestamp? {
+    guard let own = self.shard(shard)?.table else { return nil }
+    // A table that has been detached counts too, because this node may know of the detach before the shard's state does.
+    return subscriptions.lazy.filter { $0.covers(own) || $0.table.flatMap { directory.parents[$0] } == own }.map(
+      \.cursor
+    )
+    .min()
+  }
+
+  /// Whether the table has been dropped, or is being dropped, and is kept for its changes.
+  package func isRetained(_ table: TableID) -> Bool { retained.contains(table) }
+
+  /// Whether an unfinished job may still change which shards have the table's rows.
+  package func isResharding(_ table: TableID) -> Bool {
+    jobs.contains { !$0.isOver && $0.changesSpans && ($0.detachedTable ?? shard($0.shard)?.table) == table }
+  }
+}
