@@ -21,7 +21,9 @@ extension Client {
       head.add("fs-sequence", slot.sequence)
     }
     for header in request.headers { head.add(header.name, header.value) }
-    let handle = request.body.withUnsafeBytes { connection.http.http2.submit(head, body: $0) }
+    let handle = request.body.withUnsafeBytes {
+      connection.http.http2.submit(head, body: $0, streamed: exchange.takeBody != nil)
+    }
     guard let handle else { return nil }
     exchange.attempts += 1
     exchange.isInFlight = true

@@ -312,6 +312,7 @@ package final class Client {
   private func handle(_ event: HTTP2ClientSession.Event, on connection: Connection, _ now: Instant) {
     switch event {
     case .response(let handle):
+      stream(handle, on: connection, now)
       guard let exchange = connection.exchanges.removeValue(forKey: handle) else { return }
       let response = connection.http.http2.response(handle).map { ClientResponse($0, endpoint: connection.endpoint) }
       connection.http.http2.release(handle)
@@ -319,6 +320,7 @@ package final class Client {
       if !response.isSuccess, shouldLeave(connection, after: response, now) { retire(connection) }
       conclude(exchange, .responded(response), now)
     case .failed(let handle, let failure):
+      stream(handle, on: connection, now)
       let cause = connection.http.http2.response(handle).flatMap {
         ClientResponse(aborted: $0, endpoint: connection.endpoint)
       }
@@ -328,8 +330,18 @@ package final class Client {
       let text = "\(routes.endpoints[connection.endpoint]): \(failure)"
       conclude(exchange, failure.isUnprocessed ? .notSent(text) : .lost(text), now)
     case .draining: retire(connection)
-    case .head, .body: break
+    case .body(let handle): stream(handle, on: connection, now)
+    case .head: break
     }
+  }
+
+  private func stream(_ handle: StreamHandle, on connection: Connection, _ now: Instant) {
+    guard let exchange = connection.exchanges[handle], let take = exchange.takeBody,
+      let response = connection.http.http2.response(handle), response.status == 200
+    else { return }
+    connection.http.http2.consume(handle, take(response.body))
+    (exchange.hasStreamed, exchange.attemptStarted) = (true, now + .microseconds(1))
+    exchange.attemptDeadline = now + .milliseconds(UInt64(exchange.request.attemptMilliseconds))
   }
 
   /// Returns whether the node cannot serve requests, and the endpoint's host name also leads to other nodes.
@@ -361,7 +373,7 @@ package final class Client {
     }
     let decision = policy.decide(
       outcome, of: exchange.request, attempt: exchange.attempts, left: exchange.deadline - now, random: &random)
-    switch decision {
+    switch exchange.hasStreamed ? .deliver : decision {
     case .deliver:
       if case .responded(var response) = outcome {
         response.mayHaveExecutedBefore = mayHaveExecutedBefore

@@ -31,6 +31,10 @@ final class Exchange {
   /// The idempotency slot, held from the first attempt until completion.
   var slot: WriteSlots.Slot?
   var metrics = FileStore.CallMetrics()
+  /// If set, a successful response is streamed. It gets the unread part of the body and returns how much it has taken.
+  /// The attempt then times out only by silence, and is not retried.
+  var takeBody: ((UnsafeRawBufferPointer) -> Int)?
+  var hasStreamed = false
 
   init(
     _ request: ClientRequest, now: Instant, completion: @escaping (Result<ClientResponse, ClientError>) -> Void

@@ -83,6 +83,9 @@ extension FileStore {
 // Uses `JSONValue`, which preserves the original text of a default of any type.
 
 extension FileStore.Schema {
+  /// Decodes the `description` of a line of a change feed.
+  init(describedIn line: [UInt8]) throws(FileStoreError) { try self.init(json: JSONValue(line)["description"]) }
+
   fileprivate init(json: JSONValue) throws(FileStoreError) {
     name = try json["name"].text()
     columns = try json["columns"].elements().map(FileStore.Column.init(json:))

@@ -1,0 +1,136 @@
+import FSPrimitives
+
+/// Follows a change feed on a connection of its own, and returns its lines.
+///
+/// After a failure it resumes from the last checkpoint on any node, and drops the lines that it has returned before. It
+/// reads from the network only inside `next`, so a slow caller holds up the node instead of using memory.
+///
+/// **Invariant.** Every event is returned once, and a checkpoint only after all events up to it and before any later one.
+///
+/// **Limitations.** Only the thread that created the stream may use it. An interrupted snapshot cannot be resumed.
+package final class ChangeStream {
+  package struct Options: Sendable {
+    package var table: String?
+    package var subscription: String?
+    package var after: UInt64?
+    package var startsWithSnapshot = false
+    package var follows = true
+    /// How long to try to reach a node that can serve the feed.
+    package var timeoutMilliseconds: UInt32 = 30_000
+
+    package init() {}
+  }
+
+  package struct Line: Sendable {
+    /// One JSON object (Docs/Changes.md), without the newline.
+    package let json: [UInt8]
+    package let timestamp: UInt64
+    package let isCheckpoint: Bool
+  }
+
+  private struct Fingerprint: Hashable {
+    let halves: (UInt64, UInt64)
+
+    static func == (a: Self, b: Self) -> Bool { a.halves == b.halves }
+    func hash(into hasher: inout Hasher) { hasher.combine(halves.0) }
+  }
+
+  private let client: Client
+  private var options: Options
+  private var lines: [Line] = []
+  /// The events that were returned after the last checkpoint, and the latest of their timestamps.
+  private var returned: Set<Fingerprint> = []
+  private var latest: UInt64 = 0
+  private var isInSnapshot = false
+  private var isOpen = false
+  private var end: Result<Void, FileStoreError>?
+
+  /// A node sends a checkpoint every second, and gives up on a page after 30 s.
+  private static let silenceMilliseconds: UInt32 = 10_000
+  private static let snapshotSilenceMilliseconds: UInt32 = 35_000
+
+  package init(_ configuration: ClientConfiguration, _ options: Options) throws(FileStoreError) {
+    do throws(ClientError) { client = try Client(configuration) } catch { throw FileStoreError(error) }
+    self.options = options
+  }
+
+  /// Returns the lines that have arrived, after waiting at most 20 ms for some. Returns nil at the end of the
+  /// feed. Throws if no node could continue the feed within the timeout, or with `cursor-too-old`.
+  package func next() throws(FileStoreError) -> [Line]? {
+    if end == nil {
+      if !isOpen { open() }
+      do throws(ClientError) { try client.turn() } catch { end = .failure(FileStoreError(error)) }
+    }
+    guard lines.isEmpty, let end else { return exchange(&lines, with: []) }
+    try end.get()
+    return nil
+  }
+
+  private func open() {
+    let parameters = [
+      options.table.map { "table=" + $0.percentEncoded },
+      options.subscription.map { "subscription=" + $0.percentEncoded },
+      options.after.map { "after=\($0)" }, options.startsWithSnapshot ? "snapshot=true" : nil,
+      options.follows ? nil : "follow=false",
+    ].compactMap { $0 }
+    var request = ClientRequest(
+      .get, "/v1/changes" + (parameters.isEmpty ? "" : "?" + parameters.joined(separator: "&")))
+    request.timeoutMilliseconds = options.timeoutMilliseconds
+    request.attemptMilliseconds =
+      options.startsWithSnapshot ? Self.snapshotSilenceMilliseconds : Self.silenceMilliseconds
+    var hasBegun = false
+    let exchange = Exchange(request, now: client.ring.now()) { [unowned self] in
+      ended($0.mapError(FileStoreError.init), request, hasBegun: hasBegun)
+    }
+    exchange.takeBody = { [unowned self] body in
+      hasBegun = true
+      return take(body)
+    }
+    isOpen = true
+    client.submit(exchange)
+  }
+
+  private func ended(_ result: Result<ClientResponse, FileStoreError>, _ request: ClientRequest, hasBegun: Bool) {
+    isOpen = false
+    guard
+      case .failure(let error) = result.flatMap({ FileStoreError($0, to: request).map(Result.failure) ?? .success($0) })
+    else { return end = end ?? .success(()) }
+    guard hasBegun, case .unavailable(let reason) = error else { return end = .failure(error) }
+    if isInSnapshot {
+      end = .failure(.unavailable("the feed's snapshot was interrupted and must be read again: \(reason)"))
+    }
+  }
+
+  /// Takes the complete lines and returns their length.
+  private func take(_ body: UnsafeRawBufferPointer) -> Int {
+    var start = 0
+    while let newline = body[start...].firstIndex(of: UInt8(ascii: "\n")) {
+      take(line: UnsafeRawBufferPointer(rebasing: body[start..<newline]))
+      start = newline + 1
+    }
+    return start
+  }
+
+  private func take(line: UnsafeRawBufferPointer) {
+    // Every line ends with `"TIMESTAMP","time":"TIME"}`. The time of an event may differ after resuming.
+    let quotes = Array(line.indices.reversed().lazy.filter { line[$0] == UInt8(ascii: "\"") }.prefix(6))
+    guard quotes.count == 6, let timestamp = UInt64(String(decoding: line[quotes[5] + 1..<quotes[4]], as: UTF8.self))
+    else { return end = .failure(.coding("a line of the change feed could not be parsed")) }
+    guard end == nil else { return }
+    let isCheckpoint = line.starts(with: #"{"resolved""#.utf8)
+    if isCheckpoint {
+      (options.after, options.startsWithSnapshot, isInSnapshot) = (timestamp, false, false)
+      // A resumed feed may set its first checkpoints earlier than the events that it has already returned.
+      guard timestamp >= latest else { return }
+      returned = []
+    } else if options.startsWithSnapshot {
+      isInSnapshot = true
+    } else {
+      let event = UnsafeRawBufferPointer(rebasing: line[..<quotes[4]])
+      guard returned.insert(Fingerprint(halves: (stableHash(event, seed: 1), stableHash(event, seed: 2)))).inserted
+      else { return }
+      latest = max(latest, timestamp)
+    }
+    lines.append(Line(json: Array(line), timestamp: timestamp, isCheckpoint: isCheckpoint))
+  }
+}
