@@ -28,7 +28,8 @@ struct Fscluster: ParsableCommand {
     subcommands: [
       Init.self, Start.self, Stop.self, Restart.self, Status.self, Ready.self, Token.self, Certs.self,
       TablesCommand.self, GetCommand.self, PutCommand.self, DeleteCommand.self, ScanCommand.self, Import.self,
-      Export.self, Snapshots.self, TransactionsCommand.self, Leader.self, Shards.self, Split.self, Detach.self,
+      Export.self, WatchCommand.self, Subscriptions.self, Snapshots.self, TransactionsCommand.self, Leader.self,
+      Shards.self, Split.self, Detach.self,
       Merge.self,
       Move.self, Drain.self, Jobs.self, MembersCommand.self, Join.self, Remove.self, Replace.self, Recover.self,
       Inspect.self, Verify.self, Dump.self, Keys.self, Kubernetes.self, CompletionCommand.self,

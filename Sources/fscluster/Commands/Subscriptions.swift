@@ -1,0 +1,92 @@
+import ArgumentParser
+import FSSchema
+import FileStoreClient
+
+/// `fscluster subscriptions`: manages the named subscriptions, which retain changes while their consumers are away.
+struct Subscriptions: ParsableCommand {
+  static let configuration = CommandConfiguration(
+    abstract: "List, create or drop subscriptions to changes.",
+    discussion: "`fscluster watch --subscription NAME` reads one.", subcommands: [List.self, Create.self, Drop.self],
+    defaultSubcommand: List.self)
+
+  private static let path = "/v1/subscriptions"
+
+  /// One entry of `GET /v1/subscriptions`, and the response to `POST /v1/subscriptions`.
+  private struct Entry: Codable {
+    var name: String
+    var table: String?
+    var cursor: String
+    var owner: String
+  }
+
+  private struct Listing: Codable {
+    var subscriptions: [Entry]
+    var retainedBytes: UInt64
+
+    enum CodingKeys: String, CodingKey {
+      case subscriptions
+      case retainedBytes = "retained_bytes"
+    }
+
+    var lines: [String] {
+      let rows = subscriptions.map { [$0.name, $0.table ?? "(all)", $0.cursor, $0.owner] }
+      let table = Pretty.table([["name", "table", "cursor", "owner"]] + rows, right: [2]) + [""]
+      return (rows.isEmpty ? ["No subscriptions."] : table) + ["Retained changes: \(Pretty.bytes(retainedBytes))"]
+    }
+  }
+
+  /// `fscluster subscriptions list`
+  struct List: ParsableCommand {
+    static let configuration = CommandConfiguration(
+      commandName: "list", abstract: "List the subscriptions, and the space that changes use on the catalog's leader.")
+
+    @Flag(help: "Print the result as JSON.") var json = false
+    @OptionGroup var connection: ConnectionOptions
+
+    func run() throws(CommandError) {
+      let found = try Cluster(connection.clientConfiguration()).decode(Listing.self, path)
+      json ? Console.out(Console.json(found)) : found.lines.forEach(Console.out)
+    }
+  }
+
+  /// `fscluster subscriptions create NAME [--table TABLE]`
+  struct Create: ParsableCommand {
+    static let configuration = CommandConfiguration(abstract: "Retain the changes from now on, until they are read.")
+
+    @Argument(help: "The subscription's name.") var name: String
+    @Option(help: "The table (default: all tables, including future ones).") var table: String?
+    @Flag(help: "Print the result as JSON.") var json = false
+    @OptionGroup var connection: ConnectionOptions
+
+    func run() throws(CommandError) {
+      let body = Array(Console.json(["name": name, "table": table]).utf8)
+      let response = try send(ClientRequest(.post, path, body: body), connection)
+      let created = try Cluster.decode(Entry.self, response.body, of: path)
+      Console.out(json ? Console.json(created) : "created \(Pretty.printable(name)) at \(created.cursor)")
+    }
+  }
+
+  /// `fscluster subscriptions drop NAME`
+  struct Drop: ParsableCommand {
+    static let configuration = CommandConfiguration(abstract: "Drop a subscription and release its changes.")
+
+    @Argument(help: "The subscription's name.") var name: String
+    @OptionGroup var connection: ConnectionOptions
+
+    func run() throws(CommandError) {
+      _ = try send(ClientRequest(.delete, URLText.subscriptionPath(name)), connection)
+      Console.out("dropped \(Pretty.printable(name))")
+    }
+  }
+
+  private static func send(_ request: ClientRequest, _ connection: ConnectionOptions) throws(CommandError)
+    -> ClientResponse
+  {
+    let response = try Cluster(connection.clientConfiguration()).response(to: request)
+    guard let problem = response.problem else { return response }
+    var error = Cluster.error(problem)
+    if problem.status == 404 { error.outcome = .notFound }
+    if problem.code == "subscription-exists" { error.outcome = .conditionFailed }
+    throw error
+  }
+}

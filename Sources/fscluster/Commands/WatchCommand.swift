@@ -1,0 +1,75 @@
+import ArgumentParser
+import FSSchema
+import FileStoreClient
+import Foundation
+
+/// `fscluster watch [TABLE]`: prints a change feed.
+struct WatchCommand: ParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "watch", abstract: "Print the changes of one table, or of all tables, as they are committed.",
+    discussion: """
+      Each line is a JSON object: a row change, a created or dropped table, or a checkpoint. Pass the `resolved` of the \
+      last checkpoint as --after to continue later. The command continues through node failures, and ends when its \
+      table is dropped.
+
+      Example: fscluster watch orders --snapshot
+      """)
+
+  @Argument(help: "The table (default: all tables).") var table: String?
+  @Option(help: ArgumentHelp("Start after this checkpoint (default: now).", valueName: "timestamp")) var after: UInt64?
+  @Flag(help: "Start with the current rows.") var snapshot = false
+  @Flag(inversion: .prefixedNo, help: "Wait for further changes after the present ones.") var follow = true
+  @Option(help: ArgumentHelp("Read this subscription, and acknowledge what was printed.", valueName: "name"))
+  var subscription: String?
+  @OptionGroup var connection: ConnectionOptions
+
+  private static let acknowledgementInterval = Duration.seconds(1)
+
+  func validate() throws {
+    if table != nil, subscription != nil { throw ValidationError("A subscription has its own table: omit the table.") }
+    if after != nil, snapshot { throw ValidationError("--after and --snapshot cannot be combined.") }
+  }
+
+  func run() throws(CommandError) {
+    var options = ChangeStream.Options()
+    (options.table, options.subscription, options.after, options.startsWithSnapshot) = (
+      table, subscription, after, snapshot
+    )
+    options.follows = follow
+    let configuration = try connection.clientConfiguration()
+    let (cluster, stream) = (
+      try Cluster(configuration),
+      try Self.reporting { () throws(FileStoreError) in try ChangeStream(configuration, options) }
+    )
+    var (checkpoint, acknowledgedAt) = (UInt64?.none, ContinuousClock.now)
+    while let lines = try Self.reporting(stream.next) {
+      Console.write(lines.flatMap { $0.json + [UInt8(ascii: "\n")] }, to: 1)
+      try Console.checkOutput()
+      checkpoint = lines.last(where: \.isCheckpoint)?.timestamp ?? checkpoint
+      guard acknowledgedAt.duration(to: .now) >= Self.acknowledgementInterval, let due = checkpoint.take() else {
+        continue
+      }
+      try acknowledge(due, cluster)
+      acknowledgedAt = .now
+    }
+    if let checkpoint { try acknowledge(checkpoint, cluster) }
+  }
+
+  private func acknowledge(_ checkpoint: UInt64, _ cluster: Cluster) throws(CommandError) {
+    guard let subscription else { return }
+    let body = Array(Console.json(["cursor": String(checkpoint)]).utf8)
+    _ = try cluster.send(ClientRequest(.patch, URLText.subscriptionPath(subscription), body: body, isSafeToRetry: true))
+  }
+
+  private static func reporting<Value>(_ body: () throws(FileStoreError) -> Value) throws(CommandError) -> Value {
+    do throws(FileStoreError) { return try body() } catch {
+      guard let problem = error.problem else {
+        throw .failed("\(error)", next: "Check the cluster with `fscluster status`, and continue with --after.")
+      }
+      var failure = Cluster.error(problem)
+      if problem.status == 404 { failure.outcome = .notFound }
+      failure.next = failure.next?.replacingOccurrences(of: "`snapshot=true`", with: "--snapshot")
+      throw failure
+    }
+  }
+}
