@@ -21,11 +21,12 @@ from cluster import Cluster
 CODES = """invalid-json invalid-key invalid-row invalid-argument unknown-column type-mismatch unauthenticated forbidden not-found
 table-not-found row-not-found node-not-found job-not-found transaction-not-found method-not-allowed snapshot-too-old too-large
 unsupported-type idempotency-mismatch table-exists node-in-use conflict serialization-failure deadlock transaction-expired
-transaction-finished transaction-busy read-only-transaction savepoint-not-found
+transaction-finished transaction-busy read-only-transaction savepoint-not-found cursor-too-old subscription-not-found subscription-exists
 condition-failed wrong-node stale-route overloaded internal not-supported no-quorum not-ready disk-full draining outcome-unknown
 deadline-exceeded""".split()
 NOT_MET = {
     "internal": "always a bug",
+    **dict.fromkeys(("cursor-too-old", "subscription-not-found", "subscription-exists"), "test_changes.py has them"),
     "stale-route": "nodes route again by themselves",
 }
 

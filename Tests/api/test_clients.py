@@ -46,8 +46,8 @@ class C1_StockClients(unittest.TestCase):
     def test_a_client_generated_from_the_openapi_description(self):
         directory = pathlib.Path(self.cluster.directory)
         (directory / "openapi.json").write_bytes(self.cluster.call("GET", "/v1/openapi.json").body)
-        # The hooks only reformat the generated code.
-        (directory / "generator.yaml").write_text("post_hooks: []\n")
+        # The hooks only reformat the generated code. The generator does not know the content type of change feeds.
+        (directory / "generator.yaml").write_text("post_hooks: []\ncontent_type_overrides: {application/x-ndjson: text/plain}\n")
         self.run_program(
             "openapi-python-client", "generate", "--path", "openapi.json", "--config", "generator.yaml", "--meta", "none",
             "--output-path", "generated", "--fail-on-warning")

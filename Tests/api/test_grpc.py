@@ -67,7 +67,7 @@ class Client:
         unittest.addModuleCleanup(self.channel.close)
         self.rows, self.tables = services.RowsStub(self.channel), services.TablesStub(self.channel)
         self.cluster, self.health = services.ClusterStub(self.channel), health_services.HealthStub(self.channel)
-        self.transactions = services.TransactionsStub(self.channel)
+        self.transactions, self.changes = services.TransactionsStub(self.channel), services.ChangesStub(self.channel)
 
 
 def value(kind, content):
@@ -221,7 +221,26 @@ class G1_Rows(Case):
 
     def test_a_lookup_is_limited_by_its_encoded_keys(self):
         lookup = fs.LookupRequest(table="t", keys=[key("\0" * 2000)] * 5000, columns=["int64"])
-        self.fails("INVALID_ARGUMENT", "too-large", self.rows.Lookup, lookup)
+        self.fails("RESOURCE_EXHAUSTED", "too-large", self.rows.Lookup, lookup)
+
+    def test_a_change_feed_and_its_subscription(self):
+        changes, name = nodes[2].changes, fs.SubscriptionName(name="copy")
+        self.tables.Create(described("fed", int64="int64"))
+        created = changes.CreateSubscription(fs.CreateSubscriptionRequest(name="copy", table="fed"))
+        self.fails("ALREADY_EXISTS", "subscription-exists", changes.CreateSubscription, fs.CreateSubscriptionRequest(name="copy"))
+        self.assertEqual(list(changes.ListSubscriptions(fs.Empty()).subscriptions), [created])
+        self.assertEqual(changes.Acknowledge(fs.AcknowledgeRequest(name="copy", cursor=created.cursor)), changes.GetSubscription(name))
+        etags = [self.rows.Put(write("a", table="fed", int64=number)).etag for number in (1, 2)]
+        self.tables.Drop(fs.TableName(name="fed"))
+        *events, last = changes.Watch(fs.WatchRequest(subscription="copy"))
+        first, second, dropped = (event for event in events if event.WhichOneof("kind") != "checkpoint")
+        self.assertEqual([first.timestamp, second.timestamp], etags)
+        self.assertEqual(second.change, fs.RowChange(
+            operation="UPDATE", table="fed", key=key("a"), before=first.change.after, after=second.change.after))
+        self.assertEqual((second.change.after.columns["int64"].int64_value, first.change.HasField("before")), (2, False))
+        self.assertEqual((dropped.dropped.name, last.WhichOneof("kind")), ("fed", "checkpoint"))
+        changes.DropSubscription(name)
+        self.fails("OUT_OF_RANGE", "cursor-too-old", changes.Watch, fs.WatchRequest(table="t", after=1))
 
     def test_scans(self):
         names = [f"s{number:04}" for number in range(1200)]
@@ -466,8 +485,7 @@ class G2_Services(Case):
 
     def test_unimplemented_methods_are_reported(self):
         channel = nodes[1].channel
-        for method in (self.rows.Watch, services.SQLStub(channel).Execute):
-            self.fails("UNIMPLEMENTED", "not-supported", method, fs.Planned())
+        self.fails("UNIMPLEMENTED", "not-supported", services.SQLStub(channel).Execute, fs.Planned())
 
     def test_only_health_needs_no_authentication(self):
         for token in (None, cluster.make_token("late", seconds=-3600)):

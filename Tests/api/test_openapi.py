@@ -18,6 +18,8 @@ LONG = bool(os.environ.get("FS_LONG"))
 # With arbitrary arguments, these operations would break up the cluster, make it dial unknown hosts, or drop the table
 # that the others need.
 NOT_GENERATED = "recordNode|changeMembers|forgetNode|recover|dropTable|splitShard|mergeShard|moveShard|drainNode"
+# A change feed does not end.
+NOT_GENERATED += "|^readChanges$"
 # These operations reject the token that the others use, or need a signature of the node CA.
 NOT_GENERATED += "|^enrol$|^getJoin$|^certify$|^enter$|^updateCertificates$"
 

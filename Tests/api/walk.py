@@ -13,7 +13,8 @@ from schemathesis.specs.openapi import checks
 ORDER = """createTable listTables getTable changeTable putRow updateRow getRow scan lookup batch deleteRow
 putRowByPath updateRowByPath getRowByPath deleteRowByPath beginTransaction listTransactions setSavepoint rollbackToSavepoint
 releaseSavepoint getTransaction commitTransaction beginTransaction rollbackTransaction pinSnapshot listSnapshots renewSnapshot
-releaseSnapshot transferLeadership listShards splitShard mergeShard moveShard dropTable drainNode listJobs getJob cancelJob listEvents
+releaseSnapshot createSubscription listSubscriptions getSubscription readChanges acknowledgeChanges dropSubscription
+transferLeadership listShards splitShard mergeShard moveShard dropTable detachTable drainNode listJobs getJob cancelJob listEvents
 getCluster recordNode changeMembers listNodes cancelChange forgetNode revoke enrol getJoin certify enter listJobsWhileJoining
 planRecovery recover getCertificates updateCertificates injectFaults describeAPI alive ready metrics""".split()
 # In order: not implemented, needs the setting `faults`, needs quorum loss, needs a fourth member.
@@ -33,12 +34,17 @@ operations = {
     one["operationId"]: (path, method, one)
     for path, methods in description["paths"].items() for method, one in methods.items() if method not in ("parameters", "description")}
 assert sorted(operations) == sorted(set(ORDER)), "each operation has its place in the order"
-segments = {"table": "packages", "key": "bash", "shard": 1, "savepoint": "first"}
+segments = {"table": "packages", "key": "bash", "shard": 1, "savepoint": "first", "subscription": "search"}
 QUERIES = dict.fromkeys(("putRow", "updateRow", "getRow", "deleteRow"), {"key": '"bash"'}) | {"dropTable": {"confirm": "packages"}}
+QUERIES["readChanges"] = {"subscription": "search", "follow": "false"}
 
 for name in ORDER:
     path, method, operation = operations[name]
     segments["node"] = "n3" if name == "drainNode" else "n4"
+    if name == "detachTable":
+        orders = {"name": "orders", "columns": [{"name": "id", "type": "int64"}], "primary_key": ["id"], "colocation": "shop"}
+        requests.post(f"{url}/v1/tables", json=orders, headers=headers).raise_for_status()
+        segments["shard"] = requests.get(f"{url}/v1/shards?table=orders", headers=headers).json()["shards"][0]["id"]
     body = {"body": operation["requestBody"]["content"]["application/json"]["example"]} if "requestBody" in operation else {}
     case = schema[path][method].Case(
         path_parameters={key: text for key, text in segments.items() if f"{{{key}}}" in path}, query=QUERIES.get(name, {}), **body)
