@@ -82,6 +82,8 @@ let package = Package(
     systemLibrary("FSCOpenSSL", pkgConfig: "openssl", debian: "libssl-dev"),
     systemLibrary("FSCNghttp2", pkgConfig: "libnghttp2", debian: "libnghttp2-dev"),
     systemLibrary("FSCZlib", pkgConfig: "zlib", debian: "zlib1g-dev"),
+    systemLibrary("FSCZstd", pkgConfig: "libzstd", debian: "libzstd-dev"),
+    systemLibrary("FSCCurl", pkgConfig: "libcurl", debian: "libcurl4-openssl-dev"),
     target("FSPrimitives", ["FSCLinux"]),
     target("FSEncoding", ["FSPrimitives"]),
     target("FSSchema", ["FSPrimitives", "FSEncoding"]),
@@ -137,7 +139,7 @@ let package = Package(
         "FileStoreClient", "FSNode", "FSAPI", "FSJournal", "FSRaft", "FSStore", "FSTables", "FSSchema", "FSEncoding",
         "FSRing",
         "FSTransport", "FSSealing", "FSPrimitives",
-        "FSCLinux", argumentParser, yams,
+        "FSCLinux", "FSCZstd", "FSCCurl", argumentParser, yams,
       ]),
     program(
       "fsbench",
@@ -201,7 +203,12 @@ let package = Package(
         "TestNodes", "TestScale",
       ]),
     tests("FileStoreClientTests", ["FileStoreClient", "FSRing", "FSTransport", "FSPrimitives", "TestNodes"]),
-    tests("fsclusterTests", ["fscluster", "FSServer", "FileStoreClient", "FSTransport", "FSPrimitives", "TestNodes"]),
+    tests(
+      "fsclusterTests",
+      [
+        "fscluster", "FSServer", "FileStoreClient", "FSTransport", "FSSealing", "FSSchema", "FSEncoding",
+        "FSPrimitives", "TestNodes",
+      ]),
     tests(
       "fsbenchTests",
       ["fsbench", "FSServer", "FileStoreClient", "FSRing", "FSTransport", "FSPrimitives", "TestNodes", "TestScale"]),
