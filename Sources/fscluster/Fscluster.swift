@@ -1,8 +1,8 @@
 import ArgumentParser
 import FSNode
 
-/// `fscluster`: creates local clusters, starts and stops their nodes, administers clusters, and imports and exports
-/// data.
+/// `fscluster`: creates local clusters, starts and stops their nodes, administers clusters, and imports, exports,
+/// backs up and restores data.
 ///
 /// **How it works.** Each command is a file in `Commands`. Commands that work on a directory (`init`, `start`, `stop`,
 /// `restart`, `inspect`, `verify`, `dump`, `keys`) need no running node. The others are ordinary API clients that use
@@ -28,7 +28,8 @@ struct Fscluster: ParsableCommand {
     subcommands: [
       Init.self, Start.self, Stop.self, Restart.self, Status.self, Ready.self, Token.self, Certs.self,
       TablesCommand.self, GetCommand.self, PutCommand.self, DeleteCommand.self, ScanCommand.self, Import.self,
-      Export.self, WatchCommand.self, Subscriptions.self, Snapshots.self, TransactionsCommand.self, Leader.self,
+      Export.self, BackupCommand.self, RestoreCommand.self, WatchCommand.self,
+      Subscriptions.self, Snapshots.self, TransactionsCommand.self, Leader.self,
       Shards.self, Split.self, Detach.self,
       Merge.self,
       Move.self, Drain.self, Jobs.self, MembersCommand.self, Join.self, Remove.self, Replace.self, Recover.self,
