@@ -258,3 +258,17 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} rejected its changed certificate files, and may not be able to restart.'
           runbook_url: Docs/Operating/Runbooks.md#filestorecertificatereloadfailed
+
+  - name: filestore-backups
+    rules:
+      # The nodes do not report these series. The first is from `fscluster backup create --metrics-file`, and the second from
+      # kube-state-metrics. The threshold suits hourly backups.
+      - alert: FileStoreBackupTooOld
+        expr: >-
+          time() - (fscluster_backup_newest_timestamp_seconds
+          or kube_cronjob_status_last_successful_time{cronjob="filestore-backup"}) > 3 * 3600
+        for: 15m
+        labels: {severity: critical}
+        annotations:
+          summary: 'The newest backup is {{ $value | humanizeDuration }} old.'
+          runbook_url: Docs/Operating/Runbooks.md#filestorebackuptooold

@@ -123,6 +123,9 @@ SCENARIOS = [
     ("a certificate has two days left", on([1], {EXPIRY: constant(2 * DAY)}), ["CertificateExpiryImminent"]),
     ("a certificate has expired", on([1], {EXPIRY: constant(60)}), ["CertificateExpiryImminent"]),
     ("a new certificate is rejected", on([1], {"certificate_reload_failures_total": last(5, 1, before=0)}), ["CertificateReloadFailed"]),
+    ("a backup is running late", on([1], {"fscluster_backup_newest_timestamp_seconds": constant(-3600)}), []),
+    ("backups have stopped", on([1], {"fscluster_backup_newest_timestamp_seconds": constant(-DAY)}), ["BackupTooOld"]),
+    ("the CronJob fails", on([1], {'kube_cronjob_status_last_successful_time{cronjob="filestore-backup"}': constant(-DAY)}), ["BackupTooOld"]),
 ]
 
 
@@ -131,7 +134,7 @@ def input_series(cluster, changes):
     found = []
     for (node, selector), values in {**{key: values for node in NODES for key, values in on([node], healthy(node)).items()}, **changes}.items():
         name, _, labels = selector.rstrip("}").partition("{")
-        name = name if name == "up" else f"filestore_{name}"
+        name = name if name == "up" or name.startswith(("fscluster_", "kube_")) else f"filestore_{name}"
         if values:
             found.append({"series": f'{name}{{job="filestore",cluster="{cluster}",instance="{cluster}-{node}",{labels}}}', "values": values})
     return found
