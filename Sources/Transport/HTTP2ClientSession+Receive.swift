@@ -101,9 +101,11 @@ extension HTTP2ClientSession {
       }
       return 0
     }
-    let wasEmpty = slot.pointee.body.count == 0
     slot.pointee.body.append(bytes, count)
-    if wasEmpty, slot.pointee.flags.contains(.streamed) { events.append(.body(slot.pointee.handle)) }
+    guard slot.pointee.flags.contains(.streamed) else { return 0 }
+    // The reader may have left part of a line in the buffer, so only an event that it has yet to take can be omitted.
+    let event = Event.body(slot.pointee.handle)
+    if events[eventsTaken...].last != event { events.append(event) }
     return 0
   }
 

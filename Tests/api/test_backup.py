@@ -136,7 +136,11 @@ class BackupCase(unittest.TestCase):
         return process
 
     def wait_for_backup(self, process, timestamp):
-        self.assertTrue(any(int(json.loads(line)["timestamp"]) >= int(timestamp) for line in process.stdout), "the backup ended")
+        deadline = threading.Timer(180, process.kill)
+        deadline.start()
+        reached = any(int(json.loads(line)["timestamp"]) >= int(timestamp) for line in process.stdout)
+        deadline.cancel()
+        self.assertTrue(reached, "the backup ended, or made no progress")
 
     def stop(self, process):
         process.terminate()
@@ -339,7 +343,9 @@ class Backups(BackupCase):
         metrics = self.directory / "backup.prom"
         process = self.follow("--metrics-file", metrics)
         self.fails(2, "another backup is writing", *self.creating())
-        self.wait_for_backup(process, etag(table.put(A, 1)))
+        # Each of these lines of the feed arrives in several parts.
+        self.fill(table, 5)
+        self.wait_for_backup(process, etag(table.put(C, 1)))
         self.assert_restores(self.state(self.source))
         self.stop(process)
         self.assertRegex(metrics.read_text(), r'\nfscluster_backup_newest_timestamp_seconds\{cluster="\w+",destination="/.*"\} \d{10}\n')
