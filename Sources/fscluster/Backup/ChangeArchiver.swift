@@ -7,6 +7,8 @@ import FileStoreClient
 final class ChangeArchiver {
   /// The number of files after which a backup ends at the next checkpoint.
   private static let filesMax = 16
+  /// How long to wait for a checkpoint after a signal.
+  private static let stopSeconds = 10.0
 
   private let cluster: Cluster
   private let archive: BackupArchive
@@ -70,7 +72,10 @@ final class ChangeArchiver {
         isStopped = isInterrupted || isDone(point)
       }
     }
+    var deadline = Double.infinity
     while !isStopped, try feed.poll(take) {
+      if Interruption.isRequested { deadline = min(deadline, Monotonic.now() + Self.stopSeconds) }
+      if !isStopped, Monotonic.now() >= deadline { throw BackupError.interrupted }
       try archive.storage.holdLock()
       if !follows { progress.update(count: changes, share: nil) }
     }
