@@ -158,7 +158,8 @@ extension Simulation {
 
   private func rotted(_ machine: Machine, _ text: String) -> Int? {
     machine.rots.lastIndex {
-      text.hasPrefix("\($0.isSuperblock ? "superblock" : "page") \($0.page.rawValue) at offset \($0.page.fileOffset) ")
+      let place = "\($0.isSuperblock ? "superblock" : "page") \($0.page.rawValue) at offset \($0.page.fileOffset) "
+      return Workload.firstRange(of: Array(place.utf8), in: ArraySlice(text.utf8)) != nil
     }
   }
 
