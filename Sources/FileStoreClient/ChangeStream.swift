@@ -45,7 +45,7 @@ package final class ChangeStream {
   private var isOpen = false
   private var end: Result<Void, FileStoreError>?
 
-  /// A node sends a checkpoint every second, and gives up on a page after 30 s.
+  /// A node sends a checkpoint every second, and a page times out after 30 s.
   private static let silenceMilliseconds: UInt32 = 10_000
   private static let snapshotSilenceMilliseconds: UInt32 = 35_000
 

@@ -67,7 +67,7 @@
     case trimmedChangesSkipped = "trimmed-changes-skipped"
     /// A shard removes the changes that a subscription has not acknowledged.
     case neededChangesTrimmed = "needed-changes-trimmed"
-    /// A dropped table is removed together with its unread changes, and feeds are not told.
+    /// A dropped table is removed together with its unread changes, and no feed fails.
     case droppedChangesForgotten = "dropped-changes-forgotten"
     /// A merge drops the recorded outcomes of writes.
     case mergeForgetsKeys = "merge-forgets-keys"

@@ -183,7 +183,7 @@ import Testing
     #expect(try late.page() == [] && late.problem?.code == .cursorTooOld)
   }
 
-  @Test func aConsumerThatFallsBehindTheSizeLimitIsTold() throws {
+  @Test func aConsumerBehindTheSizeLimitGetsAnError() throws {
     let world = try world { $0.retainedBytesMax = 50_000 }
     try subscribe(world)
     try world.fill(100, bytes: 1000)

@@ -84,7 +84,7 @@ final class FeedConsumer: ScriptedClient {
   private func failed(_ problem: Problem?) {
     if let problem, problem.code == .cursorTooOld {
       world.counters.count(.cursorTooOld)
-      // The changes of a dropped table are given up on a full disk, and when its drop waits too long for a job.
+      // The changes of a dropped table are removed on a full disk, and when its drop waits too long for a job.
       if options.subscription != nil, !mayHaveLostChanges, problem.table != nil {
         world.fail("a subscription retains its changes", problem.detail)
       }

@@ -37,7 +37,7 @@ extension Catalog {
   }
 
   /// Returns the parents that have this group name and are not being dropped. There are several only if tables with
-  /// different numbers of replicas were created at the same moment.
+  /// different numbers of replicas were created concurrently.
   private func parents(of group: String) -> [Table] {
     directory.groups.filter {
       $0.description.colocation.map { Name($0.group) } == Name(group) && !dropping.contains($0.id)
