@@ -128,10 +128,15 @@ extension ShardMachine {
       guard !record.isFirst || !catalog.isSplit(table.id) else { return .tableNotFound }
       try stageRemoval(of: record, version, store)
       // The shard's transaction records are lost, so a missing record no longer proves that a transaction was aborted.
-      try raiseRecordHorizon(to: version, store)
+      // A shared shard's records were copied by its last detach, or were accounted for below.
+      if !table.description.isParent { try raiseRecordHorizon(to: version, store) }
       guard record.isFirst else { return .tableRemoved(id) }
     } else {
       guard let shared = catalog.sharedShard(of: id) else { return .tableNotFound }
+      // Only a detach that has yet to begin is certain to copy the records of this table's transactions.
+      if catalog.tables(sharing: shared).allSatisfy({ $0 == id || catalog.isDetaching($0) }) {
+        try raiseRecordHorizon(to: version, store)
+      }
       try dropGroupIfEmpty(shared, without: id, version, store)
     }
     try stageDelete(SystemTables.tables, placement.rowKey(of: table), version, store)

@@ -67,11 +67,12 @@ extension ShardMachine {
   /// Returns the status that this shard has recorded for a transaction, or nil if the transaction may still commit.
   func recordedStatus(of id: TransactionID, _ store: Store) throws(PageMissing) -> TransactionStatus? {
     guard totals.transactions.bytes > 0 else { return nil }
-    if let record = try store.get(shard, TransactionKey.record(id)).flatMap({ TransactionRecord($0) }) {
-      return record.committedAt.map { .committed($0, isResolving: false) } ?? .aborted
-    }
+    let record = try store.get(shard, TransactionKey.record(id)).flatMap { TransactionRecord($0) }
+    if let timestamp = record?.committedAt { return .committed(timestamp, isResolving: false) }
+    // The system shard's horizon also covers dropped tables, in which the transaction may have committed.
+    if record != nil, !catalog.isSystemCatalog { return .aborted }
     let horizon: UInt64? = try store.get(shard, TransactionKey.horizon)?.littleEndian(0)
-    return id.begin.rawValue <= horizon ?? 0 ? .forgotten : nil
+    return id.begin.rawValue <= horizon ?? 0 ? .forgotten : record == nil ? nil : .aborted
   }
 
   /// Visits, in scan order, the entries for the rows in `range` whose keys are `kind`, the row's key and `suffixBytes`

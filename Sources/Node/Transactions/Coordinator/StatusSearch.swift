@@ -22,6 +22,8 @@ final class StatusSearch {
     var committed: TransactionStatus?
     var isForgotten = false
     var failure: Problem?
+    /// The tables that own shared shards. Dropping one loses no record that the search would not notice otherwise.
+    var parents: [TableID] = []
   }
 
   func find(
@@ -37,11 +39,16 @@ final class StatusSearch {
         // A dropped table may be kept for its changes.
         let shards = catalog.shards.filter {
           !$0.isPending && catalog.placement($0.table)?.droppedAt ?? id.begin >= id.begin
+            && !(catalog.isShared($0.id) && catalog.tables(sharing: $0.id).isEmpty)
         }
+        findings.parents = catalog.shards.filter { catalog.isShared($0.id) }.map(\.table)
         abort(id, in: shards.map { ($0.table, $0.span) }, findings, until: deadline) { [self] in
-          followDetached(id, colocated, findings, until: deadline) {
+          followDetached(id, colocated, findings, until: deadline) { [self] in
             if let committed = findings.committed { return done(.success(committed)) }
-            done(findings.failure.map { .failure($0) } ?? .success(findings.isForgotten ? .forgotten : .aborted))
+            // A table may have been removed between the first request and the reading of the catalog.
+            abort(id, from: StateKey.systemShardKey, before: [], findings, until: deadline) {
+              done(findings.failure.map { .failure($0) } ?? .success(findings.isForgotten ? .forgotten : .aborted))
+            }
           }
         }
       }
@@ -96,6 +103,7 @@ final class StatusSearch {
         }
         return abort(
           id, from: StateKey.rowPrefix(request.table) + next, before: end, findings, until: deadline, then: done)
+      case .success(.tableDropped) where findings.parents.contains(request.table): break
       case .success(.tableDropped), .success(.shardLost): findings.isForgotten = true
       case .failure(let problem) where problem.code == .outcomeUnknown && lane.now < deadline:
         return abort(id, from: start, before: end, findings, until: deadline, then: done)
