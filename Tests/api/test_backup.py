@@ -288,6 +288,11 @@ class Backups(BackupCase):
                     self.fails(1, problem, *self.restoring())
                     self.assertIn(self.names(self.target), ([], ["restore_incomplete", "t"]))
                     self.clear(self.target)
+        with replaced(self.files("*.data")[-1], None):
+            self.fails(1, "is missing", *self.creating("--incremental"))
+            self.assertIn("taking a full backup", self.fscluster(*self.creating("--incremental", "--full-every", "7d")).stderr)
+            self.assert_restores(self.state(self.source))
+            self.clear(self.target)
         with replaced(self.files("*.manifest")[-1], b""):
             self.fails(1, "is damaged", *self.creating("--incremental"))
             self.create()

@@ -38,7 +38,9 @@ final class BackupWriter {
     let source = try inspect(info)
     if let interrupted = try cleanUp(resuming: source) {
       try takeFull(of: source, resuming: interrupted)
-    } else if settings.isIncremental, let newest, !isFullDue(at: Int64(Date().timeIntervalSince1970 * 1e6)) {
+    } else if settings.isIncremental, let newest, !isFullDue(at: Int64(Date().timeIntervalSince1970 * 1e6)),
+      try canContinue()
+    {
       try continuing(source) { try archiver(after: newest).catchUp() }
     } else {
       try takeFull(of: source)
@@ -54,6 +56,19 @@ final class BackupWriter {
   private func isFullDue(at time: Int64) -> Bool {
     guard let seconds = settings.fullEverySeconds, let newest else { return false }
     return time - newest.fullTime >= Int64(seconds) * 1_000_000
+  }
+
+  /// Returns whether the newest backup has all the files that it needs. Throws instead if full backups are not automatic.
+  private func canContinue() throws -> Bool {
+    do { _ = try archive.plan(.latest, table: nil) } catch let error as BackupError {
+      guard settings.fullEverySeconds != nil else { throw error }
+      switch error {
+      case .missing, .damaged, .gap: Console.note("warning: \(error.commandError.message); taking a full backup")
+      default: throw error
+      }
+      return false
+    }
+    return true
   }
 
   /// Calls `body`. If the changes are gone and full backups are automatic, takes one.
