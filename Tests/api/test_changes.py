@@ -3,6 +3,7 @@
 import contextlib
 import datetime
 import http.client
+import itertools
 import json
 import os
 import random
@@ -198,17 +199,14 @@ class ChangesUnderFaults(unittest.TestCase):
             yield
 
     def resume_at_random(self, copy):
-        def interrupted(feed):
-            for line in feed:
-                if random.random() < 0.01:
-                    return
-                yield line
-
+        lines, previous = 0, None
         while copy["checkpoint"] < self.end:
+            # A consumer that is far behind gets long rounds, and must stay long enough to reach a checkpoint.
+            lines, previous = min(2 * lines, 1 << 20) if copy["checkpoint"] == previous else 200, copy["checkpoint"]
             start = f"after={copy['checkpoint']}" if copy["checkpoint"] else "snapshot=true"
             with contextlib.suppress(OSError), contextlib.closing(Feed(self.table.via(random.choice(NODES)), f"table=accounts&{start}")) as feed:
                 self.assertIn(feed.response.status, (200, 503, 504))
-                for _ in self.apply(interrupted(feed) if feed.response.status == 200 else [], copy):
+                for _ in self.apply(itertools.islice(feed, random.randrange(lines)) if feed.response.status == 200 else [], copy):
                     if copy["checkpoint"] >= self.end:
                         return
             time.sleep(0.05)
