@@ -117,7 +117,7 @@ let package = Package(
       [
         "FSPrimitives", "FSNode", "FSAPI", "FSPlacement", "FSJournal", "FSStore", "FSTables", "FSSchema", "FSEncoding",
         "FSRing",
-        "FSTransport", "FSSealing", "FSCZlib", deque,
+        "FSTransport", "FSSealing", "FileStoreClient", "FSCZlib", "FSCZstd", deque,
         yams,
         logging,
       ], hot

@@ -132,7 +132,8 @@ components:
                  conflict, node-in-use, snapshot-too-old, condition-failed, too-large, unsupported-type, wrong-node, idempotency-mismatch, overloaded,
                  internal, not-supported, no-quorum, not-ready, disk-full, draining, outcome-unknown, deadline-exceeded,
                  serialization-failure, deadlock, transaction-expired, transaction-not-found, transaction-finished, transaction-busy,
-                 read-only-transaction, savepoint-not-found, cursor-too-old, subscription-not-found, subscription-exists]
+                 read-only-transaction, savepoint-not-found, cursor-too-old, subscription-not-found, subscription-exists,
+                 standby]
         retry:
           type: string
           enum: [never, later, elsewhere, unknown]
@@ -242,7 +243,7 @@ components:
         waits_for: {type: string, description: What the job is waiting for. Absent once it has finished.}
     Cluster:
       type: object
-      required: [name, id, version, generation, health, failures_tolerated, limits]
+      required: [name, id, version, generation, health, failures_tolerated, limits, role]
       properties:
         name: *text
         id: *text
@@ -252,6 +253,16 @@ components:
         failures_tolerated: *count
         limits: {type: array, items: *text, description: "Human-readable descriptions of current problems."}
         leader: *text
+        role: &role {type: string, enum: [primary, standby]}
+        replication:
+          type: object
+          description: Absent unless the cluster is linked to another datacenter.
+          required: [state]
+          properties:
+            state: &linkState
+              {type: string, enum: [primary, fenced, deposed, copying, following, paused, switching, promoting, reverting]}
+            replicated_timestamp: *text
+            lag_ms: *count
     Recovery:
       type: object
       required: [generation, survivors, lost, shards]
@@ -336,7 +347,7 @@ paths:
       summary: Drop a table with its rows
       parameters:
         - {name: confirm, in: query, required: true, description: Must repeat the table name., schema: *Name, example: packages}
-      responses: {<<: *errors, "204": &done {description: Done.}, "403": *problem, "404": *problem}
+      responses: {<<: *errors, "204": &done {description: Done.}, "403": *problem, "404": *problem, "409": *problem}
 
   /v1/tables/{table}/rows:
     parameters: [*table, *timeout, *route]
@@ -817,6 +828,114 @@ paths:
         <<: *errors
         "200": {description: The status as seen by this node., content: {application/json: {schema: {$ref: "#/components/schemas/Cluster"}}}}
 
+  /v1/replication:
+    parameters: *common
+    get:
+      operationId: getReplication
+      summary: Get the state of the link to another datacenter
+      parameters: [{name: at, in: query, description: "A snapshot of this standby, whose replicated timestamp is wanted.", schema: *version}]
+      responses:
+        <<: *errors
+        "200": &link
+          description: The link's state.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [role, state, term, peer, peer_endpoints, replicated_timestamp, handover_timestamp, problem]
+                properties:
+                  role: *role
+                  state: *linkState
+                  term: *count
+                  peer: *textOrNull
+                  peer_endpoints: {type: array, items: *text}
+                  peer_authority: *textOrNull
+                  replicated_timestamp: *textOrNull
+                  replicated_time: *textOrNull
+                  lag_ms: *count
+                  copied_rows: *count
+                  handover_timestamp: *textOrNull
+                  handover_time: *textOrNull
+                  handover_start: *textOrNull
+                  problem: *textOrNull
+        "410": *problem
+    delete:
+      operationId: unlink
+      summary: Forget the other cluster
+      responses: &linkResponses {<<: *adminErrors, "200": *link, "403": *problem}
+
+  /v1/replication/identity:
+    parameters: *common
+    get:
+      operationId: getIdentity
+      summary: Get what another cluster needs in order to reach and to trust this one
+      responses:
+        <<: *errors
+        "200":
+          description: The cluster's ID, addresses and CAs.
+          content:
+            application/json:
+              schema: &Identity
+                type: object
+                additionalProperties: false
+                required: [cluster_id, endpoints, nodes_authority, clients_authority]
+                properties: &identityFields
+                  cluster_id: *text
+                  endpoints: {type: string, description: "URLs, separated by commas."}
+                  nodes_authority: *text
+                  clients_authority: *text
+        "409": *problem
+
+  /v1/replication/standby:
+    parameters: *common
+    post:
+      operationId: attachStandby
+      summary: On the primary, start retaining changes for a standby; requires a link token, and uses it up
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: &Link {<<: *Identity, properties: {<<: *identityFields, bandwidth: {type: string, description: "A size per second, or 0."}}}
+            example: &otherCluster
+              cluster_id: 6b1f0c2e9a7d4e38b5c1d0f2a3e4b697
+              endpoints: https://db1.example.com:7101
+              nodes_authority: "-----BEGIN CERTIFICATE-----…"
+              clients_authority: "-----BEGIN CERTIFICATE-----…"
+      responses: *linkResponses
+
+  /v1/replication/primary:
+    parameters: *common
+    post:
+      operationId: followPrimary
+      summary: Make an empty cluster or a deposed primary follow a primary
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: *Link
+            example: *otherCluster
+      responses: *linkResponses
+
+  /v1/replication/pause:
+    parameters: *common
+    post: {operationId: pauseReplication, summary: "On the standby, stop applying changes", responses: *linkResponses}
+
+  /v1/replication/resume:
+    parameters: *common
+    post: {operationId: resumeReplication, summary: "On the standby, continue a paused link", responses: *linkResponses}
+
+  /v1/replication/switchover:
+    parameters: *common
+    post: {operationId: switchOver, summary: "On the standby, begin to exchange the roles without losing a write", responses: *linkResponses}
+
+  /v1/replication/promote:
+    parameters: *common
+    post: {operationId: promote, summary: "On the standby, begin to take over from a lost primary", responses: *linkResponses}
+
+  /v1/replication/reclaim:
+    parameters: *common
+    post: {operationId: reclaim, summary: "On a fenced or deposed primary, take the role back", responses: *linkResponses}
+
   /v1/nodes:
     parameters: *common
     get:
@@ -1046,7 +1165,7 @@ paths:
               additionalProperties: false
               minProperties: 1
               properties: {disk_delay: *text, disk_error: &switch {type: string, enum: ["on", "off"]}, disk_full: *switch,
-                           network_delay: *text, drop_from: *nodes, clock_ahead: *text}
+                           network_delay: *text, drop_from: *nodes, clock_ahead: *text, datacenter_delay: *text, datacenter_cut: *switch}
             example: {disk_delay: 100ms}
       responses: {<<: *errors, "204": *done, "403": *problem, "415": *problem}
 

@@ -22,6 +22,8 @@ package struct FeedOptions: Equatable, Sendable {
   package var startsWithSnapshot = false
   /// If false, the feed ends once it has returned what was committed before it began.
   package var follows = true
+  /// See `FeedCursor.isForLink`.
+  package var isForLink = false
   /// Owns the pinned snapshot.
   package var user = ""
 
@@ -58,6 +60,8 @@ package struct FeedCursor: Equatable, Sendable {
   /// Nil stands for all tables.
   package var table: TableID?
   package var subscription: String?
+  /// A standby's feed has idempotency records, and a round ends at each new table.
+  package var isForLink = false
   /// A feed that does not follow ends at the first checkpoint from `end` on.
   package var follows = true
   package var end: Timestamp?

@@ -24,6 +24,7 @@ package enum ErrorCode: UInt8, CaseIterable, Sendable {
   case deadlock, transactionExpired, transactionNotFound, transactionFinished, transactionBusy
   case readOnlyTransaction, savepointNotFound
   case cursorTooOld, subscriptionNotFound, subscriptionExists
+  case standby
 
   package var name: String {
     switch self {
@@ -70,6 +71,7 @@ package enum ErrorCode: UInt8, CaseIterable, Sendable {
     case .cursorTooOld: "cursor-too-old"
     case .subscriptionNotFound: "subscription-not-found"
     case .subscriptionExists: "subscription-exists"
+    case .standby: "standby"
     }
   }
 
@@ -118,6 +120,7 @@ package enum ErrorCode: UInt8, CaseIterable, Sendable {
     case .cursorTooOld: "The changes after the cursor are not available"
     case .subscriptionNotFound: "Subscription not found"
     case .subscriptionExists: "The subscription already exists"
+    case .standby: "The cluster is not the primary"
     }
   }
 
@@ -126,7 +129,7 @@ package enum ErrorCode: UInt8, CaseIterable, Sendable {
     switch self {
     case .overloaded, .noQuorum, .notReady, .diskFull, .conflict, .deadlineExceeded: .later
     case .serializationFailure, .deadlock, .transactionExpired, .transactionBusy: .later
-    case .wrongNode, .draining: .elsewhere
+    case .wrongNode, .draining, .standby: .elsewhere
     case .outcomeUnknown, .internalError: .unknown
     default: .never
     }

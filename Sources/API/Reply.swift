@@ -18,6 +18,8 @@ package struct Reply: Equatable, Sendable {
     case failed
     /// The shard does not own the rows, and nothing was executed. Only nodes see this outcome.
     case staleRoute
+    /// `body` is an encoded `LinkResponse`.
+    case linkPage
 
     /// Creates the outcome of a row operation that succeeded.
     package init(_ row: RowOutcome) {

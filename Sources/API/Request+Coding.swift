@@ -77,6 +77,7 @@ extension Operation {
       writer.write(snapshot.rawValue)
       writer.write(milliseconds)
     case .listSnapshots: writer.write(UInt8(20))
+    case .linkActivity: writer.write(UInt8(39))
     case .latestVersion: writer.write(UInt8(21))
     case .takeTimestamps(let count):
       writer.write(UInt8(22))
@@ -129,7 +130,11 @@ extension Operation {
     case .listSubscriptions(let name):
       writer.write(UInt8(37))
       writer.writeOptional(name)
-    case .follower, .feed, .clusterStatus, .nodesStatus, .recover:
+    case .linkCommand(let command, let term):
+      writer.write(UInt8(38))
+      writer.writeVarint(term?.rawValue ?? 0)
+      command.encode(into: &writer)
+    case .follower, .feed, .link, .clusterStatus, .nodesStatus, .recover:
       preconditionFailure("local operations are never forwarded")
     }
   }
@@ -181,6 +186,7 @@ extension Operation {
     case 29: self = .renewSnapshot(Timestamp(try reader.read()), milliseconds: try reader.read())
     case 20: self = .listSnapshots
     case 21: self = .latestVersion
+    case 39: self = .linkActivity
     case 22:
       let count = try reader.readNumber()
       guard count > 0, count <= UInt32(Operation.timestampsMax) else { throw .invalid("timestamp count out of range") }
@@ -206,6 +212,9 @@ extension Operation {
     case 35: self = .changes(try ChangeRequest(from: &reader))
     case 36: self = .subscription(try SubscriptionCommand(from: &reader))
     case 37: self = .listSubscriptions(name: try reader.readOptionalText())
+    case 38:
+      let term = try reader.readTerm()
+      self = .linkCommand(try LinkCommand(from: &reader), term == .zero ? nil : term)
     default: throw .invalid("unknown operation")
     }
   }

@@ -63,6 +63,12 @@ package enum Operation: Equatable, Sendable {
   /// A feed's request to a shard. The reply's body is an encoded `ChangeResponse`.
   indirect case changes(ChangeRequest)
   indirect case subscription(SubscriptionCommand)
+  /// A call about the link to another datacenter.
+  indirect case link(LinkCall)
+  /// A change for the link. With a Raft term, only the system shard's leader of that term proposes it.
+  indirect case linkCommand(LinkCommand, Term?)
+  /// Asks the system shard's leader for the progress of a copy, and for the link's problem.
+  case linkActivity
   /// Describes one named subscription, or all of them.
   case listSubscriptions(name: String?)
   /// Returns the version of the last command that the leader has applied.
@@ -114,13 +120,14 @@ package enum Operation: Equatable, Sendable {
   package var isWrite: Bool {
     switch self {
     case .get, .scan, .lookup, .read, .lookups, .snapshot, .follower, .latestVersion, .takeTimestamps, .listTables,
-      .describeTable,
+      .describeTable, .linkActivity,
       .listShards, .listSnapshots, .listSubscriptions, .listJobs, .clusterStatus, .nodesStatus, .recover:
       false
     case .shardAdmin(_, let command): command.isWrite
     case .transaction(let call): call.isWrite
     case .shard(let request): request.isWrite
     case .changes(let request): request.isWrite
+    case .link(let call): call.isWrite
     case .feed(let call): if case .subscribe = call { true } else { false }
     default: true
     }
@@ -139,8 +146,22 @@ package enum Operation: Equatable, Sendable {
   /// Whether the node that receives the operation handles it, whichever shards it concerns.
   package var isCoordinated: Bool {
     switch self {
-    case .transaction, .feed: true
+    case .transaction, .feed, .link: true
     default: false
+    }
+  }
+
+  /// Whether only a primary accepts the operation.
+  package var needsPrimary: Bool {
+    switch self {
+    case .idempotent, .createTable, .dropTable: true
+    case .transaction(let call):
+      if case .on(_, .execute(let statement, let lock)) = call.action {
+        statement.isWrite || lock != nil
+      } else {
+        false
+      }
+    default: isRowWrite
     }
   }
 
@@ -156,7 +177,7 @@ package enum Operation: Equatable, Sendable {
   package var isRowRead: Bool {
     switch self {
     case .get: true
-    case .transaction, .lookups, .feed: false
+    case .transaction, .lookups, .feed, .link, .linkActivity: false
     case .snapshot(_, let read), .follower(let read): read.isRowRead
     case .shard(let request): !request.isWrite && !request.takesLocks
     default: !isWrite && !isNodeLevel

@@ -25,6 +25,7 @@ extension Client {
     exchange.redirectedTo = nil
     if case .responded(let response) = outcome {
       guard let problem = response.problem, problem.isNodeSpecific else { return }
+      if problem.isFromStandby { return routes.forgetLeaders() }
       if problem.status == 421, let address = problem.leader {
         exchange.metrics.redirections += 1
         let shard = routes.shard(of: table, key: exchange.request.pathKey)

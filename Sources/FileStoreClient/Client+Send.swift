@@ -20,6 +20,12 @@ extension Client {
       head.add("idempotency-key", slot.key)
       head.add("fs-sequence", slot.sequence)
     }
+    // A standby rejects this header. Only the cluster of a transaction knows its outcome, whatever its role.
+    if configuration.followsPrimary, request.coordinator == nil,
+      !request.headers.contains(where: { $0.name.description == "fs-read" })
+    {
+      head.add("fs-read", "linearizable" as StaticString)
+    }
     for header in request.headers { head.add(header.name, header.value) }
     let handle = request.body.withUnsafeBytes {
       connection.http.http2.submit(head, body: $0, streamed: exchange.takeBody != nil)

@@ -37,7 +37,9 @@ package final class Client {
   private var tls: ClientTLS?
   private let scratch = TransportScratch()
   let head = HeaderBlock()
-  private var policy: RetryPolicy { RetryPolicy(endpoints: routes.endpoints.count) }
+  private var policy: RetryPolicy {
+    RetryPolicy(endpoints: routes.endpoints.count, followsPrimary: configuration.followsPrimary)
+  }
   private var random: SeededRandom
   let authorization: String?
   var routes: Routes

@@ -15,6 +15,12 @@ package struct ClientConfiguration: Sendable {
   package var endpoints: [Endpoint]
   /// Path of the PEM file with the CA of the nodes; needed for `https`.
   package var authority: String?
+  /// The CA's certificates in PEM, instead of a file.
+  var authorityText: String?
+  /// Path of the PEM file with the CA of a linked cluster, if it is not in `authority`.
+  package var otherAuthority: String?
+  /// Whether `endpoints` has the nodes of two linked clusters. All requests then go to whichever is the primary.
+  package var followsPrimary = false
   package var identity: ClientIdentity
   /// What a node's certificate must identify. By default it must name the endpoint's host.
   package var expectation: Channel.Expectation?
@@ -27,5 +33,12 @@ package struct ClientConfiguration: Sendable {
     self.endpoints = endpoints
     self.authority = authority
     self.identity = identity
+  }
+
+  /// Describes the cluster with this ID in another datacenter. `authority` is its node CA in PEM. Endpoints that are not
+  /// `https` URLs are left out.
+  package init(linkedCluster id: String, endpoints: [String], authority: String, identity: ClientIdentity) {
+    self.init(endpoints: endpoints.compactMap { Endpoint($0) }.filter(\.isSecure), identity: identity)
+    (authorityText, expectation) = (authority, .cluster(id))
   }
 }

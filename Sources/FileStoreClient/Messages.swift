@@ -49,6 +49,8 @@ package struct ClientRequest: Sendable {
   /// Whether a row write carries an idempotency key, which makes it safe to retry regardless of `isSafeToRetry`.
   package var usesIdempotencyKey = false
 
+  /// Whether the request reads or writes rows in a transaction.
+  var isStatement: Bool { coordinator != nil && !path.hasPrefix("/v1/transactions/") }
   var canRetry: Bool { isSafeToRetry || usesIdempotencyKey }
 
   package init(_ method: Method, _ path: String, body: [UInt8] = [], isSafeToRetry: Bool? = nil) {
@@ -137,6 +139,9 @@ public struct ClientProblem: Equatable, Sendable {
 
   /// Whether the error is specific to this node, so that another node may succeed.
   var isNodeSpecific: Bool { retry == .elsewhere || code == "not-ready" || code == "no-quorum" }
+
+  /// Whether the cluster has rejected the request because it is not the primary.
+  var isFromStandby: Bool { code == "standby" }
 
   /// Whether the error proves that a transaction was rolled back. Its `retry: later` applies to the whole transaction.
   var isRollback: Bool { ["serialization-failure", "deadlock", "transaction-expired"].contains(code) }

@@ -27,6 +27,8 @@ enum RetryDecision: Equatable {
 struct RetryPolicy {
   /// The number of endpoints that the client knows.
   var endpoints = 1
+  /// Whether some of them belong to a linked cluster.
+  var followsPrimary = false
 
   static let pauseMin = Nanoseconds.milliseconds(20)
   static let pauseMax = Nanoseconds.seconds(1)
@@ -56,6 +58,8 @@ struct RetryPolicy {
     guard let problem = response.problem, !problem.endsTransaction else { return .deliver }
     switch problem.retry {
     case .never: return .deliver
+    // Every node of the cluster would give the same answer, and a transaction cannot move to another cluster.
+    case .elsewhere where problem.isFromStandby && (!followsPrimary || request.isStatement): return .deliver
     case .elsewhere:
       return .retry(after: pause(attempt, &random, among: request.endpoint == nil ? endpoints : 1), at: problem.leader)
     case .later:

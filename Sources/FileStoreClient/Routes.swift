@@ -133,6 +133,9 @@ struct Routes {
     return named
   }
 
+  /// Discards all maps, because they may be those of a cluster that is no longer the primary.
+  mutating func forgetLeaders() { tables = [:] }
+
   // MARK: maps
 
   /// Returns true if the table's map should be fetched now, and records the fetch as started.

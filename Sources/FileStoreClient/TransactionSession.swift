@@ -47,6 +47,7 @@ final class TransactionSession: @unchecked Sendable {
   var canRunAgain: Bool {
     switch lock.withLock({ failure }) {
     case .aborted?, .unavailable?: true
+    case .rejected(let problem)?: problem.isFromStandby && store.configuration.otherDatacenter != nil
     default: false
     }
   }
@@ -69,6 +70,7 @@ final class TransactionSession: @unchecked Sendable {
     defer { turn.fulfil(()) }
     do throws(FileStoreError) { return try await send(operation, request, timeout: timeout) } catch {
       if case .aborted = error { throw fail(error) }
+      if error.problem?.isFromStandby == true { throw fail(error) }
       throw error.mayHaveExecuted ? fail(error.uncommitted) : error
     }
   }

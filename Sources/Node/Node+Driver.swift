@@ -140,10 +140,18 @@ extension Node {
 
   /// The names of the user tables, as of this node's applied state.
   package var tableNames: [String] {
-    lane.catalog.allTables.filter { !$0.id.isSystem && !$0.description.isParent && !lane.catalog.isRetained($0.id) }
-      .map(\.name)
+    lane.catalog.allTables.filter {
+      !$0.id.isSystem && !$0.description.isParent && !lane.catalog.isRetained($0.id)
+        && lane.catalog.placement($0.id)?.state != .pending
+    }
+    .map(\.name)
   }
   package var catalog: Catalog { lane.catalog }
+  /// Changes whenever the link to another datacenter does.
+  package var linkEpoch: UInt64 { lane.catalog.wasLinked ? lane.catalog.link?.epoch ?? 0 : 0 }
+  package var linkActivity: LinkActivity { linkRunner.activity }
+  package var linkBytesReceived: UInt64 { linkRunner.receivedBytes }
+  package var wallTime: DateTime { lane.wallTime }
   package var shards: [ShardID] { replicaSet.replicas.map(\.shard) }
   /// The shards that were touched in the current or the previous turn.
   package var activeShards: [ShardID] {

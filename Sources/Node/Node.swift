@@ -14,6 +14,7 @@
 //
 //     Dispatch                      picks the component for a request or a peer message
 //     Cluster, Repair, Storage      background work
+//     Datacenters                   the link to a primary or a standby
 //     Changes                       change feeds and the retention of their changes
 //     Transactions                  coordinators, row locks, the resolution of intents
 //     Replication, Reads, MVCC      the data path
@@ -91,6 +92,7 @@ package final class Node {
   let transactions: Transactions
   let feeds: ChangeFeeds
   let changeRetention: ChangeRetention
+  let linkRunner: LinkRunner
   let catchUpPacer: CatchUpPacer
   let snapshotSender: SnapshotSender
   let checkpointer: Checkpointer
@@ -162,6 +164,7 @@ package final class Node {
     changeRetention = ChangeRetention(
       lane: lane, replicaSet: replicaSet, spaceBudget: spaceBudget, timestamps: timestamps, proposer: proposer,
       client: transactions.client)
+    linkRunner = LinkRunner(lane: lane, client: transactions.client, coordinator: transactions.coordinator)
     catchUpPacer = CatchUpPacer(lane: lane, spaceBudget: spaceBudget, raftDriver: raftDriver)
     snapshotSender = SnapshotSender(
       lane: lane, pageLoader: pageLoader, spaceBudget: spaceBudget, peerSet: peerSet, applier: applier)
@@ -217,11 +220,13 @@ package final class Node {
       lane: lane, replicaSet: replicaSet, peerSet: peerSet, raftDriver: raftDriver, lifecycle: lifecycle)
     statusCollector = StatusCollector(
       lane: lane, replicaSet: replicaSet, spaceBudget: spaceBudget, peerSet: peerSet, router: router,
-      scrubber: scrubber, placementAdvisor: placementAdvisor, jobRunner: jobRunner, quorumRecovery: quorumRecovery)
+      scrubber: scrubber, placementAdvisor: placementAdvisor, jobRunner: jobRunner, quorumRecovery: quorumRecovery,
+      linkRunner: linkRunner)
     requestDispatcher = RequestDispatcher(
       lane: lane, router: router, leadership: leadership, readPath: readPath, proposer: proposer, writePath: writePath,
       historyGC: historyGC, placementAdvisor: placementAdvisor, jobRunner: jobRunner, membership: membership,
-      statusCollector: statusCollector, transactions: transactions, feeds: feeds)
+      statusCollector: statusCollector, transactions: transactions, feeds: feeds,
+      linkService: LinkService(lane: lane, peerSet: peerSet, router: router, runner: linkRunner))
     peerDispatcher = PeerDispatcher(
       lane: lane, replicaSet: replicaSet, activity: activity, peerSet: peerSet, fencing: fencing, router: router,
       raftDriver: raftDriver, timestamps: timestamps, snapshotSender: snapshotSender, checkpointer: checkpointer,
@@ -235,6 +240,7 @@ package final class Node {
     lane.tasks.cancelAll()
     transactions.client.cancelAll()
     transactions.coordinator.cancelAll()
+    linkRunner.cancelAll()
   }
 
   /// Handles one event and appends its effects to `output`. The driver performs them after `.turnEnded`.
@@ -264,6 +270,7 @@ package final class Node {
     case .problemsObserved(let problems): statusCollector.noteDriverProblems(problems)
     case .fileSystemMeasured(let bytes): spaceBudget.noteFileSystem(freeBytes: bytes)
     case .wallClockRead(let time): lane.noteWallClock(time)
+    case .linkReplied(let id, let result): linkRunner.replied(to: id, result)
     case .turnEnded: endTurn()
     }
   }
@@ -360,6 +367,7 @@ package final class Node {
     lifecycle.followTables()
     if quorumRecovery.recovery.hasPendingShards { quorumRecovery.recoverTables() }
     changeRetention.work()
+    if lane.catalog.wasLinked, let link = lane.catalog.link { linkRunner.work(link) }
     leadSystem()
     if lane.now >= router.routing.dueAt { router.retryRouting() }
     if !router.routing.forwardWindows.isEmpty { router.resumeForwards() }
@@ -568,6 +576,8 @@ extension Node: NodeHooks {
       transactions.resolver.commandApplied(replica, id, response)
       return transactions.participant.commandApplied(replica, handle, id, response)
     case .transactionsPending: transactions.participant.drain(replica)
+    // The other nodes serve and reject requests by their own catalogs.
+    case .linkSet: lane.tasks.soon { if replica.isLeader { self.raftDriver.stepRaft(replica, .commitUrgent) } }
     case .tableRetained(let table): tableDropper.tableRemoved(table)
     default: break
     }

@@ -36,6 +36,8 @@ package enum NodeEvent {
   case fileSystemMeasured(freeBytes: UInt64)
   /// A periodic reading of the wall clock, for the times in change feeds.
   case wallClockRead(DateTime)
+  /// The other datacenter has answered a `LinkSend`, or the driver has failed to reach it.
+  case linkReplied(id: UInt64, Result<[UInt8], Problem>)
   /// Starts a graceful stop: the node transfers leadership and rejects new requests.
   case drainRequested
   /// After draining, makes everything durable and seals the log. `isClosed` reports completion.
@@ -50,6 +52,8 @@ package struct NodeEffects {
   /// Each payload is sent as exactly one frame of the link.
   package var sends: [(to: NodeID, payload: [UInt8])] = []
   package var replies: [(id: RequestID, reply: Reply)] = []
+  /// Requests to the other datacenter.
+  package var linkSends: [LinkSend] = []
   /// Writes, preparations and reads of the log.
   package var journal: [JournalEffect] = []
   package var checkpoint: [CheckpointEffect] = []
@@ -117,6 +121,10 @@ package enum Notice: Equatable, Sendable {
   case pinnedSnapshotReleased(Timestamp, owner: String)
   /// A shard's change index is too large, and loses its oldest changes although a subscription may need them.
   case changesEvicted(ShardID, bytesMax: UInt64)
+  /// The link to the other datacenter has stopped for a new reason, and keeps trying.
+  case linkFailed(String)
+  /// The changes that this standby needs are gone, so it compares all rows with the primary's.
+  case linkCopiesAgain
   /// This leader found that a node's state differs from the majority's after this entry.
   case stateDiverged(ShardID, NodeID, LogIndex)
   /// The local replica has an unreadable page, which the string describes and locates. The node requests a snapshot

@@ -69,6 +69,14 @@
     case neededChangesTrimmed = "needed-changes-trimmed"
     /// A dropped table is removed together with its unread changes, and no feed fails.
     case droppedChangesForgotten = "dropped-changes-forgotten"
+    /// A standby takes over without waiting for the primary's fence.
+    case switchoverNotDrained = "switchover-not-drained"
+    /// Shards accept writes that the oracle has marked as fenced.
+    case fenceIgnored = "fence-ignored"
+    /// A standby that is copied again keeps the rows that the primary has deleted.
+    case copyKeepsDeletedRows = "copy-keeps-deleted-rows"
+    /// A failback undoes only the last change of each row.
+    case lastChangeUndone = "last-change-undone"
     /// A merge drops the recorded outcomes of writes.
     case mergeForgetsKeys = "merge-forgets-keys"
 

@@ -33,6 +33,13 @@ package final class BackgroundTasks<Outcome: Sendable> {
     poll()
   }
 
+  /// Counts a task that runs on the caller's own thread, which must call the result exactly once.
+  package func expect() -> @Sendable (Outcome) -> Void {
+    count += 1
+    poll()
+    return { [mailbox] in mailbox.put($0) }
+  }
+
   /// Takes the outcomes of the finished tasks. There may be none.
   package func complete(_ result: Int32) -> [Outcome] {
     isPolling = false

@@ -24,6 +24,7 @@
 // - HTTP/: routing of requests to operations, and rendering of replies and problems as responses.
 // - GRPC/: translation of gRPC calls to and from the JSON API.
 // - Links/: connections between nodes, and the addresses of nodes.
+// - Datacenters/: the requests to and from a linked cluster, and the trust in its credentials.
 // - Observability/: logging and metrics.
 // - Supervision/: signals, shutdown, exhausted limits, quorum loss, and notifications for the service manager.
 //
@@ -73,6 +74,10 @@ package final class Server {
   private let directory: DataDirectory
   let encryption: Encryption?
   let certificates: Certificates
+  /// Nil until this node first sends a request to a linked cluster.
+  private var linkTransport: LinkTransport?
+  /// The epoch of the link's record that the connections follow.
+  private var linkEpoch: UInt64 = 0
   /// Whether this node's removal has been logged.
   private var hasLoggedRemoval = false
   var effects = NodeEffects()
@@ -198,6 +203,7 @@ package final class Server {
     step(.turnEnded)
     perform()
     if node.directoryGeneration != links.generation { followDirectory() }
+    if node.linkEpoch != linkEpoch { followLink() }
     lifecycle.advance(isQuorumLost: quorumMonitor.isLost, at: now)
     // Flush the links first, because responses wait for the followers to persist these entries.
     links.flush()
@@ -264,6 +270,11 @@ package final class Server {
       metadata: ["node": "\(configuration.node)"])
   }
 
+  private func followLink() {
+    linkEpoch = node.linkEpoch
+    if case let peer = node.catalog.link?.peer, peer != clients.linkedCluster { clients.trust(peer) }
+  }
+
   func step(_ event: NodeEvent) { node.step(event, at: now, into: &effects) }
 
   // MARK: - Completions
@@ -291,6 +302,7 @@ package final class Server {
     case .logScrub: scrubbed(logFiles.scrubCompleted(index, result))
     case .peersWrite: handlePeersWrite(peersFile.writeCompleted(result))
     case .certificates: handleCertificateTask(certificates.taskFinished(result))
+    case .datacenter: for event in linkTransport?.complete(result) ?? [] { step(event) }
     case .signal: handleSignal(result)
     case nil: preconditionFailure("a completion carries a known token")
     }
@@ -352,6 +364,7 @@ package final class Server {
     for read in effects.scrubReads { perform(read) }
     if let request = effects.peerMemory { handlePeersWrite(peersFile.write(request)) }
     for (peer, payload) in effects.sends { links.link(to: peer)?.send(payload) }
+    for send in effects.linkSends { perform(send) }
     if publisher.awaitsReply { publisher.takeReply(from: &effects.replies, now) }
     for (id, reply) in effects.replies { clients.reply(id, reply) }
     for notice in effects.notices { notices.report(notice, at: now) }
@@ -374,6 +387,13 @@ package final class Server {
       preconditionFailure("the node handles journal notifications itself")
     }
     if let failure { inbox.put(.journal(failure)) }
+  }
+
+  /// If no descriptor is free, the request is lost, and the node repeats it.
+  private func perform(_ send: LinkSend) {
+    guard clients.faults?.isDatacenterCut != true else { return }
+    if linkTransport == nil { linkTransport = try? LinkTransport(configuration, ring: ring) }
+    linkTransport?.send(send, injectedDelay: clients.faults?.datacenterDelay ?? .zero)
   }
 
   private func perform(_ read: ScrubRead) {
@@ -472,6 +492,7 @@ extension NodeEffects {
   mutating func clear() {
     sends.removeAll(keepingCapacity: true)
     replies.removeAll(keepingCapacity: true)
+    if !linkSends.isEmpty { linkSends = [] }
     journal.removeAll(keepingCapacity: true)
     checkpoint.removeAll(keepingCapacity: true)
     pageReads.removeAll(keepingCapacity: true)

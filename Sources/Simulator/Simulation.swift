@@ -24,6 +24,8 @@
 // - In a third, further clients run transactions (Transactions/).
 // - In a third, a client rebuilds the tables from a change feed (Changes/).
 //
+// `simulate --standby` runs two linked clusters with a workload of their own (Datacenters/).
+//
 // A `Scenario` replaces the random plan with one named failure mode. In a build with `PLANTED_BUGS`, `simulate --bug
 // NAME` plants a bug, to verify that the faults are severe enough to reveal it.
 //
@@ -65,6 +67,8 @@ package struct SimulationOptions: Sendable {
   package var colocation: Bool?
   /// Whether a client follows a change feed. If nil, one does in a third of the seeds.
   package var changes: Bool?
+  /// Whether to run two linked clusters.
+  package var standby = false
   /// The indexes of the planned faults to inject, or nil for all. See Shrinking.swift.
   package var faults: Set<Int>?
   package init(seed: UInt64) { self.seed = seed }
@@ -93,6 +97,10 @@ final class Simulation {
   var history = History()
   var transactions: TransactionClients?
   var consumer: FeedConsumer?
+  var clusterID = "00"
+  /// In a run with a standby: the other cluster, and the clients of this one.
+  weak var partner: Simulation?
+  var site: Site?
   var trace: Trace
   var trackers: [ShardID: InvariantTracker] = [:]
   var equality = ReplicaEquality()
@@ -162,17 +170,17 @@ final class Simulation {
   /// Runs one seed from bootstrap to the final check.
   package static func run(_ options: SimulationOptions) -> SimulationResult {
     let world = Simulation(options)
-    world.runToEnd()
+    if options.standby { world.runWithStandby() } else { world.runToEnd() }
     return SimulationResult(
       seed: options.seed, violation: world.violation, traceHash: world.trace.hash, trace: world.trace.lines,
       counters: world.counters, failovers: world.failovers.times)
   }
 
   /// Formats and starts the cluster, and returns its fault plan.
-  func bootstrap() -> FaultPlan {
+  func bootstrap(createsTable: Bool = true) -> FaultPlan {
     for machine in machines { format(machine) }
     for machine in machines { start(machine) }
-    createTable()
+    if createsTable { createTable() }
     if options.killsLeaders { return FaultPlan(killingLeadersFor: options.duration, random: &random) }
     if let scenario = options.scenario { return FaultPlan(scenario, random: &random, duration: options.duration) }
     return FaultPlan(
@@ -195,7 +203,8 @@ final class Simulation {
     let end = max(.zero + options.duration, plan.faults.last?.time ?? .zero)
     runWhile { self.now < end || self.counters.operations < self.options.operationsMin }
     checkOutage()
-    healAndSettle()
+    heal()
+    settle()
     if violation == nil { transactions?.finish() }
     if violation == nil { consumer?.finish() }
     if violation == nil { checkAtTheEnd() }
@@ -203,6 +212,10 @@ final class Simulation {
 
   /// Processes events in time order while `condition` holds and there is no violation.
   func runWhile(_ condition: () -> Bool) {
+    if let partner {
+      while violation == nil, condition(), stepLinked(with: partner) {}
+      return
+    }
     while violation == nil, condition(), let item = queue.popFirst() {
       precondition(item.time >= now, "time must not go backward")
       now = item.time
@@ -213,6 +226,7 @@ final class Simulation {
   func fail(_ rule: String, _ detail: String) {
     guard violation == nil else { return }
     violation = Violation(rule: rule, detail: detail)
+    partner?.violation = violation
     trace.log(now, "VIOLATION \(rule): \(detail)")
   }
 
@@ -220,6 +234,7 @@ final class Simulation {
   func resumeScripts(_ number: UInt64, _ reply: NodeReply?) {
     transactions?.resume(number, reply)
     consumer?.resume(number, reply)
+    site?.resume(number, reply)
   }
 
   func handle(_ event: WorldEvent) {

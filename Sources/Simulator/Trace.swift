@@ -20,6 +20,13 @@ struct Trace {
     feed(bytes.withUnsafeBytes { stableHash($0, seed: UInt64($0.count)) }, place)
   }
 
+  /// Moves the lines of another cluster's trace to this one.
+  mutating func takeLines(of other: inout Trace, marked mark: String) {
+    guard !other.lines.isEmpty else { return }
+    lines += other.lines.map { "\(mark) \($0)" }
+    other.lines = []
+  }
+
   mutating func log(_ time: Instant, _ text: @autoclosure () -> String) {
     guard isLogging else { return }
     lines.append("\(time) \(text())")

@@ -104,6 +104,8 @@ struct Traits {
     if hasPlacement, seed % 23 % 2 == 0 { (readsHistory, historyRetention) = (false, .zero) }
     if hasTransactions, historyRetention == .zero { historyRetention = .seconds(1) }
     if hasPlacement, seed % 29 < 8 { keys = 150 }
+    // The standby is compared with the primary's past.
+    if options.standby { historyRetention = .seconds(30) }
     if options.killsLeaders { (hasChurn, tablesMax, hasLulls, isSteady) = (false, 0, false, true) }
     guard let scenario = options.scenario else { return }
     (initialVoters, hasChurn, hasTargetedCrashes, tablesMax) = (3, false, false, 0)

@@ -26,6 +26,8 @@ package final class Channel {
     case anyNode
     /// The subject alternative names must include this host name or IP address.
     case host(String)
+    /// Any node of the cluster with this ID.
+    case cluster(String)
     case node(cluster: String, id: NodeID)
     /// Like `node`, but accepts an expired certificate, so that it can be replaced.
     case nodeToRenew(cluster: String, id: NodeID)

@@ -19,7 +19,8 @@ package enum ApplicationProtocol: Sendable, Equatable {
 }
 
 /// The identity in the peer's certificate. The handshake rejects the wrong kind of certificate, so a server sees
-/// `.node` only on `filestore-peer/1` and `.client` only on other protocols. A client sees its server as `.node`.
+/// `.client` only on HTTP, and `.node` only on `filestore-peer/1` unless it belongs to a linked cluster. A client sees its
+/// server as `.node`.
 package enum PeerIdentity: Equatable, Sendable {
   case none
   /// A client certificate. `user` is its common name. `serial` is in lower-case hexadecimal, and the server checks it

@@ -52,6 +52,7 @@ extension Channel {
   func verify(_ leaf: OpaquePointer, chain: OpaquePointer?) -> Int32 {
     guard let context else { return X509_V_ERR_UNSPECIFIED }
     if context.role == .client { return verifyServer(leaf, chain, context) }
+    if protocolSoFar != .peer, isOfLinkedCluster(leaf, chain, context) { return X509_V_OK }
     return protocolSoFar == .peer
       ? verifyArrived(leaf, chain, from: context.nodes, other: context.clients, kind: "node")
       : verifyArrived(leaf, chain, from: context.clients, other: context.nodes, kind: "client")
@@ -64,7 +65,24 @@ extension Channel {
     context = reloaded
     guard let anchor else { return true }
     let store = reloaded.role == .client || protocolSoFar == .peer ? reloaded.nodes : reloaded.clients
-    return store?.anchors.contains(anchor) ?? false
+    return ([store] + (protocolSoFar == .peer ? [] : [reloaded.linkedNodes, reloaded.linkedClients])).contains {
+      $0?.anchors.contains(anchor) == true
+    }
+  }
+
+  /// Whether the certificate is that of a node or of a client of the linked cluster.
+  private func isOfLinkedCluster(_ leaf: OpaquePointer, _ chain: OpaquePointer?, _ context: TLSContext) -> Bool {
+    let store: TrustStore? =
+      switch readIdentity(leaf) {
+      case .node: context.linkedNodes
+      case .client: context.linkedClients
+      case .none: nil
+      }
+    guard let found = store?.verify(leaf, chain: chain, purpose: "ssl_client"), found.code == X509_V_OK else {
+      return false
+    }
+    anchor = found.anchor
+    return true
   }
 
   private func verifyArrived(
@@ -103,6 +121,10 @@ extension Channel {
         X509_check_ip_asc(leaf, name, 0) == 1 || X509_check_host(leaf, name, name.utf8.count, 0, nil) == 1
       if matches { return X509_V_OK }
       verifyFailure = TLSFailure(.wrongPeer, "the server's certificate does not name \(name)")
+      return X509_V_ERR_HOSTNAME_MISMATCH
+    case .cluster(let cluster):
+      if case .node(cluster, _, _, _) = readIdentity(leaf) { return X509_V_OK }
+      verifyFailure = TLSFailure(.wrongPeer, "the server's certificate does not identify a node of cluster \(cluster)")
       return X509_V_ERR_HOSTNAME_MISMATCH
     case .node(let cluster, let id), .nodeToRenew(let cluster, let id):
       if case .node(cluster, id, _, _) = readIdentity(leaf) { return X509_V_OK }

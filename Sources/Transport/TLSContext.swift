@@ -48,6 +48,9 @@ package final class TLSContext {
   let role: Role
   let nodes: TrustStore
   let clients: TrustStore?
+  /// The CAs of a linked cluster. Its nodes connect like clients.
+  private(set) var linkedNodes: TrustStore?
+  private(set) var linkedClients: TrustStore?
 
   /// Creates a server context, which offers h2, filestore-peer/1 and http/1.1 and requests a client certificate.
   package init(server settings: ServerSettings) throws(TLSError) {
@@ -79,6 +82,15 @@ package final class TLSContext {
   }
 
   deinit { SSL_CTX_free(context) }
+
+  /// Replaces the CAs of the linked cluster. A CA that is nil or unreadable admits nobody.
+  package func trustLinkedCluster(nodeAuthority: PEMSource?, clientAuthority: PEMSource?) {
+    linkedNodes = nodeAuthority.flatMap { try? TrustStore($0) }
+    linkedClients = clientAuthority.flatMap { try? TrustStore($0) }
+    // Some clients present only a certificate whose CA was announced.
+    SSL_CTX_set_client_CA_list(context, nil)
+    for store in [nodes, clients, linkedClients] { store?.announce(to: context) }
+  }
 
   private static func make(_ method: OpaquePointer?) throws(TLSError) -> OpaquePointer {
     guard let context = SSL_CTX_new(method) else { throw TLSError("OpenSSL", takeOpenSSLError().text) }

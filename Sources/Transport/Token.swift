@@ -16,6 +16,8 @@ package struct TokenClaims: Equatable, Sendable {
   package var joinAuthority: String?
   /// The only host from which that node may join.
   package var joinHost: String?
+  /// Whether the token authorizes a standby cluster to link, instead of a node to join.
+  package var isForLinking = false
 
   /// Creates claims. A nil `serial` is replaced with 64 random bits in hexadecimal.
   package init(user: String, cluster: String, expires: UInt64, serial: String? = nil) {
@@ -67,7 +69,7 @@ package final class TokenAuthority {
 package final class TokenVerifier {
   package static let tokenBytesMax = 8192
   private let keys: AuthorityKeys
-  private let cluster: String
+  package let cluster: String
 
   /// Trusts every certificate in `authority`. There are two during CA rotation.
   package init(authority: PEMSource, cluster: String) throws(TLSError) {
@@ -138,6 +140,7 @@ enum TokenText {
     json.add("jti", claims.serial)
     if let authority = claims.joinAuthority { json.add("join", authority) }
     if let host = claims.joinHost { json.add("host", host) }
+    if claims.isForLinking { json.add("link", "standby") }
     return json.finish()
   }
 
@@ -156,6 +159,7 @@ enum TokenText {
     var claims = TokenClaims(
       user: try text("sub"), cluster: try text("aud"), expires: expires, serial: try text("jti"))
     if field("join") != nil { claims.joinAuthority = try text("join") }
+    claims.isForLinking = field("link") != nil
     if field("host") != nil { claims.joinHost = try text("host") }
     return claims
   }

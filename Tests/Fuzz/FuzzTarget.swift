@@ -21,7 +21,8 @@ struct FuzzTarget: Sendable {
 }
 
 let fuzzTargets: [FuzzTarget] = [
-  .row, .batch, .tableDescription, .key, .read, .command, .peerMessage, .record, .node, .journal, .store, .connection,
+  .row, .batch, .tableDescription, .key, .read, .command, .peerMessage, .linkMessage, .record, .node, .journal, .store,
+  .connection,
   .http1, .http2Client, .peerFrames, .token, .certificate, .router, .grpc, .configuration, .importedFile,
 ]
 

@@ -271,13 +271,13 @@ private func encoded(_ messages: [PeerMessage]) -> [UInt8] {
     // Running, percent, passes, damage, rewritten, 9 s since the last pass.
     let scrub: [UInt8] = [2, 42, 0xAC, 2, 2, 1, 1, 0x80, 0xB4, 0xC4, 0xC3, 0x21]
     let memory: [UInt8] = [6, 0x81, 1]
-    let expected = head + node + limits + leader + state + follower + disk + scrub + memory + [0]
+    let expected = head + node + limits + leader + state + follower + disk + scrub + memory + [0, 0]
     #expect(encoded([.statusReply(id: 1, PeerSamples.status)]) == expected.withLength())
   }
 
   /// Covers the kinds of message that have no golden test of their own.
   @Test func allSamplesHaveTheirGoldenChecksum() {
-    #expect(crc32c(encoded(PeerSamples.all)) == 0x1201_17E1)
+    #expect(crc32c(encoded(PeerSamples.all)) == 0x8521_A187)
   }
 
   @Test func aTruncatedPayloadIsRejectedAtEveryLength() {

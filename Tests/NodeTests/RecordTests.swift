@@ -111,7 +111,7 @@ import Testing
 
   @Test func aShardRecordHasItsGoldenBytes() {
     let configuration = record.configuration.encoded()
-    var expected: [UInt8] = [7, 9, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 4, 0, 0, 0, 0, 0, 0, 0]
+    var expected: [UInt8] = [8, 9, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 4, 0, 0, 0, 0, 0, 0, 0]
     expected += [0x99, 0, 0, 0, 0, 0, 0, 0]
     expected += [0x55, 0, 0, 0, 0, 0, 0, 0, 3, 0, 0, 0, 0, 0, 0, 0]
     expected += [1, 0x66, 0, 0, 0, 0, 0, 0, 0, 0x77, 0, 0, 0, 0, 0, 0, 0] + [UInt8](repeating: 0, count: 48)

@@ -13,7 +13,7 @@ import Testing
 
   @Test func anExhaustedWindowNeedsAnotherEntry() {
     var oracle = TimestampOracle()
-    for part: UInt64 in 0..<4 {
+    for part: UInt64 in 0..<2 {
       #expect(oracle.take(1 << 18, at: LogIndex(5), in: Term(1)) == Timestamp(5 << 20 + part << 18))
     }
     #expect(oracle.take(1, at: LogIndex(5), in: Term(1)) == nil)

@@ -19,7 +19,7 @@ import Testing
 
   @Test func aHelloHasItsGoldenBytes() {
     let expected: [UInt8] =
-      [1, 8, 0] + Array(0..<16) + [1, 0, 0, 0, 2, 0, 0, 0]
+      [1, 9, 0] + Array(0..<16) + [1, 0, 0, 0, 2, 0, 0, 0]
       + [3, 0, 0, 0, 0, 0, 0, 0, 4, 0, 0, 0, 0, 0, 0, 0, 5, 0, 0, 0, 0, 0, 0, 0]
     let addresses: [UInt8] = [3, 0x61, 0x3A, 0x31, 4, 0x62, 0x3A, 0x32, 0x32]
     #expect(hello.encoded(to: NodeID(2)) == expected + addresses)
@@ -46,7 +46,7 @@ import Testing
         try Array(bytes[..<count]).withUnsafeBytes { raw in try Hello(decoding: raw) }
       }
     }
-    let other = [9, 0] + bytes.dropFirst(2)
+    let other = [8, 0] + bytes.dropFirst(2)
     #expect(throws: DecodeError.self) { try other.withUnsafeBytes { raw in try Hello(decoding: raw) } }
   }
 

@@ -126,10 +126,10 @@ import Testing
   }
 
   @Test func systemTablesHaveTheirFixedDescriptions() {
-    #expect(SystemTables.all.map(\.id.rawValue) == [1, 2, 4, 5, 6, 7, 8, 9, 10])
+    #expect(SystemTables.all.map(\.id.rawValue) == [1, 2, 4, 5, 6, 7, 8, 9, 10, 11])
     let names = [
       "fs_tables", "fs_settings", "fs_revoked", "fs_nodes", "fs_snapshots", "fs_shards", "fs_jobs", "fs_joins",
-      "fs_subscriptions",
+      "fs_subscriptions", "fs_link",
     ]
     #expect(SystemTables.all.map(\.name) == names)
     let all = SystemTables.all.flatMap { $0.description.encoded() }
@@ -137,4 +137,4 @@ import Testing
   }
 }
 
-private let systemTablesHash: UInt64 = 5_572_368_561_709_922_187
+private let systemTablesHash: UInt64 = 16_704_203_024_266_015_668

@@ -78,7 +78,7 @@ import Testing
       try check(response, writer.bytes, golden) { (reader) throws(DecodeError) in try ShardResponse(from: &reader) }
     }
     let state = RowState(version: seven, storedBytes: 11, row: [0xAA], isOwn: true)
-    try expect(.rows([state], ShardID(100)), "01", "01", Golden.seven, "0b", "0101aa", "01", Golden.shard)
+    try expect(.rows([state], ShardID(100)), "01", "01", Golden.seven, "0b", "0101aa", "01", Golden.zero, Golden.shard)
     try expect(
       .page([KeyedRow(key: a, row: [0xAA])], covered: KeyRange(lower: a, upper: b)), "02", "01", Golden.a, "01aa",
       Golden.a, Golden.b, "00")

@@ -21,7 +21,9 @@ NOT_GENERATED = "recordNode|changeMembers|forgetNode|recover|dropTable|splitShar
 # A change feed does not end.
 NOT_GENERATED += "|^readChanges$"
 # These operations reject the token that the others use, or need a signature of the node CA.
-NOT_GENERATED += "|^enrol$|^getJoin$|^certify$|^enter$|^updateCertificates$"
+NOT_GENERATED += "|^enrol$|^getJoin$|^certify$|^enter$|^updateCertificates$|^attachStandby$"
+# Generated text is never a certificate.
+NOT_GENERATED += "|^followPrimary$"
 
 
 class O1_OpenAPI(unittest.TestCase):

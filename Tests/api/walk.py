@@ -16,6 +16,7 @@ releaseSavepoint getTransaction commitTransaction beginTransaction rollbackTrans
 releaseSnapshot createSubscription listSubscriptions getSubscription readChanges acknowledgeChanges dropSubscription
 transferLeadership listShards splitShard mergeShard moveShard dropTable detachTable drainNode listJobs getJob cancelJob listEvents
 getCluster recordNode changeMembers listNodes cancelChange forgetNode revoke enrol getJoin certify enter listJobsWhileJoining
+getReplication getIdentity attachStandby followPrimary pauseReplication resumeReplication switchOver promote reclaim unlink
 planRecovery recover getCertificates updateCertificates injectFaults describeAPI alive ready metrics""".split()
 # In order: not implemented, needs the setting `faults`, needs quorum loss, needs a fourth member.
 EXPECTED_FAILURES = {"changeTable": 501, "injectFaults": 403, "recover": 409, "moveShard": 404}
@@ -23,6 +24,9 @@ EXPECTED_FAILURES = {"changeTable": 501, "injectFaults": 403, "recover": 409, "m
 EXPECTED_FAILURES |= dict.fromkeys(("enrol", "getJoin", "certify", "enter", "listJobsWhileJoining"), 403)
 # This needs the node CA's key and is covered by test_certificates.py.
 EXPECTED_FAILURES["updateCertificates"] = 403
+# These need a second cluster and are covered by test_standby.py.
+EXPECTED_FAILURES |= {"attachStandby": 403, "followPrimary": 400}
+EXPECTED_FAILURES |= dict.fromkeys(("pauseReplication", "resumeReplication", "switchOver", "promote", "reclaim"), 409)
 CHECKS = [checks.status_code_conformance, checks.content_type_conformance, checks.response_headers_conformance,
           checks.response_schema_conformance]
 

@@ -3,12 +3,25 @@ import Foundation
 // The client's configuration and per-call metrics.
 
 extension FileStore {
+  /// The second of two linked clusters.
+  public struct Datacenter: Sendable {
+    /// The seed nodes.
+    public var endpoints: [Endpoint]
+    /// Path of the PEM file with the CA of its nodes.
+    public var authority: String
+
+    public init(endpoints: [Endpoint], authority: String) { (self.endpoints, self.authority) = (endpoints, authority) }
+  }
+
   public struct Configuration: Sendable {
     /// The seed nodes. The client discovers the other nodes from them.
     public var endpoints: [Endpoint]
     /// Path of the PEM file with the CA of the nodes; needed for `https`.
     public var authority: String?
     public var identity: ClientIdentity
+    /// The cluster that is linked to this one. If it is set, reads and writes go to whichever of the two is the primary,
+    /// and are retried through a switchover or a promotion. Change feeds stay with `endpoints`.
+    public var otherDatacenter: Datacenter?
     /// The timeout for a call, including all retries. The client waits half a second longer for the response to an
     /// attempt in flight.
     public var timeout = Duration.seconds(30)
@@ -29,19 +42,39 @@ extension FileStore {
     }
 
     /// Reads the configuration from `FS_ENDPOINTS` (comma-separated), `FS_CA` and `FS_TOKEN`, as `fscluster` does.
+    /// `FS_OTHER_ENDPOINTS` and `FS_OTHER_CA` set ``otherDatacenter``.
     public static func fromEnvironment(
       _ environment: [String: String] = ProcessInfo.processInfo.environment
     ) throws(FileStoreError) -> Configuration {
       guard let listed = environment["FS_ENDPOINTS"], let token = environment["FS_TOKEN"] else {
         throw .configuration("set FS_ENDPOINTS, FS_CA and FS_TOKEN to select a cluster")
       }
-      let endpoints = try listed.split(separator: ",").map { text throws(FileStoreError) in
-        guard let endpoint = Endpoint(text) else {
-          throw .configuration("FS_ENDPOINTS: `\(text)` is not a valid address")
+      func endpoints(_ list: String, in variable: String) throws(FileStoreError) -> [Endpoint] {
+        try list.split(separator: ",").map { text throws(FileStoreError) in
+          guard let endpoint = Endpoint(text) else {
+            throw .configuration("\(variable): `\(text)` is not a valid address")
+          }
+          return endpoint
         }
-        return endpoint
       }
-      return Configuration(endpoints: endpoints, authority: environment["FS_CA"], identity: .token(token))
+      var made = Configuration(
+        endpoints: try endpoints(listed, in: "FS_ENDPOINTS"), authority: environment["FS_CA"], identity: .token(token))
+      guard let others = environment["FS_OTHER_ENDPOINTS"] else { return made }
+      guard let authority = environment["FS_OTHER_CA"] else {
+        throw .configuration("FS_OTHER_ENDPOINTS needs FS_OTHER_CA")
+      }
+      made.otherDatacenter = Datacenter(
+        endpoints: try endpoints(others, in: "FS_OTHER_ENDPOINTS"), authority: authority)
+      return made
+    }
+
+    /// Includes the other datacenter.
+    var followingConfiguration: ClientConfiguration {
+      var made = clientConfiguration
+      guard let otherDatacenter else { return made }
+      made.endpoints += otherDatacenter.endpoints
+      (made.otherAuthority, made.followsPrimary) = (otherDatacenter.authority, true)
+      return made
     }
 
     var clientConfiguration: ClientConfiguration {

@@ -21,7 +21,7 @@ public final class FileStore: Sendable {
   /// Creates a client and reads the files named in the configuration. Connections are opened on demand.
   public init(_ configuration: Configuration) async throws(FileStoreError) {
     self.configuration = configuration
-    thread = try await ClientThread.start(configuration.clientConfiguration)
+    thread = try await ClientThread.start(configuration.followingConfiguration)
   }
 
   deinit { thread.stop() }

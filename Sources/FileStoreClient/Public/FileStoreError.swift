@@ -2,7 +2,7 @@
 public enum FileStoreError: Error, Equatable, Sendable, CustomStringConvertible {
   /// The row did not satisfy the condition. The problem contains `currentVersion` and, for a batch, `operation`.
   case conditionFailed(ClientProblem)
-  /// The request is invalid, and a retry would fail too. Docs/API.md, section 4, lists the values of the problem's
+  /// The request is invalid or the cluster is not the primary, so a retry would fail too. Docs/API.md, section 4, lists the values of the problem's
   /// `code`.
   case rejected(ClientProblem)
   /// The cluster has rolled back a transaction, for example with `serialization-failure` or `deadlock`. A new
@@ -64,7 +64,7 @@ extension FileStoreError {
       self = .aborted(problem)
     } else if !request.isRead, problem.retry == .unknown || (response.mayHaveExecutedBefore && !isDecided) {
       self = .outcomeUnknown(text)
-    } else if problem.retry != .never {
+    } else if problem.retry != .never, !problem.isFromStandby {
       self = .unavailable(text)
     } else {
       self = problem.code == "condition-failed" ? .conditionFailed(problem) : .rejected(problem)

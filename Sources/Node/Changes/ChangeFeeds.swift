@@ -30,6 +30,11 @@ package struct ChangeSettings: Sendable {
   /// The entries that one shard contributes to a round, unless they have the same timestamp.
   package var roundEntries = 8_000
   package var pageBytes = 256 << 10
+  /// The size of one response to a standby, and the time for it.
+  package var linkPageBytes = 2 << 20
+  package var linkTimeout = Nanoseconds.seconds(10)
+  /// After this time, a switchover that has not finished is rolled back.
+  package var switchoverTimeout = Nanoseconds.seconds(30)
 
   package init() {}
 
@@ -47,6 +52,7 @@ final class ChangeFeeds {
   /// The shards that a feed reads from at the same time.
   private static let readsMax = 4
   private static let tablesPerPage = 16
+  private static let linkShardsMax = TransactionLimits.participantsMax / 4
   /// A snapshot is pinned for longer than a client may stop reading.
   private static let pinTime = Nanoseconds.seconds(90)
   private static let pinRenewalInterval = Nanoseconds.seconds(15)
@@ -88,7 +94,7 @@ final class ChangeFeeds {
   }
 
   private func open(_ options: FeedOptions, _ run: FeedRun) {
-    run.cursor.follows = options.follows
+    (run.cursor.follows, run.cursor.isForLink) = (options.follows, options.isForLink)
     let after: Timestamp?
     do throws(Problem) { after = try position(of: options, &run.cursor) } catch { return run.fail(error) }
     if let after {
@@ -146,7 +152,8 @@ final class ChangeFeeds {
   private func startCapturing(_ run: FeedRun, then done: @escaping () -> Void) {
     renew(run, at: nil) { [self] created in
       run.refreshCatalog { [self] in
-        let tables = placements(of: run.cursor).filter { $0.droppedAt == nil }.map(\.table)
+        let pending = lane.catalog.placements.filter { $0.state == .pending && run.cursor.table == nil }
+        let tables = (placements(of: run.cursor).filter { $0.droppedAt == nil } + pending).map(\.table).sorted()
         run.cover(lane.catalog.spans(of: tables), with: { .start(created) }, { _ in }, then: done)
       }
     }
@@ -246,12 +253,17 @@ final class ChangeFeeds {
     var round = planned
     // A round ends at a drop, because a later table may have the same name.
     round.through = tables.compactMap(\.droppedAt).reduce(round.through, min)
+    if run.cursor.isForLink { round.through = tables.map(\.createdAt).filter { $0 > after }.reduce(round.through, min) }
     let spans = lane.catalog.spans(of: tables.filter { $0.createdAt <= round.through }.map(\.table))
     var changed: [(span: ChangeSpan, first: Timestamp)] = []
     run.cover(spans, with: { .resolve(after: after, through: round.through) }) { response in
       round.through = max(after, min(round.through, response.resolved))
       if let first = response.first { changed.append((response.covered, first)) }
     } then: { [self] in
+      // A standby applies the round in one transaction, whose number of shards is limited.
+      if run.cursor.isForLink, changed.count > Self.linkShardsMax {
+        round.through = min(round.through, changed.map(\.first).sorted()[Self.linkShardsMax - 1])
+      }
       round.created = tables.filter { after < $0.createdAt && $0.createdAt <= round.through }.map(\.table)
       round.parts = changed.filter { $0.first <= round.through }.map { .init($0.span) }
       round.dropped = tables.first { $0.droppedAt == round.through }?.table
@@ -302,7 +314,7 @@ final class ChangeFeeds {
       run.send(part.span, action, bytesMax: max(1, settings.pageBytes / parts.count)) { [self] response in
         if let from = response.next { rest.append(.init(response.covered, from: from)) }
         rest += part.span.subtracting(response.covered).map { .init($0, from: part.from) }
-        isComplete = isComplete && append(response.changes, of: round, to: &run.events)
+        isComplete = isComplete && append(response.changes, of: round, to: run)
         next(nil)
       }
     } then: { [self] _ in
@@ -313,11 +325,11 @@ final class ChangeFeeds {
   }
 
   /// Returns false if a table is no longer in the catalog.
-  private func append(_ changes: [RowChange], of round: FeedCursor.Round, to events: inout [FeedEvent]) -> Bool {
-    for change in changes {
+  private func append(_ changes: [RowChange], of round: FeedCursor.Round, to run: FeedRun) -> Bool {
+    for change in changes where change.before != nil || change.after != nil || run.cursor.isForLink {
       guard let table = lane.catalog.table(change.table) else { return false }
       let time = round.mark(at: change.timestamp).time
-      events.append(round.isSnapshot ? .row(change, table, time) : .change(change, table, time))
+      run.events.append(round.isSnapshot ? .row(change, table, time) : .change(change, table, time))
     }
     return true
   }
@@ -347,7 +359,7 @@ extension FeedCursor.Round {
 extension InitialPlacement {
   /// Whether the table may have changes after the timestamp that can still be read.
   fileprivate func exists(after timestamp: Timestamp) -> Bool {
-    !isDropping && droppedAt.map { $0 > timestamp } ?? true
+    !isDropping && state != .pending && droppedAt.map { $0 > timestamp } ?? true
   }
 }
 

@@ -20,11 +20,13 @@ final class RequestDispatcher {
   private let statusCollector: StatusCollector
   private let transactions: Transactions
   private let feeds: ChangeFeeds
+  private let linkService: LinkService
 
   init(
     lane: Lane, router: RequestRouter, leadership: LeadershipTransfer, readPath: ReadPath, proposer: Proposer,
     writePath: WritePath, historyGC: HistoryGC, placementAdvisor: PlacementAdvisor, jobRunner: JobRunner,
-    membership: Membership, statusCollector: StatusCollector, transactions: Transactions, feeds: ChangeFeeds
+    membership: Membership, statusCollector: StatusCollector, transactions: Transactions, feeds: ChangeFeeds,
+    linkService: LinkService
   ) {
     self.lane = lane
     self.router = router
@@ -39,6 +41,7 @@ final class RequestDispatcher {
     self.statusCollector = statusCollector
     self.transactions = transactions
     self.feeds = feeds
+    self.linkService = linkService
   }
 
   /// Executes a request on this node, which leads the shard unless any node can serve the operation.
@@ -49,6 +52,8 @@ final class RequestDispatcher {
     case .transaction(let call): return transactions.calls.handle(handle, request, call)
     case .shard(let request): return transactions.participant.execute(replica, handle, request)
     case .feed(let call): return feeds.handle(handle, call)
+    case .link(let call): return linkService.handle(handle, call)
+    case .linkActivity: return linkService.reportActivity(handle)
     case .changes(let request):
       guard case .start(let created) = request.action,
         let reply = readPath.changeReader.replyToStart(request.span, for: created, at: replica)
@@ -100,6 +105,13 @@ final class RequestDispatcher {
       record.isRemoved = true
       try lane.commands.setNode(record)
     case .subscription(let command): lane.commands.subscription(command)
+    case .linkCommand(let command, let term):
+      guard term ?? replica.raft.term == replica.raft.term else {
+        throw Rejection(.conflict, "The leader has changed.")
+      }
+      guard case .create(let description, _) = command else { return lane.commands.link(command) }
+      lane.commands.link(
+        command, initialVoters: try placementAdvisor.initialVoters(Int(description.replicas)).map(\.initialVoter))
     case .changes(let request):
       guard case .start(let created) = request.action else { preconditionFailure("only writes are planned") }
       lane.commands.capture(CaptureCommand(isCapturing: true, catalogVersion: created))

@@ -34,6 +34,8 @@ struct TimestampRequests {
 /// The oracle's reply to a timestamp request, with the batches and reads that waited for it.
 struct TimestampGrant {
   let first: Timestamp
+  /// Whether clients' writes with these timestamps fail.
+  let isFenced: Bool
   let replicas: [Replica]
   let reads: [RequestHandle]
 }
@@ -84,21 +86,26 @@ final class TimestampClient {
   /// Returns the first of `count` timestamps from the local oracle for a leading replica, or nil if none are available.
   func takeTimestamps(_ count: Int, for replica: Replica) -> Timestamp? {
     // The system shard needs no lease: if its entry commits, no other node can have led it in the meantime.
-    guard replica === system || system.raft.canServeRead(at: lane.now) else { return nil }
+    guard replica === system || system.raft.canServeRead(at: lane.now) && knowsFence else { return nil }
     if replica !== system { hasServed = true }
     return takeTimestamps(count)
   }
 
   private func takeTimestamps(_ count: Int) -> Timestamp? {
     guard let committed = system.raft.committedInTerm else { return nil }
-    return oracle.take(count, at: committed, in: system.raft.term)
+    return oracle.take(count, at: committed, in: system.raft.term, upperHalf: lane.catalog.usesUpperTimestamps)
   }
 
-  /// Serves a timestamp request from another node or from this one.
+  /// Whether the catalog has every fence of an earlier leader. Deletes must not wait for a catalog that lacks space.
+  private var knowsFence: Bool {
+    system.appliedTerm == system.raft.term || !lane.catalog.wasLinked && system.apply.applyStall == .space
+  }
+
+  /// Serves a timestamp request from another node or from this one. The reply has a body if the cluster is fenced.
   func performTakeTimestamps(_ count: UInt32) -> Reply {
-    guard let first = takeTimestamps(Int(count)) else { return Reply(.overloaded) }
+    guard knowsFence, let first = takeTimestamps(Int(count)) else { return Reply(.overloaded) }
     hasServed = true
-    var reply = Reply(outcome: .result)
+    var reply = Reply(outcome: .result, body: lane.catalog.isFenced ? [1] : [])
     reply.snapshot = first
     return reply
   }
@@ -178,7 +185,7 @@ final class TimestampClient {
       return nil
     }
     pending.replicas = []
-    return TimestampGrant(first: first, replicas: replicas, reads: reads)
+    return TimestampGrant(first: first, isFenced: !reply.body.isEmpty, replicas: replicas, reads: reads)
   }
 
   func checkInvariants() {

@@ -5,7 +5,7 @@ import FSRaft
 /// Allocates strictly increasing timestamps for commands. They become the versions of rows.
 ///
 ///     window    an entry that this leader has committed in its term    index << 20
-///     offset    a counter within the window                            0 … 2^20 - 1
+///     offset    a counter within one half of the window                0 … 2^19 - 1, or 2^19 … 2^20 - 1
 ///
 /// Allocation needs no writes: a later leader's entries follow all previously committed ones, and so do its windows.
 /// The unused rest of a window is discarded when the next one begins. A cluster that recovers from losing its majority
@@ -15,18 +15,21 @@ struct TimestampOracle {
   /// The most timestamps that one request can take.
   static let countMax = Operation.timestampsMax
 
+  private static let halfCount: UInt64 = 1 << (windowBits - 1)
+
+  private var isUpperHalf = false
   private var term = Term.zero
   private var next: UInt64 = 0
   private var end: UInt64 = 0
 
   /// Returns the first of `count` consecutive timestamps, or nil if another entry must be committed first.
-  mutating func take(_ count: Int, at committed: LogIndex, in term: Term) -> Timestamp? {
+  mutating func take(_ count: Int, at committed: LogIndex, in term: Term, upperHalf: Bool = false) -> Timestamp? {
     precondition(count <= Self.countMax, "a timestamp request is within its limit")
-    if term != self.term || end - next < UInt64(count) {
-      let start = Self.window(committed, term)
+    if term != self.term || end - next < UInt64(count) || upperHalf != isUpperHalf {
+      let start = Self.window(committed, term) + (upperHalf ? Self.halfCount : 0)
       precondition(committed.rawValue < 1 << (63 - Self.windowBits), "a log has fewer than 2^43 entries")
       guard start >= end else { return nil }
-      (self.term, next, end) = (term, start, start + 1 << Self.windowBits)
+      (self.term, next, end, isUpperHalf) = (term, start, start + Self.halfCount, upperHalf)
     }
     defer { next += UInt64(count) }
     return Timestamp(next)
@@ -34,8 +37,10 @@ struct TimestampOracle {
 
   /// Returns whether another entry should be committed soon, to open a new window.
   func isLow(at committed: LogIndex) -> Bool {
-    end - next < 1 << (Self.windowBits - 1) && Self.window(committed, term) < end
+    end - next < Self.halfCount * 3 / 4 && Self.window(committed, term) < end
   }
+
+  static func isInUpperHalf(_ timestamp: UInt64) -> Bool { timestamp & halfCount != 0 }
 
   private static func window(_ committed: LogIndex, _ term: Term) -> UInt64 {
     (Generation(of: term).firstTerm.rawValue + committed.rawValue) << windowBits

@@ -2,6 +2,7 @@ import FSEncoding
 import FSPlacement
 import FSPrimitives
 import FSRaft
+import FSSchema
 import FSTables
 
 /// Renders the node statuses collected in one round as the responses of `/v1/cluster` and `/v1/nodes`.
@@ -13,6 +14,7 @@ struct ClusterView {
   /// The number of shards that have replicas on removed nodes, or too few replicas.
   let following: Int
   let catalog: Catalog
+  private let wallTime: DateTime
   private let replicaSet: ReplicaSet
   private let placementAdvisor: PlacementAdvisor
   /// The collected statuses, sorted by node.
@@ -27,6 +29,7 @@ struct ClusterView {
     generation = lane.generation
     configuration = lane.system.raft.configuration
     catalog = lane.catalog
+    wallTime = lane.wallTime
     self.replicaSet = replicaSet
     self.placementAdvisor = placementAdvisor
     following = catalog.servingShards.count { [catalog, configuration] record in
@@ -108,6 +111,18 @@ struct ClusterView {
     json.add("failures_tolerated", UInt64(toleratedFailures))
     json.add("limits", limits)
     if let leader { json.add("leader", leader.description) }
+    json.add("role", catalog.link?.role ?? "primary")
+    if let link = catalog.link, link.peer != nil { json.add("replication", json: replicationJSON(link)) }
+    return json.finish()
+  }
+
+  private func replicationJSON(_ link: LinkRecord) -> [UInt8] {
+    var json = JSONObjectWriter()
+    json.add("state", link.state)
+    if let position = heard.compactMap(\.replicated).max(by: { $0.timestamp < $1.timestamp }) {
+      json.add("replicated_timestamp", position.timestamp.description)
+      json.add("lag_ms", position.lagMilliseconds(at: wallTime))
+    }
     return json.finish()
   }
 

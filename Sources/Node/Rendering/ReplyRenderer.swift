@@ -106,8 +106,9 @@ final class ReplyRenderer {
       reply.isReplayed = true
       return reply
     case .wrongShard: return .staleRoute
+    case .fenced: return Reply(.standby(lane.catalog.link))
     case .keyMismatch, .superseded, .tooManyKeys, .jobRejected, .joinRejected, .notStaged, .transactionsPending,
-      .tableNotDefined:
+      .tableNotDefined, .linkChanged:
       guard let rejection = outcome.rejection(table: operation.table) else {
         preconditionFailure("these outcomes are rejections")
       }
@@ -117,7 +118,7 @@ final class ReplyRenderer {
     case .batchFailed(let position, let row): return reply(row, to: operation, position: position)
     case .tableCreated(let description): return created(description)
     case .tableDropped, .tableRemoved, .revoked, .nodeSet, .renewed, .released, .closed, .held, .definitionPending,
-      .purged, .captured, .tableRetained:
+      .purged, .captured, .tableRetained, .linkSet:
       return Reply(outcome: .done)
     case .subscription(let result):
       guard case .subscription(let command) = operation else { preconditionFailure("the result matches the command") }

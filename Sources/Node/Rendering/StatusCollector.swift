@@ -32,6 +32,7 @@ final class StatusCollector {
   private let placementAdvisor: PlacementAdvisor
   private let jobRunner: JobRunner
   private let quorumRecovery: QuorumRecovery
+  private let linkRunner: LinkRunner
 
   private(set) var statusRounds: [StatusRound] = []
   private var statusSequence: UInt64 = 0
@@ -40,8 +41,10 @@ final class StatusCollector {
 
   init(
     lane: Lane, replicaSet: ReplicaSet, spaceBudget: SpaceBudget, peerSet: PeerSet, router: RequestRouter,
-    scrubber: Scrubber, placementAdvisor: PlacementAdvisor, jobRunner: JobRunner, quorumRecovery: QuorumRecovery
+    scrubber: Scrubber, placementAdvisor: PlacementAdvisor, jobRunner: JobRunner, quorumRecovery: QuorumRecovery,
+    linkRunner: LinkRunner
   ) {
+    self.linkRunner = linkRunner
     self.lane = lane
     self.replicaSet = replicaSet
     self.spaceBudget = spaceBudget
@@ -112,7 +115,7 @@ final class StatusCollector {
         .map(
           replicaStatus),
       disk: diskStatus, scrub: scrubber.scrubStatus, memory: memory)
-    status.incarnation = lane.settings.me.incarnation
+    (status.incarnation, status.replicated) = (lane.settings.me.incarnation, linkRunner.activity.position)
     return status
   }
 

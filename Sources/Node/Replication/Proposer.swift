@@ -158,15 +158,15 @@ final class Proposer {
       }
       // The request in flight would give the following batches older timestamps than this one.
       if replica.proposals.unstamped[0].isRequested { replica.clearTimestampRequests() }
-      proposeFirst(of: replica, first)
+      proposeFirst(of: replica, first, isFenced: lane.catalog.isFenced)
     }
   }
 
   /// Proposes the replica's first batch, with consecutive timestamps starting at `first`.
-  private func proposeFirst(of replica: Replica, _ first: Timestamp) {
+  private func proposeFirst(of replica: Replica, _ first: Timestamp, isFenced: Bool) {
     var batch = replica.proposals.unstamped.removeFirst()
     replica.proposals.unstampedBytes -= batch.payload.count
-    EntryBuilder.stamp(&batch.payload, first)
+    EntryBuilder.stamp(&batch.payload, first, isFenced: isFenced)
     timestamps.countOwnDemand(batch.handles.count)
     do throws(ProposalError) {
       let proposal = try raftDriver.propose(batch.payload, to: replica)
@@ -222,7 +222,7 @@ final class Proposer {
       replica.proposals.awaitsTimestamps = false
       if replica.isGone { continue }
       while let batch = replica.proposals.unstamped.first, batch.isRequested {
-        proposeFirst(of: replica, next)
+        proposeFirst(of: replica, next, isFenced: grant.isFenced)
         next = next + UInt64(batch.handles.count)
       }
       if !replica.proposals.unstamped.isEmpty { timestamps.awaitTimestamps(replica) }

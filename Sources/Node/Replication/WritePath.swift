@@ -121,7 +121,7 @@ final class WritePath {
       guard case .changes = request.operation else { return router.finish(handle, Reply(outcome: .done)) }
       router.setStage(.waitingForLeader, of: handle)
       router.route(handle)
-    case .tableDropped(let table) where request.operation.table != nil:
+    case .tableDropped(let table) where !request.operation.releasesTable:
       router.setStage(.waitingForRemoval(table), of: handle)
     default: router.finish(handle, renderer.reply(outcome, to: request.operation))
     }
@@ -137,4 +137,9 @@ final class WritePath {
     ShardLayout(span: replica.machine.span, lastChild: replica.machine.totals.tables.lastChild).encode(into: &writer)
     return Reply(outcome: .result, body: writer.bytes)
   }
+}
+
+extension Operation {
+  /// Whether the operation only starts the removal of a table that was dropped earlier.
+  fileprivate var releasesTable: Bool { if case .subscription = self { true } else { false } }
 }

@@ -126,7 +126,8 @@ final class RequestRouter {
     if lane.isDraining, case .client = request.origin, !request.operation.isNodeLevel {
       return .draining(leader: leader)
     }
-    return nil
+    guard lane.catalog.wasLinked, case .client = request.origin else { return nil }
+    return lane.catalog.linkRejection(of: request.operation)
   }
 
   /// Returns whether a node that has left the system shard still serves the request. It may lead user shards until they

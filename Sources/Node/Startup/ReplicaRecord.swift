@@ -6,7 +6,7 @@ import FSTables
 /// The metadata that a checkpoint stores for a shard in addition to its rows.
 ///
 ///     offset  size  field
-///          0     1  format, 7
+///          0     1  format, 8
 ///          1     8  applied index
 ///          9     4  applied ordinal: the number of applied commands of the next entry
 ///         13     8  term of the applied index
@@ -44,7 +44,7 @@ package struct ReplicaRecord: Equatable, Sendable {
   package var span = ShardSpan()
   package var hardState: HardState
 
-  private static let formatVersion: UInt8 = 7
+  private static let formatVersion: UInt8 = 8
 
   package func encoded() -> [UInt8] {
     let configuration = configuration.encoded()

@@ -7,7 +7,7 @@ import FSTables
 ///
 /// Invariants:
 /// - Every completion is called once, from the task queue, unless the node stops first.
-/// - A request is repeated only if it was certainly not executed.
+/// - A request is repeated only if it was certainly not executed, or stores replicated intents.
 final class ShardClient {
   /// The end of a step: nil for success.
   typealias Completion = (Problem?) -> Void
@@ -41,6 +41,10 @@ final class ShardClient {
   ) {
     call(.shard(request), until: deadline) { [self] reply in
       if let problem = reply.problem {
+        // Storing an intent twice has no further effect, and a standby's transaction can be expensive to repeat.
+        if problem.retry == .unknown, case .write(let write) = request.action, write.isReplicated, lane.now < deadline {
+          return lane.tasks.at(lane.now + Self.retryPause) { self.send(request, until: deadline, then: done) }
+        }
         return done(isLost(problem, .shard(request)) ? .success(.shardLost) : .failure(problem))
       }
       let response = try? decode(reply.body) { (reader) throws(DecodeError) in try ShardResponse(from: &reader) }
@@ -219,6 +223,7 @@ final class ShardClient {
     switch result {
     case .failure(let problem): return problem
     case .success(.conflict(let conflict)): return Problem(conflict, lane.catalog)
+    case .success(.fenced): return .standby(lane.catalog.link)
     case .success(.shardLost): return .unrecoverable(shard(of: request.key))
     case .success(.tableDropped):
       var problem = Problem(.tableNotFound, "The table was dropped.")

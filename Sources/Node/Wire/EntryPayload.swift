@@ -9,7 +9,7 @@ import FSTables
 ///     offset  size  field
 ///          0     1  format, 2
 ///          1     4  count of commands, at most 4 096
-///          5     8  timestamp of the first command
+///          5     8  timestamp of the first command; the highest bit is set if the oracle was fenced
 ///         13     …  for each: length u32, bytes
 package struct EntryBuilder: Sendable {
   package static let commandsMax = 4096
@@ -50,9 +50,10 @@ package struct EntryBuilder: Sendable {
   }
 
   /// Assigns consecutive timestamps, starting at `first`, to the commands of a finished payload.
-  package static func stamp(_ payload: inout [UInt8], _ first: Timestamp) {
+  package static func stamp(_ payload: inout [UInt8], _ first: Timestamp, isFenced: Bool = false) {
+    let field = first.rawValue | (isFenced ? 1 << 63 : 0)
     payload.withUnsafeMutableBytes {
-      $0.storeBytes(of: first.rawValue.littleEndian, toByteOffset: timestampOffset, as: UInt64.self)
+      $0.storeBytes(of: field.littleEndian, toByteOffset: timestampOffset, as: UInt64.self)
     }
   }
 
@@ -97,21 +98,23 @@ package struct EntryCursor: Sendable {
   package let count: UInt32
   /// The timestamp of the first command.
   private let first: Timestamp
+  /// See `ShardMachine.isFenced`.
+  package let isFenced: Bool
   package private(set) var ordinal: UInt32 = 0
   private var offset = EntryBuilder.headerBytes
 
   /// Throws if `EntryBuilder` did not produce the payload, which cannot happen for an entry of a checksummed log.
   package init(_ payload: [UInt8], skipping skipped: UInt32 = 0) throws(DecodeError) {
     self.payload = payload
-    (count, first) = try payload.withBytes { raw throws(DecodeError) -> (UInt32, Timestamp) in
+    (count, first, isFenced) = try payload.withBytes { raw throws(DecodeError) -> (UInt32, Timestamp, Bool) in
       var reader = ByteReader(raw)
       let format: UInt8 = try reader.read()
       guard format == EntryCursor.format else { throw .invalid("unknown entry format") }
       let count: UInt32 = try reader.read()
       guard count >= 1, count <= UInt32(EntryBuilder.commandsMax) else { throw .invalid("command count out of range") }
-      let first = Timestamp(try reader.read())
-      guard first > .zero, first.rawValue < 1 << 63 else { throw .invalid("commands without timestamps") }
-      return (count, first)
+      let field: UInt64 = try reader.read()
+      guard field << 1 > 0 else { throw .invalid("commands without timestamps") }
+      return (count, Timestamp(field & ~(1 << 63)), field >> 63 == 1)
     }
     guard skipped <= count else { throw .invalid("more commands were applied than the entry has") }
     #if PLANTED_BUGS

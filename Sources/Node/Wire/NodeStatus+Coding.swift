@@ -1,5 +1,6 @@
 import FSAPI
 import FSPrimitives
+import FSTables
 
 // The wire format of a node's status (Docs/Formats.md, "Status").
 
@@ -15,6 +16,8 @@ extension NodeStatus {
     scrub.encode(into: &writer)
     for bytes in [memory.resident, memory.budget] { writer.writeVarint(bytes) }
     writer.writeVarint(incarnation.rawValue)
+    writer.write(replicated != nil)
+    replicated?.encode(into: &writer)
   }
   init(from reader: inout ByteReader) throws(DecodeError) {
     let node = NodeID(UInt32(truncatingIfNeeded: try reader.readVarint()))
@@ -34,6 +37,7 @@ extension NodeStatus {
     memory.resident = try reader.readVarint()
     memory.budget = try reader.readVarint()
     incarnation = Incarnation(try reader.readVarint())
+    if try reader.readFlag() { replicated = try TimeMark(from: &reader) }
   }
 }
 

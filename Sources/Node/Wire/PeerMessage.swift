@@ -1,6 +1,7 @@
 import FSAPI
 import FSPrimitives
 import FSRaft
+import FSTables
 
 // The messages between nodes. One payload (a frame of the link, or a packet of the simulated network) holds the
 // messages of one turn. Each message starts with its kind and length, so that a receiver can skip kinds it does not
@@ -63,6 +64,8 @@ package struct NodeStatus: Equatable, Sendable {
   package var scrub: ScrubStatus
   package var memory: MemoryStatus
   package var incarnation = Incarnation(0)
+  /// Set by the system shard's leader in a standby. See `LinkActivity.position`.
+  package var replicated: TimeMark?
   package init(
     node: NodeID, version: String, state: String, limits: [String], replicas: [ReplicaStatus],
     disk: DiskStatus = DiskStatus(), scrub: ScrubStatus = ScrubStatus(), memory: MemoryStatus = MemoryStatus()

@@ -6,6 +6,7 @@ extension Clients {
   /// is no longer trusted are closed. Doing this here keeps both checks off the request path.
   func adopt(_ credentials: NodeCredentials) {
     context = credentials.server
+    addLinkedCluster(to: credentials)
     authenticator.adopt(credentials.verifier)
     for case let connection? in connections where !connection.isEnding {
       connection.cachedToken = Authenticator.CachedToken()

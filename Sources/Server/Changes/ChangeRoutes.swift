@@ -67,6 +67,10 @@ enum ChangeRoutes {
       return Router.notAllowed("GET, HEAD, PATCH, DELETE")
     }
     guard let name = decodedText(target[2]) else { throw .badEncoding }
+    guard name != LinkRecord.subscription else {
+      throw Problem(
+        .forbidden, "The subscription \(name) belongs to the link to a standby. `fscluster dc unlink` removes it.")
+    }
     guard Subscription.isValidName(name) else { throw .subscriptionNotFound(String(name.prefix(128))) }
     switch head.method {
     case .delete: return Router.bodiless(head, target, .subscription(.drop(name: name)))

@@ -12,6 +12,8 @@ import Glibc
 /// ones.
 package final class Authenticator {
   private var verifier: TokenVerifier
+  /// The verifier for the tokens of a linked cluster. Set it before `adopt`.
+  var linked: TokenVerifier?
   private let node: Node
   private var verified: [[UInt8]: TokenClaims] = [:]
   private var rejected: [[UInt8]: TokenFailure] = [:]
@@ -65,9 +67,16 @@ package final class Authenticator {
     return "unknown"
   }
 
-  /// Returns the claims of the request's token if it is a valid join token.
-  func joinToken(_ problem: Problem, _ cachedToken: CachedToken) -> TokenClaims? {
-    problem == .onlyForJoining ? cachedToken.claims : nil
+  /// Returns the claims of the request's token if it is a valid join token or link token.
+  func restrictedToken(_ problem: Problem, _ cachedToken: CachedToken) -> TokenClaims? {
+    problem == .onlyForJoining || problem == .onlyForLinking ? cachedToken.claims : nil
+  }
+
+  func isLinkedNode(_ identity: PeerIdentity, now: UInt64) -> Bool {
+    guard case .node(let cluster, _, let serial, let expires) = identity, cluster == linked?.cluster else {
+      return false
+    }
+    return expires > now && !node.isRevoked(.certificate, serial: serial)
   }
 
   private func isSame(_ a: UnsafeRawBufferPointer, _ b: [UInt8]) -> Bool {
@@ -91,7 +100,7 @@ package final class Authenticator {
     tokensVerified += 1
     do throws(TokenFailure) {
       // Expiry is checked for each request, so that neither cache depends on the clock.
-      let claims = try verifier.verify(token, now: 0)
+      let claims = try verify(token)
       if verified.count >= Self.verifiedMax { verified.removeAll(keepingCapacity: true) }
       verified[digest] = claims
       return claims
@@ -103,10 +112,21 @@ package final class Authenticator {
     }
   }
 
+  /// The linked cluster's join tokens and link tokens are valid only there.
+  private func verify(_ token: UnsafeRawBufferPointer) throws(TokenFailure) -> TokenClaims {
+    do throws(TokenFailure) { return try verifier.verify(token, now: 0) } catch {
+      guard let claims = try? linked?.verify(token, now: 0), claims.joinAuthority == nil else { throw error }
+      return claims
+    }
+  }
+
   private func rejection(of claims: TokenClaims, now: UInt64) -> Problem? {
     if claims.expires <= now { return unauthenticated("The token has expired. Get a new one with `fscluster token`.") }
-    if node.isRevoked(.token, serial: claims.serial) { return unauthenticated("The token was revoked.") }
-    return claims.joinAuthority == nil ? nil : .onlyForJoining
+    if node.isRevoked(.token, serial: claims.serial) {
+      return unauthenticated(
+        claims.isForLinking ? "The token was used. Get a new one with `fscluster dc token`." : "The token was revoked.")
+    }
+    return claims.isForLinking ? .onlyForLinking : claims.joinAuthority == nil ? nil : .onlyForJoining
   }
 
   private func rejection(of identity: PeerIdentity, now: UInt64) -> Problem? {
@@ -126,6 +146,8 @@ package final class Authenticator {
 }
 
 extension Problem {
+  fileprivate static let onlyForLinking = Problem(
+    .forbidden, "This token can only be used to link a standby. Get a user token with `fscluster token --user NAME`.")
   fileprivate static let onlyForJoining = Problem(
     .forbidden, "This token can only be used to join a node. Get a user token with `fscluster token --user NAME`.")
 }

@@ -24,7 +24,8 @@ extension Clients {
     _ session: ServerSession
   ) -> Bool {
     let (head, target) = (RequestHead(view), Target(view.path))
-    guard let token = authenticator.joinToken(rejection, connection.cachedToken), !CallFraming.isCall(view),
+    guard let token = authenticator.restrictedToken(rejection, connection.cachedToken), !token.isForLinking,
+      !CallFraming.isCall(view),
       (2...3).contains(target.count), target[0].equals("v1"), target[1].equals("join")
     else { return false }
     do throws(Problem) {

@@ -82,7 +82,7 @@ extension Clients {
   private func rejectionByHeaders(_ view: RequestView, _ connection: Connection) -> (Problem, allow: String?)? {
     let head = RequestHead(view)
     if Router.probe(head.target) == nil, let problem = identityProblem(view, connection) {
-      return authenticator.joinToken(problem, connection.cachedToken) == nil ? (problem, nil) : nil
+      return authenticator.restrictedToken(problem, connection.cachedToken) == nil ? (problem, nil) : nil
     }
     if let problem = Router.checkHeaders(head) { return (problem, nil) }
     // The router reads some bodies, so its status 400 may only mean that the body has not arrived yet.
@@ -106,6 +106,7 @@ extension Clients {
   ) -> Bool {
     if let problem = identityProblem(view, connection) {
       if serveJoin(problem, view, handle, connection, session) { return false }
+      if serveLink(problem, view, handle, connection, session) { return false }
       respond(problem, to: handle, session)
       return false
     }
@@ -117,6 +118,9 @@ extension Clients {
     _ route: consuming Route, typed: TypedRead? = nil, _ head: RequestHead, _ view: RequestView, _ handle: StreamHandle,
     _ connection: Connection, _ session: ServerSession
   ) {
+    if let read = head.read, let problem = standbyRejection(ofRead: read) {
+      return respond(problem, to: handle, session)
+    }
     switch route {
     case .operation(.pinSnapshot(_, let milliseconds)):
       let user = authenticator.user(view.header(.authorization), connection.transport.identity, connection.cachedToken)
@@ -158,6 +162,7 @@ extension Clients {
       openFeed(options, head, handle, connection, session)
     case .probe(let probe): respond(probe, to: handle, session)
     case .openAPI: describeAPI(to: handle, connection, session)
+    case .linkIdentity: describeIdentity(to: handle, session)
     case .certificates: serveCertificates(view, handle, connection, session)
     case .faults(let change):
       guard let faults else { return respond(.faultsAreOff, to: handle, session) }

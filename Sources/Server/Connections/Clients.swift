@@ -2,6 +2,7 @@ import FSNode
 import FSPrimitives
 import FSRing
 import FSSchema
+import FSTables
 import FSTransport
 import Glibc
 import Logging
@@ -59,6 +60,8 @@ package final class Clients {
   }
   /// The directory given by the setting `ca`.
   var authorities = ""
+  /// The other datacenter, whose credentials are accepted too.
+  var linkedCluster: LinkRecord.Peer?
   /// Serves `/v1/certificates`. Set at startup.
   var certificates: Certificates?
   /// Renders `/metrics`. Set by the server.

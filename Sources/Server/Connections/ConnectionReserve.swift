@@ -59,7 +59,7 @@ struct ConnectionReserve {
     if CallFraming.hasCallType(view) { return view.path.starts(with: "/filestore.v1.Cluster/") }
     switch Router.route(RequestHead(view)) {
     case .operation(let operation): return serves(operation)
-    case .probe, .certificates, .faults: return true
+    case .probe, .certificates, .linkIdentity, .faults: return true
     case .stream, .watchShards, .feed, .openAPI, .rejected: return false
     }
   }

@@ -12,6 +12,8 @@ package struct FaultChange: Equatable {
   var dropFrom: [NodeID]?
   /// The wall clock offset in seconds. Negative if the clock is behind.
   var clockAhead: Int64?
+  var datacenterDelay: Nanoseconds?
+  var isDatacenterCut: Bool?
 
   /// The request as log fields.
   var fields: Logger.Metadata {
@@ -22,6 +24,8 @@ package struct FaultChange: Equatable {
     if let networkDelay { fields["network_delay"] = "\(networkDelay.wholeMilliseconds)ms" }
     if let dropFrom { fields["drop_from"] = "\(dropFrom)" }
     if let clockAhead { fields["clock_ahead"] = "\(clockAhead)s" }
+    if let datacenterDelay { fields["datacenter_delay"] = "\(datacenterDelay.wholeMilliseconds)ms" }
+    if let isDatacenterCut { fields["datacenter_cut"] = isDatacenterCut ? "on" : "off" }
     return fields
   }
 }
@@ -39,6 +43,10 @@ final class InjectedFaults: FaultLayer {
   private var networkDelay = Nanoseconds.zero
   private var dropFrom: [NodeID] = []
   private var clockAhead: Int64 = 0
+  /// The delay added in each direction to this node's requests to the other datacenter.
+  private(set) var datacenterDelay = Nanoseconds.zero
+  /// If true, those requests are lost.
+  private(set) var isDatacenterCut = false
   /// The number of faults injected, which lets a test confirm that its fault took effect.
   private(set) var injected: UInt64 = 0
   /// Returns whether the connection in a slot belongs to a peer.
@@ -51,6 +59,8 @@ final class InjectedFaults: FaultLayer {
     networkDelay = change.networkDelay ?? networkDelay
     dropFrom = change.dropFrom ?? dropFrom
     clockAhead = change.clockAhead ?? clockAhead
+    datacenterDelay = change.datacenterDelay ?? datacenterDelay
+    isDatacenterCut = change.isDatacenterCut ?? isDatacenterCut
   }
 
   /// Applies the clock offset to a time in seconds since 1970.

@@ -15,7 +15,7 @@ package enum TokenKind: UInt8 {
   case pageScrub, logScrub
   case peersWrite
   /// Background tasks have finished.
-  case lookup, certificates
+  case lookup, certificates, datacenter
 }
 
 package struct Token {

@@ -49,7 +49,8 @@ struct MessageShape: ExpressibleByDictionaryLiteral, Sendable {
 
   static let clusterStatus: Self = [
     "name": .string, "id": .string, "version": .string, "health": .string, "failures_tolerated": .unsigned,
-    "limits": .string, "leader": .string, "generation": .unsigned,
+    "limits": .string, "leader": .string, "generation": .unsigned, "role": .string,
+    "replication": .message(["state": .string, "replicated_timestamp": .unsigned, "lag_ms": .unsigned]),
   ]
 
   static let nodeList: Self = ["nodes": .message(node)]

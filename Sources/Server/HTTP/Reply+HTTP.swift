@@ -17,7 +17,7 @@ extension ErrorCode {
       404
     case .methodNotAllowed: 405
     case .tableExists, .conflict, .nodeInUse, .serializationFailure, .deadlock, .transactionExpired,
-      .transactionFinished, .transactionBusy, .readOnlyTransaction, .subscriptionExists:
+      .transactionFinished, .transactionBusy, .readOnlyTransaction, .subscriptionExists, .standby:
       409
     case .snapshotTooOld, .cursorTooOld: 410
     case .conditionFailed: 412
@@ -37,7 +37,7 @@ extension ErrorCode {
 extension Reply.Outcome {
   fileprivate var status: UInt16 {
     switch self {
-    case .result, .batch: 200
+    case .result, .batch, .linkPage: 200
     case .created: 201
     case .started: 202
     case .done: 204

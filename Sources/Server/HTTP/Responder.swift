@@ -49,6 +49,11 @@ package final class Responder {
       session.respond(handle, head)
       return nil
     }
+    guard reply.outcome != .linkPage else {
+      head.add("content-type", "application/octet-stream")
+      LinkPayload.compressed(reply.body).withUnsafeBytes { _ = session.respond(handle, head, body: $0) }
+      return nil
+    }
     head.add("content-type", "application/json")
     let body = reply.outcome == .batch ? batchResultsJSON(reply.batchOutcomes) : reply.body
     body.withUnsafeBytes { _ = session.respond(handle, head, body: $0) }

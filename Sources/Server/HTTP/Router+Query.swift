@@ -1,6 +1,7 @@
 import FSAPI
 import FSEncoding
 import FSNode
+import FSPrimitives
 import FSSchema
 import FSTables
 
@@ -81,6 +82,16 @@ extension Router {
       }
     }
     return options
+  }
+
+  /// Returns the snapshot in `?at=`.
+  static func replicationQuery(_ target: Target) throws(Problem) -> Timestamp? {
+    var snapshot: Timestamp?
+    try eachParameter(target) { (name, value) throws(Problem) in
+      guard name == "at" else { throw unknownParameter(name, "at") }
+      snapshot = try ChangeRoutes.timestamp(text(value), name: name)
+    }
+    return snapshot
   }
 
   static func scanQuery(_ target: Target, table: String) throws(Problem) -> ScanQuery {

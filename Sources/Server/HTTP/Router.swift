@@ -19,6 +19,8 @@ package enum Route: Equatable {
   case openAPI
   /// A read or an update of this node's certificates.
   case certificates
+  /// What another cluster needs in order to link to this one.
+  case linkIdentity
   /// A change to the injected faults.
   case faults(FaultChange)
   /// The request was rejected before it reached the node. `allow` accompanies status 405.
@@ -67,6 +69,7 @@ package enum Router {
     if collection.equals("snapshots") { return SnapshotRoutes.route(head, target) }
     if collection.equals("transactions") { return TransactionRoutes.route(head, target) }
     if collection.equals("subscriptions") { return ChangeRoutes.subscriptions(head, target) }
+    if collection.equals("replication") { return ReplicationRoutes.route(head, target) }
     if collection.equals("join") {
       return .rejected(Problem(.forbidden, "This path requires a token from `fscluster token --join`."))
     }

@@ -85,6 +85,10 @@ struct NoticeLog {
       log.warning(
         "removing the oldest changes of a shard; a consumer that has not read them must start again from a snapshot",
         metadata: ["shard": "\(shard)", "limit_bytes": "\(bytesMax)"])
+    case .linkFailed(let reason):
+      log.warning("the link to the other datacenter failed", metadata: ["reason": "\(reason)"])
+    case .linkCopiesAgain:
+      log.warning("this standby cannot continue from the primary's changes; copying it again")
     case .stateDiverged(let shard, let node, let index):
       log.error(
         "a replica has diverged from the majority; repairing it from the leader",

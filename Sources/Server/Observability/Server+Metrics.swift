@@ -1,6 +1,7 @@
 import FSNode
 import FSPrimitives
 import FSRing
+import FSTables
 import FSTransport
 
 extension Server {
@@ -9,6 +10,7 @@ extension Server {
     var page = Exposition()
     addNode(&page)
     addTransactions(&page)
+    addDatacenters(&page)
     let replicas = node.ownStatus().replicas
     addHealth(&page, replicas: replicas)
     addReplica(&page, replicas: replicas)
@@ -82,6 +84,23 @@ extension Server {
     page.gauge("lock_waiters", "Requests that are waiting for a transaction.", UInt64(gauges.lockWaits))
     page.counter("lock_waits_total", "Times that a request had to wait for a transaction.", statistics.lockWaits)
     page.counter("deadlocks_total", "Deadlocks that this node ended.", statistics.deadlocks)
+  }
+
+  private func addDatacenters(_ page: inout Exposition) {
+    let (phase, activity) = (node.catalog.link?.phase ?? .primary, node.linkActivity)
+    page.gauge("standby", "1 if the cluster is a standby.", phase.isStandby ? 1 : 0)
+    page.gauge(
+      "replication_fenced", "1 if the cluster accepts no writes although it is not a standby.",
+      phase == .fenced || phase == .deposed ? 1 : 0)
+    page.gauge(
+      "replication_failing", "1 if this node runs the link to another datacenter, and the link does not work.",
+      activity.problem == nil ? 0 : 1)
+    page.seconds(
+      "replication_lag_seconds", "Age of a standby's state on the node that runs the link, and 0 on the others.",
+      kind: "gauge", nanoseconds: min(activity.position?.lagMilliseconds(at: node.wallTime) ?? 0, 1 << 40) * 1_000_000)
+    page.counter(
+      "replication_received_bytes_total", "Bytes received from the other datacenter, after decompression.",
+      node.linkBytesReceived)
   }
 
   private func addReplica(_ page: inout Exposition, replicas: [ReplicaStatus]) {

@@ -37,6 +37,7 @@ enum InterestingState: Int, CaseIterable {
   case oldCopyRejected, leadersDiffer, staleLeaderResumed, slowLeaderTransferred
   case stateSalvaged, stateReplayed, superblockRotted, snapshotDamaged, divergenceFound, majorityDiedInJoint, overloaded
   case feedResumed, cursorTooOld, dropInFeed
+  case linkedBatch, standbyRead, standbyCopiedAgain, switchedOver, promotionChecked, failedBack
   case transactionCommitted, twoPhaseCommit, crossShardBatch, serializationFailure, deadlock, transactionAbandoned
   case statusFound, statusForgotten, readSkew, writeSkew
 
@@ -45,6 +46,11 @@ enum InterestingState: Int, CaseIterable {
 
   /// States that only seeds with a change feed reach.
   static let ofChanges: [InterestingState] = [.feedResumed, .cursorTooOld, .dropInFeed]
+
+  /// States that runs with a standby must reach, and that no others do.
+  static let ofStandby: [InterestingState] = [
+    .linkedBatch, .standbyRead, .standbyCopiedAgain, .switchedOver, .promotionChecked, .failedBack,
+  ]
 
   /// States that random fault plans rarely or never reach.
   static let ofScenarios: [InterestingState] = [
@@ -66,6 +72,12 @@ enum InterestingState: Int, CaseIterable {
     case .deadlock: "deadlock"
     case .feedResumed: "change feed resumed from a checkpoint"
     case .cursorTooOld: "change feed restarted from a snapshot"
+    case .linkedBatch: "batch over two tables of a linked cluster"
+    case .standbyRead: "standby compared with its primary"
+    case .standbyCopiedAgain: "standby copied again from a snapshot"
+    case .switchedOver: "switchover"
+    case .promotionChecked: "promoted standby compared with the old primary"
+    case .failedBack: "failback"
     case .dropInFeed: "dropped table in a change feed"
     case .transactionAbandoned: "intents of a silent coordinator discarded"
     case .statusFound: "transaction status queried"
@@ -182,13 +194,16 @@ extension SimulationCounters {
   /// Returns what never occurred, out of the scenario's required states or, without a scenario, everything that random
   /// plans reach.
   package func missing(
-    in scenario: Scenario?, hasPlacement: Bool = true, hasTransactions: Bool = true, hasFeed: Bool = true
+    in scenario: Scenario?, hasPlacement: Bool = true, hasTransactions: Bool = true, hasFeed: Bool = true,
+    hasStandby: Bool = false
   ) -> [String] {
-    if let scenario { return scenario.shows.filter { states[$0.rawValue] == 0 }.map(\.name) }
+    if let required = hasStandby ? InterestingState.ofStandby : scenario?.shows {
+      return required.filter { states[$0.rawValue] == 0 }.map(\.name)
+    }
     let excluded =
       (hasPlacement ? [] : InterestingState.ofPlacement) + (hasTransactions ? [] : InterestingState.ofTransactions)
       + (hasFeed ? [] : InterestingState.ofChanges)
-    let excused = (InterestingState.ofScenarios + excluded).map { "state: \($0.name)" }
+    let excused = (InterestingState.ofScenarios + InterestingState.ofStandby + excluded).map { "state: \($0.name)" }
     return named.filter { $0.count == 0 && !excused.contains($0.name) }.map(\.name)
   }
 }

@@ -14,7 +14,7 @@ extension Simulation {
   /// every shard once. It grows after healing if a pending split creates more shards to send.
   private var catchUpTime: Nanoseconds { max(settleTime, Nanoseconds(2 * snapshotTimes.values.reduce(0, +))) }
 
-  func healAndSettle() {
+  func heal() {
     isHealing = true
     armedFaults = ArmedFaults()
     network.healAll()
@@ -29,9 +29,12 @@ extension Simulation {
     }
     for machine in machines where machine.isUp { resume(machine) }
     // The remaining planned faults are skipped, but scheduled restarts still happen.
+    for machine in machines { openLinks(of: machine) }
+  }
+
+  func settle() {
     let end = now + settleTime
     queue.add(.clientActs(-1), at: end)
-    for machine in machines { openLinks(of: machine) }
     probe(until: end)
   }
 
@@ -136,10 +139,15 @@ extension Simulation {
     return isEven && holders.count == wanted && configuration.voters.count == wanted ? holders : nil
   }
 
+  /// A standby passes a probe by rejecting it.
+  func passesProbe(_ reply: NodeReply) -> Bool {
+    reply.problem == nil || reply.problem?.code == .standby && site?.record.phase.isStandby == true
+  }
+
   func handleProbeReply(_ number: UInt64, _ reply: NodeReply) {
     handleTableProbeReply(number, reply)
     guard let probe = probeNumbers.first(where: { $0.number == number }) else { return }
-    probes[probe.node] = reply.problem == nil
+    probes[probe.node] = passesProbe(reply)
   }
 
   func checkAtTheEnd() {

@@ -95,6 +95,7 @@ extension Simulation {
     case .removed: counters.count(.removalLearned)
     case .snapshotAbandoned: counters.count(.snapshotAbandoned)
     case .undecodable: counters.count(.snapshotDamaged)
+    case .linkCopiesAgain: counters.count(.standbyCopiedAgain)
     case .changesEvicted: consumer?.noteEviction()
     case .pinnedSnapshotReleased(let snapshot, _):
       counters.count(.pinnedReleased)
@@ -128,6 +129,7 @@ extension Simulation {
     }
     for (to, payload) in effects.sends { send(payload, from: machine, to: Int(to.rawValue) - 1) }
     if !effects.sends.isEmpty { sent(machine) }
+    for send in effects.linkSends { site?.carry(send, from: machine) }
     for (id, reply) in effects.replies { sendReply(reply, number: id.rawValue, from: machine) }
     if let failed = effects.failed {
       trace.log(now, "\(machine.id) failed: \(failed.text)")

@@ -174,7 +174,7 @@ extension Simulation {
     // In most seeds, a checkpoint writes its pages one at a time, paced by log growth and time.
     if options.seed % 4 != 1 { limits.checkpointPagesAtOnce = 1 }
     var settings = NodeSettings(
-      clusterName: "simulated", clusterID: "00", node: machine.id,
+      clusterName: "simulated", clusterID: clusterID, node: machine.id,
       addresses: machines.map { (node: $0.id, address: "\($0.id)") }, version: "0", limits: limits, seed: random.next())
     if traits.isLogShort { settings.raft.cacheBytesMax = 1 << 10 }
     if traits.catchesUpSlowly {
@@ -204,6 +204,10 @@ extension Simulation {
     (settings.retention, settings.pollInterval) = (.seconds(4), .milliseconds(200))
     if options.seed % 2 == 0 { (settings.roundEntries, settings.pageBytes) = (24, 600) }
     if options.seed % 71 % 5 == 0 { settings.retainedBytesMax = 64 << 10 }
+    guard options.standby else { return settings }
+    (settings.linkTimeout, settings.switchoverTimeout) = (.seconds(2), .seconds(4))
+    if options.seed % 2 == 0 { settings.linkPageBytes = 1000 }
+    if options.seed % 71 % 3 == 0 { settings.retainedBytesMax = 8 << 10 }
     return settings
   }
 

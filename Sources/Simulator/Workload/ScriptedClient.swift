@@ -63,11 +63,11 @@ class ScriptedClient {
 
   func pick<T>(_ list: [T]) -> T { list[Int(random.below(UInt64(list.count)))] }
 
-  /// Runs the healed world until `isDone`, and fails the run after 30 seconds.
-  func wait(for what: String, _ isDone: () -> Bool) {
-    let deadline = world.now + .seconds(30)
+  /// Runs the healed world until `isDone`, and fails the run if that takes too long.
+  func wait(for what: @autoclosure () -> String, within limit: Nanoseconds = .seconds(30), _ isDone: () -> Bool) {
+    let deadline = world.now + limit
     world.queue.add(.clientActs(-1), at: deadline)
     world.runWhile { !isDone() && world.now < deadline }
-    if !isDone() { world.fail("liveness", "after healing, waited in vain until \(what)") }
+    if !isDone() { world.fail("liveness", "after healing, waited in vain until \(what())") }
   }
 }

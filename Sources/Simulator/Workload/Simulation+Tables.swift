@@ -66,7 +66,7 @@ extension Simulation {
 
   func handleTableProbeReply(_ number: UInt64, _ reply: NodeReply) {
     guard let name = tableProbes.removeValue(forKey: number) else { return }
-    if reply.problem == nil { probedTables.insert(name) }
+    if passesProbe(reply) { probedTables.insert(name) }
   }
 
   var allTablesProbed: Bool { tableNames.allSatisfy(probedTables.contains) }

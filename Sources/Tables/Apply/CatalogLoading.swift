@@ -62,6 +62,9 @@ extension Catalog {
     case SystemTables.joins.id:
       guard let join = JoinRecord(key: key, row: row) else { break }
       return add(join)
+    case SystemTables.link.id:
+      guard let record = LinkRecord(row: row) else { break }
+      return link = record
     case SystemTables.subscriptions.id:
       guard let subscription = Subscription(key: key, row: row) else { break }
       return set(subscription)

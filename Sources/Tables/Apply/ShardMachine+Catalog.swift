@@ -8,12 +8,22 @@ extension ShardMachine {
   func createTable(
     _ reader: inout ByteReader, _ version: Timestamp, _ store: Store
   ) throws(PrepareFailure) -> CommandResult {
-    guard catalog.isSystemCatalog, let initialVoters = initialVoters(&reader), var description = description(&reader),
+    guard catalog.isSystemCatalog, let initialVoters = initialVoters(&reader), let description = description(&reader),
       reader.isAtEnd,
       !Name(description.name).isReserved, description.schema == 1
     else { return .malformed }
+    if catalog.isFenced { return .fenced }
     if catalog.table(named: description.name) != nil { return .tableExists }
     if catalog.isDroppingTable(Array(description.name.utf8)) { return .tableDropping }
+    return try create(description, on: initialVoters, lineage: nil, version, store)
+  }
+
+  /// With a lineage, the table copies one of another cluster and starts as `pending`.
+  func create(
+    _ wanted: TableDescription, on initialVoters: [InitialPlacement.InitialVoter], lineage: Timestamp?,
+    _ version: Timestamp, _ store: Store
+  ) throws(PrepareFailure) -> CommandResult {
+    var description = wanted
     guard description.colocation?.parent.rawValue ?? 0 == 0 else { return .malformed }
     let parent = catalog.parent(for: description)
     var new = [TableDescription]()
@@ -30,6 +40,8 @@ extension ShardMachine {
       let table = Table(description, like: catalog.allTables.last)
       var placement = InitialPlacement(table: table.id, initialVoters: voters)
       (placement.createdAt, placement.isCaptured) = (version, catalog.subscriptions.contains { $0.table == nil })
+      placement.lineage = lineage ?? version
+      if lineage != nil, !description.isParent { placement.state = .pending }
       guard try stagePut(table, placement, version, store) else { return .malformed }
       buffers.staging.catalogChanges.append(.added(table, placement))
     }
@@ -76,7 +88,11 @@ extension ShardMachine {
     _ reader: inout ByteReader, _ version: Timestamp, _ store: Store
   ) throws(PrepareFailure) -> CommandResult {
     guard let number = number(&reader, as: UInt32.self), reader.isAtEnd else { return .malformed }
-    guard let table = catalog.table(TableID(number)), !table.description.isParent,
+    return catalog.isFenced ? .fenced : try drop(TableID(number), version, store)
+  }
+
+  func drop(_ id: TableID, _ version: Timestamp, _ store: Store) throws(PrepareFailure) -> CommandResult {
+    guard let table = catalog.table(id), !table.description.isParent,
       var placement = catalog.placement(table.id), placement.state == .ready
     else { return .tableNotFound }
     guard mustRetain(table.id, at: version) else { return try markDropping(table.id, version, store) }
@@ -99,9 +115,16 @@ extension ShardMachine {
     guard let table = catalog.table(id), var placement = catalog.placement(id), !placement.isDropping else {
       return .tableNotFound
     }
+    let wasPending = placement.state == .pending
+    if wasPending {
+      try stageDelete(SystemTables.tables, placement.rowKey(of: table), version, store)
+      placement.droppedAt = version
+    }
     placement.state = .leaving
     try stageState(placement, of: table, version, store)
-    if !table.description.isParent { try raiseChangeHorizon(to: placement.droppedAt ?? version, version, store) }
+    if !table.description.isParent, !wasPending {
+      try raiseChangeHorizon(to: placement.droppedAt ?? version, version, store)
+    }
     return .tableDropped(id)
   }
 

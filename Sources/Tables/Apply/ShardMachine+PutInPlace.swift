@@ -71,7 +71,7 @@ extension ShardMachine {
   private func admits(_ condition: Condition, _ value: UnsafeRawBufferPointer?) -> Bool {
     switch condition {
     case .none: true
-    case .ifMatch(let wanted): value.map { StoredValue.version($0) == wanted } ?? false
+    case .ifMatch(let wanted): value.map { StoredValue.etag($0) == wanted } ?? false
     case .ifNoneMatch: value == nil
     }
   }

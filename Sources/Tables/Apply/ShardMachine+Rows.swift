@@ -62,8 +62,8 @@ extension ShardMachine {
     let found = try find(view.stateKey, store)
     switch view.condition {
     case .none: break
-    case .ifMatch(let wanted): if found?.version != wanted { return .conditionFailed(current: found?.version) }
-    case .ifNoneMatch: if let found { return .conditionFailed(current: found.version) }
+    case .ifMatch(let wanted): if found?.etag != wanted { return .conditionFailed(current: found?.etag) }
+    case .ifNoneMatch: if let found { return .conditionFailed(current: found.etag) }
     }
     switch view.kind {
     case .put: return try put(view, table, found, version, store)
@@ -74,7 +74,7 @@ extension ShardMachine {
       return .deleted(version)
     case .check:
       if found == nil, view.condition == .none { return .rowNotFound }
-      return .checked(found?.version)
+      return .checked(found?.etag)
     }
   }
 
@@ -150,6 +150,7 @@ extension ShardMachine {
     }
 
     var version: Timestamp
+    var etag: Timestamp
     /// The link to the previous version.
     var previous: UInt16
     /// The entry's contribution to the state hash.
@@ -163,7 +164,7 @@ extension ShardMachine {
     do throws(PageMissing) { value = try store.getToWrite(shard, stateKey) } catch { throw .missing(error) }
     guard let value else { return nil }
     return Found(
-      version: StoredValue.version(value), previous: StoredValue.previous(value),
+      version: StoredValue.version(value), etag: StoredValue.etag(value), previous: StoredValue.previous(value),
       hash: entryHash(key: stateKey, value: value), stored: .tree(value))
   }
 
@@ -172,7 +173,8 @@ extension ShardMachine {
     return buffers.staging.bytes.withBytes {
       let value = $0.part(range.lowerBound, range.count)
       return Found(
-        version: StoredValue.version(value), previous: StoredValue.previous(value), hash: hash, stored: .staged(range))
+        version: StoredValue.version(value), etag: StoredValue.etag(value), previous: StoredValue.previous(value),
+        hash: hash, stored: .staged(range))
     }
   }
 }

@@ -23,6 +23,8 @@ package final class ShardMachine {
   @exclusivity(unchecked) package private(set) var changes: UInt64 = 0
   /// Non-nil while parts of the tree may be ahead of the commands being applied.
   @exclusivity(unchecked) package var replay: Replay?
+  /// Whether the oracle has marked the entry of the next command. The caller sets it for each entry.
+  @exclusivity(unchecked) package var isFenced = false
   var isReplaying: Bool { replay != nil }
   let buffers: StagingBuffers
   @exclusivity(unchecked) var cached: CachedTable?
@@ -86,6 +88,7 @@ package final class ShardMachine {
   ) throws(PrepareFailure) -> CommandResult {
     precondition(version > .zero, "version 0 is reserved for a missing row")
     if isShared || !span.isPristine, belongsToAnotherShard(command) { return .wrongShard }
+    if isFenced, writesRows(command) { return .fenced }
     if !isReplaying, let reply = try putInPlace(command, version, store, ahead) { return reply }
     return try staged(store) { () throws(PrepareFailure) in try decide(command, version, store) }
   }
@@ -160,6 +163,7 @@ package final class ShardMachine {
     case .capture: return try setCapture(&reader, version, store)
     case .subscription: return try subscription(&reader, version, store)
     case .markTime: return try markTime(&reader, version, store)
+    case .link: return try link(&reader, version, store)
     }
   }
 
@@ -273,6 +277,7 @@ extension Catalog {
     case .subscriptionSet(let subscription): set(subscription)
     case .subscriptionRemoved(let name): removeSubscription(named: name)
     case .changeHorizonSet(let timestamp): changeHorizon = timestamp
+    case .linkSet(let record): link = record
     case .spanSet, .tableTotalsSet, .changeTotalsSet: break
     }
   }

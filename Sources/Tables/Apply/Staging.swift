@@ -50,6 +50,7 @@ struct Staging {
     indirect case subscriptionSet(Subscription)
     case subscriptionRemoved(String)
     case changeHorizonSet(Timestamp)
+    indirect case linkSet(LinkRecord)
     case changeTotalsSet(ChangeTotals)
     // These occur only in user shards.
     case spanSet(ShardSpan)
@@ -208,7 +209,7 @@ struct Staging {
   /// Allocates the history key for a value that `version` replaces or deletes, and computes its share of the totals.
   mutating func retain(_ stored: UnsafeRawBufferPointer, until version: Timestamp) -> RetainedVersion {
     let ordinal = retainedCount
-    precondition(ordinal < StoredValue.noPrevious, "a command has fewer operations than there are ordinals")
+    precondition(ordinal < StoredValue.hasOrigin, "a command has fewer operations than there are ordinals")
     retainedCount += 1
     let start = bytes.count
     HistoryKey.appendRetained(version, ordinal, to: &bytes)

@@ -22,6 +22,9 @@ package struct Catalog: Sendable {
     var subscriptions: [Subscription] = []
     var retained: [TableID] = []
     var changeHorizon = Timestamp.zero
+    var link: LinkRecord?
+    var isFenced = false
+    var wasLinked = false
     var directory = ShardDirectory()
     var nextTable = TableID.firstUserTable
     /// The first table id allocated in each generation after the first, in no particular order.
@@ -43,6 +46,7 @@ package struct Catalog: Sendable {
       (placements, dropping, revoked) = (other.placements, other.dropping, other.revoked)
       (directory, joins, firstTables) = (other.directory, other.joins, other.firstTables)
       (subscriptions, retained, changeHorizon) = (other.subscriptions, other.retained, other.changeHorizon)
+      (link, isFenced, wasLinked) = (other.link, other.isFenced, other.wasLinked)
       (nodes, pins, nextTable, generation) = (other.nodes, other.pins, other.nextTable, other.generation)
     }
   }
@@ -108,6 +112,20 @@ package struct Catalog: Sendable {
     get { parts.changeHorizon }
     set { ensureUnique(); parts.changeHorizon = newValue }
   }
+  /// Nil if the cluster has never been linked to another.
+  package internal(set) var link: LinkRecord? {
+    get { parts.link }
+    set {
+      ensureUnique()
+      (parts.link, parts.wasLinked) = (newValue, newValue != nil)
+      parts.isFenced = newValue?.phase ?? .primary != .primary
+    }
+  }
+  /// Whether clients may not write, because the cluster is a standby or has been fenced.
+  package var isFenced: Bool { parts.isFenced }
+  /// A cheap form of `link != nil`.
+  package var wasLinked: Bool { parts.wasLinked }
+  package var usesUpperTimestamps: Bool { parts.wasLinked && parts.link?.usesUpperTimestamps == true }
   /// The shards and jobs. Changing a job does not increment `generation`.
   var directory: ShardDirectory {
     _read { yield parts.directory }
@@ -246,6 +264,10 @@ package struct Catalog: Sendable {
 
   private mutating func insert(_ table: Table) {
     byID.insert(table, at: position(table.id))
+    addName(of: table)
+  }
+
+  private mutating func addName(of table: Table) {
     guard !table.description.isParent else { return }
     byName.insert(table, at: withText(table.name) { position($0) })
     let hash = Self.hash(table)
@@ -272,7 +294,6 @@ package struct Catalog: Sendable {
     parts.byHash.removeAll { $0.table.id == id }
   }
 
-  /// Moves a table to a later state than `ready`.
   mutating func setState(_ placement: InitialPlacement) {
     let id = placement.table
     forgetName(of: id)
@@ -281,7 +302,9 @@ package struct Catalog: Sendable {
     retained.removeAll { $0 == id }
     if placement.isDropping {
       dropping.insert(id, at: dropping.partition { $0 >= id })
-    } else {
+    } else if placement.state == .ready, let table = table(id) {
+      addName(of: table)
+    } else if placement.state != .pending {
       retained.insert(id, at: retained.partition { $0 >= id })
     }
     generation += 1

@@ -23,9 +23,13 @@ package struct InitialPlacement: Hashable, Sendable {
   package var droppedAt: Timestamp?
   /// Whether a subscription covered all tables at the creation, so that the first shard captures changes from its start.
   package var isCaptured = false
+  /// Identifies the table across datacenters: the timestamp of its creation in the cluster where that happened.
+  package var lineage = Timestamp.zero
 
   /// A table's name resolves only while it is `ready`.
   package enum State: String, Sendable {
+    /// A standby has created the table, but has not reached the primary's timestamp at which it exists.
+    case pending
     case ready
     /// The table is being dropped, and its changes are needed. Its shards are being closed.
     case closing
@@ -53,26 +57,27 @@ extension TableID {
 extension InitialPlacement {
   /// Returns the key of the table's row in `fs_tables`.
   func rowKey(of table: Table) -> [Value] {
-    [droppedAt == nil ? .text(table.nameBytes) : .string("fs_dropped_\(table.id.rawValue)")]
+    guard state == .pending || droppedAt != nil else { return [.text(table.nameBytes)] }
+    return [.string("fs_\(state == .pending ? "pending" : "dropped")_\(table.id.rawValue)")]
   }
 
   /// The columns of `fs_tables` that follow the definition.
   var columns: [Value] {
     [
       Self.column(initialVoters), .string(state.rawValue), .int64(Int64(createdAt.rawValue)),
-      droppedAt.map { .int64(Int64($0.rawValue)) } ?? .null, .bool(isCaptured),
+      droppedAt.map { .int64(Int64($0.rawValue)) } ?? .null, .bool(isCaptured), .int64(Int64(lineage.rawValue)),
     ]
   }
 
   /// Decodes `columns`. Returns nil if they are malformed.
   init?(table: TableID, columns: some Sequence<Value>) {
     let columns = Array(columns)
-    guard columns.count == 5, let initialVoters = Self.initialVoters(columns[0]),
+    guard columns.count == 6, let initialVoters = Self.initialVoters(columns[0]),
       let state = columns[1].stringValue.flatMap(State.init), let createdAt = columns[2].count
     else { return nil }
     self.init(table: table, initialVoters: initialVoters)
     (self.state, self.createdAt, droppedAt) = (state, Timestamp(createdAt), columns[3].count.map { Timestamp($0) })
-    isCaptured = columns[4] == .bool(true)
+    (isCaptured, lineage) = (columns[4] == .bool(true), Timestamp(columns[5].count ?? 0))
     guard !initialVoters.isEmpty, self.columns == columns else { return nil }
   }
 

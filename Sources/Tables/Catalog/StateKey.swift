@@ -13,7 +13,7 @@ import FSStore
 // (Changes/ChangeIndex.swift). 00 and FF are unused, so that some key sorts before and after every kind.
 //
 // *previous* links to the preceding version, which is stored in the history under (version, previous). FFFF means that
-// none is retained.
+// none is retained. FFFE means the same, and that the row is preceded by its etag in the datacenter that wrote it (8).
 
 package enum StateKey {
   package static let rowKind: UInt8 = 0x20
@@ -47,15 +47,34 @@ package enum StateKey {
 package enum StoredValue {
   /// Bytes before the row.
   package static let headerBytes = 10
-  package static let bytesMax = headerBytes + TableLimits.rowBytesMax
+  package static let bytesMax = headerBytes + 8 + TableLimits.rowBytesMax
   /// The value of `previous` when no earlier version is retained.
   static let noPrevious: UInt16 = 0xFFFF
+  static let hasOrigin: UInt16 = 0xFFFE
 
   package static func version(_ value: UnsafeRawBufferPointer) -> Timestamp {
     Timestamp(value.littleEndian(0, as: UInt64.self))
   }
-  static func previous(_ value: UnsafeRawBufferPointer) -> UInt16 { value.littleEndian(8, as: UInt16.self) }
-  package static func row(_ value: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer { value.rest(headerBytes) }
+  static func previous(_ value: UnsafeRawBufferPointer) -> UInt16 {
+    isReplicated(value) ? noPrevious : value.littleEndian(8, as: UInt16.self)
+  }
+  package static func row(_ value: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer { value.rest(rowOffset(value)) }
+  static func rowOffset(_ value: UnsafeRawBufferPointer) -> Int { headerBytes + (isReplicated(value) ? 8 : 0) }
+
+  /// Returns the etag of a row that was written in another datacenter.
+  static func origin(_ value: UnsafeRawBufferPointer) -> Timestamp? {
+    isReplicated(value) ? Timestamp(value.littleEndian(headerBytes)) : nil
+  }
+  static func etag(_ value: UnsafeRawBufferPointer) -> Timestamp { origin(value) ?? version(value) }
+
+  /// Whether the value is long enough for its header.
+  static func hasHeader(_ value: UnsafeRawBufferPointer) -> Bool {
+    value.count >= headerBytes && value.count >= rowOffset(value)
+  }
+
+  @inline(__always) private static func isReplicated(_ value: UnsafeRawBufferPointer) -> Bool {
+    value.littleEndian(8, as: UInt16.self) == hasOrigin
+  }
 
   /// Writes a stored value into `target`, which must have exactly the right size.
   static func write(

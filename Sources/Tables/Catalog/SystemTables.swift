@@ -15,6 +15,7 @@
 //     fs_jobs      job → kind, shard, other, key, members, reason, state, manual
 //     fs_joins     token → node, incarnation, public_key.  Used join tokens
 //     fs_subscriptions  name → owner, table, created_at, cursor; if it is temporary, also lowest, since and until
+//     fs_link      name → phase, peer, record (a `LinkRecord`).  At most one row
 //
 // Their descriptions are compiled in. Changing one requires a new cluster format version.
 
@@ -27,6 +28,7 @@ package enum SystemTables {
       ("name", .text, false), ("id", .int64, false), ("schema", .int64, false),
       ("description", .json, false), ("definition", .bytes, false), ("initial_voters", .text, false),
       ("state", .text, false), ("created_at", .int64, false), ("dropped_at", .int64, true), ("captured", .bool, false),
+      ("lineage", .int64, false),
     ], key: 1)
   package static let settings = make(2, "fs_settings", [("name", .text, false), ("value", .json, false)], key: 1)
   package static let revoked = make(
@@ -67,8 +69,14 @@ package enum SystemTables {
       ("cursor", .int64, false), ("lowest", .int64, true), ("since", .int64, true), ("until", .int64, true),
     ], key: 1)
 
+  package static let link = make(
+    11, "fs_link", [("name", .text, false), ("phase", .text, false), ("peer", .text, true), ("record", .bytes, false)],
+    key: 1)
+
   /// All system tables, sorted by id.
-  package static let all: [Table] = [tables, settings, revoked, nodes, snapshots, shards, jobs, joins, subscriptions]
+  package static let all: [Table] = [
+    tables, settings, revoked, nodes, snapshots, shards, jobs, joins, subscriptions, link,
+  ]
 
   static let nextTableSetting = "next_table_id"
   static let changeHorizonSetting = "change_horizon"

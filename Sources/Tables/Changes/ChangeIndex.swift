@@ -7,6 +7,7 @@ import FSSchema
 //     state key                                                   value
 //     2D | timestamp 8 | the row's state key without its kind | 00    the stored value before the change
 //     2D | timestamp 8 | the row's state key without its kind | 01    the row after the change
+//     2D | timestamp 8 | the row's state key without its kind | 02    a `CarriedRecord`, for a standby
 //     2D | timestamp 8                                            only in the system shard: a `TimeMark`'s time, 8 bytes
 //
 // An insert has only the second entry, a delete only the first, and an update both. Several writes of one row at one
@@ -18,7 +19,7 @@ enum ChangeKey {
   static let prefixBytes = 9
   static let bytesMax = prefixBytes + StateKey.bytesMax
 
-  enum Side: UInt8 { case before, after }
+  enum Side: UInt8 { case before, after, record }
 
   /// Returns a key that sorts before all changes at `timestamp`, and after all earlier ones.
   static func start(of timestamp: Timestamp) -> [UInt8] {
@@ -51,7 +52,7 @@ enum ChangeKey {
     guard key.count >= prefixBytes + StateKey.rowPrefixBytes, let side = Side(rawValue: key[key.count - 1]) else {
       return false
     }
-    return side == .after || value.count >= StoredValue.headerBytes
+    return side != .before || StoredValue.hasHeader(value)
   }
 }
 
@@ -119,14 +120,24 @@ package struct CaptureCommand: Equatable, Sendable {
 }
 
 /// A reading of the wall clock, taken when every timestamp up to `timestamp` had been issued.
-package struct TimeMark: Equatable, Sendable {
+package struct TimeMark: Hashable, Sendable {
   package var timestamp: Timestamp
   package var time: DateTime
 
   package init(_ timestamp: Timestamp, _ time: DateTime) { (self.timestamp, self.time) = (timestamp, time) }
+
+  package func encode(into writer: inout ByteWriter) {
+    writer.writeTimestamp(timestamp)
+    writer.write(time.microseconds)
+  }
+
+  package init(from reader: inout ByteReader) throws(DecodeError) {
+    self.init(try reader.readTimestamp() ?? .zero, DateTime(microseconds: try reader.read()))
+    guard time.isPrintable else { throw .invalid("a time that is out of range") }
+  }
 }
 
-/// The net change of one row at one timestamp. At least one of `before` and `after` is set.
+/// The net change of one row at one timestamp. At least one of `before`, `after` and `record` is set.
 package struct RowChange: Equatable, Sendable {
   package var table: TableID
   /// The encoded key, without the table prefix.
@@ -136,8 +147,14 @@ package struct RowChange: Equatable, Sendable {
   /// The encoded rows.
   package var before: [UInt8]?
   package var after: [UInt8]?
+  /// The etags of `before` and `after`. The latter is the timestamp, except in a snapshot of replicated rows.
+  package var beforeETag = Timestamp.zero
+  package var etag: Timestamp
+  /// The encoded `CarriedRecord` of an idempotent write whose first row this is.
+  package var record: [UInt8]?
 
   package init(table: TableID, key: [UInt8], timestamp: Timestamp, before: [UInt8]? = nil, after: [UInt8]? = nil) {
     (self.table, self.key, self.timestamp, self.before, self.after) = (table, key, timestamp, before, after)
+    etag = timestamp
   }
 }

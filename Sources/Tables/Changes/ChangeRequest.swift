@@ -92,13 +92,13 @@ package struct ChangeResponse: Equatable, Sendable {
 // MARK: Wire format
 
 extension ChangeSpan {
-  fileprivate func encode(into writer: inout ByteWriter) {
+  package func encode(into writer: inout ByteWriter) {
     writer.writeList(tables) { $0.write($1.rawValue) }
     writer.writeSized(start)
     writer.writeSized(end)
   }
 
-  fileprivate init(from reader: inout ByteReader) throws(DecodeError) {
+  package init(from reader: inout ByteReader) throws(DecodeError) {
     tables = try reader.readList(0...TableLimits.tablesMax) { (reader) throws(DecodeError) in TableID(try reader.read())
     }
     start = Array(try reader.readSized(limit: TableLimits.keyBytesMax + 1))
@@ -153,16 +153,13 @@ extension ChangeResponse {
     var writer = ByteWriter()
     covered.encode(into: &writer)
     for timestamp in [resolved, first, catalogVersion] { writer.writeTimestamp(timestamp) }
-    writer.writeList(marks) { writer, mark in
-      writer.writeTimestamp(mark.timestamp)
-      writer.write(mark.time.microseconds)
-    }
+    writer.writeList(marks) { $1.encode(into: &$0) }
     writer.writeList(changes) { writer, change in
       writer.write(change.table.rawValue)
       writer.writeSized(change.key)
       writer.writeTimestamp(change.timestamp)
-      writer.writeRow(change.before)
-      writer.writeRow(change.after)
+      for row in [change.before, change.after, change.record] { writer.writeRow(row) }
+      for etag in [change.beforeETag, change.etag] { writer.writeTimestamp(etag) }
     }
     writer.writeSized(next ?? [])
     return writer.bytes
@@ -172,13 +169,14 @@ extension ChangeResponse {
     self.init(covered: try ChangeSpan(from: &reader))
     (resolved, first) = (try reader.readTimestamp() ?? .zero, try reader.readTimestamp())
     catalogVersion = try reader.readTimestamp() ?? .zero
-    marks = try reader.readList(0...ChangeRequest.entriesLimit + 1) { (reader) throws(DecodeError) in
-      TimeMark(try reader.readTimestamp() ?? .zero, DateTime(microseconds: try reader.read()))
-    }
+    marks = try reader.readList(0...ChangeRequest.entriesLimit + 1, TimeMark.init(from:))
     changes = try reader.readList(0...ChangeRequest.entriesLimit) { (reader) throws(DecodeError) in
-      RowChange(
+      var change = RowChange(
         table: TableID(try reader.read()), key: Array(try reader.readSized(limit: TableLimits.keyBytesMax)),
         timestamp: try reader.readTimestamp() ?? .zero, before: try reader.readRow(), after: try reader.readRow())
+      change.record = try reader.readRow()
+      (change.beforeETag, change.etag) = (try reader.readTimestamp() ?? .zero, try reader.readTimestamp() ?? .zero)
+      return change
     }
     let next = try reader.readSized(limit: ChangeKey.bytesMax)
     self.next = next.isEmpty ? nil : Array(next)

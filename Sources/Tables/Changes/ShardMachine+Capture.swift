@@ -20,7 +20,7 @@ extension ShardMachine {
   {
     guard timestamp > totals.changes.completeAfter, !catalog.isSystemCatalog else { return }
     let after = buffers.staging.step(stateKey)?.value.map {
-      Array(buffers.staging.bytes[$0].dropFirst(StoredValue.headerBytes))
+      buffers.staging.bytes[$0].withUnsafeBytes { Array(StoredValue.row($0)) }
     }
     // The tree is unchanged until the commit pass. A row of this timestamp was written by an earlier part of the change.
     let before = try staging { () throws(PageMissing) in
@@ -28,6 +28,16 @@ extension ShardMachine {
     }
     if let before { try setChange(ChangeKey.key(timestamp, stateKey, .before), to: before, store) }
     try setChange(ChangeKey.key(timestamp, stateKey, .after), to: after, store)
+  }
+
+  /// Adds the idempotency record of a write that has succeeded, so that a retry on a standby has no effect either.
+  func capture(_ result: RecordedResult, of firstRow: UnsafeRawBufferPointer, at timestamp: Timestamp, _ store: Store)
+    throws(PrepareFailure)
+  {
+    guard totals.changes.isCapturing, timestamp > totals.changes.completeAfter, result.reply.isRowOutcome,
+      result.reply.rejection(table: nil) == nil
+    else { return }
+    try setChange(ChangeKey.key(timestamp, firstRow, .record), to: CarriedRecord(result).encoded, store)
   }
 
   /// Stages a change to an entry of the index; nil removes it.

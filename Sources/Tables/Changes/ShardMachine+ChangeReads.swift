@@ -108,7 +108,7 @@ extension ShardMachine {
       let cursor = try store.cursor(shard)
       var isOn = try cursor.seek(atOrAfter: start)
       while isOn, case let key = try cursor.key(), let timestamp = ChangeKey.timestamp(of: key), timestamp <= through {
-        let isAfter = key[key.count - 1] == ChangeKey.Side.after.rawValue
+        let side = ChangeKey.Side(rawValue: key[key.count - 1])
         if !key.dropLast().elementsEqual(position) {
           if let change = current.take() { response.changes.append(change) }
           (position, count) = (Array(key.dropLast()), count + 1)
@@ -122,7 +122,13 @@ extension ShardMachine {
         }
         if current != nil {
           let value = try cursor.value()
-          if isAfter { current?.after = Array(value) } else { current?.before = Array(StoredValue.row(value)) }
+          switch side {
+          case .after?: current?.after = Array(value)
+          case .record?: current?.record = Array(value)
+          default:
+            current?.before = Array(StoredValue.row(value))
+            current?.beforeETag = StoredValue.etag(value)
+          }
           bytes += position.count + value.count
         }
         isOn = try cursor.next()
@@ -153,6 +159,7 @@ extension ShardMachine {
         RowChange(
           table: table, key: Array(key.rest(prefix.count)), timestamp: StoredValue.version(value),
           after: Array(StoredValue.row(value))))
+      response.changes[response.changes.count - 1].etag = StoredValue.etag(value)
     }
     if covered.upper != range.upper { response.covered.end = Array(covered.upper.dropFirst(prefix.count)) }
     return .response(response)

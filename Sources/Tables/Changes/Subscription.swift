@@ -116,7 +116,9 @@ package enum SubscriptionCommand: Equatable, Sendable {
     }
     func name() throws(DecodeError) -> String {
       let name = try reader.readText(limit: TableLimits.nameBytesMax)
-      guard Subscription.isValidName(name) else { throw .invalid("an invalid subscription name") }
+      guard Subscription.isValidName(name) || name == LinkRecord.subscription else {
+        throw .invalid("an invalid subscription name")
+      }
       return name
     }
     switch try reader.read(UInt8.self) {

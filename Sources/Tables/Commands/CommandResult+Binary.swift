@@ -131,6 +131,9 @@ extension CommandResult {
     case .tableNotDefined: writer.write(44 as UInt8)
     case .purged: writer.write(45 as UInt8)
     case .captured: writer.write(46 as UInt8)
+    case .fenced: writer.write(49 as UInt8)
+    case .linkSet: writer.write(50 as UInt8)
+    case .linkChanged: writer.write(51 as UInt8)
     case .subscription(let result): writer.writeBytes([47, result.rawValue])
     case .tableRetained(let id):
       writer.write(48 as UInt8)
@@ -203,6 +206,9 @@ extension CommandResult {
     case 44: self = .tableNotDefined
     case 45: self = .purged
     case 46: self = .captured
+    case 49: self = .fenced
+    case 50: self = .linkSet
+    case 51: self = .linkChanged
     case 47:
       guard let result = SubscriptionResult(rawValue: try reader.read()) else { throw .invalid("an unknown reply") }
       self = .subscription(result)

@@ -136,6 +136,11 @@ package enum CommandResult: Hashable, Sendable {
   case subscription(SubscriptionResult)
   /// The table is dropped and its name is free, but its changes are kept.
   case tableRetained(TableID)
+  /// The cluster is a standby or has been fenced. Nothing was changed.
+  case fenced
+  case linkSet
+  /// The link's record is not the one that the command was based on. Nothing was changed.
+  case linkChanged
   /// The hold command was applied.
   case held
   /// The recorded reply to an earlier write with the same idempotency key. Nothing was changed.
@@ -176,8 +181,10 @@ package enum CommandResult: Hashable, Sendable {
     case .batch, .tableCreated, .tableDropped, .tableRemoved, .revoked, .advanced, .nodeSet, .pinned, .renewed,
       .released,
       .closed, .held, .expired, .splitMergeApplied, .splitPending, .jobSet, .partStaged, .partApplied, .transaction,
-      .recordsExpired, .definitionPending, .purged, .captured, .subscription, .tableRetained:
+      .recordsExpired, .definitionPending, .purged, .captured, .subscription, .tableRetained, .linkSet:
       nil
+    case .fenced: Rejection(.conflict, "The cluster is not the primary.", table: table)
+    case .linkChanged: Rejection(.conflict, "The link changed concurrently: retry.")
     case .tableNotDefined: Rejection(.conflict, "The table is still being created: retry shortly.", table: table)
     case .transactionsPending:
       Rejection(.conflict, "Transactions are writing to the shard: waiting for them to end.", table: table)

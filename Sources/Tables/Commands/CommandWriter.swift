@@ -279,7 +279,7 @@ package struct CommandWriter {
     request.encode(into: &writer)
     bytes = writer.bytes
     switch request.action {
-    case .write(let write): (operations, addsData) = (2 * write.rows.count + 1, write.rows.contains { $0.row != nil })
+    case .write(let write): (operations, addsData) = (2 * write.rows.count + 1, write.addsData)
     case .commit(let writes, _):
       (operations, addsData) = (writes.count + 1, writes.contains { $0.row != nil })
       hasDeletes = writes.contains { $0.row == nil }
@@ -366,6 +366,17 @@ package struct CommandWriter {
     command.encode(into: &writer)
     (bytes, operations) = (writer.bytes, 3)
     if case .create = command { addsData = true }
+  }
+
+  /// `initialVoters` are for a new table.
+  package mutating func link(_ command: LinkCommand, initialVoters: [InitialPlacement.InitialVoter] = []) {
+    begin(.link)
+    var writer = ByteWriter(continuing: bytes)
+    command.encode(into: &writer)
+    (bytes, operations) = (writer.bytes, 3)
+    guard case .create = command else { return }
+    InitialPlacement.append(initialVoters, to: &bytes)
+    addsData = true
   }
 
   package mutating func markTime(_ time: DateTime) {

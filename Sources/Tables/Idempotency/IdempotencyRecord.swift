@@ -51,6 +51,8 @@ struct IdempotencyRecord {
   static let rowRecordKind: UInt8 = 0x30
   static let slotRecordKind: UInt8 = 0x31
   static let expiryKind: UInt8 = 0x32
+  /// The fingerprint of a record from another datacenter.
+  static let anyFingerprint: UInt64 = 0
 
   /// The expiry time, on the clock in `IdempotencyTotals`.
   var until: UInt64
@@ -133,7 +135,7 @@ struct IdempotentWriteView {
   let bytesMax: UInt64
   /// The wrapped command: an operation, a batch, or the conclusion of a staged batch.
   let write: UnsafeRawBufferPointer
-  private let firstRow: UnsafeRawBufferPointer
+  let firstRow: UnsafeRawBufferPointer
 
   /// Returns nil if the command is of another kind or malformed.
   init?(_ command: UnsafeRawBufferPointer) {

@@ -17,6 +17,7 @@ extension ShardMachine {
     if let earlier = obstacle(to: result, old?.record) { return earlier }
     result.reply = try decide(view.write, version, store)
     if result.reply.isRowOutcome { try remember(result, version, inPlaceOf: old?.entry, store) }
+    if totals.changes.isCapturing { try capture(result, of: view.firstRow, at: version, store) }
     return result.reply
   }
 
@@ -28,7 +29,8 @@ extension ShardMachine {
   private func obstacle(to write: RecordedResult, _ known: IdempotencyRecord?) -> CommandResult? {
     guard let known else { return totals.idempotency.bytes < write.bytesMax ? nil : .tooManyKeys }
     guard write.sequence == known.sequence else { return write.sequence < known.sequence ? .superseded : nil }
-    return known.fingerprint == write.fingerprint ? .replayed(known.reply) : .keyMismatch
+    return known.fingerprint == write.fingerprint || known.fingerprint == IdempotencyRecord.anyFingerprint
+      ? .replayed(known.reply) : .keyMismatch
   }
 
   func remember(_ result: RecordedResult, _ version: Timestamp, _ store: Store) throws(PrepareFailure) {

@@ -222,7 +222,7 @@ private struct TableRead {
       // This is usually enough to avoid growing the buffer repeatedly.
       out.reserveCapacity(out.count + table.labels.count + key.count + 2 * value.count)
       print(key, value, &out)
-      return .row(StoredValue.version(value))
+      return .row(StoredValue.etag(value))
     }
   }
 

@@ -98,7 +98,7 @@ package struct StateAudit {
 
   private mutating func row(_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) -> Entry {
     rows += 1
-    guard key.count >= StateKey.rowPrefixBytes, value.count >= StoredValue.headerBytes else {
+    guard key.count >= StateKey.rowPrefixBytes, StoredValue.hasHeader(value) else {
       return .wrong("a truncated row")
     }
     let id = TableID(key.bigEndian(1, as: UInt32.self))
@@ -129,20 +129,22 @@ package struct StateAudit {
       return nil
     case SystemTables.jobs.id: return Job(key: key, row: row) == nil ? "an invalid job record" : nil
     case SystemTables.joins.id: return JoinRecord(key: key, row: row) == nil ? "an invalid join record" : nil
+    case SystemTables.link.id: return LinkRecord(row: row) == nil ? "an invalid link record" : nil
     case SystemTables.subscriptions.id: return Subscription(key: key, row: row) == nil ? "an invalid subscription" : nil
     default: return nil
     }
   }
 
   private mutating func learnTable(_ row: [Value]) -> String? {
-    guard row.count == 9, case .bytes(let definition) = row[3] else { return "a table without a definition" }
+    guard row.count == 10, case .bytes(let definition) = row[3] else { return "a table without a definition" }
     do throws(DecodeError) {
       let table = Table(
         try decode(definition) { (reader) throws(DecodeError) in try TableDescription(from: &reader) })
       guard let placement = InitialPlacement(table: table.id, columns: row[4...]) else {
         return "a table with an invalid initial placement"
       }
-      guard catalog.table(table.id) == nil, placement.droppedAt != nil || catalog.table(named: table.name) == nil,
+      guard catalog.table(table.id) == nil,
+        placement.droppedAt != nil || placement.state == .pending || catalog.table(named: table.name) == nil,
         !table.id.isSystem
       else { return "a table with a duplicate name or id" }
       catalog.add(table, placement)
@@ -154,7 +156,7 @@ package struct StateAudit {
 
   private func isHistory(_ kind: UInt8, _ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) -> Bool {
     switch kind {
-    case HistoryKey.retainedKind: key.count == 11 && value.count >= StoredValue.headerBytes
+    case HistoryKey.retainedKind: key.count == 11 && StoredValue.hasHeader(value)
     case HistoryKey.deletedKind: key.count >= 8 + StateKey.rowPrefixBytes && (value.count == 2 || value.count == 10)
     case HistoryKey.deletionKind:
       key.count == 11 && value.count >= StateKey.rowPrefixBytes && value.count <= StateKey.bytesMax + 8

@@ -103,7 +103,7 @@ extension ShardMachine {
     }
     var state = RowState(
       version: stored.map(StoredValue.version), storedBytes: stored?.count ?? 0,
-      row: stored.map { Array(StoredValue.row($0)) }, isOwn: false)
+      row: stored.map { Array(StoredValue.row($0)) }, isOwn: false, origin: stored.flatMap(StoredValue.origin))
     if hasIntent, let own = try ownWrites(in: KeyRange(only: key), request, store).writes.first {
       (state.row, state.isOwn) = (own.row, true)
     }

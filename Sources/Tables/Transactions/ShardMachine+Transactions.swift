@@ -25,13 +25,15 @@ extension ShardMachine {
     switch request.action {
     case .write(let write):
       guard write.rows.allSatisfy({ owns($0.key) }) else { return .transaction(id, .wrongShard) }
-      guard areValid(write.rows) else { return .malformed }
+      guard write.isReplicated ? areValidReplicated(write.rows) : areValid(write.rows) else { return .malformed }
+      guard write.isReplicated == isFenced else { return .transaction(id, .fenced) }
       response = try storeIntents(write, request, version, store)
     case .commit(let writes, let checks):
       guard writes.allSatisfy({ owns($0.key) }), checks.allSatisfy({ owns($0.key) }) else {
         return .transaction(id, .spansShards)
       }
       guard areValid(writes) else { return .malformed }
+      guard !isFenced else { return .transaction(id, .fenced) }
       response = try commit(writes, checks, id, version, store)
     case .decide(let decision):
       guard decision.timestamp ?? .zero < version else { return .malformed }
@@ -63,11 +65,15 @@ extension ShardMachine {
   private func status(_ status: TransactionStatus) -> ShardResponse { .status(status, spanEnd: span.end) }
 
   /// Returns the conflict if a row is not the version that the transaction saw, or another transaction writes it.
-  private func conflict(with writes: [RowWrite], _ id: TransactionID, _ store: Store) throws(PageMissing) -> Conflict? {
+  /// With `checked`, only that row's version counts.
+  private func conflict(with writes: [RowWrite], _ id: TransactionID, checking checked: [UInt8]? = nil, _ store: Store)
+    throws(PageMissing) -> Conflict?
+  {
     for write in writes {
       if let other = try writer(of: write.key, store), other.id != id {
         return Conflict(.beingChanged, key: write.key, other: other.id)
       }
+      guard write.key == checked ?? write.key else { continue }
       if let conflict = try conflict(write.key, expecting: write.version, store) { return conflict }
     }
     return nil
@@ -128,11 +134,11 @@ extension ShardMachine {
       guard own.id == id, !own.isDecided, try recordedStatus(of: id, store) == nil else {
         return Conflict(.aborted, key: write.key)
       }
-      return try conflict(with: write.rows, id, store)
+      return try conflict(with: write.rows, id, checking: write.isReplicated ? write.anchor : nil, store)
     }
     if let obstacle { return .conflict(obstacle) }
     for row in write.rows {
-      let intent = row.row.map { [1] + $0 } ?? [0]
+      let intent = row.row.map { [write.isReplicated ? 2 : 1] + $0 } ?? [0]
       guard try set(TransactionKey.intent(row.key, id.begin, row.generation), to: intent, store) == nil else {
         continue
       }
@@ -173,7 +179,11 @@ extension ShardMachine {
     }
     (own.isDecided, own.committedAt) = (true, timestamp)
     own.others = decision.participants.filter { !owns($0) }.map(StateKey.routingPrefix)
-    if let result = decision.result { try remember(result, version, store) }
+    if let result = decision.result {
+      try remember(result, version, store)
+      try decision.anchor.withBytes { (key) throws(PrepareFailure) in try capture(result, of: key, at: timestamp, store)
+      }
+    }
     try record(id, committedAt: timestamp, store)
     try resolveIntents(of: &own, request.intentsMax, version, store)
     return status(.committed(timestamp, isResolving: !own.isFinished))
@@ -226,15 +236,19 @@ extension ShardMachine {
       own.intents -= 1
       bytes += key.count + intent.count
       guard let timestamp = own.committedAt, !own.discarded.covers(generation) else { continue }
-      bytes += try writeLate(key, intent[0] == 0 ? nil : intent.dropFirst(), at: timestamp, version, store)
+      bytes +=
+        intent[0] == 2
+        ? try writeReplicated(key, intent.dropFirst(), at: timestamp, version, store)
+        : try writeLate(key, intent[0] == 0 ? nil : intent.dropFirst(), at: timestamp, version, store)
     }
     try save(own, store)
   }
 
   /// Writes or deletes a row with a version that is older than the command. The history is ordered by command, so the
   /// version that it replaces is linked through a tombstone. Returns that version's size.
-  private func writeLate(
-    _ key: [UInt8], _ row: ArraySlice<UInt8>?, at timestamp: Timestamp, _ version: Timestamp, _ store: Store
+  func writeLate(
+    _ key: [UInt8], _ row: ArraySlice<UInt8>?, etag: Timestamp? = nil, at timestamp: Timestamp, _ version: Timestamp,
+    _ store: Store
   ) throws(PrepareFailure) -> Int {
     try key.withBytes { (key) throws(PrepareFailure) in
       let found = try find(key, store)
@@ -244,7 +258,9 @@ extension ShardMachine {
         if buffers.staging.history.isRetained { retained = buffers.staging.retain(stored, until: version) }
       }
       if let row {
-        let start = buffers.staging.beginValue(timestamp, previous: StoredValue.noPrevious)
+        let start = buffers.staging.beginValue(
+          timestamp, previous: etag == nil ? StoredValue.noPrevious : StoredValue.hasOrigin)
+        if let etag { _ = buffers.staging.appendRawValue { $0.appendLittleEndian(etag.rawValue) } }
         row.withUnsafeBytes { buffers.staging.appendValue($0) }
         try buffers.staging.put(
           key, valueStart: start, old: found?.hash, retaining: retained, mayUseReserve: true, shard: shard,

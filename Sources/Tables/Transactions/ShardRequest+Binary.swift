@@ -37,7 +37,7 @@ extension ShardRequest {
       writer.write(7, key: write.key)
       writer.writeList(write.rows) { $1.encode(into: &$0) }
       writer.writeSized(write.anchor)
-      writer.writeBool(write.prepares)
+      writer.writeVarint((write.prepares ? 1 : 0) | (write.isReplicated ? 2 : 0))
     case .commit(let writes, let checks):
       writer.write(8 as UInt8)
       writer.writeList(writes) { $1.encode(into: &$0) }
@@ -83,7 +83,10 @@ extension ShardRequest.Action {
     case 6: self = .checkActive(try reader.readKey())
     case 7:
       let (key, rows) = (try reader.readKey(), try reader.readWrites(atLeast: 0))
-      self = .write(WriteRequest(key: key, rows: rows, anchor: try reader.readKey(), prepares: try reader.readBool()))
+      let (anchor, flags) = (try reader.readKey(), try reader.readCount(0...3))
+      var write = WriteRequest(key: key, rows: rows, anchor: anchor, prepares: flags & 1 != 0)
+      write.isReplicated = flags & 2 != 0
+      self = .write(write)
     case 8:
       let writes = try reader.readWrites(atLeast: 1)
       self = .commit(writes, try reader.readList(0...TransactionLimits.writtenRowsMax, RowCheck.init(from:)))
@@ -197,6 +200,7 @@ extension ShardResponse {
         writer.writeVarint(UInt64(state.storedBytes))
         writer.writeRow(state.row)
         writer.writeBool(state.isOwn)
+        writer.writeTimestamp(state.origin)
       }
       writer.write(shard.rawValue)
     case .page(let rows, let covered):
@@ -231,6 +235,7 @@ extension ShardResponse {
     case .tableDropped: writer.write(10 as UInt8)
     case .shardLost: writer.write(11 as UInt8)
     case .wrongShard: writer.write(12 as UInt8)
+    case .fenced: writer.write(14 as UInt8)
     case .blocked(let other, let key):
       writer.write(13, key: key)
       other.encode(into: &writer)
@@ -243,7 +248,7 @@ extension ShardResponse {
       let rows = try reader.readList(1...TransactionLimits.keysMax) { (reader) throws(DecodeError) in
         RowState(
           version: try reader.readTimestamp(), storedBytes: try reader.readCount(0...StoredValue.bytesMax),
-          row: try reader.readRow(), isOwn: try reader.readBool())
+          row: try reader.readRow(), isOwn: try reader.readBool(), origin: try reader.readTimestamp())
       }
       self = .rows(rows, ShardID(try reader.read()))
     case 2:
@@ -269,6 +274,7 @@ extension ShardResponse {
     case 10: self = .tableDropped
     case 11: self = .shardLost
     case 12: self = .wrongShard
+    case 14: self = .fenced
     case 13:
       let key = try reader.readKey()
       self = .blocked(by: try TransactionID(from: &reader), key: key)
@@ -342,7 +348,7 @@ extension ByteReader {
     return count
   }
 
-  mutating func readTimestamp() throws(DecodeError) -> Timestamp? {
+  package mutating func readTimestamp() throws(DecodeError) -> Timestamp? {
     let number: UInt64 = try read()
     guard number < 1 << 63 else { throw .invalid("a timestamp that is out of range") }
     return number == 0 ? nil : Timestamp(number)
@@ -356,7 +362,7 @@ extension ByteReader {
   }
 
   mutating func readRow() throws(DecodeError) -> [UInt8]? {
-    try readBool() ? Array(try readSized(limit: TableLimits.rowBytesMax)) : nil
+    try readBool() ? Array(try readSized(limit: ReplicatedRow.bytesMax)) : nil
   }
 
   package mutating func readList<Element>(

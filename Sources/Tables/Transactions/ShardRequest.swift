@@ -170,6 +170,8 @@ package struct WriteRequest: Equatable, Sendable {
   package var anchor: [UInt8]
   /// Whether the transaction is committing. Its intents then block readers too.
   package var prepares: Bool
+  /// Whether the rows are `ReplicatedRow`s. They need no locks, and only the anchor's version is checked.
+  package var isReplicated = false
 
   package init(key: [UInt8], rows: [RowWrite], anchor: [UInt8], prepares: Bool) {
     (self.key, self.rows, self.anchor, self.prepares) = (key, rows, anchor, prepares)

@@ -22,6 +22,8 @@ package enum ShardResponse: Hashable, Sendable {
   /// For `commit`: some rows are in another shard. Nothing was changed.
   case spansShards
   case tableDropped
+  /// The cluster accepts no writes of this kind: a client's on a standby, or a replicated one on a primary.
+  case fenced
   /// The shard was lost in a quorum recovery.
   case shardLost
   /// The shard does not own the request's key. The router retries, so the sender never sees this.
@@ -40,13 +42,16 @@ package struct RowState: Hashable, Sendable {
   package var row: [UInt8]?
   /// Whether `row` is the transaction's own write.
   package var isOwn: Bool
+  /// The committed row's etag, if it was written in another datacenter.
+  package var origin: Timestamp?
 
-  package init(version: Timestamp?, storedBytes: Int, row: [UInt8]?, isOwn: Bool) {
+  package init(version: Timestamp?, storedBytes: Int, row: [UInt8]?, isOwn: Bool, origin: Timestamp? = nil) {
+    self.origin = origin
     (self.version, self.storedBytes, self.row, self.isOwn) = (version, storedBytes, row, isOwn)
   }
 
   /// The version of `row`. An own write has no version before the commit, and zero stands for it.
-  package var visibleVersion: Timestamp? { row == nil ? nil : isOwn ? .zero : version }
+  package var visibleVersion: Timestamp? { row == nil ? nil : isOwn ? .zero : origin ?? version }
 }
 
 package struct KeyedRow: Hashable, Sendable {

@@ -64,7 +64,7 @@ enum TransactionKey {
     switch key.first {
     case recordKind:
       key.count == 1 ? value.count == 8 : key.count == 1 + TransactionID.byteCount && TransactionRecord(value) != nil
-    case intentKind: key.count >= StateKey.rowPrefixBytes + writerBytes && (value.first ?? 2) <= 1
+    case intentKind: key.count >= StateKey.rowPrefixBytes + writerBytes && (value.first ?? 3) <= 2
     case listKind: key.count >= 1 + writerBytes + StateKey.rowPrefixBytes && value.isEmpty
     case participantKind: key.count == 9 && Participant(value) != nil
     default: false

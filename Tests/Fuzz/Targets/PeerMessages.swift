@@ -54,6 +54,7 @@ extension FuzzTarget {
     let operations: [Operation] = [
       .transaction(TransactionCall(user: "ada", .on(id, .commit))),
       .shard(ShardRequest(id, .abort(StateKey.systemShardKey))),
+      .linkCommand(.set(LinkRecord()), Term(2)),
       .subscription(.renew(table: nil, position: nil, period: 5)),
       .changes(ChangeRequest(ChangeSpan([]), .resolve(after: Timestamp(1), through: Timestamp(2)))),
       .changes(ChangeRequest(ChangeSpan([TableID(100)]), .read(after: Timestamp(1), through: Timestamp(2), from: []))),

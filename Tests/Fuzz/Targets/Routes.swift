@@ -15,7 +15,7 @@ extension FuzzTarget {
       case .operation(.transaction(let call)):
         // The other calls concern the node that receives them.
         if case .on = call.action { checkIsForwarded(.transaction(call)) }
-      case .operation(.feed): break
+      case .operation(.feed), .operation(.link): break
       case .operation(let operation):
         // A node serves follower reads and node-level requests itself.
         if case .follower = operation {} else if !operation.isNodeLevel { checkIsForwarded(operation) }
@@ -24,7 +24,7 @@ extension FuzzTarget {
         let scan = Operation.scan(query)
         let read: Operation = snapshot.map { .snapshot($0, scan) } ?? scan
         checkIsForwarded(transaction?.call(scan) ?? read)
-      case .certificates, .openAPI, .probe, .watchShards, .feed: break
+      case .certificates, .linkIdentity, .openAPI, .probe, .watchShards, .feed: break
       case .faults(let change): require(change.diskDelay ?? .zero <= .seconds(60), "a delay within its limit")
       case .rejected(let problem, let allow): checkProblem(problem, allow)
       }

@@ -29,6 +29,8 @@ final class StatusSearch {
   func find(
     _ id: TransactionID, until deadline: Instant, then done: @escaping (Result<TransactionStatus, Problem>) -> Void
   ) {
+    // The other datacenter may have committed it, and no record of that is replicated.
+    if lane.catalog.link?.isForeign(id.begin) == true { return done(.success(.forgotten)) }
     let findings = Findings()
     // The record in the system shard covers tables that are created after the catalog was read.
     abort(id, from: StateKey.systemShardKey, before: [], findings, until: deadline) { [self] in

@@ -31,10 +31,14 @@ final class Transaction {
   /// Whether a statement is running.
   var isBusy = false
   var isCommitting = false
+  /// Whether the transaction applies another datacenter's changes. It takes no locks and has no timeouts.
+  var isReplicated = false
   var end: TransactionEnd?
   /// Called when a running commit ends.
   var waitingForEnd: [(TransactionEnd) -> Void] = []
 
+  /// The tables of its statements so far. Their order is never used.
+  var tables: [TableID: Table] = [:]
   var buffer = WriteBuffer()
   var reads = ReadSet()
   /// The size of all keys and rows written so far, including those that were overwritten or rolled back.

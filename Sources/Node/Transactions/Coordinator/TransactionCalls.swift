@@ -165,7 +165,8 @@ final class TransactionCalls {
       case .success(.aborted): end = .aborted(.expired("had not committed when its coordinator lost it"))
       case .success(.forgotten):
         let text =
-          "No shard has a record of the transaction. It never existed, ended long ago, or a table was dropped since it began."
+          "No shard has a record of the transaction. It never existed, ended long ago, ran in another datacenter, "
+          + "or a table was dropped since it began."
         return router.finish(handle, Reply(Problem(.transactionNotFound, text, retry: .unknown)))
       case .failure(let problem): return router.finish(handle, Reply(step == .commit ? .commitInDoubt : problem))
       }

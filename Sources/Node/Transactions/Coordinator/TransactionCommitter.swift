@@ -136,8 +136,9 @@ final class TransactionCommitter {
     let parts = runs.map { (key: $0[0].write.key, rows: $0.map(\.write)) } + others.map { (key: $0, rows: []) }
     client.forEach(parts) { [self] part, next in
       client.sendAll(part.rows, until: deadline) { rows in
-        transaction.request(
-          .write(WriteRequest(key: rows.first?.key ?? part.key, rows: rows, anchor: anchor, prepares: prepares)))
+        var write = WriteRequest(key: rows.first?.key ?? part.key, rows: rows, anchor: anchor, prepares: prepares)
+        write.isReplicated = transaction.isReplicated
+        return transaction.request(.write(write))
       } take: { response, rows in
         guard case .written(let count, let shard, let timestamp) = response else { return nil }
         transaction.noteIntents(in: shard, key: rows.first?.key ?? part.key)

@@ -98,8 +98,15 @@ final class TransactionCoordinator {
   /// transaction.
   func relieveMemory(_ transaction: Transaction, until deadline: Instant, then done: @escaping ShardClient.Completion) {
     recount(transaction)
+    if isBufferFull(transaction) { storeBuffer(of: transaction, until: deadline, then: done) } else { done(nil) }
+  }
+
+  func isBufferFull(_ transaction: Transaction) -> Bool {
     let bytes = transaction.buffer.writeBytes
-    guard bytes > settings.bufferBytes || bytes > 0 && memoryBytes > settings.memoryBytes else { return done(nil) }
+    return bytes > settings.bufferBytes || bytes > 0 && memoryBytes > settings.memoryBytes
+  }
+
+  func storeBuffer(of transaction: Transaction, until deadline: Instant, then done: @escaping ShardClient.Completion) {
     committer.storeBufferedWrites(transaction, until: deadline) { [self] problem in
       // A rollback in the meantime did not know of the new intents.
       if transaction.end != nil { committer.discardIntents(of: transaction) }
@@ -168,6 +175,7 @@ final class TransactionCoordinator {
   /// Rolls back the transactions that have been idle or open for too long. Called periodically.
   func expire() {
     func reason(_ transaction: Transaction) -> String? {
+      if transaction.isReplicated { return nil }
       if lane.now - transaction.beganAt > settings.timeout { return "was open for longer than `transaction-timeout`" }
       let isIdle = !transaction.isBusy && lane.now - transaction.usedAt > settings.idleTimeout
       return isIdle ? "had no request for longer than `transaction-idle-timeout`" : nil

@@ -305,7 +305,7 @@ final class TransactionParticipant {
     switch request.action {
     case .write(var write):
       write.rows = Array(write.rows.prefix { replica.machine.owns($0.key) })
-      (request.action, locked) = (.write(write), write.rows.map(\.key))
+      (request.action, locked) = (.write(write), write.isReplicated ? [] : write.rows.map(\.key))
       let locks = locks(of: replica)
       if lane.now < locks.drainUntil, !write.rows.isEmpty, locks.holders[id]?.hasProposed != true {
         return wait(replica, handle, id, write.key, .drain)

@@ -1,0 +1,188 @@
+import FSAPI
+import FSPrimitives
+import FSRaft
+import FSSchema
+import FSTables
+
+// How a standby applies the primary's changes. Rows become intents of one transaction, without locks or checks. A new
+// table is created as `pending`, which hides it, and is published once the transaction has committed.
+
+extension LinkSession {
+  /// Reads the progress, and completes the changes to tables that it lists.
+  func loadProgress(then done: @escaping () -> Void) {
+    create(LinkProgress.table, lineage: LinkProgress.lineage) { [self] in
+      guard let table = lane.catalog.progressTable else { return fail(.unexpectedResponse) }
+      runner.client.readProgress(in: table, at: nil, until: deadline) { [self] result in
+        guard !isStopped else { return }
+        switch result {
+        case .failure(let problem): fail(problem)
+        case .success(let found):
+          (progress, progressVersion) = (found?.progress, found?.version)
+          settleTables(then: done)
+        }
+      }
+    }
+  }
+
+  /// See `LinkProgress.generation`.
+  var completeGeneration: Generation {
+    guard let progress, progress.session == record.session else { return Generation(of: term) }
+    return progress.generation
+  }
+
+  // MARK: - Tables
+
+  func create(_ original: TableDescription, lineage: Timestamp, then done: @escaping () -> Void) {
+    guard lane.catalog.placement(lineage: lineage) == nil else { return done() }
+    var description = original
+    description.id = TableID(0)
+    description.colocation?.parent = TableID(0)
+    // A shared shard finds its tables by name, and the table that this one replaces may still be there.
+    if lane.catalog.allTables.contains(where: {
+      Name($0.name) == Name(original.name) && !lane.catalog.isRetained($0.id)
+    }) {
+      description.colocation = nil
+    }
+    call(.linkCommand(.create(description, lineage: lineage), term)) { _ in done() }
+  }
+
+  func table(_ lineage: Timestamp) -> TableID? {
+    if tables[lineage] == nil { tables[lineage] = lane.catalog.placement(lineage: lineage)?.table }
+    return tables[lineage]
+  }
+
+  private func settleTables(then done: @escaping () -> Void) {
+    guard let progress, progress.session == record.session else { return done() }
+    drop(progress.dropped.compactMap { lane.catalog.placement(lineage: $0)?.table }) { [self] in
+      each(progress.published.compactMap(lane.catalog.placement(lineage:)).filter { $0.state == .pending }) {
+        placement, next in
+        self.call(.linkCommand(.publish(placement.table, hasRows: progress.isCopy), self.term)) { _ in next() }
+      } then: {
+        done()
+      }
+    }
+  }
+
+  func drop(_ ids: [TableID], then done: @escaping () -> Void) {
+    if !ids.isEmpty { tables = [:] }
+    each(ids) { id, next in
+      self.call(.linkCommand(.drop(id), self.term), allowing: [.tableNotFound]) { _ in next() }
+    } then: {
+      done()
+    }
+  }
+
+  /// The tables that copy one of the primary's.
+  var copies: [InitialPlacement] {
+    lane.catalog.placements.filter {
+      ($0.state == .ready || $0.state == .pending) && $0.lineage != LinkProgress.lineage
+        && lane.catalog.table($0.table)?.description.isParent == false
+    }
+  }
+
+  func dropPendingTables(then done: @escaping () -> Void) {
+    drop(copies.filter { $0.state == .pending }.map(\.table), then: done)
+  }
+
+  // MARK: - Rows
+
+  func write(_ events: ArraySlice<LinkResponse.Event>, then done: @escaping () -> Void) {
+    var rows: [(key: [UInt8], row: ReplicatedRow)] = []
+    for case .row(let lineage, let key, let row) in events {
+      guard let table = table(lineage) else {
+        return fail(Problem(.internalError, "The primary has sent a change of a table that the standby lacks."))
+      }
+      rows.append((StateKey.rowPrefix(table) + key, row))
+    }
+    write(rows, then: done)
+  }
+
+  /// Adds rows to the open transaction, or to a new one.
+  func write(_ rows: [(key: [UInt8], row: ReplicatedRow)], then done: @escaping () -> Void) {
+    guard !rows.isEmpty else { return done() }
+    begin { [self] transaction in
+      transaction.buffer(rows[...], through: runner.coordinator, until: { self.deadline }) { [self] problem in
+        if let problem { fail(problem) } else if !isStopped { done() }
+      }
+    }
+  }
+
+  private func begin(then done: @escaping (Transaction) -> Void) {
+    if let transaction { return done(transaction) }
+    beginTransaction { [self] new in
+      transaction = new
+      done(new)
+    }
+  }
+
+  /// Begins a transaction that the session does not track.
+  func beginTransaction(then done: @escaping (Transaction) -> Void) {
+    runner.coordinator.begin(user: LinkRecord.subscription, .readCommitted, isReadOnly: false, until: deadline) {
+      [self] result in
+      switch result {
+      case .failure(let problem): fail(problem)
+      case .success(let new):
+        guard !isStopped, let table = lane.catalog.progressTable else { return runner.coordinator.rollBack(new) }
+        (new.isReplicated, new.anchor) = (true, LinkProgress.stateKey(in: table))
+        done(new)
+      }
+    }
+  }
+
+  /// Commits the open transaction together with the progress, and completes its changes to tables.
+  func commit(_ next: LinkProgress, then done: @escaping () -> Void) {
+    begin { [self] open in
+      commit(open, with: next) { [self] in
+        transaction = nil
+        settleTables(then: done)
+      }
+    }
+  }
+
+  /// Every transaction rewrites the progress and checks its version, so that of two sessions only one can commit.
+  func commit(_ open: Transaction, with reached: LinkProgress, then done: @escaping () -> Void) {
+    var next = reached
+    next.generation = next.isCopy ? Generation(of: term) : completeGeneration
+    guard let table = lane.catalog.progressTable, open.end == nil else {
+      return fail(Problem(.conflict, "The standby's transaction was aborted."))
+    }
+    let key = LinkProgress.stateKey(in: table)
+    open.buffer.noteLocked(key, .update, RowState(version: progressVersion, storedBytes: 0, row: nil, isOwn: false))
+    open.buffer.write(key, ReplicatedRow(.put(next.row(in: table), etag: open.id.begin)).encoded)
+    runner.coordinator.commit(open, until: deadline) { [self] end in
+      guard !isStopped else { return }
+      guard case .committed(let timestamp) = end else {
+        if case .aborted(let problem) = end { return fail(problem) }
+        return fail(Problem(.conflict, "The standby's transaction did not commit."))
+      }
+      (progress, progressVersion) = (next, timestamp)
+      if next.position != nil { runner.noteSuccess() }
+      done()
+    }
+  }
+}
+
+extension Transaction {
+  /// Buffers replicated rows, and stores the buffer whenever it is full.
+  func buffer(
+    _ rows: ArraySlice<(key: [UInt8], row: ReplicatedRow)>, through coordinator: TransactionCoordinator,
+    until deadline: @escaping () -> Instant, then done: @escaping ShardClient.Completion
+  ) {
+    guard end == nil else { return done(Problem(.conflict, "The standby's transaction was aborted.")) }
+    var rest = rows
+    while let (key, row) = rest.first, !coordinator.isBufferFull(self) {
+      var merged = buffer[key]?.writes.last?.row?.withBytes { ReplicatedRow($0) } ?? ReplicatedRow(nil)
+      (merged.change, merged.records) = (row.change ?? merged.change, merged.records + row.records)
+      guard case let bytes = merged.encoded, bytes.count <= ReplicatedRow.bytesMax else { break }
+      // The size of the old row is not known, but is likely to be similar.
+      buffer.noteLocked(key, .update, RowState(version: nil, storedBytes: bytes.count, row: nil, isOwn: false))
+      buffer.write(key, bytes)
+      rest = rest.dropFirst()
+    }
+    coordinator.recount(self)
+    guard !rest.isEmpty else { return done(nil) }
+    coordinator.storeBuffer(of: self, until: deadline()) { [self] problem in
+      if let problem { done(problem) } else { buffer(rest, through: coordinator, until: deadline, then: done) }
+    }
+  }
+}

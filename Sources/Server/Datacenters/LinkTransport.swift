@@ -1,0 +1,107 @@
+import FSAPI
+import FSNode
+import FSPrimitives
+import FSRing
+import FSTables
+import FSTransport
+import FileStoreClient
+import Foundation
+
+/// Sends the node's requests to the linked cluster: over HTTP/2, with this node's certificate.
+///
+/// The node waits for one request at a time, so a thread with a blocking client is enough. It also decompresses the
+/// responses. The thread is started by the first request, and ends with this object.
+final class LinkTransport {
+  private typealias Outcome = (id: UInt64, result: Result<[UInt8], Problem>)
+  private typealias Job = (send: LinkSend, delay: Nanoseconds, finish: @Sendable (Outcome) -> Void)
+
+  /// Holds the next job. A newer one replaces it, because the node no longer waits for the older.
+  private final class Slot: @unchecked Sendable {
+    let condition = NSCondition()
+    var job: Job?
+    var isClosed = false
+  }
+
+  private let outcomes: BackgroundTasks<Outcome>
+  private let identity: ClientIdentity
+  private let slot = Slot()
+  private var isRunning = false
+
+  init(_ configuration: Configuration, ring: Ring) throws(SystemError) {
+    outcomes = try BackgroundTasks(ring: ring, token: Token(.datacenter).rawValue)
+    identity = .certificate(file: configuration.certificate, key: configuration.key)
+  }
+
+  deinit {
+    slot.condition.withLock { slot.isClosed = true }
+    slot.condition.signal()
+  }
+
+  /// `injectedDelay` is for tests, and applies to both the request and the response.
+  func send(_ send: LinkSend, injectedDelay: Nanoseconds) {
+    let finish = outcomes.expect()
+    let replaced = slot.condition.withLock { exchange(&slot.job, with: (send, injectedDelay, finish)) }
+    slot.condition.signal()
+    if let replaced { replaced.finish((replaced.send.id, .failure(Problem(.notReady, "The request was superseded.")))) }
+    guard !isRunning else { return }
+    isRunning = true
+    Thread.detachNewThread { [slot, identity] in Self.work(slot, identity) }
+  }
+
+  /// Handles a completion with the token `datacenter`.
+  func complete(_ result: Int32) -> [NodeEvent] { outcomes.complete(result).map { .linkReplied(id: $0.id, $0.result) } }
+
+  // MARK: - The thread
+
+  private static func work(_ slot: Slot, _ identity: ClientIdentity) {
+    var connected: (peer: LinkRecord.Peer, client: Client)?
+    while let (send, delay, finish) = nextJob(in: slot) {
+      func travel() { if delay > .zero { Thread.sleep(forTimeInterval: Double(delay.rawValue) / 1e9) } }
+      do throws(ClientError) {
+        let client =
+          if let connected, connected.peer == send.peer { connected.client } else {
+            try connect(to: send.peer, identity)
+          }
+        connected = (send.peer, client)
+        var request = ClientRequest(.post, ReplicationRoutes.peerPath, body: send.payload, isSafeToRetry: true)
+        request.timeoutMilliseconds = UInt32(send.timeout.wholeMilliseconds)
+        request.attemptMilliseconds = request.timeoutMilliseconds / 2
+        travel()
+        let response = try client.send(request)
+        travel()
+        finish((send.id, result(of: response)))
+      } catch {
+        finish(
+          (
+            send.id,
+            .failure(
+              Problem(.notReady, "The other datacenter cannot be reached, or does not trust this cluster: \(error)."))
+          ))
+      }
+    }
+  }
+
+  private static func nextJob(in slot: Slot) -> Job? {
+    slot.condition.withLock {
+      while slot.job == nil, !slot.isClosed { slot.condition.wait() }
+      return slot.job.take()
+    }
+  }
+
+  private static func connect(to peer: LinkRecord.Peer, _ identity: ClientIdentity) throws(ClientError) -> Client {
+    try Client(
+      ClientConfiguration(
+        linkedCluster: peer.clusterID, endpoints: peer.endpoints, authority: peer.nodeAuthority, identity: identity))
+  }
+
+  private static func result(of response: ClientResponse) -> Result<[UInt8], Problem> {
+    if let problem = response.problem {
+      let code = ErrorCode.allCases.first { $0.name == problem.code } ?? .notReady
+      return .failure(Problem(code, "The other datacenter responded: \(problem.detail)"))
+    }
+    guard let bytes = LinkPayload.decompressed(response.body) else {
+      return .failure(Problem(.notReady, "The other datacenter sent a malformed response."))
+    }
+    return .success(bytes)
+  }
+}

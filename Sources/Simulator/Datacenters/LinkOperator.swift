@@ -1,0 +1,115 @@
+import FSAPI
+import FSNode
+import FSPrimitives
+import FSTables
+
+/// Links two clusters, and then cuts and pauses the link, switches over, promotes and fails back. A third of the seeds only
+/// follow, and another third never promote.
+///
+/// After a promotion, it checks that the new primary started with exactly the state that it reports to have kept.
+final class LinkOperator {
+  private unowned let first: Site
+  private let workload: LinkedWorkload
+  /// The term of the last change of roles that was seen to be complete, or of a promotion that is in progress.
+  private var term: UInt64 = 0
+  private var isIdle = false
+
+  init(_ first: Site) { (self.first, workload) = (first, LinkedWorkload(first)) }
+
+  private var world: Simulation { first.world }
+
+  func start() {
+    workload.start()
+    first.after(.milliseconds(1000 + first.random.below(8000))) { [self] in
+      first.insist(.link(.attach(first.other.peer, token: "1"))) { [self] _ in
+        first.other.insist(.link(.follow(first.peer, bytesPerSecond: world.options.seed % 7 == 0 ? 50_000 : 0))) { _ in
+          self.actLater()
+        }
+      }
+    }
+  }
+
+  private func actLater() { first.after(.milliseconds(first.random.below(world.isHealing ? 500 : 4000)), act) }
+
+  private func send(_ call: LinkCall, to site: Site) {
+    site.call(.link(call), at: site.anyNode()) { _ in self.actLater() }
+  }
+
+  private func act() {
+    let sites = [first, first.other]
+    if let old = sites.first(where: { $0.record.phase == .deposed }) { return failBack(old) }
+    isIdle = false
+    guard let standby = sites.first(where: { $0.record.phase == .following }), standby.other.record.phase == .primary,
+      standby.record.term == standby.other.record.term
+    else { return actLater() }
+    if standby.record.isPaused { return send(.pause(false), to: standby) }
+    if standby.record.term > term {
+      term = standby.record.term
+      world.counters.count(workload.mayDiverge ? .failedBack : .switchedOver)
+      if workload.mayDiverge { workload.advanceEra() }
+    }
+    guard !world.isHealing else {
+      isIdle = true
+      return actLater()
+    }
+    switch first.random.below(4 + 3 * (world.options.seed % 3)) {
+    case 0: send(.pause(true), to: standby)
+    case 1:
+      cut(first.pick([[standby], [standby.other], sites]))
+      actLater()
+    case 2, 3: actLater()
+    case 4..<7:
+      if first.random.chance(1, outOf: 4) { first.after(.milliseconds(first.random.below(300))) { self.cut(sites) } }
+      send(.switchOver, to: standby)
+    default:
+      if first.random.chance(1, outOf: 2) { cut(sites) }
+      first.after(.milliseconds(first.random.below(2000))) { self.promote(standby) }
+    }
+  }
+
+  private func cut(_ sites: [Site]) {
+    let end = world.now + .milliseconds(first.random.below(10_000))
+    for site in sites { site.cutUntil = end }
+  }
+
+  private func promote(_ standby: Site) {
+    // An earlier request to switch over may still take effect.
+    guard standby.record.phase == .following, standby.record.term == term, !workload.mayDiverge else {
+      return actLater()
+    }
+    workload.advanceEra()
+    standby.insist(.link(.promote(force: false))) { _ in self.actLater() }
+  }
+
+  private func failBack(_ old: Site) {
+    guard let handover = old.record.handover else { return send(.follow(old.other.peer, bytesPerSecond: 0), to: old) }
+    if !workload.mayDiverge { world.fail("only a promotion deposes a primary", "term \(old.record.term)") }
+    workload.compare(old.other, at: handover.start, with: handover.kept.timestamp) { [self] result in
+      if result != nil { world.counters.count(.promotionChecked) }
+      send(.follow(old.other.peer, bytesPerSecond: 0), to: old)
+    }
+  }
+
+  /// A change whose new node never arrives would keep a standby from creating tables.
+  private func cancelMembershipChanges() {
+    for site in [first, first.other] where site.world.hasChurn { site.world.cancelPendingChange() }
+    first.after(.milliseconds(500), cancelMembershipChanges)
+  }
+
+  /// Waits until one site follows the other and has caught up. Both clusters must be healed.
+  func finish() {
+    isIdle = false
+    first.after(.seconds(20), cancelMembershipChanges)
+    first.wait(for: "one site follows the other (\(first.summary); \(first.other.summary))", within: .seconds(90)) {
+      isIdle
+    }
+    workload.isWriting = false
+    var latest: Timestamp?
+    let primary = first.record.phase.isStandby ? first.other : first
+    primary.insist(.takeTimestamps(1)) { latest = $0.snapshot }
+    first.wait(for: "the standby has all tables of the primary (\(primary.other.summary))", within: .seconds(60)) {
+      guard let latest, let audited = workload.audited else { return false }
+      return audited.site != primary.world.clusterID && audited.primary > latest && audited.hasSameTables
+    }
+  }
+}
