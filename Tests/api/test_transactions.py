@@ -7,7 +7,7 @@ import threading
 import time
 import unittest
 
-from client import A, B, C, CUTS, LEVELS, NODES, READ_COMMITTED, REPEATABLE_READ, SERIALIZABLE, Database, Problem, TransactionCase
+from client import A, B, C, CUTS, LEVELS, NODES, READ_COMMITTED, REPEATABLE_READ, SERIALIZABLE, Database, Problem, TransactionCase, retrying
 
 INITIAL = [(A, 10), (B, 20)]
 
@@ -377,6 +377,14 @@ class T3_Statements(Case):
         self.client.call("DELETE", "/v1/tables/dropped?confirm=dropped")
         self.fails("table-not-found", transaction.commit)
         self.assertEqual((transaction.status(), self.client.scan()), ({"state": "aborted"}, INITIAL))
+
+    def test_a_table_that_is_replaced_does_not_pass_for_an_empty_one(self):
+        database.create("replaced").put(A, 1)
+        transaction = self.client.on("replaced").begin(read_only=True)
+        self.assertEqual(transaction.get(A), 1)
+        self.client.call("DELETE", "/v1/tables/replaced?confirm=replaced")
+        retrying(database.create, "replaced")
+        self.fails("serialization-failure", transaction.get, A)
 
 
 class T4_Savepoints(Case):

@@ -41,11 +41,24 @@ final class TransactionRows {
   }
 
   func run(_ call: Call, then done: @escaping (Reply) -> Void) {
-    attempt(call) { [self] reply in
-      // The table may be so new that the local catalog lacks it, or has its predecessor under that name.
-      guard [.tableNotFound, .conflict].contains(reply.problem?.code), call.transaction.end == nil else {
-        return done(reply)
+    guard let anchor = call.transaction.anchor else { return attemptWithCurrentCatalog(call, then: done) }
+    attemptWithCurrentCatalog(call) { [self] reply in
+      guard !call.operation.isWrite || reply.problem != nil, reply.problem?.retry ?? .never == .never,
+        call.transaction.end == nil
+      else { return done(reply) }
+      // The shards discard the intents of a coordinator that seems lost, and the statement may have missed them. They do
+      // so only after the anchor has recorded the abort.
+      let request = call.transaction.request(.checkActive(anchor))
+      client.send(request, until: call.deadline) { [self] result in
+        guard case .success(.done) = result else { return done(Reply(client.problem(result, for: request))) }
+        done(reply)
       }
+    }
+  }
+
+  private func attemptWithCurrentCatalog(_ call: Call, then done: @escaping (Reply) -> Void) {
+    attempt(call) { [self] reply in
+      guard Self.mayNeedNewerCatalog(reply), call.transaction.end == nil else { return done(reply) }
       client.refreshCatalog(until: call.deadline) { [self] problem in
         guard problem == nil, call.transaction.end == nil else { return done(problem.map(Reply.init) ?? reply) }
         attempt(call, then: done)
@@ -56,12 +69,42 @@ final class TransactionRows {
   private func attempt(_ call: Call, then done: @escaping (Reply) -> Void) {
     do throws(Rejection) {
       if case .lookups(let lookups) = call.operation {
-        return lookUp(lookups, try lookups.map(readPath.query), call, then: done)
+        let queries = try lookups.map(readPath.query)
+        return use(queries.map(\.table), in: call.transaction, then: done) { lookUp(lookups, queries, call, then: $0) }
       }
-      guard call.operation.isWrite else { return read(try readPath.query(call.operation), call, then: done) }
+      guard call.operation.isWrite else {
+        let query = try readPath.query(call.operation)
+        return use([query.table], in: call.transaction, then: done) { read(query, call, then: $0) }
+      }
       try writePath.encode(lane.system, call.operation)
-      write(lane.commands.rowOperations(), call, then: done)
+      let operations = lane.commands.rowOperations()
+      let tables = operations.compactMap { lane.catalog.table(StateKey.table(of: $0.key)) }
+      use(tables, in: call.transaction, then: done) { write(operations, call, then: $0) }
     } catch { done(Reply(renderer.problem(error, of: call.operation))) }
+  }
+
+  /// Runs a statement, unless one of its tables has replaced a table that the transaction has used. The new table would
+  /// lack the transaction's snapshot and its writes.
+  private func use(
+    _ tables: [Table], in transaction: Transaction, then done: @escaping (Reply) -> Void,
+    _ run: (@escaping (Reply) -> Void) -> Void
+  ) {
+    let added = tables.filter { transaction.tables[$0.id] == nil }
+    guard !added.isEmpty else { return run(done) }
+    for table in added where table.id >= transaction.firstNewTable {
+      guard transaction.tables.values.contains(where: { $0.nameBytes == table.nameBytes }) else { continue }
+      let text = "The table \(table.name) was dropped and created again. The transaction was rolled back; run it again."
+      return done(Reply(Problem(.serializationFailure, text)))
+    }
+    run { reply in
+      if !Self.mayNeedNewerCatalog(reply) { for table in added { transaction.tables[table.id] = table } }
+      done(reply)
+    }
+  }
+
+  /// A table may be so new that the local catalog lacks it, or has its predecessor under that name.
+  private static func mayNeedNewerCatalog(_ reply: Reply) -> Bool {
+    [.tableNotFound, .conflict].contains(reply.problem?.code)
   }
 
   // MARK: - Writes
