@@ -29,7 +29,7 @@ struct Fscluster: ParsableCommand {
       Init.self, Start.self, Stop.self, Restart.self, Status.self, Ready.self, Token.self, Certs.self,
       TablesCommand.self, GetCommand.self, PutCommand.self, DeleteCommand.self, ScanCommand.self, Import.self,
       Export.self, BackupCommand.self, RestoreCommand.self, WatchCommand.self,
-      Subscriptions.self, Snapshots.self, TransactionsCommand.self, Leader.self,
+      Subscriptions.self, DatacenterCommand.self, Snapshots.self, TransactionsCommand.self, Leader.self,
       Shards.self, Split.self, Detach.self,
       Merge.self,
       Move.self, Drain.self, Jobs.self, MembersCommand.self, Join.self, Remove.self, Replace.self, Recover.self,

@@ -50,7 +50,8 @@ struct Token: ParsableCommand {
   private func issue(_ user: String) throws(CommandError) {
     let directory = try ClusterDirectory.named(connection.place.directory)
     let seconds = Lifetime.seconds(expires ?? (join ? "12h" : "30d")) ?? 0
-    let (token, claims) = try directory.issueToken(user: user, seconds: seconds, isForJoining: join, host: host)
+    let (token, claims) = try directory.issueToken(
+      user: user, seconds: seconds, for: join ? .joining : .access, host: host)
     guard json else { return Console.out(token) }
     let date = Date(timeIntervalSince1970: Double(claims.expires))
     Console.out(
@@ -89,14 +90,18 @@ struct Token: ParsableCommand {
 }
 
 extension ClusterDirectory {
+  enum TokenPurpose { case access, joining, linking }
+
   /// Signs a token with the client CA's key.
-  func issueToken(user: String, seconds: UInt64, isForJoining: Bool = false, host: String? = nil) throws(CommandError)
+  func issueToken(user: String, seconds: UInt64, for purpose: TokenPurpose = .access, host: String? = nil)
+    throws(CommandError)
     -> (
       String, TokenClaims
     )
   {
     var claims = TokenClaims(user: user, cluster: file.id, expires: UInt64(Date().timeIntervalSince1970) + seconds)
-    if isForJoining {
+    claims.isForLinking = purpose == .linking
+    if purpose != .access {
       // The limit keeps the token below `TokenVerifier.tokenBytesMax`.
       guard let bytes = try? Certificate.all(in: .file(nodeAuthority)).flatMap(\.pem), bytes.count <= 4800 else {
         throw .usage(

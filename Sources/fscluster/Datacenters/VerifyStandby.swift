@@ -1,0 +1,126 @@
+import ArgumentParser
+import FSSchema
+import FileStoreClient
+
+/// `fscluster dc verify`: compares the rows of both clusters at one timestamp, while they keep running.
+struct VerifyStandby: ParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "verify", abstract: "Compare every row of the standby with the primary, at one timestamp.",
+    discussion: "The exit code is 3 if they differ. A table that is created or dropped meanwhile is skipped.")
+
+  @OptionGroup var options: DatacenterCommand.Options
+
+  private struct Report: Codable {
+    var timestamp: String
+    var tables = 0
+    var rows = 0
+    var differences: [String] = []
+  }
+
+  private static let leaseSeconds: UInt64 = 60
+
+  func run() throws(CommandError) {
+    let standby = try options.connect().standby()
+    if case let state = try standby.status().state, state != "following" {
+      throw .usage("the standby is \(state)", next: "Run the command when `fscluster dc status` shows `following`.")
+    }
+    let primary = try standby.other()
+    let names = try primary.cluster.tableNames()
+    // The primary's pin retains its history from before the standby's snapshot.
+    let report = try pinning(primary) { (pinned) throws(CommandError) in
+      let isLater = { (status: LinkStatus) in UInt64(status.replicatedTimestamp ?? "") ?? 0 > UInt64(pinned) ?? 0 }
+      guard isLater(try standby.wait(seconds: 60, until: isLater)) else {
+        throw .failed("the standby did not catch up within a minute", next: "See `fscluster dc status`.")
+      }
+      return try pinning(standby) { (snapshot) throws(CommandError) in
+        try compare(names, standby, at: snapshot, primary)
+      }
+    }
+    let summary = "\(Pretty.count(report.rows, "row")) in \(Pretty.count(report.tables, "table"))"
+    let lines =
+      report.differences.isEmpty ? ["Equal at timestamp \(report.timestamp): \(summary)."] : report.differences
+    options.json ? Console.out(Console.json(report)) : lines.forEach(Console.out)
+    if !report.differences.isEmpty { throw .silent(.degraded) }
+  }
+
+  private func pinning(_ site: LinkedCluster, _ body: (String) throws(CommandError) -> Report) throws(CommandError)
+    -> Report
+  {
+    try SnapshotLease.withSnapshot(
+      of: site.cluster, configuration: site.configuration, seconds: Self.leaseSeconds, onFailure: {}, body)
+  }
+
+  private func compare(_ names: [String], _ standby: LinkedCluster, at snapshot: String, _ primary: LinkedCluster)
+    throws(CommandError) -> Report
+  {
+    guard let timestamp = try standby.status(at: snapshot).replicatedTimestamp else {
+      throw .failed("the clusters have changed their roles", next: "Run the command again.")
+    }
+    let copies = try standby.cluster.tableNames()
+    let current = try primary.cluster.tableNames()
+    var (report, progress) = (Report(timestamp: timestamp), Progress(title: "verifying", unit: "rows"))
+    defer { progress.clear() }
+    report.differences = copies.filter { !names.contains($0) && !current.contains($0) }.map {
+      "\(Pretty.printable($0)): only the standby has this table"
+    }
+    for name in names where current.contains(name) {
+      guard copies.contains(name) else {
+        report.differences.append("\(Pretty.printable(name)): only the primary has this table")
+        continue
+      }
+      var (original, copy) = (
+        RowReader(primary.cluster, name, at: timestamp), RowReader(standby.cluster, name, at: snapshot)
+      )
+      while case let rows = (try original.next(), try copy.next()), rows.0 != nil || rows.1 != nil {
+        guard rows.0 == rows.1 else {
+          let texts = [rows.0, rows.1].map {
+            $0.map { String(decoding: $0.prefix(200), as: UTF8.self) } ?? "no further row"
+          }
+          report.differences.append(
+            Pretty.printable("\(name): the primary has \(texts[0]), and the standby \(texts[1])"))
+          break
+        }
+        report.rows += 1
+        if report.rows % 1000 == 0 { progress.update(count: report.rows, share: nil) }
+      }
+      report.tables += 1
+    }
+    return report
+  }
+}
+
+/// Reads the rows of a table at a snapshot, one by one and in key order.
+private struct RowReader {
+  private let cluster: Cluster
+  private let table: String
+  private let snapshot: String
+  private var rows: ArraySlice<[UInt8]> = []
+  private var cursor: String?
+  private var isAtEnd = false
+
+  init(_ cluster: Cluster, _ table: String, at snapshot: String) {
+    (self.cluster, self.table, self.snapshot) = (cluster, table, snapshot)
+  }
+
+  mutating func next() throws(CommandError) -> [UInt8]? {
+    while rows.isEmpty, !isAtEnd {
+      let query = "?limit=1000" + (cursor.map { "&cursor=" + URLText.encoded($0) } ?? "")
+      var request = ClientRequest(.get, URLText.tablePath(table) + "/rows" + query)
+      request.headers = [Header("fs-read", "snapshot=\(snapshot)")]
+      try cluster.send(request).body.withBytes { (body) throws(CommandError) in
+        let page = try RowPage(body)
+        (rows, cursor, isAtEnd) = (page.rows.map { Array($0.text) }[...], page.cursor, page.cursor == nil)
+      }
+    }
+    return rows.popFirst()
+  }
+}
+
+extension Cluster {
+  /// Returns the names of the users' tables.
+  func tableNames() throws(CommandError) -> [String] {
+    struct Table: Decodable { var name: String }
+    struct Listing: Decodable { var tables: [Table] }
+    return try decode(Listing.self, "/v1/tables").tables.map(\.name).filter { !$0.hasPrefix("fs_") }
+  }
+}
