@@ -37,6 +37,9 @@ class QuickstartArguments(unittest.TestCase):
         for port in ("x", "0", "65534", "-1", "1e3"):
             self.assert_usage_error(self.run_script("--port", port), port)
 
+    def test_a_standby_needs_ports_of_its_own(self):
+        self.assert_usage_error(self.run_script("--standby", "--port", "65524"), "65524")
+
     def test_down_takes_no_other_option(self):
         self.assert_usage_error(self.run_script("--down", "--empty"), "--down")
 
