@@ -272,3 +272,29 @@ groups:
         annotations:
           summary: 'The newest backup is {{ $value | humanizeDuration }} old.'
           runbook_url: Docs/Operating/Runbooks.md#filestorebackuptooold
+
+  - name: filestore-datacenters
+    rules:
+      - alert: FileStoreStandbyLagging
+        expr: max by (cluster) (filestore_replication_lag_seconds) > 60
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: 'The standby {{ $labels.cluster }} is {{ $value | humanizeDuration }} behind its primary.'
+          runbook_url: Docs/Operating/Runbooks.md#filestorestandbylagging
+
+      - alert: FileStoreLinkFailing
+        expr: max by (cluster) (filestore_replication_failing) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: 'The link from {{ $labels.cluster }} to the other datacenter does not work.'
+          runbook_url: Docs/Operating/Runbooks.md#filestorelinkfailing
+
+      - alert: FileStorePrimaryFenced
+        expr: max by (cluster) (filestore_replication_fenced) == 1
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: '{{ $labels.cluster }} accepts no writes, and is not a standby either.'
+          runbook_url: Docs/Operating/Runbooks.md#filestoreprimaryfenced

@@ -126,6 +126,10 @@ SCENARIOS = [
     ("a backup is running late", on([1], {"fscluster_backup_newest_timestamp_seconds": constant(-3600)}), []),
     ("backups have stopped", on([1], {"fscluster_backup_newest_timestamp_seconds": constant(-DAY)}), ["BackupTooOld"]),
     ("the CronJob fails", on([1], {'kube_cronjob_status_last_successful_time{cronjob="filestore-backup"}': constant(-DAY)}), ["BackupTooOld"]),
+    ("the standby keeps up", on([1], {"replication_lag_seconds": constant(1)}), []),
+    ("the standby is far behind", on([1], {"replication_lag_seconds": constant(600)}), ["StandbyLagging"]),
+    ("the other datacenter is unreachable", on([1], {"replication_failing": constant(1)}), ["LinkFailing"]),
+    ("the primary was deposed", on(NODES, {"replication_fenced": constant(1)}), ["PrimaryFenced"]),
 ]
 
 
