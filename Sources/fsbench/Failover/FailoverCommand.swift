@@ -38,8 +38,7 @@ struct FailoverCommand: ParsableCommand {
   /// Runs `ChaosTests` and returns its output lines. Exit code 1 means a missed threshold, which the measurements also
   /// show.
   private func runChaosTests() throws(BenchError) -> [String] {
-    let own = (try? FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self/exe")) ?? CommandLine.arguments[0]
-    let directory = URL(fileURLWithPath: own).deletingLastPathComponent().path
+    let directory = Program.ownDirectory
     let program = directory + "/ChaosTests"
     guard FileManager.default.isExecutableFile(atPath: program) else {
       throw .usage("\(program) is missing: swift build -c release --static-swift-stdlib")

@@ -23,12 +23,7 @@ struct FileStoreOptions: ParsableArguments {
   private var authority: String? { ca ?? environment["FS_CA"] }
 
   /// Returns the TLS context, or nil if no CA is configured. HTTPS endpoints are then unreachable.
-  func makeTLS() throws(BenchError) -> TLSContext? {
-    guard let authority else { return nil }
-    do throws(TLSError) { return try TLSContext(client: .init(nodeAuthority: .file(authority))) } catch {
-      throw .usage("\(error)")
-    }
-  }
+  func makeTLS() throws(BenchError) -> TLSContext? { try clientTLS(authority) }
 
   func place() throws(BenchError) -> FileStoreAddress {
     let first = filestore ?? environment["FS_ENDPOINTS"].map { String($0.prefix { $0 != "," }) } ?? ""
@@ -55,8 +50,17 @@ struct FileStoreAddress: Sendable {
   var token: String
   var table: String
 
+  func makeTLS() throws(BenchError) -> TLSContext? { try clientTLS(authority) }
+
   func open(processes: [Int32] = [], as name: String = "FileStore") throws(BenchError) -> FileStoreSystem {
     try FileStoreSystem(
       endpoint, authority: authority, token: token, table: table, processes: processes, name: name)
+  }
+}
+
+private func clientTLS(_ authority: String?) throws(BenchError) -> TLSContext? {
+  guard let authority else { return nil }
+  do throws(TLSError) { return try TLSContext(client: .init(nodeAuthority: .file(authority))) } catch {
+    throw .usage("\(error)")
   }
 }

@@ -4,7 +4,7 @@ import Foundation
 /// end of a directory buffer (`findMaximumOpenFromProcSelfFD` copies whole `dirent`s), which the address sanitizer
 /// reports.
 final class Child {
-  private let pid: pid_t
+  let pid: pid_t
   /// The status from waitpid, once the process has exited.
   private var status: Int32?
 

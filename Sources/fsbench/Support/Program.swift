@@ -4,6 +4,12 @@ import Foundation
 struct Program {
   let path: String
 
+  /// The directory of fsbench, where a build also puts its other programs.
+  static var ownDirectory: String {
+    let own = (try? FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self/exe")) ?? CommandLine.arguments[0]
+    return URL(fileURLWithPath: own).deletingLastPathComponent().path
+  }
+
   init(path: String) { self.path = path }
 
   init(_ name: String, package: String) throws(BenchError) {

@@ -117,7 +117,7 @@ final class TablesLoad {
   }
 
   /// Returns the CPU use of the busiest node, as a fraction of one CPU.
-  private func share(_ seconds: Double) throws(BenchError) -> Double {
+  func share(_ seconds: Double) throws(BenchError) -> Double {
     func times() throws(BenchError) -> [Double] {
       try system.processes.map { (process) throws(BenchError) in try Counting.cpuTime([process]) }
     }
