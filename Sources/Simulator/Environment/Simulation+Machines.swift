@@ -202,7 +202,9 @@ extension Simulation {
       machine.disk.create(Machine.logName(file), bytes: Int(bytes))
       stepNode(machine, .journal(.segmentReady(file: file)))
     case .logRead(let id, let file, let offset, let count):
-      let bytes = machine.disk.view(Machine.logName(file), offset: offset, count: count)
+      var bytes = machine.disk.view(Machine.logName(file), offset: offset, count: count)
+      // Removing a file does not shorten a read in flight. The journal no longer needs what it returns.
+      if bytes.isEmpty { bytes = ArraySlice(repeating: 0, count: count) }
       bytes.withUnsafeBytes { node.logRead(id, bytes: $0, at: machine.clock(now), into: &machine.effects) }
       observe(machine)
       scheduleTurn(machine)
