@@ -87,7 +87,7 @@ extension Problem {
     let place = link?.peer.map { " Send them to the primary: \($0.endpoints.joined(separator: ", "))." } ?? ""
     let state =
       link?.phase == .fenced
-      ? "is handing over to its standby" : link?.phase == .deposed ? "was replaced" : "is a standby"
+      ? "is switching over to its standby" : link?.phase == .deposed ? "was replaced" : "is a standby"
     return Problem(.standby, "This cluster \(state) and accepts no \(requests).\(place)")
   }
 }

@@ -170,7 +170,7 @@ class Standby(Case):
         self.passes(self.west, "link", "--bandwidth", "0")
         self.assertIn("4 003 rows", self.passes(self.west, "verify"))
 
-    def test_a_switchover_that_needs_a_long_copy_is_rolled_back(self):
+    def test_a_switchover_that_cannot_catch_up_in_time_is_rolled_back(self):
         self.passes(self.west, *self.link_options(self.east), "--bandwidth", "64KiB")
         self.passes(self.west, "pause")
         for first in range(1000, 5000, 500):

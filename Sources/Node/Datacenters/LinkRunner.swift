@@ -51,7 +51,7 @@ final class LinkRunner {
   /// The uncompressed size of all responses.
   private(set) var receivedBytes: UInt64 = 0
 
-  /// The sessions that have failed since one last got something done.
+  /// The number of consecutive sessions that have failed without progress.
   private var failures = 0
 
   private static let retryPause = Nanoseconds.milliseconds(100)

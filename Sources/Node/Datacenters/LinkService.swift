@@ -315,9 +315,9 @@ extension LinkRecord {
       // The primary was promoted again, so its timestamps still continue. That has ended any switchover.
       (next.term, next.phase) = (other.term, phase == .switching ? .following : phase)
     } else if other.term > term, !other.phase.isStandby {
-      let isHandedOver = phase == .fenced && other.term == term + 1 && other.handover?.isPlanned == true
+      let isSwitchover = phase == .fenced && other.term == term + 1 && other.handover?.isPlanned == true
       (next.term, next.handover, next.isPaused) = (other.term, other.handover, false)
-      (next.phase, next.session) = isHandedOver ? (.following, epoch + 1) : (.deposed, session)
+      (next.phase, next.session) = isSwitchover ? (.following, epoch + 1) : (.deposed, session)
     } else if other.term == term, other.epoch > peerEpoch, other.phase.isStandby, phase == .primary || phase == .fenced
     {
       var isWanted = other.phase == .switching
