@@ -55,7 +55,7 @@ import Testing
     try golden.withUnsafeBytes { golden in
       let records = try BackupRecord.parse(golden, of: file)
       #expect(records.map { [$0.key.count, $0.row.count] } == [[7, 7], [1, 0]])
-      #expect(records.map(\.change?.at) == [.init(timestamp: 5, time: 70), .init(timestamp: 6, time: 80)])
+      #expect(records.map { $0.change?.at } == [.init(timestamp: 5, time: 70), .init(timestamp: 6, time: 80)])
       var written: [UInt8] = []
       for record in records { record.append(to: &written) }
       #expect(written == Array(golden))

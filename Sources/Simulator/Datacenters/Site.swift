@@ -26,7 +26,7 @@ final class Site: ScriptedClient {
 
   /// The latest record that a node was seen to have applied.
   var record: LinkRecord {
-    for case let applied? in world.machines.map(\.node?.catalog.link) where applied.epoch > latest.epoch {
+    for case let applied? in world.machines.map({ $0.node?.catalog.link }) where applied.epoch > latest.epoch {
       latest = applied
     }
     return latest

@@ -191,7 +191,7 @@ extension BackupArchive {
 
   private func firstChange(in manifest: Manifest, after time: Int64) throws -> UInt64? {
     try manifest.files.compactMap { file in
-      try withRecords(of: file) { $0.compactMap(\.change?.at).filter { $0.time > time }.map(\.timestamp).min() }
+      try withRecords(of: file) { $0.compactMap { $0.change?.at }.filter { $0.time > time }.map(\.timestamp).min() }
     }.min()
   }
 }

@@ -41,7 +41,7 @@ struct MembershipView {
   var voters: [NodeList.Node] { nodes.filter { $0.member == "voter" } }
 
   /// The highest commit index that any node reports for the system shard.
-  var commitIndex: UInt64 { nodes.compactMap(\.replicas.first?.commitIndex).max() ?? 0 }
+  var commitIndex: UInt64 { nodes.compactMap { $0.replicas.first?.commitIndex }.max() ?? 0 }
 
   /// Returns whether this view reflects the log entry at `index`.
   func includesEntry(as index: UInt64) -> Bool { self.index.map { $0 >= index } ?? true }
