@@ -108,6 +108,8 @@ extension Shard {
     var totals = ShardTotals()
     totals.history = machine.totals.history
     totals.idempotency.clock = machine.totals.idempotency.clock
+    (totals.tables, totals.changes) = (machine.totals.tables, machine.totals.changes)
+    (totals.tables.entries, totals.changes.bytes) = (0, 0)
     let cursor = try store.cursor(Shard.id)
     var isOn = try cursor.first()
     while isOn {
@@ -115,6 +117,8 @@ extension Shard {
       if key[0] == StateKey.rowKind { totals.rows += 1 }
       if IdempotencyRecord.isEntry(key, value) { totals.idempotency.bytes += UInt64(key.count + value.count) }
       if TransactionKey.isEntry(key, value) { totals.transactions.count(key: key, valueBytes: value.count) }
+      if key[0] == TableKey.kind { totals.tables.entries += 1 }
+      if key[0] == ChangeKey.kind { totals.changes.bytes += UInt64(key.count + value.count) }
       totals.stateHash &+= entryHash(key: key, value: value)
       isOn = try cursor.next()
     }

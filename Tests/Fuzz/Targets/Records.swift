@@ -73,7 +73,8 @@ extension FuzzTarget {
       builder.append(Array(payload[try cursor.current()]))
       try cursor.advance()
     }
-    let built = builder.finish(try EntryCursor(payload).version)
+    var built = builder.finish()
+    EntryBuilder.stamp(&built, try EntryCursor(payload).version, isFenced: cursor.isFenced)
     return built + payload.dropFirst(built.count)
   }
 
