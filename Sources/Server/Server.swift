@@ -143,7 +143,7 @@ package final class Server {
 
   /// Runs until a signal stops the node, and returns the exit code.
   package func run() throws(StartupError) -> Int32 {
-    signals.read(ring)
+    signals.poll(ring)
     turn()
     while phase != .stopped {
       let polling = now < busyUntil ? configuration.busyPoll : .zero
@@ -454,8 +454,8 @@ package final class Server {
   }
 
   private func handleSignal(_ result: Int32) {
-    let number = signals.number(result)
-    signals.read(ring)
+    let number = signals.take(result)
+    signals.poll(ring)
     guard let number else { return }
     if number == Signals.reload { return reload() }
     lifecycle.stop(signal: number, at: now)

@@ -1,21 +1,23 @@
 import FSRing
+import Glibc
 
-/// Reads SIGTERM, SIGINT and SIGHUP through the ring.
+/// Waits for SIGTERM, SIGINT and SIGHUP through the ring.
+///
+/// It polls instead of submitting a read. The kernel may pass a pending read to a worker thread, which does not see the
+/// signals that are sent to the node's thread.
 final class SignalReader {
   private let signals: Signals
-  private let buffer: UnsafeMutableRawBufferPointer
 
-  init() throws(SystemError) {
-    signals = try Signals()
-    buffer = .allocate(byteCount: Signals.recordBytes, alignment: 8)
-  }
+  init() throws(SystemError) { signals = try Signals() }
 
-  deinit { buffer.deallocate() }
+  func poll(_ ring: Ring) { ring.pollReadable(signals.descriptor, token: Token(.signal).rawValue) }
 
-  func read(_ ring: Ring) { ring.read(signals.descriptor, into: buffer, at: nil, token: Token(.signal).rawValue) }
-
-  func number(_ result: Int32) -> Int32? {
+  /// Takes the signal that a completed poll has announced.
+  func take(_ result: Int32) -> Int32? {
     guard result > 0 else { return nil }
-    return Signals.number(in: UnsafeRawBufferPointer(rebasing: UnsafeRawBufferPointer(buffer)[..<Int(result)]))
+    return withUnsafeTemporaryAllocation(byteCount: Signals.recordBytes, alignment: 8) { record in
+      guard read(signals.descriptor, record.baseAddress, record.count) == record.count else { return nil }
+      return Signals.number(in: UnsafeRawBufferPointer(record))
+    }
   }
 }
