@@ -32,6 +32,9 @@ extension Problem {
     case .aborted:
       self = .expired("was aborted by another node, which could not reach its coordinator")
       return
+    case .locked:
+      self = .rowLocked
+      return
     case .snapshotTooOld:
       self.init(.snapshotTooOld, "Table \(table ?? "") no longer has the transaction's snapshot. \(Self.runAgain)")
       self.table = table
@@ -61,6 +64,7 @@ extension Problem {
     return problem
   }
 
+  static let rowLocked = Problem(.conflict, "Another transaction has locked the row.")
   static let commitInDoubt = Problem(
     .outcomeUnknown, "The shard that decides the transaction did not respond. Repeat the commit to learn the outcome.")
   static let unexpectedResponse = Problem(

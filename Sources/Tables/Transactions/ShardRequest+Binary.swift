@@ -112,7 +112,7 @@ extension LockRequest {
     writer.write(mode.rawValue)
     writer.write(generation)
     writer.writeTimestamp(since)
-    writer.writeBool(returnsRows)
+    writer.write(UInt8((returnsRows ? 1 : 0) | (waits ? 0 : 2)))
   }
 
   fileprivate init(from reader: inout ByteReader) throws(DecodeError) {
@@ -120,9 +120,12 @@ extension LockRequest {
       Row(key: try reader.readKey(), isHeld: try reader.readBool())
     }
     guard let mode = LockMode(rawValue: try reader.read()) else { throw .invalid("an unknown lock mode") }
-    self.init(
-      rows: rows, mode: mode, generation: try reader.read(), since: try reader.readTimestamp(),
-      returnsRows: try reader.readBool())
+    let (generation, since, flags) = (
+      try reader.read(UInt32.self), try reader.readTimestamp(), try reader.read(UInt8.self)
+    )
+    guard flags < 4 else { throw .invalid("unknown lock flags") }
+    self.init(rows: rows, mode: mode, generation: generation, since: since, returnsRows: flags & 1 != 0)
+    waits = flags & 2 == 0
   }
 }
 

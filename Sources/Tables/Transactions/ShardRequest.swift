@@ -124,6 +124,8 @@ package struct LockRequest: Equatable, Sendable {
   package var since: Timestamp?
   /// If false, the response has an empty row for each row that exists.
   package var returnsRows: Bool
+  /// If false, a row that another transaction has locked or written is a conflict.
+  package var waits = true
 
   package init(rows: [Row], mode: LockMode, generation: UInt32, since: Timestamp?, returnsRows: Bool) {
     (self.rows, self.mode, self.generation) = (rows, mode, generation)

@@ -83,6 +83,8 @@ package struct Conflict: Hashable, Sendable {
     /// Another node has aborted the transaction, because its coordinator did not respond.
     case aborted
     case snapshotTooOld
+    /// A request that does not wait has met a lock. The transaction can continue.
+    case locked
   }
 
   package var reason: Reason

@@ -96,6 +96,7 @@ final class TransactionParticipant {
       return router.finish(handle, Reply(.overloaded))
     }
     for row in rows where !locks.acquire(row, lock.mode, for: id, generation: lock.generation) {
+      guard lock.waits else { return router.finish(handle, Reply(.conflict(Conflict(.locked, key: row.key)))) }
       return wait(replica, handle, id, row.key, .lock(lock.mode, generation: lock.generation))
     }
     var barrier = replica.proposals.unlockedWrites
@@ -284,6 +285,9 @@ final class TransactionParticipant {
     if case .lock(let lock) = request.action {
       replica.locks?.release(lock.rows.filter { !$0.isHeld }.map(\.key), of: request.transaction)
       grantSoon(replica)
+      guard lock.waits else {
+        return router.finish(handle, Reply(.conflict(Conflict(.locked, key: key, other: other))))
+      }
     }
     wait(replica, handle, request.transaction, key, .intent(other.begin, other))
   }
