@@ -16,6 +16,7 @@
 //     Cluster, Repair, Storage      background work
 //     Datacenters                   the link to a primary or a standby
 //     Changes                       change feeds and the retention of their changes
+//     Sessions                      the requests of SQL sessions
 //     Transactions                  coordinators, row locks, the resolution of intents
 //     Replication, Reads, MVCC      the data path
 //     Routing, Peers                pending requests, links
@@ -259,6 +260,7 @@ package final class Node {
     case .linkClosed(let node): peerDispatcher.linkClosed(node)
     case .leftBehind(let node, let generation): quorumRecovery.leftBehind(by: node, in: generation)
     case .requested(let request): router.accept(request)
+    case .session(let id, let event): transactions.sessions.handle(event, of: id)
     case .journal(let event): raftDriver.journalStep(event)
     case .checkpoint(let event): checkpointer.checkpointStep(event)
     case .pageReadFailed(let read, let errno): repair.pageReadFailed(read, errno)
@@ -416,6 +418,7 @@ package final class Node {
     guard !lane.isClosing else { return }
     lane.beginClosing()
     router.finishAllAtClose()
+    transactions.sessions.finishAll()
     fencing.writeSoon()
     raftDriver.journalStep(.shutdown)
   }
@@ -489,6 +492,7 @@ package final class Node {
 extension Node: NodeHooks {
   func failed(_ text: String) {
     router.finishAllAfterFault(text)
+    transactions.sessions.finishAll()
     peerSet.clearOutboxes()
   }
 

@@ -19,6 +19,7 @@ package enum NodeEvent {
   /// A node in the given generation rejects links from this node.
   case leftBehind(by: NodeID, Generation)
   case requested(Request)
+  case session(SessionID, SessionEvent)
   case journal(JournalEvent)
   case checkpoint(CheckpointEvent)
   /// A page read failed with an I/O error. Successful reads are reported through `pageLoaded`.
@@ -52,6 +53,7 @@ package struct NodeEffects {
   /// Each payload is sent as exactly one frame of the link.
   package var sends: [(to: NodeID, payload: [UInt8])] = []
   package var replies: [(id: RequestID, reply: Reply)] = []
+  package var sessionReplies: [(id: SessionID, reply: SessionReply)] = []
   /// Requests to the other datacenter.
   package var linkSends: [LinkSend] = []
   /// Writes, preparations and reads of the log.

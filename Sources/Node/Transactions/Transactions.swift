@@ -33,6 +33,7 @@ final class Transactions {
   let calls: TransactionCalls
   let batches: CrossShardBatches
   let monitor: TransactionMonitor
+  let sessions: SessionService
 
   init(
     lane: Lane, replicaSet: ReplicaSet, pageLoader: PageLoader, spaceBudget: SpaceBudget, peerSet: PeerSet,
@@ -58,6 +59,8 @@ final class Transactions {
     batches = CrossShardBatches(
       lane: lane, renderer: renderer, router: router, writePath: writePath, client: client, coordinator: coordinator,
       statements: statements)
+    sessions = SessionService(
+      lane: lane, client: client, coordinator: coordinator, statements: statements, monitor: monitor)
   }
 }
 

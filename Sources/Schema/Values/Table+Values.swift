@@ -11,6 +11,12 @@ extension Value {
     self = cell.withBytes { Value(type, cell: $0) }
   }
 
+  /// Parses the value of a json column. Returns nil if the column cannot hold it.
+  package init?(json text: [UInt8]) {
+    guard let value = text.withBytes({ try? Value(.json, json: $0) }), value != .null else { return nil }
+    self = value
+  }
+
   /// The text form of a decimal or a UUID.
   package var plainText: [UInt8] {
     precondition(type == .decimal || type == .uuid, "the other types have a binary form in every protocol")
@@ -30,6 +36,19 @@ extension Table {
         .typeMismatch, "The value of column \(columnName(index)) is not a valid \(type.name) or is out of range.",
         table: name, column: columnName(index))
     }
+  }
+
+  /// Encodes a row from one value per non-key column, in table order. Only nullable columns may be null. Throws
+  /// `type-mismatch` or `too-large`.
+  package func encodedRow(_ values: [Value]) throws(Rejection) -> [UInt8] {
+    var cells: [UInt8] = []
+    for (index, value) in zip(plans.indices.filter { !plans[$0].isKey }, values) where value != .null {
+      try appendValue(value, ofColumn: index, to: &cells)
+    }
+    guard template.count + 4 * variableColumns.count + cells.count <= TableLimits.rowBytesMax else {
+      throw Rejection(.tooLarge, "A row has at most \(TableLimits.rowBytesMax) bytes.", table: name)
+    }
+    return row(values)
   }
 
   /// Encodes a complete key. Throws `invalid-key`, `type-mismatch` or `too-large`.

@@ -60,19 +60,48 @@ final class StatementRunner {
     _ keys: [[UInt8]], in transaction: Transaction, lock mode: LockMode?, until deadline: Instant,
     then done: @escaping (Result<[RowState], Problem>) -> Void
   ) {
-    let found = Found()
-    let finish: ShardClient.Completion = { problem in
-      if let problem { return done(.failure(problem)) }
-      done(.success(keys.compactMap { found.rows[$0] ?? transaction.buffer[$0]?.state }))
+    if let mode { return lock(keys, SessionLock(mode), in: transaction, until: deadline, then: done) }
+    let read = {
+      self.get(keys, at: $0, isTracked: transaction.tracksReads, in: transaction, until: deadline, then: done)
     }
-    let unwritten = sorted(keys).filter { transaction.buffer[$0]?.writes.isEmpty ?? true }
-    if let mode { return lock(unwritten, mode, in: transaction, into: found, until: deadline, then: finish) }
     // A single row needs no snapshot, because its latest version is the one that a new snapshot would see.
-    guard unwritten.count > 1 else {
-      return fetch(unwritten, at: transaction.snapshot, in: transaction, into: found, until: deadline, then: finish)
+    guard unwritten(keys, in: transaction).count > 1 else { return read(transaction.snapshot) }
+    snapshot(of: transaction, until: deadline, orElse: { done(.failure($0 ?? .noQuorum)) }, then: read)
+  }
+
+  /// Returns the rows as of a timestamp. Tracked reads are validated at commit.
+  func get(
+    _ keys: [[UInt8]], at timestamp: Timestamp?, isTracked: Bool, in transaction: Transaction, until deadline: Instant,
+    then done: @escaping (Result<[RowState], Problem>) -> Void
+  ) {
+    collect(keys, in: transaction, then: done) {
+      fetch($0, at: timestamp, isTracked: isTracked, in: transaction, into: $1, until: deadline, then: $2)
     }
-    snapshot(of: transaction, until: deadline, orElse: finish) {
-      self.fetch(unwritten, at: $0, in: transaction, into: found, until: deadline, then: finish)
+  }
+
+  /// Locks rows and returns their latest versions.
+  func lock(
+    _ keys: [[UInt8]], _ request: SessionLock, in transaction: Transaction, until deadline: Instant,
+    then done: @escaping (Result<[RowState], Problem>) -> Void
+  ) {
+    collect(keys, in: transaction, then: done) {
+      lock($0, request, in: transaction, into: $1, until: deadline, then: $2)
+    }
+  }
+
+  private func unwritten(_ keys: [[UInt8]], in transaction: Transaction) -> [[UInt8]] {
+    sorted(keys).filter { transaction.buffer[$0]?.writes.isEmpty ?? true }
+  }
+
+  /// Takes the rows that the transaction has written from its buffer, and the others from `read`.
+  private func collect(
+    _ keys: [[UInt8]], in transaction: Transaction, then done: @escaping (Result<[RowState], Problem>) -> Void,
+    read: ([[UInt8]], Found, @escaping ShardClient.Completion) -> Void
+  ) {
+    let found = Found()
+    read(unwritten(keys, in: transaction), found) { problem in
+      done(
+        problem.map { .failure($0) } ?? .success(keys.compactMap { found.rows[$0] ?? transaction.buffer[$0]?.state }))
     }
   }
 
@@ -90,7 +119,7 @@ final class StatementRunner {
   }
 
   private func fetch(
-    _ keys: [[UInt8]], at timestamp: Timestamp?, in transaction: Transaction, into found: Found,
+    _ keys: [[UInt8]], at timestamp: Timestamp?, isTracked: Bool, in transaction: Transaction, into found: Found,
     until deadline: Instant,
     then done: @escaping ShardClient.Completion
   ) {
@@ -103,7 +132,7 @@ final class StatementRunner {
         guard case .rows(let states, _) = response else { return nil }
         for (key, state) in zip(keys, states) {
           found.add(key, state)
-          if transaction.tracksReads { transaction.reads.add(key, state, countMax: readSetMax) }
+          if isTracked { transaction.reads.add(key, state, countMax: readSetMax) }
         }
         return found.isTooLarge ? keys.count : states.count
       } then: {
@@ -117,7 +146,7 @@ final class StatementRunner {
   /// Locks sorted keys one shard after another, so that statements on their own never deadlock. The rows are added to
   /// `found`, if it is given.
   private func lock(
-    _ keys: [[UInt8]], _ mode: LockMode, in transaction: Transaction, into found: Found?, until deadline: Instant,
+    _ keys: [[UInt8]], _ wanted: SessionLock, in transaction: Transaction, into found: Found?, until deadline: Instant,
     then done: @escaping ShardClient.Completion
   ) {
     guard transaction.buffer.count + keys.count <= Self.locksMax else {
@@ -125,23 +154,30 @@ final class StatementRunner {
     }
     let rows = keys.map { LockRequest.Row(key: $0, isHeld: transaction.buffer[$0] != nil) }
     let runs = client.partition(rows, countMax: TransactionLimits.keysMax, key: \.key, bytes: \.key.count)
+    let generation = transaction.buffer.generation
     var failure: Problem?
     client.forEach(runs, width: 1) { [self] run, next in
       client.sendAll(run, until: deadline) { [self] rows in
         transaction.noteLocks(in: client.shard(of: rows[0].key))
-        return transaction.request(
-          .lock(
-            LockRequest(
-              rows: rows, mode: mode, generation: transaction.buffer.generation, since: transaction.snapshot,
-              returnsRows: found != nil)))
+        var request = LockRequest(
+          rows: rows, mode: wanted.mode, generation: generation,
+          since: wanted.ignoresSnapshot ? nil : transaction.snapshot,
+          returnsRows: found != nil)
+        request.waits = wanted.waits
+        return transaction.request(.lock(request))
       } take: { [self] response, rows in
         guard case .rows(let states, let shard) = response else { return nil }
         transaction.noteLocks(in: shard)
+        // A session can cancel the wait and roll back to a savepoint, which may have released these locks again.
+        guard transaction.buffer.generation == generation || transaction.end != nil else {
+          failure = .deadlinePassed(executed: false)
+          return rows.count
+        }
         for (row, state) in zip(rows, states) {
           if let held = transaction.buffer[row.key], held.base.version != state.version {
             failure = Problem(Conflict(.changed, key: row.key, committedAt: state.version), lane.catalog)
           }
-          transaction.buffer.noteLocked(row.key, mode, state)
+          transaction.buffer.noteLocked(row.key, wanted.mode, state)
           found?.add(row.key, state)
         }
         if found?.isTooLarge == true { failure = failure ?? Self.tooManyBytes }
@@ -168,10 +204,9 @@ final class StatementRunner {
   ) {
     guard !range.isEmpty else { return done(.success(([], nil))) }
     snapshot(of: transaction, until: deadline, orElse: { done(.failure($0 ?? .noQuorum)) }) { [self] timestamp in
-      let scan = Scan(transaction: transaction, limit: limit, timestamp: timestamp, deadline: deadline, rest: range)
-      continueScan(scan) { [self] problem in
-        if let problem { return done(.failure(problem)) }
-        guard let mode else { return done(.success((scan.rows, scan.rest))) }
+      scan(range, limit: limit, at: timestamp, isTracked: transaction.tracksReads, in: transaction, until: deadline) {
+        [self] page in
+        guard case .success(let scan) = page, let mode else { return done(page) }
         // At read committed, a row may have changed or vanished while the statement waited for its lock.
         get(scan.rows.map(\.key), in: transaction, lock: mode, until: deadline) { result in
           done(
@@ -186,11 +221,23 @@ final class StatementRunner {
     }
   }
 
+  /// Like the other `scan`, as of a timestamp and without locks. A tracked range is validated at commit.
+  func scan(
+    _ range: KeyRange, limit: Int, at timestamp: Timestamp, isTracked: Bool, in transaction: Transaction,
+    until deadline: Instant,
+    then done: @escaping (Result<(rows: [KeyedRow], rest: KeyRange?), Problem>) -> Void
+  ) {
+    let scan = Scan(transaction: transaction, limit: limit, timestamp: timestamp, deadline: deadline, rest: range)
+    scan.isTracked = isTracked
+    continueScan(scan) { done($0.map { .failure($0) } ?? .success((scan.rows, scan.rest))) }
+  }
+
   private final class Scan {
     let transaction: Transaction
     let limit: Int
     let timestamp: Timestamp
     let deadline: Instant
+    var isTracked = false
     var rest: KeyRange?
     var rows: [KeyedRow] = []
     var bytes = 0
@@ -218,7 +265,7 @@ final class StatementRunner {
         rows.removeLast(rows.count - wanted)
         covered = covered.through(rows[wanted - 1].key)
       }
-      if transaction.tracksReads { transaction.reads.add(covered, countMax: lane.settings.transactions.readSetMax) }
+      if scan.isTracked { transaction.reads.add(covered, countMax: lane.settings.transactions.readSetMax) }
       scan.rows += rows
       scan.bytes += rows.reduce(0) { $0 + $1.key.count + $1.row.count }
       (scan.rest, scan.requests) = (range.rest(after: covered), scan.requests + 1)
@@ -240,7 +287,7 @@ final class StatementRunner {
       guard let entry = transaction.buffer[key], entry.mode == .update else { return true }
       return found != nil && entry.writes.isEmpty
     }
-    lock(keys, .update, in: transaction, into: found, until: deadline) { [self] problem in
+    lock(keys, SessionLock(.update), in: transaction, into: found, until: deadline) { [self] problem in
       if let problem = problem ?? (isWanted() ? nil : .deadlinePassed(executed: false)) {
         return done(.failure(problem))
       }
@@ -263,16 +310,20 @@ final class StatementRunner {
       if operation.kind != .check { bytes += operation.key.count + (state.row?.count ?? 0) }
       guard bytes <= 2 * TableLimits.batchBytesMax else { return .failure(Self.tooManyBytes) }
     }
-    transaction.writtenBytes += bytes
+    let changes = operations.filter { $0.kind != .check }.map { (key: $0.key, row: states[$0.key]?.row) }
+    return buffer(changes, in: transaction).map { .failure($0) } ?? .success(.applied(outcomes))
+  }
+
+  /// Buffers writes of rows that are locked for update. A transaction that becomes too large is aborted.
+  func buffer(_ changes: [(key: [UInt8], row: [UInt8]?)], in transaction: Transaction) -> Problem? {
+    transaction.writtenBytes += changes.reduce(0) { $0 + $1.key.count + ($1.row?.count ?? 0) }
     let bytesMax = lane.settings.transactions.writtenBytesMax
     guard transaction.writtenBytes <= bytesMax else {
       let problem = Problem.transactionTooLarge("write \(bytesMax) bytes (`transaction-size`)")
       coordinator.abort(transaction, because: problem)
-      return .failure(problem)
+      return problem
     }
-    for operation in operations where operation.kind != .check {
-      transaction.buffer.write(operation.key, states[operation.key]?.row)
-    }
-    return .success(.applied(outcomes))
+    for (key, row) in changes { transaction.buffer.write(key, row) }
+    return nil
   }
 }

@@ -1,0 +1,128 @@
+import FSPrimitives
+import FSSchema
+import FSTables
+
+// The interface between SQL and its node (Docs/Decisions/0054). A session sends one request at a time. Keys are state keys,
+// and rows are encoded for their tables.
+
+/// A client's session on this node.
+package struct SessionID: Hashable, Comparable, Sendable {
+  package let rawValue: UInt64
+
+  package init(_ rawValue: UInt64) { self.rawValue = rawValue }
+  package static func < (a: Self, b: Self) -> Bool { a.rawValue < b.rawValue }
+}
+
+/// One step of a request.
+package enum SessionCall: Sendable {
+  /// Begins a transaction, whose begin timestamp is also its first snapshot. The result is `began`.
+  case begin(Isolation, user: String)
+  /// At read committed, makes later reads see everything that has committed by now.
+  case takeSnapshot
+  /// Fails with `mismatch` unless the key has this row: at the snapshot, or now under a shared lock.
+  case expect([UInt8], row: [UInt8]?, locks: Bool)
+  /// Reads rows at the snapshot. The result is `rows`.
+  case get([[UInt8]])
+  /// Reads the latest version of each row separately, outside any transaction. The result is `rows`.
+  case getLatest([[UInt8]])
+  /// Locks rows and reads their latest versions. The result is `rows`.
+  case lock([[UInt8]], SessionLock)
+  /// Reads the start of a range at the snapshot. The result is `page`.
+  case scan(KeyRange, limit: Int, ReadValidation)
+  /// Writes rows that are locked for update. A nil row is a deletion.
+  case write([(key: [UInt8], row: [UInt8]?)])
+  case savepoint(String)
+  case rollBackTo(savepoint: String)
+  case release(savepoint: String)
+  case commit
+
+  /// These take effect immediately and are not part of the transaction. Creating an existing table and dropping a missing
+  /// one succeed.
+  case createTable(TableDescription)
+  case dropTable(String)
+  /// Waits until the reply's directory has every change that was acknowledged before the call.
+  case refreshDirectory
+}
+
+package struct SessionLock: Sendable {
+  package var mode: LockMode
+  /// If false, a row that another transaction has locked fails the call with `locked`.
+  package var waits: Bool
+  /// If true, a row that has changed since the transaction's snapshot is no conflict.
+  package var ignoresSnapshot: Bool
+
+  package init(_ mode: LockMode, waits: Bool = true, ignoresSnapshot: Bool = false) {
+    (self.mode, self.waits, self.ignoresSnapshot) = (mode, waits, ignoresSnapshot)
+  }
+}
+
+/// Whether a commit checks that a range has not changed since the transaction began.
+package enum ReadValidation: Sendable {
+  case ifSerializable, always, never
+}
+
+package struct SessionRequest: Sendable {
+  /// A session can have one transaction of each kind. The autonomous one commits independently, as sequences require.
+  package enum Slot: Int, CaseIterable, Sendable { case main, autonomous }
+
+  package var slot: Slot
+  /// Executed in order until one fails.
+  package var calls: [SessionCall]
+  /// The longest time for a read or a lock wait, if the client has set one. Exceeding it fails with `deadline-exceeded`.
+  package var readTimeout: Nanoseconds?
+  package var lockTimeout: Nanoseconds?
+
+  package init(_ slot: Slot, _ calls: [SessionCall]) { (self.slot, self.calls) = (slot, calls) }
+}
+
+package enum SessionResult: Sendable {
+  case done
+  case began(Timestamp)
+  /// One element for each key; nil if there is no row.
+  case rows([[UInt8]?])
+  /// The rest is nil if the range is exhausted.
+  case page([KeyedRow], rest: KeyRange?)
+}
+
+package enum SessionFailure: Error, Equatable, Sendable {
+  case mismatch
+  case locked
+  /// A read or a lock wait was cancelled, or the session was closed.
+  case cancelled
+  case problem(Problem)
+}
+
+package struct SessionReply: Sendable {
+  /// The results of the calls that succeeded.
+  package var results: [SessionResult]
+  package var failure: SessionFailure?
+  package var directory: TableDirectory
+  /// After `refreshDirectory`: the begin timestamp of the oldest transaction that is known in the cluster.
+  package var oldestTransaction: Timestamp?
+
+  package init(
+    results: [SessionResult], failure: SessionFailure?, directory: TableDirectory, oldestTransaction: Timestamp?
+  ) {
+    (self.results, self.failure, self.directory, self.oldestTransaction) = (
+      results, failure, directory, oldestTransaction
+    )
+  }
+}
+
+/// An immutable list of the user tables that a node knows.
+package final class TableDirectory: Sendable {
+  /// Increases with each new directory of a node.
+  package let generation: UInt64
+  /// Sorted by name.
+  package let tables: [Table]
+  /// Whether the cluster rejects clients' writes.
+  package let isStandby: Bool
+  private let byName: [Name: Table]
+
+  package init(generation: UInt64, tables: [Table], isStandby: Bool) {
+    (self.generation, self.tables, self.isStandby) = (generation, tables, isStandby)
+    byName = Dictionary(tables.map { (Name($0.name), $0) }) { first, _ in first }
+  }
+
+  package func table(named name: String) -> Table? { byName[Name(name)] }
+}

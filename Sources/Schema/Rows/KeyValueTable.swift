@@ -1,0 +1,43 @@
+import FSEncoding
+
+/// A table of two `bytes` columns, `key` and `value`. SQL stores its tables, indexes and catalog in such tables
+/// (Docs/Decisions/0054).
+package enum KeyValueTable {
+  package static let valueBytesMax = TableLimits.rowBytesMax - 6
+  /// Ends an encoded key.
+  package static let keyTerminator: [UInt8] = [0, 1]
+
+  private static let columns = [Column(id: 1, name: "key", type: .bytes), Column(id: 2, name: "value", type: .bytes)]
+
+  package static func description(name: String, group: String) -> TableDescription {
+    var description = TableDescription(id: TableID(0), name: name, columns: columns, primaryKey: [1])
+    description.colocation = Colocation(group: group)
+    return description
+  }
+
+  package static func matches(_ description: TableDescription) -> Bool {
+    description.columns == columns && description.primaryKey == [1] && !description.isHashed
+  }
+
+  /// Appends a part of a key. The parts can be encoded separately, and their order is preserved.
+  package static func appendKeyPart(_ part: [UInt8], to out: inout [UInt8]) {
+    part.withBytes { appendEscaped($0, to: &out) }
+  }
+
+  /// Returns the row for a value of at most `valueBytesMax` bytes.
+  package static func row(_ value: [UInt8]) -> [UInt8] {
+    let isWide = value.count > RowFormat.narrowDataMax
+    var row: [UInt8] = []
+    row.reserveCapacity(value.count + 6)
+    RowFormat.appendHeader(schema: 1, to: &row)
+    if isWide { row[0] |= RowFormat.wideOffsets }
+    if isWide { row.appendLittleEndian(UInt32(value.count)) } else { row.appendLittleEndian(UInt16(value.count)) }
+    row += value
+    return row
+  }
+
+  /// Returns the value in a valid row.
+  package static func value(in row: [UInt8]) -> ArraySlice<UInt8> {
+    row[(row[0] & RowFormat.wideOffsets == 0 ? 4 : 6)...]
+  }
+}
