@@ -84,6 +84,8 @@ let package = Package(
     systemLibrary("FSCZlib", pkgConfig: "zlib", debian: "zlib1g-dev"),
     systemLibrary("FSCZstd", pkgConfig: "libzstd", debian: "libzstd-dev"),
     systemLibrary("FSCCurl", pkgConfig: "libcurl", debian: "libcurl4-openssl-dev"),
+    systemLibrary("FSCPCRE2", pkgConfig: "libpcre2-8", debian: "libpcre2-dev"),
+    .systemLibrary(name: "FSCPgQuery", path: folder("FSCPgQuery")),
     target("FSPrimitives", ["FSCLinux"]),
     target("FSEncoding", ["FSPrimitives"]),
     target("FSSchema", ["FSPrimitives", "FSEncoding"]),
@@ -106,6 +108,12 @@ let package = Package(
         heap,
       ], hot),
 
+    // SQL, which is a client of the node
+    target(
+      "FSSQL", ["FSAPI", "FSPrimitives", "FSEncoding", "FSSchema", "FSTables", "FSCPgQuery", "FSCPCRE2", "FSCOpenSSL"],
+      hot),
+    target("FSPGWire", ["FSSQL", "FSEncoding"], hot),
+
     // I/O and cryptography
     target("FSRing", ["FSPrimitives", "FSCLinux", "FSCURing", "FSCNuma"]),
     target("FSTransport", ["FSPrimitives", "FSEncoding", "FSCLinux", "FSCOpenSSL", "FSCNghttp2"]),
@@ -117,7 +125,7 @@ let package = Package(
       [
         "FSPrimitives", "FSNode", "FSAPI", "FSPlacement", "FSJournal", "FSStore", "FSTables", "FSSchema", "FSEncoding",
         "FSRing",
-        "FSTransport", "FSSealing", "FileStoreClient", "FSCZlib", "FSCZstd", deque,
+        "FSTransport", "FSSealing", "FileStoreClient", "FSSQL", "FSPGWire", "FSCZlib", "FSCZstd", deque,
         yams,
         logging,
       ], hot
@@ -127,7 +135,7 @@ let package = Package(
       "FSSimulator",
       [
         "FSPrimitives", "FSNode", "FSAPI", "FSRaft", "FSJournal", "FSStore", "FSTables", "FSSchema", "FSEncoding",
-        "FSCheckers",
+        "FSCheckers", "FSSQL", "FSRing",
       ],
       hot),
 
@@ -191,6 +199,10 @@ let package = Package(
         "FSPrimitives", "FSServer",
         "TestScale",
       ]),
+    .testTarget(
+      name: "SQLTests",
+      dependencies: ["FSSQL", "FSPGWire", "FSAPI", "FSSchema", "FSTables", "FSEncoding", "FSPrimitives"],
+      exclude: ["Scripts"], swiftSettings: strict),
     tests("RingTests", ["FSRing", "FSPrimitives"]),
     tests("TransportTests", ["FSTransport", "FSEncoding", "FSPrimitives"]),
     tests("SealingTests", ["FSSealing", "FSPrimitives"]),
@@ -223,7 +235,7 @@ if hasThreadsOnly {
   let others = [
     "FSCheckers", "FSSimulator", "fsbench", "simulate", "ChaosTests", "BudgetMeter", "budgets", "PrimitivesTests",
     "RaftTests", "JournalTests", "StoreTests", "TablesTests", "CheckersTests", "NodeTests", "SealingTests",
-    "fsbenchTests", "SimulatorTests", "PlacementTests", "bank",
+    "fsbenchTests", "SimulatorTests", "PlacementTests", "SQLTests", "bank",
   ]
   package.targets.removeAll { others.contains($0.name) }
 }

@@ -101,6 +101,11 @@
     /// A row written by a transaction that spans shards is not linked to its previous version.
     case lateVersionUnlinked = "late-version-unlinked"
 
+    /// An update leaves the row's old entry in a secondary index, and adds no new one.
+    case indexEntryKept = "index-entry-kept"
+    /// A statement writes to a table without locking its descriptor, so it can miss a new index.
+    case descriptorNotLocked = "descriptor-not-locked"
+
     /// The bug planted in this process. Set once, before anything runs.
     nonisolated(unsafe) package static var planted: PlantedBug?
 

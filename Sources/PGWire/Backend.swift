@@ -1,0 +1,253 @@
+import FSEncoding
+import FSSQL
+
+/// An authenticated connection, as the session's thread sees it.
+package protocol WireStream: AnyObject {
+  /// Blocks until there is input. Returns nil if the connection is closed or the session has to end.
+  func read() -> [UInt8]?
+  /// Blocks while too much output is waiting. Returns false if the connection is closed.
+  func write(_ bytes: [UInt8]) -> Bool
+}
+
+/// Serves one connection: reads its messages, passes them to a `Session`, and writes the results.
+package final class Backend {
+  private typealias Message = (type: Unicode.Scalar, body: ArraySlice<UInt8>)
+
+  private let stream: any WireStream
+  private var input: [UInt8] = []
+  private var offset = 0
+  private var output = MessageWriter()
+  private var session: Session?
+  /// Counts a large message against the node's memory while it is processed.
+  private var messageMemory: AnyObject?
+  /// After an error in an extended query, messages are discarded until Sync.
+  private var skipsToSync = false
+
+  /// Enough for the largest value, with its encoding.
+  private static let messageBytesMax = 2 * SQLLimits.valueBytesMax + 65_536
+  private static let flushBytes = 32 << 10
+  private static let closed = SQLError(.connectionFailure, "connection to client lost").with(severity: .fatal)
+
+  package init(_ stream: any WireStream) { self.stream = stream }
+
+  /// Runs until the client leaves or a fatal error occurs. An open transaction is rolled back.
+  package func run(engine: SQLEngine, host: any SessionHost, user: String, request: StartupRequest, key: CancelKey) {
+    do {
+      output.message("R") { $0.appendBigEndian(Int32(0)) }
+      let session = try Session(
+        engine: engine, host: host, client: self, user: user, database: request.database,
+        parameters: request.parameters, processID: key.processID)
+      self.session = session
+      defer { session.close() }
+      output.message("K") { out in
+        out.appendBigEndian(key.processID)
+        out.appendBigEndian(key.secret)
+      }
+      try reportReady(session)
+      while try serveMessage(session) {}
+    } catch {
+      output.report(host.interruption == .terminated ? .terminated : SQLError(error).with(severity: .fatal))
+      _ = stream.write(output.bytes)
+    }
+    (messageMemory, session) = (nil, nil)
+  }
+
+  // MARK: - Input and output
+
+  private func flush() throws {
+    guard !output.bytes.isEmpty else { return }
+    defer { output.bytes = [] }
+    guard stream.write(output.bytes) else { throw Self.closed }
+  }
+
+  private func flushIfFull() throws { if output.bytes.count >= Self.flushBytes { try flush() } }
+
+  private func fill(to count: Int) throws {
+    while input.count - offset < count {
+      guard let more = stream.read() else { throw Self.closed }
+      if offset == input.count {
+        input = more
+      } else if offset == 0 {
+        input += more
+      } else {
+        input = input[offset...] + more
+      }
+      offset = 0
+    }
+  }
+
+  private func nextMessage() throws -> Message {
+    messageMemory = nil
+    if offset == input.count { (input, offset) = ([], 0) }
+    try fill(to: 5)
+    let length = Int(input.withUnsafeBytes { $0.bigEndian(offset + 1, as: UInt32.self) })
+    guard (4...Self.messageBytesMax).contains(length) else {
+      throw SQLError(
+        .protocolViolation, "invalid message length", detail: "A message has at most \(Self.messageBytesMax) bytes."
+      ).with(severity: .fatal)
+    }
+    if length > Self.flushBytes {
+      do { messageMemory = try session?.reserveMemory(2 * length) } catch {
+        throw SQLError(error).with(severity: .fatal)
+      }
+    }
+    try fill(to: 1 + length)
+    defer { offset += 1 + length }
+    return (Unicode.Scalar(input[offset]), input[(offset + 5)..<(offset + 1 + length)])
+  }
+
+  private func reportReady(_ session: Session) throws {
+    for (name, value) in session.takeParameterChanges() {
+      output.message("S") { out in
+        out.append(terminated: name)
+        out.append(terminated: value)
+      }
+    }
+    output.message("Z") {
+      $0.append(UInt8(ascii: session.status == .idle ? "I" : session.status == .inBlock ? "T" : "E"))
+    }
+    try flush()
+  }
+
+  // MARK: - Messages
+
+  /// Returns false after Terminate.
+  private func serveMessage(_ session: Session) throws -> Bool {
+    let (type, body) = try nextMessage()
+    guard type != "X" else { return false }
+    guard !skipsToSync || type == "S" else { return true }
+    let endsCycle = type == "Q" || type == "S" || type == "F"
+    do {
+      var reader = MessageReader(body)
+      try serve(type, &reader, session)
+      try flushIfFull()
+    } catch {
+      let error = session.abort(because: error)
+      guard error.severity != .fatal else { throw error }
+      output.report(error)
+      skipsToSync = !endsCycle
+      if !endsCycle { try flush() }
+    }
+    if endsCycle { try reportReady(session) }
+    return true
+  }
+
+  private func serve(_ type: Unicode.Scalar, _ reader: inout MessageReader, _ session: Session) throws {
+    switch type {
+    case "Q":
+      let text = try reader.terminated()
+      try reader.finish()
+      try session.query(text)
+      try session.sync()
+    case "P":
+      let (name, text, types) = (
+        try reader.name(), try reader.terminated(), try reader.list { try $0.number(OID.self) }
+      )
+      try reader.finish()
+      try session.parse(name: name, text: text, parameterTypes: types)
+      output.message("1")
+    case "B": try bind(&reader, session)
+    case "D": try describe(&reader, session)
+    case "E":
+      let (name, limit) = (try reader.name(), try reader.number(Int32.self))
+      let isSyncNext = offset < input.count && input[offset] == UInt8(ascii: "S")
+      if try !session.execute(portal: name, rowsMax: limit > 0 ? Int(limit) : .max, commits: isSyncNext) {
+        output.message("s")
+      }
+    case "C":
+      let (isStatement, name) = try target(&reader)
+      if isStatement { session.close(statement: name) } else { session.close(portal: name) }
+      output.message("3")
+    case "H": try flush()
+    case "S":
+      skipsToSync = false
+      try session.sync()
+    // The rest of a COPY that has failed.
+    case "d", "c", "f": break
+    case "F": throw SQLError(.featureNotSupported, "the function call protocol is not supported")
+    default: throw SQLError(.protocolViolation, "invalid frontend message type \(type.value)").with(severity: .fatal)
+    }
+  }
+
+  private func bind(_ reader: inout MessageReader, _ session: Session) throws {
+    let (portal, statement, formats) = (try reader.name(), try reader.name(), try reader.formats())
+    let values = try reader.list { reader -> [UInt8]? in
+      let length = Int(try reader.number(Int32.self))
+      return length == -1 ? nil : Array(try reader.bytes(length))
+    }
+    let resultFormats = try reader.formats()
+    try reader.finish()
+    try session.bind(
+      portal: portal, statement: statement, formats: formats, values: values, resultFormats: resultFormats)
+    output.message("2")
+  }
+
+  private func target(_ reader: inout MessageReader) throws -> (isStatement: Bool, name: String) {
+    let kind = try reader.number(UInt8.self)
+    guard kind == UInt8(ascii: "S") || kind == UInt8(ascii: "P") else { throw MessageReader.malformed }
+    return (kind == UInt8(ascii: "S"), try reader.name())
+  }
+
+  private func describe(_ reader: inout MessageReader, _ session: Session) throws {
+    let (isStatement, name) = try target(&reader)
+    guard isStatement else {
+      let (columns, formats) = try session.describe(portal: name)
+      return output.describe(columns, formats: formats)
+    }
+    let (parameters, columns) = try session.describe(statement: name)
+    output.message("t") { out in
+      out.appendBigEndian(UInt16(parameters.count))
+      for type in parameters { out.appendBigEndian(type.oid) }
+    }
+    output.describe(columns)
+  }
+}
+
+extension Backend: SessionClient {
+  package func begin(_ columns: [ResultColumn]) { output.describe(columns) }
+
+  package func send(_ rows: ResultRows) throws {
+    for row in 0..<rows.count {
+      try output.row(row, of: rows, bytesMax: Self.messageBytesMax)
+      try flushIfFull()
+    }
+  }
+
+  package func complete(tag: String?) {
+    if let tag { output.message("C") { $0.append(terminated: tag) } } else { output.message("I") }
+  }
+
+  package func notify(_ notice: SQLError) { output.report(notice) }
+
+  package func beginCopy(isInput: Bool, isBinary: Bool, columnCount: Int) throws {
+    output.message(isInput ? "G" : "H") { out in
+      out.append(isBinary ? 1 : 0)
+      out.appendBigEndian(UInt16(columnCount))
+      for _ in 0..<columnCount { out.appendBigEndian(Int16(isBinary ? 1 : 0)) }
+    }
+    if isInput { try flush() }
+  }
+
+  package func receiveCopyData() throws -> [UInt8]? {
+    while true {
+      let (type, body) = try nextMessage()
+      switch type {
+      case "d": return Array(body)
+      case "c": return nil
+      case "f": throw SQLError(.queryCanceled, "COPY from stdin failed: \(String(utf8: body.dropLast()))")
+      // Clients send these before they know that the statement is a COPY.
+      case "H", "S": continue
+      default:
+        throw SQLError(.protocolViolation, "unexpected message type \(type.value) during COPY from stdin").with(
+          severity: .fatal)
+      }
+    }
+  }
+
+  package func sendCopyData(_ data: [UInt8]) throws {
+    output.message("d") { $0 += data }
+    try flushIfFull()
+  }
+
+  package func endCopyOutput() { output.message("c") }
+}

@@ -1,0 +1,162 @@
+// Type names, conversions and common types.
+
+extension SQLType {
+  /// Resolves a type's name. Throws 42704, or 0A000 for a type that only PostgreSQL has.
+  static func resolve(_ syntax: Syntax.TypeName) throws -> (type: SQLType, modifier: Int32) {
+    let name = syntax.name
+    guard name.schema ?? "pg_catalog" == "pg_catalog", let base = SQLType(name: name.name), !base.isPolymorphic else {
+      guard !Unsupported.isType(name.name) else {
+        throw SQLError.unsupported("the type \(name.name)", at: name.location)
+      }
+      throw SQLError(.undefinedObject, "type \"\(name.description)\" does not exist", at: name.location)
+    }
+    do {
+      return (syntax.isArray ? try base.arrayType() : base, try TypeModifier.encode(syntax.modifiers, for: base))
+    } catch {
+      throw SQLError(error).located(at: name.location)
+    }
+  }
+
+  /// Returns the type to which all of these can be converted, or the first two that do not match. Unknown types are ignored.
+  static func common(_ types: some Sequence<SQLType>) -> (type: SQLType, mismatch: SQLType?) {
+    var result = SQLType.unknown
+    for type in types where type != .unknown && type != result {
+      guard result == .unknown || type.category == result.category else { return (result, type) }
+      let isWider =
+        Cast.isAllowed(from: result, to: type, in: .implicit) && !Cast.isAllowed(from: type, to: result, in: .implicit)
+      if result == .unknown || !result.info.isPreferred && isWider { result = type }
+    }
+    return (result == .unknown ? .text : result, nil)
+  }
+}
+
+extension Binder {
+  /// Converts an expression. Returns nil if the context does not allow that.
+  func coerce(_ value: Expression, to type: SQLType, modifier: Int32 = -1, in context: Cast.Context = .implicit) throws
+    -> Expression?
+  {
+    let value = value.type == .unknown ? try typing(value, as: type, modifier: modifier) : value
+    // An explicit cast without a modifier removes the old one.
+    if value.type == type, value.modifier == modifier || modifier < 0 && context != .explicit { return value }
+    guard Cast.isAllowed(from: value.type, to: type, in: context) else { return nil }
+    var cast = Expression(.cast(isExplicit: context == .explicit), [value], type: type, modifier: modifier)
+    cast.location = value.location
+    return cast
+  }
+
+  /// Gives a literal or a parameter its type.
+  private func typing(_ value: Expression, as type: SQLType, modifier: Int32) throws -> Expression {
+    var typed = value
+    if case .parameter(let number) = value.operation {
+      guard let known = parameterTypes?[number], known == .unknown || known == type else {
+        throw SQLError(
+          .ambiguousParameter, "inconsistent types deduced for parameter $\(number + 1)", at: value.location)
+      }
+      parameterTypes?[number] = type
+      untypedParameters[value.location] = nil
+      typed = Expression(.parameter(number), type: type)
+    } else if let literal = value.constant {
+      let base = type.element ?? type
+      if base.category == .dateTime { hasSessionValues = true }
+      // A name must be resolved in the catalog for which the plan is made.
+      let context: any TypeContext =
+        base == .regclass || base == .regnamespace ? NamingContext(session: session, names: names) : session
+      do {
+        typed = Expression(
+          literal.isNull ? .null : try TextFormat.parse(literal.bytes, as: type, modifier: modifier, context),
+          type: type)
+      } catch {
+        throw SQLError(error).located(at: value.location)
+      }
+    }
+    typed.location = value.location
+    return typed
+  }
+
+  func resolvingUnknown(_ value: Expression) throws -> Expression {
+    value.type == .unknown ? try typing(value, as: .text, modifier: -1) : value
+  }
+
+  /// Converts the argument of a clause such as WHERE or LIMIT. Throws 42804.
+  func require(_ value: Expression, toBe type: SQLType, in construct: String) throws -> Expression {
+    guard let converted = try coerce(value, to: type, in: .assignment) else {
+      throw SQLError(
+        .datatypeMismatch,
+        "argument of \(construct) must be type \(type.displayName), not type \(value.type.displayName)",
+        at: value.location)
+    }
+    return converted
+  }
+
+  /// Converts a value for storing it in a column. Throws 42804.
+  func assign(_ value: Expression, to column: ColumnDescriptor) throws -> Expression {
+    guard let converted = try coerce(value, to: column.type, modifier: column.modifier, in: .assignment) else {
+      throw SQLError(
+        .datatypeMismatch,
+        "column \"\(column.name)\" is of type \(column.type.displayName) but expression is of type \(value.type.displayName)",
+        hint: "You will need to rewrite or cast the expression.", at: value.location)
+    }
+    return converted
+  }
+
+  /// Converts values to their common type, as for CASE or UNION. The modifier is kept if all have the same one.
+  func unify(_ values: [Expression], in construct: String) throws -> (
+    values: [Expression], type: SQLType, modifier: Int32
+  ) {
+    let (type, mismatch) = SQLType.common(values.lazy.map(\.type))
+    if let mismatch {
+      throw SQLError(
+        .datatypeMismatch, "\(construct) types \(type.displayName) and \(mismatch.displayName) cannot be matched",
+        at: values.first { $0.type == mismatch }?.location)
+    }
+    let converted = try values.map { value in
+      guard let converted = try coerce(value, to: type) else {
+        throw SQLError(
+          .cannotCoerce, "\(construct) could not convert type \(value.type.displayName) to \(type.displayName)",
+          at: value.location)
+      }
+      return converted
+    }
+    return (
+      converted, type,
+      converted.allSatisfy { $0.modifier == converted[0].modifier } ? converted.first?.modifier ?? -1 : -1
+    )
+  }
+
+  /// Prepares a value for sorting or grouping. Throws 42883 if its type cannot be compared.
+  func comparable(_ value: Expression, for purpose: String = "an equality") throws -> Expression {
+    guard value.type.isComparable else { throw SQLError.noOperator(purpose, for: value.type, at: value.location) }
+    return try resolvingUnknown(value)
+  }
+}
+
+/// A session's context, with names resolved in a given catalog.
+private final class NamingContext: TypeContext {
+  private let session: SessionState
+  private let names: NameResolver
+
+  init(session: SessionState, names: NameResolver) { (self.session, self.names) = (session, names) }
+
+  var timeZone: SQLTimeZone { session.timeZone }
+  var extraFloatDigits: Int { session.extraFloatDigits }
+  var transactionTime: Int64 { session.transactionTime }
+  func oid(named name: String, as type: SQLType) throws -> OID { try names.oid(named: name, as: type) }
+  func name(of oid: OID, as type: SQLType) throws -> String? { names.name(of: oid, as: type) }
+}
+
+extension NameResolver {
+  /// The type is `regclass` or `regnamespace`.
+  func oid(named text: String, as type: SQLType) throws -> OID {
+    let name = try Syntax.Name(text: text)
+    guard type == .regnamespace else { return try relation(name).identity.oid }
+    guard name.schema == nil, let schema = catalog.schema(named: name.name) else {
+      throw SQLError(.invalidSchemaName, "schema \"\(text)\" does not exist")
+    }
+    return schema.oid
+  }
+
+  func name(of oid: OID, as type: SQLType) -> String? {
+    type == .regnamespace
+      ? catalog.schema(oid).map { Quoting.identifier($0.name) } : catalog.relation(oid).map { displayName($0) }
+  }
+}

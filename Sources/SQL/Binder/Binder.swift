@@ -1,0 +1,174 @@
+/// Resolves the names and types in one statement, and builds its plan. The rules are those of PostgreSQL's manual, chapters 7
+/// (queries) and 10 (type conversion).
+final class Binder {
+  /// The part of a query that is being bound. The raw values appear in error messages.
+  enum Clause: String {
+    case select = "SELECT", having = "HAVING", window = "window definitions"
+    case condition = "WHERE", join = "JOIN conditions", groupBy = "GROUP BY", filter = "FILTER", limit = "LIMIT"
+    case from = "functions in FROM", values = "VALUES", update = "UPDATE", returning = "RETURNING"
+    case check = "check constraints", defaultValue = "DEFAULT expressions", parameter = "EXECUTE parameters"
+
+    var allowsAggregates: Bool { self == .select || self == .having || self == .window }
+    var allowsSubqueries: Bool { self != .check && self != .defaultValue && self != .parameter }
+  }
+
+  let session: SessionState
+  private let resolver: NameResolver
+  private(set) var columns: [ColumnInfo] = []
+  /// The type of each parameter, which is `unknown` until its first use decides. Nil if the statement cannot have any.
+  var parameterTypes: [SQLType]?
+  /// The references to parameters that have not been given a type, by location. Iterated only for its minimum.
+  var untypedParameters: [Int: Int] = [:]
+
+  var sideEffects: [CommonTable] = []
+  var lockedTables: [(table: TableDescriptor, command: String)] = []
+  /// One element for each reference to a table.
+  var referencedTables: [OID] = []
+  private(set) var usesCatalog = false
+  var readsSystemTables = false
+  var hasSessionValues = false
+  private var relationCount = 0
+  private var nodeCount = 0
+
+  init(_ session: SessionState, names: NameResolver, parameterTypes: [SQLType]? = nil) {
+    (self.session, resolver, self.parameterTypes) = (session, names, parameterTypes)
+  }
+
+  var names: NameResolver {
+    usesCatalog = true
+    return resolver
+  }
+
+  /// Binds a query or a modification. Afterwards, all `parameterTypes` are known.
+  func bind(_ statement: Syntax.Statement) throws -> StatementPlan {
+    let (query, verb) = try bind(statement, in: Scope(), isTopLevel: true)
+    return try finish(query, verb: verb)
+  }
+
+  func finish(_ query: BoundQuery, verb: String) throws -> StatementPlan {
+    let result = try query.outputs.map { output -> ResultColumn in
+      let value = try resolvingUnknown(output.value)
+      var result = ResultColumn(name: output.name, type: value.type, modifier: value.modifier)
+      if let column = output.value.column, let origin = columns[column].origin {
+        (result.table, result.column) = (origin.table, origin.column)
+      }
+      return result
+    }
+    let (plan, outputs) = try materialize(query)
+    try checkParameters()
+    let rereads = lockedTables.contains { locked in referencedTables.count { $0 == locked.table.oid } > 1 }
+    var readsWhileWriting = query.outputs.contains(where: \.value.hasSubquery)
+    if case .modify = query.plan.operation {
+      readsWhileWriting = readsWhileWriting || query.plan.expressions.contains(where: \.hasSubquery)
+    }
+    return StatementPlan(
+      plan: plan, result: verb == "SELECT" || !result.isEmpty ? result : nil, outputs: outputs, verb: verb,
+      sideEffects: sideEffects,
+      columns: columns, lockedTables: lockedTables, holdsWrites: !sideEffects.isEmpty || rereads && readsWhileWriting,
+      usesCatalog: usesCatalog, readsSystemTables: readsSystemTables, hasSessionValues: hasSessionValues)
+  }
+
+  func bind(_ statement: Syntax.Statement, in scope: Scope, isTopLevel: Bool) throws -> (
+    query: BoundQuery, verb: String
+  ) {
+    switch statement {
+    case .query(let query): return (try bind(query, in: scope, isTopLevel: isTopLevel), "SELECT")
+    case .modification(let modification): return try bind(modification, in: scope, isTopLevel: isTopLevel)
+    case .unsupported(let error): throw error
+    default: throw SQLError.unsupported("this kind of statement in this place")
+    }
+  }
+
+  private func checkParameters() throws {
+    if let (location, number) = untypedParameters.min(by: { $0.key < $1.key }), parameterTypes?[number] != .unknown {
+      throw SQLError(.ambiguousParameter, "could not determine data type of parameter $\(number + 1)", at: location)
+    }
+    if let number = parameterTypes?.firstIndex(of: .unknown) {
+      throw SQLError(.indeterminateDatatype, "could not determine data type of parameter $\(number + 1)")
+    }
+  }
+
+  // MARK: - Limits
+
+  func countRelation() throws {
+    relationCount += 1
+    guard relationCount <= SQLLimits.relationsMax else {
+      throw SQLError(
+        .statementTooComplex, "a statement can have at most \(SQLLimits.relationsMax) tables and subqueries")
+    }
+  }
+
+  func count(_ expression: Expression) throws {
+    nodeCount += 1
+    guard nodeCount <= SQLLimits.expressionSizeMax, expression.size <= SQLLimits.expressionSizeMax,
+      columns.count <= SQLLimits.expressionSizeMax
+    else {
+      throw SQLError(.statementTooComplex, "a statement can have at most \(SQLLimits.expressionSizeMax) expressions")
+    }
+    if nodeCount % 4_096 == 0 { try session.checkInterrupt() }
+  }
+
+  // MARK: - Columns
+
+  func newColumn(_ name: String, of qualifier: String? = nil, like value: Expression, depth: Int) -> ColumnID {
+    columns.append(
+      ColumnInfo(
+        name: name, qualifier: qualifier, type: value.type, modifier: value.modifier, fields: value.fields,
+        depth: depth,
+        origin: value.column.flatMap { columns[$0].origin }))
+    return columns.count - 1
+  }
+
+  func newColumn(_ name: String, of qualifier: String? = nil, type: SQLType, modifier: Int32 = -1, depth: Int)
+    -> ColumnID
+  {
+    newColumn(name, of: qualifier, like: Expression(.null, type: type, modifier: modifier), depth: depth)
+  }
+
+  /// Returns one column for each of the table's.
+  func newColumns(of table: TableDescriptor, alias: String, depth: Int) -> [ColumnID] {
+    table.columns.map { column in
+      let id = newColumn(column.name, of: alias, type: column.type, modifier: column.modifier, depth: depth)
+      columns[id].origin = (table.oid, column.id)
+      return id
+    }
+  }
+
+  func reference(_ id: ColumnID) -> Expression {
+    var expression = Expression(.column(id), type: columns[id].type, modifier: columns[id].modifier)
+    expression.fields = columns[id].fields
+    return expression
+  }
+
+  /// Computes a query's outputs into new columns, which belong to the query at `depth`.
+  func materialize(_ query: BoundQuery, as alias: String? = nil, depth: Int = .max) throws -> (
+    plan: Plan, columns: [ColumnID]
+  ) {
+    let projections = try query.outputs.map { output in
+      let value = try resolvingUnknown(output.value)
+      return Projection(column: newColumn(output.name, of: alias, like: value, depth: depth), value: value)
+    }
+    return (query.plan.projecting(projections), projections.map(\.column))
+  }
+
+  /// Returns a scope with the columns of one row of a table.
+  func scope(for table: TableDescriptor, columns ids: [ColumnID]? = nil) -> (scope: Scope, columns: [ColumnID]) {
+    let (scope, ids) = (Scope(), ids ?? newColumns(of: table, alias: table.name, depth: 0))
+    scope.add(
+      Scope.Range(
+        alias: table.name, columns: zip(table.columns, ids).map { Output(name: $0.name, value: reference($1)) }))
+    return (scope, ids)
+  }
+}
+
+/// A named value: a column of a result or of a table in FROM.
+struct Output {
+  var name: String
+  var value: Expression
+}
+
+/// A plan and the outputs that are yet to be computed from its columns. A literal's type may still be unknown.
+struct BoundQuery {
+  var plan: Plan
+  var outputs: [Output]
+}

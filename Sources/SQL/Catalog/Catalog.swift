@@ -1,0 +1,227 @@
+import FSAPI
+import FSSchema
+import FSTables
+
+/// A table, an index or a sequence. They share one namespace in each schema.
+enum Relation: Sendable {
+  case table(TableDescriptor)
+  case index(IndexDescriptor, of: TableDescriptor)
+  case sequence(SequenceDescriptor)
+  case system(SystemTable)
+
+  var identity: (oid: OID, schema: OID, name: String) {
+    switch self {
+    case .table(let table): (table.oid, table.schema, table.name)
+    case .index(let index, let table): (index.oid, table.schema, index.name)
+    case .sequence(let sequence): (sequence.oid, sequence.schema, sequence.name)
+    case .system(let table): (table.oid, table.schema, table.name)
+    }
+  }
+
+  fileprivate static func all(of table: TableDescriptor) -> [Relation] {
+    [.table(table)] + table.allIndexes.map { .index($0, of: table) }
+  }
+}
+
+/// The decoded objects of one version of a database's catalog. It is immutable, and shared by the sessions of a node.
+final class StoredCatalog: Sendable {
+  private struct QualifiedName: Hashable {
+    var schema: OID
+    var name: Name
+  }
+
+  /// The row `CatalogKey.version`.
+  let version: [UInt8]?
+  /// These are sorted by OID.
+  let databases: [DatabaseDescriptor]
+  let schemas: [SchemaDescriptor]
+  let relations: [Relation]
+  // These are never iterated.
+  private let entries: [OID: (row: [UInt8], entry: CatalogEntry)]
+  private let byName: [QualifiedName: Relation]
+  private let byOID: [OID: Relation]
+
+  static let empty = StoredCatalog(version: nil, [])
+
+  private init(version: [UInt8]?, _ list: [(row: [UInt8], entry: CatalogEntry)]) {
+    var (databases, relations) = ([DatabaseDescriptor.standard], [Relation]())
+    var schemas = [SchemaDescriptor.system, .standard, .information]
+    for (_, entry) in list.sorted(by: { $0.entry.oid < $1.entry.oid }) {
+      switch entry {
+      case .database(let database): databases.append(database)
+      case .schema(let schema):
+        if schema.isDropped { schemas.removeAll { $0.oid == schema.oid } } else { schemas.append(schema) }
+      case .table(let table): relations += Relation.all(of: table)
+      case .sequence(let sequence): relations.append(.sequence(sequence))
+      }
+    }
+    (self.version, self.databases, self.schemas, self.relations) = (version, databases, schemas, relations)
+    entries = Dictionary(list.map { ($0.entry.oid, $0) }) { first, _ in first }
+    byName = Dictionary(relations.map { (QualifiedName(schema: $0.identity.schema, name: Name($0.identity.name)), $0) })
+    { first, _ in first }
+    byOID = Dictionary(relations.map { ($0.identity.oid, $0) }) { first, _ in first }
+  }
+
+  /// Reads the catalog at the transaction's snapshot. Entries that `previous` has already decoded are reused.
+  static func load(_ table: CatalogTable, through storage: StorageTransaction, reusing previous: StoredCatalog) throws
+    -> StoredCatalog
+  {
+    let version = try storage.execute([.scan(KeyRange(only: table.key(.version)), limit: 1, .never)])[0].page.rows
+      .first?.row
+    var list: [(row: [UInt8], entry: CatalogEntry)] = []
+    try storage.scan(table.objects, .never) { rows in
+      for row in rows {
+        guard case (.object(let oid), let value)? = table.decode(row) else { throw SQLError.invalidCatalog }
+        let entry =
+          try previous.entries[oid].flatMap { $0.row == row.row ? $0.entry : nil } ?? CatalogEntry(json: value)
+        if case .table(let table) = entry, !table.isConsistent { throw SQLError.invalidCatalog }
+        if case .sequence(let sequence) = entry, sequence.increment == 0 { throw SQLError.invalidCatalog }
+        list.append((row.row, entry))
+      }
+    }
+    return StoredCatalog(version: version, list)
+  }
+
+  /// The stored row of an object.
+  func row(of oid: OID) -> [UInt8]? { entries[oid]?.row }
+
+  fileprivate func relation(_ oid: OID) -> Relation? { byOID[oid] }
+  fileprivate func relation(named name: String, in schema: OID) -> Relation? {
+    byName[QualifiedName(schema: schema, name: Name(name))]
+  }
+}
+
+/// Everything that a transaction can refer to: the stored objects, the system tables, and in the default database the native
+/// tables, which were created through the row API.
+struct Catalog {
+  let stored: StoredCatalog
+  /// Nil outside the default database.
+  let directory: TableDirectory?
+  /// The native tables that the transaction has dropped.
+  let hidden: [String]
+  let context: any TypeContext
+
+  /// Whether a plan that was made with the other catalog is valid for this one.
+  func isSame(as other: Catalog) -> Bool {
+    stored === other.stored && directory === other.directory && hidden == other.hidden
+  }
+
+  func schema(_ oid: OID) -> SchemaDescriptor? { stored.schemas.first { $0.oid == oid } }
+  func schema(named name: String) -> SchemaDescriptor? { stored.schemas.first { $0.name == name } }
+
+  private func isVisible(_ native: Table) -> Bool {
+    !native.name.utf8.starts(with: StorageName.prefix.utf8) && !Name(native.name).isReserved
+      && !hidden.contains(native.name)
+  }
+
+  private var nativeRelations: [Relation] {
+    (directory?.tables ?? []).filter(isVisible).flatMap { Relation.all(of: TableDescriptor(native: $0, context)) }
+  }
+
+  var relations: [Relation] { SystemTable.all.map(Relation.system) + stored.relations + nativeRelations }
+  var tables: [TableDescriptor] { relations.compactMap { if case .table(let table) = $0 { table } else { nil } } }
+  var sequences: [SequenceDescriptor] {
+    stored.relations.compactMap { if case .sequence(let sequence) = $0 { sequence } else { nil } }
+  }
+
+  func relation(_ oid: OID) -> Relation? {
+    guard oid >= TableDescriptor.firstNativeOID else {
+      return stored.relation(oid) ?? SystemTable.all.first { $0.oid == oid }.map(Relation.system)
+    }
+    let native = directory?.tables.first {
+      $0.id.rawValue == (oid - TableDescriptor.firstNativeOID) / 3 && isVisible($0)
+    }
+    return native.flatMap { Relation.all(of: TableDescriptor(native: $0, context)).first { $0.identity.oid == oid } }
+  }
+
+  func relation(named name: String, in schema: OID) -> Relation? {
+    if schema == SchemaDescriptor.system.oid || schema == SchemaDescriptor.information.oid {
+      return SystemTable.all.first { $0.schema == schema && $0.name == name }.map(Relation.system)
+    }
+    if let relation = stored.relation(named: name, in: schema) { return relation }
+    guard schema == SchemaDescriptor.standard.oid else { return nil }
+    if let native = directory?.table(named: name), isVisible(native) {
+      return .table(TableDescriptor(native: native, context))
+    }
+    guard name.hasSuffix("_pkey"), let native = directory?.table(named: String(name.dropLast(5))), isVisible(native)
+    else { return nil }
+    return Relation.all(of: TableDescriptor(native: native, context)).last
+  }
+}
+
+/// Resolves names with a session's search path.
+struct NameResolver {
+  let catalog: Catalog
+  let database: String
+  /// The schemas of the search path that exist.
+  let existingSchemas: [SchemaDescriptor]
+
+  init(_ catalog: Catalog, database: String, searchPath: [String]) {
+    (self.catalog, self.database, existingSchemas) = (catalog, database, searchPath.compactMap(catalog.schema(named:)))
+  }
+
+  /// `pg_catalog` comes first unless the search path names it.
+  var searchedSchemas: [SchemaDescriptor] {
+    existingSchemas.contains { $0.oid == SchemaDescriptor.system.oid } ? existingSchemas : [.system] + existingSchemas
+  }
+
+  private func checkDatabase(of name: Syntax.Name) throws {
+    guard name.catalog ?? database == database else {
+      throw SQLError.unsupported("a cross-database reference", at: name.location)
+    }
+  }
+
+  func find(_ name: Syntax.Name) throws -> Relation? {
+    try checkDatabase(of: name)
+    let schemas = name.schema.map { catalog.schema(named: $0).map { [$0] } ?? [] } ?? searchedSchemas
+    return schemas.lazy.compactMap { catalog.relation(named: name.name, in: $0.oid) }.first
+  }
+
+  /// Throws 42P01 if there is no such relation.
+  func relation(_ name: Syntax.Name) throws -> Relation {
+    if let relation = try find(name) { return relation }
+    if name.schema == SchemaDescriptor.information.name
+      || name.schema ?? "pg_catalog" == "pg_catalog" && Unsupported.isSystemTable(name.name)
+    {
+      throw SQLError.unsupported("the system table \"\(name.description)\"", at: name.location)
+    }
+    throw SQLError(.undefinedTable, "relation \"\(name.description)\" does not exist", at: name.location)
+  }
+
+  /// Returns a table that can be changed. Throws 42P01, 42501 or 42809.
+  func table(_ name: Syntax.Name) throws -> TableDescriptor {
+    switch try relation(name) {
+    case .table(let table): return table
+    case .system:
+      throw SQLError(
+        .insufficientPrivilege, "permission denied: \"\(name.name)\" is a system catalog", at: name.location)
+    default: throw SQLError(.wrongObjectType, "\"\(name.name)\" is not a table", at: name.location)
+    }
+  }
+
+  /// Returns the schema in which an object with this name is created.
+  func creationSchema(for name: Syntax.Name) throws -> SchemaDescriptor {
+    try checkDatabase(of: name)
+    guard let schema = name.schema.map(catalog.schema(named:)) ?? existingSchemas.first else {
+      throw SQLError(
+        .invalidSchemaName,
+        name.schema.map { "schema \"\($0)\" does not exist" } ?? "no schema has been selected to create in",
+        at: name.location)
+    }
+    guard !schema.isBuiltIn else {
+      throw SQLError(.insufficientPrivilege, "permission denied to create \"\(schema.name).\(name.name)\"")
+    }
+    return schema
+  }
+
+  /// Whether the relation's name finds it without a schema.
+  func isVisible(_ relation: Relation) -> Bool {
+    (try? find(Syntax.Name(name: relation.identity.name)))?.identity.oid == relation.identity.oid
+  }
+
+  /// Returns the quoted name, with the schema if that is necessary or required.
+  func displayName(_ relation: Relation, isQualified: Bool = false) -> String {
+    let schema = isQualified || !isVisible(relation) ? catalog.schema(relation.identity.schema)?.name : nil
+    return ((schema.map { [$0] } ?? []) + [relation.identity.name]).map(Quoting.identifier).joined(separator: ".")
+  }
+}

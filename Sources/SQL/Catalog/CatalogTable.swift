@@ -1,0 +1,69 @@
+import FSAPI
+import FSSchema
+import FSTables
+
+/// The key of a row in a database's catalog table. Each is stored as text.
+enum CatalogKey: Hashable {
+  /// Rewritten by every transaction that changes an object, so one read shows whether a cached catalog is current.
+  case version
+  case allocator
+  /// A `CatalogEntry`. Writers of a table hold a shared lock on its entry, and schema changes an exclusive one.
+  case object(OID)
+  /// Only ever locked, by a transaction that creates an object with this name.
+  case name(schema: OID, String)
+  /// Exists while the stored table or the counter with this id is in use.
+  case claim(OID)
+  /// The last value of a sequence.
+  case counter(OID)
+  /// The token of a database whose stored tables can be removed.
+  case droppedDatabase(String)
+
+  fileprivate var text: String {
+    switch self {
+    case .version: "version"
+    case .allocator: "allocator"
+    case .object(let oid): "object/\(oid)"
+    case .name(let schema, let name): "name/\(schema)/\(name)"
+    case .claim(let id): "claim/\(id)"
+    case .counter(let id): "counter/\(id)"
+    case .droppedDatabase(let token): "dropped/\(token)"
+    }
+  }
+
+  fileprivate init?(text: String) {
+    let parts = text.split(separator: "/", maxSplits: 1).map(String.init)
+    switch (parts.first, parts.last.flatMap { OID($0) }) {
+    case ("version", _): self = .version
+    case ("allocator", _): self = .allocator
+    case ("object", let oid?): self = .object(oid)
+    case ("claim", let id?): self = .claim(id)
+    case ("counter", let id?): self = .counter(id)
+    case ("dropped", _): self = .droppedDatabase(parts[parts.count - 1])
+    default: return nil
+    }
+  }
+}
+
+/// The stored table that holds a database's catalog.
+struct CatalogTable {
+  private let prefix: [UInt8]
+
+  /// Returns nil if the directory has no such table.
+  init?(_ database: DatabaseDescriptor, in directory: TableDirectory) {
+    guard let table = directory.table(named: database.catalogName), KeyValueTable.matches(table.description) else {
+      return nil
+    }
+    prefix = StateKey.rowPrefix(table.id)
+  }
+
+  var wholeRange: KeyRange { KeyRange(lower: prefix, upper: prefixEnd(prefix)) }
+  var objects: KeyRange { KeyRange(lower: prefix + "object/".utf8, upper: prefixEnd(prefix + "object/".utf8)) }
+
+  /// Returns the state key. Names contain no zero that would need escaping.
+  func key(_ key: CatalogKey) -> [UInt8] { prefix + key.text.utf8 + KeyValueTable.keyTerminator }
+
+  func decode(_ row: KeyedRow) -> (key: CatalogKey, value: [UInt8])? {
+    let text = String(utf8: row.key.dropFirst(prefix.count).dropLast(KeyValueTable.keyTerminator.count))
+    return CatalogKey(text: text).map { ($0, Array(KeyValueTable.value(in: row.row))) }
+  }
+}

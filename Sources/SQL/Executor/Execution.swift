@@ -1,0 +1,49 @@
+/// A running statement, from which the rows of its result are pulled.
+final class Execution {
+  let statement: StatementPlan
+  private let context: ExecutionContext
+  private var root: Operator
+  /// Whether all rows have been computed, and all writes made.
+  private(set) var isFinished = false
+  /// The rows that the statement has produced or changed so far.
+  private(set) var count = 0
+
+  /// A modification runs to completion here. `input` replaces its input, for COPY.
+  init(_ statement: StatementPlan, parameters: [Datum], input: Operator? = nil, _ session: SessionState) throws {
+    (self.statement, context) = (statement, ExecutionContext(session, parameters: parameters))
+    context.holdsWrites = statement.holdsWrites
+    if let input, case .modify(let modification) = statement.plan.operation {
+      root = try context.modify(modification, input)
+    } else {
+      root = try context.open(statement.plan)
+    }
+    if statement.verb != "SELECT" || !statement.sideEffects.isEmpty { try materialize() }
+  }
+
+  deinit { context.close() }
+
+  /// Returns up to `wanted` rows, with one vector for each column of the result.
+  func next(_ wanted: Int) throws -> Batch? {
+    guard let batch = try root.next(wanted) else { return nil }
+    guard !isFinished else { return batch }
+    count += batch.count
+    return Evaluator(context).rename(statement.outputs, of: batch, to: statement.outputs)
+  }
+
+  /// Computes the remaining rows now, so that they do not depend on what the transaction does next.
+  func materialize() throws {
+    guard !isFinished else { return }
+    var rows = Batch(nulls: 0, in: [])
+    while let batch = try next(Batch.sizeMax) {
+      guard statement.result != nil else { continue }
+      try context.memory.add(batch.byteCount)
+      rows.append(batch)
+    }
+    for table in statement.sideEffects {
+      let rest = try context.read(table, as: table.columns)
+      while try rest.next() != nil {}
+    }
+    try context.flushWrites()
+    (root, isFinished) = (Operator(context.session, all: { [rows] _ in rows }), true)
+  }
+}

@@ -1,0 +1,54 @@
+/// The state of one execution of a statement.
+final class ExecutionContext {
+  let session: SessionState
+  let parameters: [Datum]
+  /// The current values of the columns that subqueries and lateral items take from enclosing queries. Never iterated.
+  var outerValues: [ColumnID: Datum] = [:]
+  /// The rows of the previous round of each recursive query. Never iterated.
+  var workTables: [ColumnID: Batch] = [:]
+  /// The results of subqueries, by the values of their outer columns. Never iterated.
+  var subqueryResults: [ObjectIdentifier: [OuterValues: SubqueryResult]] = [:]
+  var subqueryResultBytes = 0
+  /// Never iterated.
+  var commonTables: [ObjectIdentifier: CommonTableRows] = [:]
+  /// The rows of small tables that a subquery scans repeatedly, by the scan's key column. Never iterated.
+  var smallTables: [ColumnID: Batch] = [:]
+  /// The keys of the rows that the statement has changed, if it could reach them again.
+  var changedKeys: Set<[UInt8]> = []
+  var holdsWrites = false
+  /// Pays for the caches above.
+  private(set) lazy var memory = MemoryReservation(session.memory)
+  /// Pays for large intermediate values until the outermost expression has been evaluated.
+  private(set) lazy var scratch = MemoryReservation(session.memory)
+  var evaluationDepth = 0
+  private var writeSet: WriteSet?
+
+  init(_ session: SessionState, parameters: [Datum]) { (self.session, self.parameters) = (session, parameters) }
+
+  var writes: WriteSet {
+    let writes = writeSet ?? WriteSet(session)
+    writeSet = writes
+    return writes
+  }
+
+  func flushWrites() throws { try writeSet?.flush() }
+
+  func values(of columns: [ColumnID]) -> OuterValues { OuterValues(values: columns.map { outerValues[$0] ?? .null }) }
+
+  /// Makes a row's values available as outer values.
+  func bind(_ columns: [ColumnID], to row: Int, of batch: Batch) {
+    for column in columns { if let vector = batch[column] { outerValues[column] = vector[row] } }
+  }
+
+  /// Releases the operators that refer back to this context.
+  func close() { commonTables = [:] }
+}
+
+/// Values that are compared by identity, because equal values such as 1.0 and 1.00 can give different results.
+struct OuterValues: Hashable {
+  let values: [Datum]
+
+  static func == (a: OuterValues, b: OuterValues) -> Bool {
+    a.values.elementsEqual(b.values) { $0.isIdentical(to: $1) }
+  }
+}

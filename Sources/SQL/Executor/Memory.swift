@@ -1,0 +1,70 @@
+import Synchronization
+
+/// The memory that all statements on a node may hold together.
+final class MemoryPool: Sendable {
+  let limit: Int
+  private let reserved = Atomic(0)
+
+  init(limit: Int) { self.limit = limit }
+
+  var reservedBytes: Int { reserved.load(ordering: .relaxed) }
+
+  fileprivate func take(_ bytes: Int) -> Bool {
+    guard reserved.add(bytes, ordering: .relaxed).newValue > limit else { return true }
+    give(bytes)
+    return false
+  }
+
+  fileprivate func give(_ bytes: Int) { reserved.subtract(bytes, ordering: .relaxed) }
+}
+
+/// One session's share of the pool. The first chunk is free, so that a large statement cannot make small ones fail.
+final class MemoryAccount {
+  private let pool: MemoryPool
+  private var used = 0
+  private var taken = 0
+
+  private static let chunkBytes = 256 << 10
+
+  init(_ pool: MemoryPool) { self.pool = pool }
+  deinit { pool.give(taken) }
+
+  fileprivate func add(_ bytes: Int) throws {
+    let needed = (used + bytes) / Self.chunkBytes * Self.chunkBytes - taken
+    guard needed <= 0 || pool.take(needed) else {
+      throw SQLError(
+        .outOfMemory, "out of memory", detail: "The statements on this node can hold \(pool.limit >> 20) MiB together.",
+        hint: "Process fewer rows at a time, add an index, or increase the node's memory setting.")
+    }
+    (used, taken) = (used + bytes, taken + max(needed, 0))
+  }
+
+  fileprivate func remove(_ bytes: Int) {
+    used -= bytes
+    let spare = taken - used / Self.chunkBytes * Self.chunkBytes
+    if spare > 0 { pool.give(spare) }
+    taken -= spare
+  }
+}
+
+/// Memory that counts against a session until this object is released.
+final class MemoryReservation {
+  private let account: MemoryAccount
+  private(set) var bytes = 0
+
+  init(_ account: MemoryAccount) { self.account = account }
+  deinit { releaseAll() }
+
+  /// Throws 53200 if the node's budget is exhausted.
+  func add(_ more: Int) throws {
+    try account.add(more)
+    bytes += more
+  }
+
+  func add(row: [Datum]) throws { try add(row.reduce(64) { $0 + $1.byteCount }) }
+
+  func releaseAll() {
+    account.remove(bytes)
+    bytes = 0
+  }
+}

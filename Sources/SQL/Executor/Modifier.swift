@@ -1,0 +1,156 @@
+extension ExecutionContext {
+  /// Returns the operator of an INSERT, an UPDATE or a DELETE.
+  func modify(_ modification: Modification, _ input: Operator) throws -> Operator {
+    let modifier = try Modifier(modification, self)
+    let source = modification.buffersInput ? Operator(session, all: input.collect) : input
+    return Operator(session) { _ in try source.next().map(modifier.apply) }
+  }
+}
+
+/// Applies a modification to batches of its input, and returns the affected rows.
+private struct Modifier {
+  private let change: Modification
+  private let context: ExecutionContext
+  private let evaluator: Evaluator
+  private let writer: TableWriter
+  private let constraints: ConstraintChecker
+
+  init(_ change: Modification, _ context: ExecutionContext) throws {
+    (self.change, self.context, evaluator) = (change, context, Evaluator(context))
+    writer = try TableWriter(change.table, writes: context.writes, context.session)
+    constraints = ConstraintChecker(
+      table: change.table, columns: change.columns, checks: change.checks, evaluator: evaluator)
+  }
+
+  func apply(_ input: Batch) throws -> Batch {
+    let result = try change.source.map { try updateOrDelete(input, $0) } ?? insert(input)
+    if !context.holdsWrites { try context.flushWrites() }
+    return result
+  }
+
+  private func newRows(_ values: [Expression], _ input: Batch) throws -> [[Datum]] {
+    let vectors = try evaluator.vectors(values, input)
+    let rows = (0..<input.count).map(vectors.row)
+    try constraints.check(rows)
+    return rows
+  }
+
+  /// Notes a row as changed, and returns false if the statement has already changed it.
+  private func claim(_ key: [UInt8]) throws -> Bool {
+    guard change.mayRepeatRows || context.holdsWrites else { return true }
+    try context.memory.add(key.count + 64)
+    return context.changedKeys.insert(key).inserted
+  }
+
+  private func updateOrDelete(_ input: Batch, _ scan: Scan) throws -> Batch {
+    let keys = evaluator.vector(column: scan.keyColumn, input).map(\.bytes)
+    try context.writes.lock(keys)
+    let latest = keys.map { context.changedKeys.contains($0) ? nil : context.writes[$0] }
+    let (fresh, values) = try evaluator.refresh(input, with: latest, of: scan, writer.primary, recheck: change.recheck)
+    guard fresh.count > 0 else { return fresh }
+    let freshKeys = evaluator.vector(column: scan.keyColumn, fresh).map(\.bytes)
+    let claimed = try freshKeys.indices.filter { try claim(freshKeys[$0]) }
+    var batch = claimed.count == fresh.count ? fresh : fresh.selecting(claimed)
+    let rows = try change.values.map { try newRows($0, batch) }
+    try writer.apply(claimed.enumerated().map { TableWriter.Change(old: (freshKeys[$1], values[$1]), new: rows?[$0]) })
+    if let rows { batch.set(change.columns, toRows: rows) }
+    return batch
+  }
+
+  private func insert(_ input: Batch) throws -> Batch {
+    var rows = try newRows(change.values ?? [], input)
+    if let conflict = change.onConflict {
+      rows = try insert(rows, conflict)
+    } else {
+      try writer.apply(rows.map { TableWriter.Change(new: $0) })
+    }
+    return Batch(columns: change.columns, rows: rows)
+  }
+
+  // MARK: - ON CONFLICT
+
+  private func insert(_ rows: [[Datum]], _ conflict: Modification.OnConflict) throws -> [[Datum]] {
+    let arbiters = ([writer.primary] + writer.secondary).filter {
+      $0.index.map { conflict.arbiters.contains($0.oid) } ?? false
+    }
+    var candidates = try rows.map { row in
+      (row: row, keys: try arbiters.filter { $0.isUnique(row) }.map { (key: try $0.key(of: row), layout: $0) })
+    }
+    if conflict.values == nil {
+      // DO NOTHING must not lock the rows that already exist.
+      let keys = candidates.flatMap { $0.keys.map(\.key) }
+      let existing = Set(
+        zip(keys, try context.session.transaction.storage.get(keys)).compactMap { $1 == nil ? nil : $0 })
+      candidates.removeAll { $0.keys.contains { existing.contains($0.key) } }
+    }
+    try context.writes.lock(candidates.flatMap { $0.keys.map(\.key) })
+    return try candidates.compactMap { row, keys in
+      guard let (key, layout) = keys.first(where: { context.writes[$0.key] != nil }), let found = context.writes[key]
+      else {
+        _ = try writer.apply([TableWriter.Change(new: row)])[0].map(claim)
+        return row
+      }
+      guard let values = conflict.values else { return nil }
+      return try update(
+        layout.index?.storage == nil ? key : writer.primary.rowKey(in: found), with: row, values, conflict)
+    }
+  }
+
+  private func update(
+    _ key: [UInt8], with excluded: [Datum], _ values: [Expression], _ conflict: Modification.OnConflict
+  ) throws -> [Datum]? {
+    guard !context.changedKeys.contains(key) else {
+      throw SQLError(
+        .cardinalityViolation, "ON CONFLICT DO UPDATE command cannot affect row a second time",
+        hint: "Ensure that no rows proposed for insertion within the same command have duplicate constrained values.")
+    }
+    try context.writes.lock([key])
+    guard let old = try context.writes[key].map({ try writer.primary.decode(key: key, row: $0) }) else {
+      throw writer.primary.corruption
+    }
+    let both = Batch(columns: change.columns + conflict.excluded, rows: [old + excluded])
+    guard try !evaluator.matches(conflict.condition.map { [$0] } ?? [], in: both).isEmpty else { return nil }
+    let new = try newRows(values, both)[0]
+    _ = try writer.apply([TableWriter.Change(old: (key, old), new: new)])[0].map(claim)
+    return new
+  }
+}
+
+/// Checks NOT NULL and CHECK constraints.
+struct ConstraintChecker {
+  let table: TableDescriptor
+  /// The columns that `checks` use, one for each of the table's.
+  let columns: [ColumnID]
+  let checks: [Expression]
+  let evaluator: Evaluator
+
+  /// With `isExisting`, the errors say that the table already contains the row.
+  func check(_ rows: [[Datum]], isExisting: Bool = false) throws {
+    let session = evaluator.context.session
+    func violation(_ state: SQLState, _ message: String, _ row: [Datum]) throws -> SQLError {
+      SQLError(state, message, detail: "Failing row contains (\(try table.describe(row, at: row.indices, session))).")
+        .naming(table, session)
+    }
+    for (position, column) in table.columns.enumerated() where column.isNotNull {
+      guard let row = rows.first(where: { $0[position].isNull }) else { continue }
+      let place = "column \"\(column.name)\" of relation \"\(table.name)\""
+      var error = try violation(
+        .notNullViolation,
+        isExisting ? "\(place) contains null values" : "null value in \(place) violates not-null constraint", row)
+      error.column = column.name
+      throw error
+    }
+    guard !checks.isEmpty else { return }
+    let batch = Batch(columns: columns, rows: rows)
+    for (check, name) in zip(checks, table.checks.map(\.name)) {
+      guard let position = try evaluator.vector(check, batch).firstIndex(where: \.isFalse) else { continue }
+      let message =
+        isExisting
+        ? "check constraint \"\(name)\" of relation \"\(table.name)\" is violated by some row"
+        : "new row for relation \"\(table.name)\" violates check constraint \"\(name)\""
+      var error = try violation(.checkViolation, message, rows[position])
+      error.constraint = name
+      throw error
+    }
+  }
+}

@@ -1,0 +1,151 @@
+/// A running node of a plan, from which batches are pulled.
+///
+/// A consumer says how many rows it wants and gets no more. Operators pass that number on, so that a LIMIT keeps later rows from
+/// being computed or locked.
+final class Operator {
+  /// Returns any number of rows, or nil at the end.
+  typealias Producer = (_ wanted: Int) throws -> Batch?
+
+  private let session: SessionState
+  private var produce: Producer?
+  /// Produced rows, of which those before `offset` have been returned.
+  private var pending = Batch(nulls: 0, in: [])
+  private var offset = 0
+
+  init(_ session: SessionState, produce: @escaping Producer) { (self.session, self.produce) = (session, produce) }
+
+  /// Creates an operator that computes all its rows when the first is needed.
+  convenience init(_ session: SessionState, all compute: @escaping (MemoryReservation) throws -> Batch) {
+    var (memory, isDone) = (MemoryReservation?.none, false)
+    self.init(session) { _ in
+      guard !isDone else { return nil }
+      let reservation = memory ?? MemoryReservation(session.memory)
+      (memory, isDone) = (reservation, true)
+      return try compute(reservation)
+    }
+  }
+
+  /// Returns between 1 and `wanted` rows, or nil at the end.
+  func next(_ wanted: Int = Batch.sizeMax) throws -> Batch? {
+    try session.checkInterrupt()
+    while offset == pending.count {
+      guard let batch = try produce?(wanted) else {
+        (produce, pending, offset) = (nil, Batch(nulls: 0, in: []), 0)
+        return nil
+      }
+      (pending, offset) = (batch, 0)
+      if batch.count == 0 { try session.checkInterrupt() }
+    }
+    let start = offset
+    offset = min(start + wanted, pending.count)
+    return offset - start == pending.count ? pending : pending.selecting(start..<offset)
+  }
+
+  /// Returns all remaining rows, and charges them to `memory`.
+  func collect(_ memory: MemoryReservation) throws -> Batch {
+    var all = Batch(nulls: 0, in: [])
+    while let batch = try next() {
+      try memory.add(batch.byteCount)
+      all.append(batch)
+    }
+    return all
+  }
+
+  func map(_ transform: @escaping (Batch) throws -> Batch) -> Operator {
+    Operator(session) { try self.next($0).map(transform) }
+  }
+}
+
+extension ExecutionContext {
+  /// Creates the operators of a plan. Nothing is read until rows are pulled.
+  func open(_ plan: Plan) throws -> Operator {
+    let evaluator = Evaluator(self)
+    switch plan.operation {
+    case .values(let columns, let rows): return values(columns, rows)
+    case .scan(let scan): return Operator(session, produce: try TableScanner(scan, self).produce)
+    case .catalogScan(let relation, let columns): return catalogScan(relation, columns)
+    case .functions(let calls, let ordinality): return functionScan(calls, ordinality: ordinality)
+    case .filter(let conditions): return try open(plan.inputs[0]).map { try evaluator.filter($0, by: conditions) }
+    case .project(let projections):
+      return try open(plan.inputs[0]).map { batch in
+        batch.beside(
+          Batch(
+            columns: projections.map(\.column), vectors: try evaluator.vectors(projections.map(\.value), batch),
+            count: batch.count))
+      }
+    case .projectSet(let calls): return projectSet(calls, try open(plan.inputs[0]))
+    case .join(let join): return Operator(session, produce: try JoinOperator(join, plan, self).produce)
+    case .aggregate(let keys, let calls):
+      let input = try open(plan.inputs[0])
+      return Operator(session, all: { try Aggregation(keys: keys, calls, evaluator, $0).run(input) })
+    case .window(let window, let calls):
+      let input = try open(plan.inputs[0])
+      return Operator(session, all: { try WindowEvaluation(window, input.collect($0), evaluator, $0).run(calls) })
+    case .sort(let keys): return sort(try open(plan.inputs[0]), by: keys, keeping: .max)
+    case .distinct(let keys): return distinct(try open(plan.inputs[0]), by: keys)
+    case .limit(let count, let offset, let ties):
+      return try limit(plan.inputs[0], count: count, offset: offset, ties: ties)
+    case .setOperation(let kind, let isAll, let columns):
+      return try setOperation(kind, isAll: isAll, columns, plan.inputs)
+    case .recursion(let workTable, let isAll, let columns):
+      return try recursion(workTable, isAll: isAll, columns, plan.inputs)
+    case .workTable(let id, let columns):
+      let rows = workTables[id] ?? Batch(nulls: 0, in: columns)
+      return Operator(session, all: { _ in Batch(columns: columns, vectors: rows.vectors, count: rows.count) })
+    case .commonTable(let table, let columns): return try read(table, as: columns)
+    case .lock(let tables, let recheck):
+      return try open(plan.inputs[0]).map(RowLocker(tables, recheck: recheck, evaluator).lock)
+    case .modify(let modification): return try modify(modification, open(plan.inputs[0]))
+    }
+  }
+
+  private func values(_ columns: [ColumnID], _ rows: [[Expression]]) -> Operator {
+    var rest = rows[...]
+    return Operator(session) { [self] wanted in
+      guard !rest.isEmpty else { return nil }
+      defer { rest = rest.dropFirst(wanted) }
+      return Batch(
+        columns: columns, rows: try rest.prefix(wanted).map { try Evaluator(self).vectors($0, .unit).row(0) })
+    }
+  }
+
+  private func catalogScan(_ relation: Relation, _ columns: [ColumnID]) -> Operator {
+    Operator(
+      session,
+      all: { [self] memory in
+        if let rows = columns.first.flatMap({ smallTables[$0] }) { return rows }
+        let batch: Batch
+        switch relation {
+        case .system(let table):
+          let (vectors, count) = try table.read(session)
+          batch = Batch(columns: columns, vectors: vectors, count: count)
+        case .sequence(let sequence):
+          let counter = try Sequences.read(sequence, session)
+          return Batch(columns: columns, rows: [[.int(counter.value), .int(0), .bool(counter.isUsed)]])
+        case .table, .index: preconditionFailure("only system tables and sequences are read from the catalog")
+        }
+        try self.memory.add(batch.byteCount)
+        smallTables[columns[0]] = batch
+        return batch
+      })
+  }
+}
+
+extension Evaluator {
+  /// Evaluates several expressions, whose large results count against the memory together.
+  func vectors(_ expressions: [Expression], _ batch: Batch) throws -> [[Datum]] {
+    context.evaluationDepth += 1
+    defer {
+      context.evaluationDepth -= 1
+      if context.evaluationDepth == 0 { context.scratch.releaseAll() }
+    }
+    return try expressions.map { try evaluate($0, Rows(batch: batch)) }
+  }
+
+  func vectors(columns: [ColumnID], _ batch: Batch) -> [[Datum]] { columns.map { vector(column: $0, batch) } }
+
+  /// Returns some of a batch's columns under new ids.
+  func rename(_ columns: [ColumnID], of batch: Batch, to renamed: [ColumnID]) -> Batch {
+    Batch(columns: renamed, vectors: vectors(columns: columns, batch), count: batch.count)
+  }
+}

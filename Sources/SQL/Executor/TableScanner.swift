@@ -1,0 +1,113 @@
+import FSAPI
+import FSSchema
+import FSTables
+
+/// Reads the rows of a table through its primary key or a secondary index.
+final class TableScanner {
+  private let scan: Scan
+  private let context: ExecutionContext
+  private let primary: TableLayout
+  /// The layout of the index that is read.
+  private let layout: TableLayout
+  private var isPrepared = false
+  /// The keys or the ranges that remain, in scan order.
+  private var points: ArraySlice<[UInt8]> = []
+  private var ranges: ArraySlice<KeyRange> = []
+  /// Pages start small, in case the consumer stops early, and then grow.
+  private var pageRows = 0
+
+  /// The number of ranges that one request reads.
+  private static let rangesPerRequest = 16
+
+  init(_ scan: Scan, _ context: ExecutionContext) throws {
+    (self.scan, self.context) = (scan, context)
+    primary = try context.session.transaction.layout(of: scan.table)
+    layout = try scan.access.index.map { try context.session.transaction.layout(of: scan.table, index: $0) } ?? primary
+  }
+
+  func produce(wanted: Int) throws -> Batch? {
+    let isFirst = !isPrepared
+    if isFirst {
+      isPrepared = true
+      if let rows = context.smallTables[scan.keyColumn] { return rows }
+      try prepare()
+    }
+    guard !points.isEmpty || !ranges.isEmpty else { return nil }
+    pageRows = min(
+      max(4 * pageRows, wanted, scan.access.isWhole && !context.outerValues.isEmpty ? Batch.sizeMax : 16), Batch.sizeMax
+    )
+    var rows = points.isEmpty ? try readRanges() : try readPoints()
+    if scan.access.index != nil { rows = try lookUp(rows) }
+    var vectors = try primary.decode(rows, positions: scan.positions)
+    if scan.returnsStoredRow { vectors += [rows.map { .bytes($0.key) }, rows.map { .bytes($0.row) }] }
+    let batch = Batch(columns: scan.outputColumns, vectors: vectors, count: rows.count)
+    // A scan that has outer values is likely to be repeated.
+    if isFirst, ranges.isEmpty, scan.access.isWhole, !context.outerValues.isEmpty {
+      try context.memory.add(batch.byteCount)
+      context.smallTables[scan.keyColumn] = batch
+    }
+    return batch
+  }
+
+  private func prepare() throws {
+    let (access, evaluator) = (scan.access, Evaluator(context))
+    var prefixes: [[Datum]] = [[]]
+    for (expression, isList) in access.prefix {
+      let value = try evaluator.value(of: expression)
+      let alternatives = (isList && !value.isNull ? value.array.elements : [value]).filter { !$0.isNull }
+      prefixes = prefixes.flatMap { prefix in alternatives.map { prefix + [$0] } }
+    }
+    func ordered(_ keys: [[UInt8]]) -> [[UInt8]] {
+      keys.count < 2 ? keys : Set(keys).sorted { ($0.compare($1) < 0) != access.isBackward }
+    }
+    guard !access.isPoint else { return points = ordered(prefixes.compactMap(layout.uniqueKey))[...] }
+    var bounds = try [access.lower, access.upper].map {
+      try $0.map { (value: try evaluator.value(of: $0.value), isInclusive: $0.isInclusive) }
+    }
+    guard !bounds.contains(where: { $0?.value.isNull == true }) else { return }
+    if layout.index?.columns.element(wrapping: access.prefix.count)?.isDescending == true { bounds.reverse() }
+    let found = prefixes.compactMap { values -> KeyRange? in
+      guard let start = layout.keyPrefix(values) else { return nil }
+      // A bound that cannot be encoded is left out. The filter above the scan applies it.
+      let keys = bounds.map { bound in bound.flatMap { layout.keyPrefix(values + [$0.value]) } }
+      return KeyRange(
+        lower: keys[0].map { bounds[0]?.isInclusive == true ? $0 : prefixEnd($0) } ?? start,
+        upper: keys[1].map { bounds[1]?.isInclusive == true ? prefixEnd($0) : $0 } ?? prefixEnd(start),
+        isDescending: access.isBackward)
+    }
+    ranges = Set(found.filter { !$0.isEmpty }).sorted { ($0.lower.compare($1.lower) < 0) != access.isBackward }[...]
+  }
+
+  private func readPoints() throws -> [KeyedRow] {
+    let keys = Array(points.prefix(pageRows))
+    points = points.dropFirst(keys.count)
+    return zip(keys, try context.session.transaction.get(keys)).compactMap { key, row in
+      row.map { KeyedRow(key: key, row: $0) }
+    }
+  }
+
+  /// Reads a page of each of the first ranges. The pages after an incomplete one are dropped, to keep the order.
+  private func readRanges() throws -> [KeyedRow] {
+    let count = min(ranges.count, Self.rangesPerRequest, 1 + pageRows / 64)
+    let calls = ranges.prefix(count).map { SessionCall.scan($0, limit: pageRows, .ifSerializable) }
+    var rows: [KeyedRow] = []
+    for page in try context.session.transaction.storage.execute(calls).map(\.page) {
+      rows += page.rows
+      guard let rest = page.rest else {
+        ranges.removeFirst()
+        continue
+      }
+      ranges[ranges.startIndex] = rest
+      break
+    }
+    return rows
+  }
+
+  private func lookUp(_ entries: [KeyedRow]) throws -> [KeyedRow] {
+    let keys = try entries.map { try primary.rowKey(in: $0.row) }
+    return try zip(keys, context.session.transaction.storage.get(keys)).map { key, row in
+      guard let row else { throw primary.corruption }
+      return KeyedRow(key: key, row: row)
+    }
+  }
+}

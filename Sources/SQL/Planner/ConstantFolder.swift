@@ -1,0 +1,76 @@
+/// Computes the parts of expressions that do not depend on rows, parameters or the session.
+///
+/// Like PostgreSQL, it raises their errors even if the result would never be used, except in the branches of CASE, COALESCE,
+/// AND and OR that a constant rules out.
+struct ConstantFolder {
+  private let evaluator: Evaluator
+
+  init(_ session: SessionState) { evaluator = Evaluator(ExecutionContext(session, parameters: [])) }
+
+  func fold(_ expression: Expression) throws -> Expression {
+    switch expression.operation {
+    case .constant, .column, .parameter: return expression
+    case .and, .or: return try foldLogic(expression)
+    case .conditional: return try foldConditional(expression)
+    case .coalesce: return try foldCoalesce(expression)
+    default: break
+    }
+    let folded = expression.with(try expression.arguments.map(fold))
+    let isNull = folded.arguments.contains { $0.constant?.isNull == true }
+    switch folded.operation {
+    case .subquery: return folded
+    case .call(let function):
+      guard !function.returnsSet else { return folded }
+      if isNull, !function.traits.contains(.acceptsNull) { return constant(.null, like: folded) }
+      guard function.traits.isDisjoint(with: [.stable, .volatile]) else { return folded }
+    case .cast: guard isNull || !Cast.isStable(from: folded.arguments[0].type, to: folded.type) else { return folded }
+    default: break
+    }
+    return folded.arguments.allSatisfy { $0.constant != nil }
+      ? constant(try evaluator.value(of: folded), like: folded) : folded
+  }
+
+  private func constant(_ value: Datum, like expression: Expression) -> Expression {
+    var constant = Expression(value, type: expression.type, modifier: expression.modifier)
+    constant.fields = expression.fields
+    return constant
+  }
+
+  private func foldLogic(_ expression: Expression) throws -> Expression {
+    let decisive = expression.operation == .or
+    var kept: [Expression] = []
+    for argument in expression.arguments {
+      let folded = try fold(argument)
+      if folded.constant == .bool(decisive) { return folded }
+      if folded.constant != .bool(!decisive) {
+        kept += folded.operation == expression.operation ? folded.arguments : [folded]
+      }
+    }
+    guard !kept.allSatisfy({ $0.constant != nil }) else {
+      return kept.first ?? Expression(.bool(!decisive), type: .bool)
+    }
+    return kept.count == 1 ? kept[0] : expression.with(kept)
+  }
+
+  private func foldConditional(_ expression: Expression) throws -> Expression {
+    var (kept, otherwise) = ([Expression](), expression.arguments[expression.arguments.count - 1])
+    for position in stride(from: 0, to: expression.arguments.count - 1, by: 2) {
+      let condition = try fold(expression.arguments[position])
+      if condition.constant?.isTrue == true {
+        otherwise = expression.arguments[position + 1]
+        break
+      }
+      if condition.constant == nil { kept += [condition, try fold(expression.arguments[position + 1])] }
+    }
+    return kept.isEmpty ? try fold(otherwise) : expression.with(kept + [try fold(otherwise)])
+  }
+
+  private func foldCoalesce(_ expression: Expression) throws -> Expression {
+    var kept: [Expression] = []
+    for argument in expression.arguments where kept.last?.constant == nil {
+      let folded = try fold(argument)
+      if folded.constant?.isNull != true { kept.append(folded) }
+    }
+    return kept.isEmpty ? constant(.null, like: expression) : kept.count == 1 ? kept[0] : expression.with(kept)
+  }
+}

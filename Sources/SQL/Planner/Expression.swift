@@ -1,0 +1,155 @@
+/// Identifies a column within one statement. Every scan, projection and aggregate has its own, so a reference to an outer
+/// query is simply a column that the inner plan does not produce.
+typealias ColumnID = Int
+
+/// A typed expression whose names are resolved and whose casts are explicit.
+struct Expression: Equatable {
+  struct Constant: Equatable {
+    let value: Datum
+
+    static func == (a: Constant, b: Constant) -> Bool { a.value.isIdentical(to: b.value) }
+  }
+
+  enum Operation: Equatable {
+    case constant(Constant)
+    case column(ColumnID)
+    /// Counted from 0.
+    case parameter(Int)
+    case call(Function)
+    /// Converts the argument to the expression's type and modifier.
+    case cast(isExplicit: Bool)
+    case and, or, not
+    case isNull(isNegated: Bool)
+    case isTruth(Bool?, isNegated: Bool)
+    case isDistinct
+    /// The arguments are the value, and the condition on which it becomes null.
+    case nullIf
+    /// The arguments are pairs of a condition and a result, and finally the default.
+    case conditional
+    case coalesce
+    case extremum(isGreatest: Bool)
+    case array
+    case row
+    case field(Int)
+    /// The arguments are an array and a subscript; an array and two bounds; an array, a subscript and a new element.
+    case element, slice, replaceElement
+    /// Compares the first argument with the elements of the second.
+    case arrayComparison(Function, isAll: Bool)
+    /// For ANY and ALL, the argument is the comparison, which refers to the subquery's columns.
+    case subquery(Subquery)
+    /// The argument, which is written as this keyword.
+    case keyword(String)
+  }
+
+  let operation: Operation
+  let arguments: [Expression]
+  let type: SQLType
+  var modifier: Int32
+  /// The fields of a record, if they are known.
+  var fields: [Field] = []
+  var location = -1
+  /// The number of nodes, counting shared ones repeatedly.
+  let size: Int
+
+  init(_ operation: Operation, _ arguments: [Expression] = [], type: SQLType, modifier: Int32 = -1) {
+    (self.operation, self.arguments, self.type, self.modifier) = (operation, arguments, type, modifier)
+    size = min(arguments.reduce(1) { $0 + $1.size }, 1 << 40)
+  }
+
+  init(_ value: Datum, type: SQLType, modifier: Int32 = -1) {
+    self.init(.constant(Constant(value: value)), type: type, modifier: modifier)
+  }
+
+  static func == (a: Expression, b: Expression) -> Bool {
+    a.size == b.size && a.type == b.type && a.modifier == b.modifier && a.operation == b.operation
+      && a.arguments == b.arguments
+  }
+
+  static func all(_ conditions: [Expression]) -> Expression {
+    conditions.count == 1
+      ? conditions[0]
+      : conditions.isEmpty ? Expression(.bool(true), type: .bool) : Expression(.and, conditions, type: .bool)
+  }
+
+  static func any(_ conditions: [Expression]) -> Expression {
+    conditions.count == 1 ? conditions[0] : Expression(.or, conditions, type: .bool)
+  }
+
+  // Swift 6.3's optimizer crashes in some of the functions into which it inlines these.
+  @inline(never) var constant: Datum? { if case .constant(let constant) = operation { constant.value } else { nil } }
+  @inline(never) var column: ColumnID? { if case .column(let id) = operation { id } else { nil } }
+  @inline(never) var function: Function? { if case .call(let function) = operation { function } else { nil } }
+  @inline(never) var subquery: Subquery? { if case .subquery(let subquery) = operation { subquery } else { nil } }
+
+  /// The column whose values this expression returns unchanged.
+  var underlyingColumn: ColumnID? {
+    guard case .cast = operation, modifier < 0, Cast.preservesValues(from: arguments[0].type, to: type) else {
+      return column
+    }
+    return arguments[0].underlyingColumn
+  }
+
+  /// The conditions that must all hold.
+  var conjuncts: [Expression] {
+    operation == .and ? arguments.flatMap(\.conjuncts) : constant?.isTrue == true ? [] : [self]
+  }
+
+  func with(_ arguments: [Expression]) -> Expression {
+    var copy = Expression(operation, arguments, type: type, modifier: modifier)
+    (copy.fields, copy.location) = (fields, location)
+    return copy
+  }
+
+  /// Visits this node and all below it, but not the plans of subqueries.
+  func forEach(_ visit: (Expression) throws -> Void) rethrows {
+    try visit(self)
+    for argument in arguments { try argument.forEach(visit) }
+  }
+
+  func contains(where matches: (Expression) -> Bool) -> Bool {
+    matches(self) || arguments.contains { $0.contains(where: matches) }
+  }
+
+  /// Replaces the topmost nodes for which `replacement` returns an expression.
+  func replacing(_ replacement: (Expression) throws -> Expression?) rethrows -> Expression {
+    try replacement(self) ?? (arguments.isEmpty ? self : with(arguments.map { try $0.replacing(replacement) }))
+  }
+
+  /// The columns that must be available to evaluate the expression.
+  var freeColumns: Set<ColumnID> {
+    var (used, bound) = (Set<ColumnID>(), Set<ColumnID>())
+    forEach { node in
+      if let id = node.column { used.insert(id) }
+      guard let subquery = node.subquery else { return }
+      used.formUnion(subquery.outerColumns)
+      bound.formUnion(subquery.columns)
+    }
+    return used.subtracting(bound)
+  }
+
+  var isVolatile: Bool {
+    contains { $0.function?.traits.contains(.volatile) == true || $0.subquery?.isVolatile == true }
+  }
+  var hasSubquery: Bool { contains { $0.subquery != nil } }
+  var returnsSet: Bool { contains { $0.function?.returnsSet == true } }
+}
+
+/// A query within an expression.
+final class Subquery: Equatable {
+  enum Kind: Equatable { case exists, scalar, array, any, all }
+
+  let kind: Kind
+  /// Replaced by the optimizer.
+  var plan: Plan
+  let columns: [ColumnID]
+  /// The columns of enclosing queries that it uses, in ascending order.
+  let outerColumns: [ColumnID]
+  let isVolatile: Bool
+
+  init(_ kind: Kind, _ plan: Plan, columns: [ColumnID]) {
+    (self.kind, self.plan, self.columns) = (kind, plan, columns)
+    (outerColumns, isVolatile) = (plan.freeColumns.sorted(), plan.isVolatile)
+  }
+
+  static func == (a: Subquery, b: Subquery) -> Bool { a === b }
+}

@@ -1,0 +1,139 @@
+/// Describes a plan for EXPLAIN, in PostgreSQL's text format and with its names for operations, but without costs.
+struct PlanExplainer {
+  private var deparser: Deparser
+  private var lines: [String] = []
+  private var explained: [ObjectIdentifier] = []
+
+  static func explain(_ statement: StatementPlan, _ session: SessionState) throws -> [String] {
+    var explainer = PlanExplainer(deparser: Deparser(columns: statement.columns, session: session))
+    explainer.deparser.qualifiesColumns = Set(statement.columns.compactMap(\.qualifier)).count > 1
+    try explainer.add(statement.plan, indent: 0)
+    for table in statement.sideEffects {
+      try explainer.add(table.plan, titled: "CTE \(table.name)", id: table, indent: 2)
+    }
+    return explainer.lines
+  }
+
+  private mutating func add(_ plan: Plan, titled title: String, id: AnyObject, indent: Int) throws {
+    guard !explained.contains(ObjectIdentifier(id)) else { return }
+    explained.append(ObjectIdentifier(id))
+    lines.append(String(repeating: " ", count: indent) + title)
+    try add(plan, indent: indent + 2)
+  }
+
+  /// Filters and projections are shown as properties of the node below them.
+  private mutating func add(_ top: Plan, indent: Int) throws {
+    var (plan, merged) = (top, [Plan]())
+    while plan.isProperty { (merged, plan) = (merged + [plan], plan.inputs[0]) }
+    let (start, inner) = (lines.count, indent == 0 ? 2 : indent + 6)
+    // The inputs come first, because they define the computed columns.
+    for input in plan.inputs { try add(input, indent: inner) }
+    for node in [plan] + merged.reversed() { try define(node) }
+    var (title, details) = try describe(plan)
+    var filters = merged.reversed().flatMap { node -> [Expression] in
+      if case .filter(let conditions) = node.operation { conditions } else { [] }
+    }
+    if case .scan(let scan) = plan.operation {
+      filters.removeAll { scan.access.conditions.contains($0) && $0.function?.name != "~~" }
+    }
+    if !filters.isEmpty { details.append("Filter: " + (try deparser.text(.all(filters)))) }
+    title = indent == 0 ? title : String(repeating: " ", count: indent) + "->  " + title
+    lines.insert(contentsOf: [title] + details.map { String(repeating: " ", count: inner) + $0 }, at: start)
+    if case .commonTable(let table, _) = plan.operation {
+      try add(table.plan, titled: "CTE \(table.name)", id: table, indent: inner)
+    }
+    var subqueries: [Subquery] = []
+    for expression in (merged + [plan]).flatMap(\.expressions) {
+      expression.forEach { subqueries += $0.subquery.map { [$0] } ?? [] }
+    }
+    for subquery in subqueries {
+      try add(
+        subquery.plan, titled: subquery.outerColumns.isEmpty ? "InitPlan" : "SubPlan", id: subquery, indent: inner)
+    }
+  }
+
+  private mutating func define(_ plan: Plan) throws {
+    switch plan.operation {
+    case .project(let projections), .projectSet(let projections):
+      for projection in projections {
+        deparser.definitions[projection.column] = String(try deparser.text(projection.value).prefix(1_000))
+      }
+    case .aggregate(_, let calls), .window(_, let calls):
+      for call in calls {
+        let arguments =
+          call.arguments.isEmpty && call.function.name == "count" ? "*" : try deparser.list(call.arguments)
+        deparser.definitions[call.column] = "\(call.function.name)(\(call.isDistinct ? "DISTINCT " : "")\(arguments))"
+      }
+    default: break
+    }
+  }
+
+  private func describe(_ plan: Plan) throws -> (title: String, details: [String]) {
+    func names(_ columns: [ColumnID]) -> String { columns.map(deparser.name).joined(separator: ", ") }
+    switch plan.operation {
+    case .values(_, let rows):
+      return (rows.count > 1 ? "Values Scan" : "Result", rows.isEmpty ? ["One-Time Filter: false"] : [])
+    case .scan(let scan): return try describe(scan)
+    case .catalogScan(let relation, _): return ("Catalog Scan on \(relation.identity.name)", [])
+    case .functions(let calls, _): return ("Function Scan on \(calls[0].call.function?.name ?? "expression")", [])
+    case .filter, .project: return ("Result", [])
+    case .projectSet: return ("ProjectSet", [])
+    case .join(let join):
+      let keys = try join.keys.map { "(\(try deparser.text($0.left)) = \(try deparser.text($0.right)))" }
+      let method = join.lookup != nil ? "Index" : join.keys.isEmpty || join.isLateral ? "Nested Loop" : "Hash"
+      let title =
+        method
+        + (join.kind == .left
+          ? " Left Join" : join.kind == .full ? " Full Join" : method == "Nested Loop" ? "" : " Join")
+      let filter = join.conditions.isEmpty ? [] : ["Join Filter: " + (try deparser.text(.all(join.conditions)))]
+      return (title, (keys.isEmpty ? [] : ["Join Cond: " + keys.joined(separator: " AND ")]) + filter)
+    case .aggregate(let keys, _):
+      return keys.isEmpty ? ("Aggregate", []) : ("HashAggregate", ["Group Key: " + names(keys)])
+    case .window: return ("WindowAgg", [])
+    case .sort(let keys):
+      let list = keys.map {
+        deparser.name(of: $0.column) + ($0.isDescending ? " DESC" : "")
+          + ($0.nullsFirst == $0.isDescending ? "" : $0.nullsFirst ? " NULLS FIRST" : " NULLS LAST")
+      }
+      return ("Sort", ["Sort Key: " + list.joined(separator: ", ")])
+    case .distinct(let keys): return ("Unique", ["Key: " + names(keys)])
+    case .limit: return ("Limit", [])
+    case .setOperation(.union, isAll: true, _): return ("Append", [])
+    case .setOperation(let kind, let isAll, _):
+      return ("HashSetOp \(kind.rawValue.prefix(1))\(kind.rawValue.dropFirst().lowercased())\(isAll ? " All" : "")", [])
+    case .recursion: return ("Recursive Union", [])
+    case .workTable: return ("WorkTable Scan", [])
+    case .commonTable(let table, _): return ("CTE Scan on \(table.name)", [])
+    case .lock: return ("LockRows", [])
+    case .modify(let change):
+      let conflict = change.onConflict.map { ["Conflict Resolution: \($0.values == nil ? "NOTHING" : "UPDATE")"] }
+      return (
+        "\(change.verb.prefix(1))\(change.verb.dropFirst().lowercased()) on \(Quoting.identifier(change.table.name))",
+        conflict ?? []
+      )
+    }
+  }
+
+  private func describe(_ scan: Scan) throws -> (title: String, details: [String]) {
+    let (access, table) = (
+      scan.access,
+      Quoting.identifier(scan.table.name) + (scan.alias == scan.table.name ? "" : " " + Quoting.identifier(scan.alias))
+    )
+    guard let index = access.index ?? (access.isWhole && !access.isBackward ? nil : scan.table.primaryKey) else {
+      return ("Seq Scan on \(table)", [])
+    }
+    let details = access.conditions.isEmpty ? [] : ["Index Cond: " + (try deparser.text(.all(access.conditions)))]
+    return (
+      "Index Scan\(access.isBackward ? " Backward" : "") using \(Quoting.identifier(index.name)) on \(table)", details
+    )
+  }
+}
+
+extension Plan {
+  fileprivate var isProperty: Bool {
+    switch operation {
+    case .filter, .project: true
+    default: false
+    }
+  }
+}

@@ -1,0 +1,34 @@
+// SQL: PostgreSQL 15's dialect on top of a node's transactions. Docs/SQL.md lists what is supported.
+//
+// # The path of a statement
+//
+//     text ─► Syntax/ ─► Binder/ ─► Planner/ ─► Executor/ ─► Storage/ ─► SessionHost ─► the node
+//             parse      names      indexes     batches      keys, rows
+//                        and types  and joins   of vectors   and locks
+//
+// - Types/: values, their text and binary forms, and casts.
+// - Functions/: the table of functions, operators and aggregates.
+// - Catalog/: the definitions of objects, name resolution, sequences, and the tables of `pg_catalog`.
+// - Schema/: CREATE, ALTER, DROP and TRUNCATE.
+// - Copy/: the formats of COPY.
+// - Session/: transaction blocks, prepared statements, portals and settings. `Session` is the entry point.
+//
+// # Threads
+//
+// Each session runs on a thread of its own, and the code is synchronous. It performs no I/O itself: `SessionHost` passes its
+// requests to the node's thread and blocks until the reply. No statement can therefore delay the node's heartbeats. Sessions
+// share only `SQLEngine`, whose contents are immutable or locked.
+//
+// # Storage
+//
+// Each table and each secondary index is a key-value table of the node. The catalog is one more such table, so schema changes
+// are ordinary transactional writes, and backups and the standby carry everything without knowing about SQL
+// (Docs/Decisions/0054).
+//
+// # Invariants
+//
+// 1. A statement's plan is valid for the catalog at the statement's snapshot. It is made with a cached catalog, and the first
+//    request to the node checks that catalog's version.
+// 2. A transaction that writes to a table holds a shared lock on its descriptor, so its indexes cannot change before the commit.
+// 3. A statement does not see its own writes.
+// 4. All errors are `SQLError`s, and no input causes a trap or unbounded recursion (`SQLLimits`).

@@ -1,0 +1,201 @@
+import FSAPI
+import FSSchema
+
+/// Runs one schema change within the session's transaction.
+///
+/// A change first locks what it depends on, then takes a new snapshot and checks again, and finally writes descriptors. Other
+/// transactions see nothing before the commit.
+struct SchemaEditor {
+  let session: SessionState
+
+  /// The OIDs that one autonomous transaction reserves.
+  private static let oidsPerReservation: OID = 16
+
+  var transaction: Transaction { session.transaction }
+  var names: NameResolver { session.cachedNames }
+
+  init(_ session: SessionState) { self.session = session }
+
+  /// Returns the command tag.
+  func run(_ definition: Syntax.Definition) throws -> String {
+    try session.checkWritable(definition.tag)
+    try session.perform(.refreshDirectory)
+    if CatalogTable(transaction.database, in: session.engine.directory) == nil, transaction.database == .standard {
+      try createCatalog(of: .standard)
+    }
+    try transaction.confirmCatalog()
+    switch definition {
+    case .createTable(let name, let columns, let constraints, let ifNotExists):
+      _ = try createTable(name, columns, constraints, ifNotExists: ifNotExists)
+    case .createTableAs(let name, let columns, let query, let hasData, let ifNotExists):
+      if let count = try createTable(name, columns: columns, as: query, hasData: hasData, ifNotExists: ifNotExists) {
+        return "SELECT \(count)"
+      }
+    case .alterTable(let name, let changes, let ifExists): try alterTable(name, changes, ifExists: ifExists)
+    case .createIndex(let name, let table, let columns, let isUnique, let nullsAreDistinct, let ifNotExists):
+      try createIndex(
+        name, on: table, columns, isUnique: isUnique, nullsAreDistinct: nullsAreDistinct, ifNotExists: ifNotExists)
+    case .createSequence(let name, let options, let ifNotExists):
+      try createSequence(name, options, ifNotExists: ifNotExists)
+    case .alterSequence(let name, let options, let ifExists): try alterSequence(name, options, ifExists: ifExists)
+    case .createSchema(let name, let ifNotExists): try createSchema(name, ifNotExists: ifNotExists)
+    case .drop(let kind, let names, let ifExists, let cascades):
+      try drop(kind, names, ifExists: ifExists, cascades: cascades)
+    case .truncate(let tables, let restartsIdentity):
+      for table in tables { try truncate(table, restartsIdentity: restartsIdentity) }
+    case .createDatabase(let name): try createDatabase(name)
+    case .dropDatabase(let name, let ifExists): try dropDatabase(name, ifExists: ifExists)
+    }
+    return definition.tag
+  }
+
+  // MARK: - Locks and writes
+
+  /// Locks rows of the catalog, and updates `names` with everything that has happened until then.
+  func lock(_ keys: [CatalogKey], _ mode: SessionLock = SessionLock(.update)) throws {
+    _ = try transaction.storage.lock(keys.map(transaction.catalogTable().key), mode)
+    try refresh()
+  }
+
+  /// Updates `names` with the transaction's own changes, and at read committed with those of others.
+  func refresh() throws {
+    try transaction.renewSnapshot()
+    try transaction.confirmCatalog()
+  }
+
+  /// Locks the relation that a name refers to, or for an index its table. Returns nil if there is none.
+  func lockRelation(_ name: Syntax.Name) throws -> Relation? {
+    var locked: OID?
+    while let relation = try names.find(name) {
+      let oid = if case .index(_, let table) = relation { table.oid } else { relation.identity.oid }
+      if case .system = relation {
+        throw SQLError(.insufficientPrivilege, "permission denied: \"\(name.name)\" is a system catalog")
+      }
+      guard oid != locked else { return relation }
+      try lock([.object(oid)])
+      locked = oid
+    }
+    return nil
+  }
+
+  func write(_ key: CatalogKey, _ value: [UInt8]?) throws {
+    _ = try transaction.storage.lock([transaction.catalogTable().key(key)], SessionLock(.update))
+    try transaction.writeCatalog(key, value)
+  }
+
+  func save(_ entry: CatalogEntry) throws { try write(.object(entry.oid), entry.json) }
+
+  /// Reserves a name for a new relation. Returns nil if it exists and `ifNotExists` is set.
+  func claim(_ name: Syntax.Name, ifNotExists: Bool = false) throws -> SchemaDescriptor? {
+    let schema = try names.creationSchema(for: name)
+    _ = try transaction.storage.lock([transaction.catalogTable().key(.object(schema.oid))], SessionLock(.share))
+    try lock([.name(schema: schema.oid, name.name)])
+    guard names.catalog.schema(schema.oid) != nil else {
+      throw SQLError(.invalidSchemaName, "schema \"\(schema.name)\" does not exist")
+    }
+    guard names.catalog.relation(named: name.name, in: schema.oid) != nil else { return schema }
+    try skip(SQLError(.duplicateTable, "relation \"\(name.name)\" already exists"), if: ifNotExists)
+    return nil
+  }
+
+  /// Throws the error, or reports it as a notice for IF EXISTS and IF NOT EXISTS.
+  func skip(_ error: SQLError, if isAllowed: Bool) throws {
+    guard isAllowed else { throw error }
+    session.notify(
+      error.message + ", skipping", error.message.hasSuffix("already exists") ? error.state : .successfulCompletion)
+  }
+
+  /// Returns a name such as `orders_id_key` that is not taken, as PostgreSQL forms it.
+  func chooseName(_ table: String, _ columns: [String], _ label: String, isTaken: (String) -> Bool) -> String {
+    var attempt = 0
+    while true {
+      var (first, second) = (table, columns.joined(separator: "_"))
+      let suffix = "_" + label + (attempt > 0 ? String(attempt) : "")
+      while first.utf8.count + second.utf8.count + (second.isEmpty ? 0 : 1) + suffix.utf8.count > 63 {
+        if first.utf8.count > second.utf8.count {
+          first.unicodeScalars.removeLast()
+        } else {
+          second.unicodeScalars.removeLast()
+        }
+      }
+      let name = first + (second.isEmpty ? "" : "_" + second) + suffix
+      guard isTaken(name) else { return name }
+      attempt += 1
+    }
+  }
+
+  /// Reserves the given name, or else a generated one, for an index or a sequence of a table.
+  func claimName(_ given: String?, of table: TableDescriptor, _ columns: [String], _ label: String) throws -> String {
+    try refresh()
+    let name =
+      given ?? chooseName(table.name, columns, label) { names.catalog.relation(named: $0, in: table.schema) != nil }
+    _ = try claim(Syntax.Name(schema: names.catalog.schema(table.schema)?.name, name: name))
+    return name
+  }
+
+  // MARK: - OIDs and storage
+
+  func randomToken() -> String { String(session.host.random() % 0x7FFF_FFFF | 0x4000_0000, radix: 36) }
+
+  func allocateOID() throws -> OID {
+    if transaction.reserved.oids.isEmpty {
+      let key = try transaction.catalogTable().key(.allocator)
+      transaction.reserved = try session.autonomously { storage in
+        let row = try storage.lock([key], SessionLock(.update))[0]
+        var allocator =
+          try row.map { try Allocator(json: Array(KeyValueTable.value(in: $0))) }
+          ?? Allocator(token: transaction.database.token ?? randomToken())
+        guard allocator.next < 0x6000_0000 else {
+          throw SQLError(.programLimitExceeded, "the database has no OIDs left")
+        }
+        allocator.next += Self.oidsPerReservation
+        try storage.write([(key, KeyValueTable.row(allocator.json))])
+        return (allocator.next - Self.oidsPerReservation..<allocator.next, allocator.token)
+      }
+    }
+    return transaction.reserved.oids.removeFirst()
+  }
+
+  /// Returns a new id for a stored table or a counter, and claims it (see `StorageSweeper`).
+  func allocateStorageID() throws -> OID {
+    let id = try allocateOID()
+    try write(.claim(id), [])
+    return id
+  }
+
+  /// Creates an empty stored table, and returns its name.
+  func createStorage(for name: String) throws -> String {
+    let id = try allocateStorageID()
+    let storage = StorageName.make(token: transaction.reserved.token, id: id, name: name)
+    try session.perform(
+      .createTable(KeyValueTable.description(name: storage, group: transaction.database.colocationGroup)))
+    return storage
+  }
+
+  func releaseStorage(_ name: String?) throws {
+    if let id = name.flatMap(StorageName.parse)?.id { try write(.claim(id), nil) }
+  }
+
+  func createCatalog(of database: DatabaseDescriptor) throws {
+    try session.perform(
+      .createTable(KeyValueTable.description(name: database.catalogName, group: database.colocationGroup)))
+  }
+}
+
+extension Syntax.Definition {
+  fileprivate var tag: String {
+    switch self {
+    case .createTable: "CREATE TABLE"
+    case .createTableAs: "CREATE TABLE AS"
+    case .alterTable: "ALTER TABLE"
+    case .createIndex: "CREATE INDEX"
+    case .createSequence: "CREATE SEQUENCE"
+    case .alterSequence: "ALTER SEQUENCE"
+    case .createSchema: "CREATE SCHEMA"
+    case .drop(let kind, _, _, _): "DROP " + kind.rawValue.uppercased()
+    case .truncate: "TRUNCATE TABLE"
+    case .createDatabase: "CREATE DATABASE"
+    case .dropDatabase: "DROP DATABASE"
+    }
+  }
+}

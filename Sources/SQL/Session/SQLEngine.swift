@@ -1,0 +1,57 @@
+import FSAPI
+import Synchronization
+
+/// The state that the sessions of one node share.
+package final class SQLEngine: Sendable {
+  private struct State {
+    var directory = TableDirectory(generation: 0, tables: [], isStandby: false)
+    /// The most recently loaded catalog of each database. Never iterated.
+    var catalogs: [DatabaseDescriptor: StoredCatalog] = [:]
+    var lastRowID: Int64 = 0
+  }
+
+  /// The value of `server_version`. Drivers decide by its number which syntax they send.
+  package let serverVersion: String
+  let memory: MemoryPool
+  /// Distinguishes the row ids of different nodes.
+  private let nonce: Int64
+  private let state = Mutex(State())
+
+  static let postgresVersion = (text: "15.0", number: 150_000)
+
+  /// `memoryBytes` limits what all statements hold together. The nonce must be random.
+  package init(version: String, memoryBytes: Int, nonce: UInt32) {
+    (serverVersion, memory, self.nonce) = (
+      "\(Self.postgresVersion.text) (FileStore \(version))", MemoryPool(limit: memoryBytes), Int64(nonce)
+    )
+  }
+
+  /// The memory that statements hold now, in bytes.
+  package var reservedBytes: Int { memory.reservedBytes }
+
+  var directory: TableDirectory { state.withLock { $0.directory } }
+
+  func note(_ directory: TableDirectory) {
+    state.withLock { if directory.generation > $0.directory.generation { $0.directory = directory } }
+  }
+
+  func catalog(of database: DatabaseDescriptor) -> StoredCatalog { state.withLock { $0.catalogs[database] } ?? .empty }
+
+  /// Returns the cached catalog instead if it has the same version, so that sessions keep their plans.
+  func publish(_ catalog: StoredCatalog, of database: DatabaseDescriptor) -> StoredCatalog {
+    state.withLock { state in
+      if let cached = state.catalogs[database], cached.version == catalog.version { return cached }
+      state.catalogs[database] = catalog
+      return catalog
+    }
+  }
+
+  /// Returns a key for a table without a primary key. It starts with the time, so rows are scanned in about the order of their
+  /// insertion. Uniqueness does not depend on the clock: an insert never replaces a row.
+  func nextRowID(at time: Int64) -> (time: Int64, node: Int64) {
+    state.withLock { state in
+      state.lastRowID = max(state.lastRowID + 1, time)
+      return (state.lastRowID, nonce)
+    }
+  }
+}

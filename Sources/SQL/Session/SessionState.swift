@@ -1,0 +1,258 @@
+import FSAPI
+import FSPrimitives
+
+/// What a running statement can use of its session: the transaction, the settings, the clock, memory and the node.
+final class SessionState: TypeContext {
+  let engine: SQLEngine
+  unowned let host: any SessionHost
+  let user: String
+  let processID: Int32
+  var database = DatabaseDescriptor.standard
+  let memory: MemoryAccount
+  var sequences = Sequences()
+
+  /// The values that RESET restores.
+  var initialSettings = Settings()
+  /// The current settings, and those that remain after a commit, which SET LOCAL does not change.
+  var settings = (current: Settings(), committed: Settings())
+  /// Increases when a reported parameter may have changed.
+  var settingsVersion = 0
+  var notices: [SQLError] = []
+  var currentTransaction: Transaction?
+
+  /// In microseconds since 2000.
+  private(set) var statementTime: Int64 = 0
+  private var deadline: Instant?
+  private var stepsUntilCheck = 0
+  private(set) var oldestTransaction: Timestamp?
+  private var regularExpressions: [(pattern: [UInt8], flags: String, compiled: RegularExpression)] = []
+
+  private static let noticesMax = 1_000
+  private static let regularExpressionsMax = 16
+
+  init(engine: SQLEngine, host: any SessionHost, user: String, processID: Int32) {
+    (self.engine, self.host, self.user, self.processID, memory) = (
+      engine, host, user, processID, MemoryAccount(engine.memory)
+    )
+  }
+
+  // MARK: - Transactions
+
+  /// The current transaction, which starts when it is first needed.
+  var transaction: Transaction {
+    let transaction = currentTransaction ?? Transaction(self, database: database)
+    currentTransaction = transaction
+    return transaction
+  }
+
+  var isStandby: Bool { engine.directory.isStandby }
+  var databaseName: String { database.name }
+
+  func checkWritable(_ command: String) throws {
+    guard transaction.isReadOnly || isStandby else { return }
+    // The cluster may have been promoted since the last request.
+    if !transaction.isReadOnly { try perform(.refreshDirectory) }
+    guard transaction.isReadOnly || isStandby else { return }
+    throw SQLError(
+      .readOnlyTransaction, "cannot execute \(command) in a read-only transaction",
+      hint: isStandby ? "This cluster is a standby. Connect to the primary." : nil)
+  }
+
+  /// Runs a transaction that commits independently of the current one. It is repeated after a transient failure, and after a
+  /// commit with an unknown outcome, so it must be safe to apply twice.
+  func autonomously<Result>(_ body: (StorageTransaction) throws -> Result) throws -> Result {
+    let start = host.now
+    while true {
+      let storage = StorageTransaction(.autonomous, isolation: .readCommitted, self)
+      defer { storage.rollBack() }
+      do {
+        let result = try body(storage)
+        try storage.commit()
+        return result
+      } catch let error as SQLError where error.isTransient || error.state == .statementCompletionUnknown {
+        guard try pauseBeforeRetry(since: start) else {
+          throw SQLError(.serializationFailure, error.message, detail: error.detail)
+        }
+      }
+    }
+  }
+
+  /// Returns false if the attempts have taken too long.
+  func pauseBeforeRetry(since start: Instant) throws -> Bool {
+    let elapsed = host.now - start
+    guard elapsed < .seconds(10) else { return false }
+    try sleep(Nanoseconds(host.random() % min(elapsed.rawValue + 1_000_000, 100_000_000)))
+    return true
+  }
+
+  // MARK: - Requests
+
+  func send(_ request: SessionRequest) -> SessionReply {
+    var request = request
+    (request.readTimeout, request.lockTimeout) = (deadline.map { $0 - host.now }, settings.current.lockTimeout)
+    let reply = host.execute(request)
+    engine.note(reply.directory)
+    oldestTransaction = reply.oldestTransaction
+    return reply
+  }
+
+  /// Executes a call that needs no transaction.
+  @discardableResult
+  func perform(_ call: SessionCall) throws -> SessionResult {
+    let reply = send(SessionRequest(.autonomous, [call]))
+    if let failure = reply.failure { throw error(for: failure) }
+    return reply.results[0]
+  }
+
+  func error(for failure: SessionFailure) -> any Error {
+    switch failure {
+    case .mismatch: return StaleCatalog()
+    case .locked: return SQLError(.lockNotAvailable, "canceling statement due to lock timeout")
+    case .cancelled: return interruption ?? SQLError(.queryCanceled, "canceling statement due to user request")
+    case .problem(let problem): return (problem.code == .deadlineExceeded ? interruption : nil) ?? SQLError(problem)
+    }
+  }
+
+  // MARK: - Time and interruptions
+
+  var clockTime: Int64 { host.wallTime - Microseconds.unixEpoch }
+  var transactionTime: Int64 { transaction.startTime }
+
+  func startStatementTimer() {
+    (statementTime, deadline) = (clockTime, settings.current.statementTimeout.map { host.now + $0 })
+  }
+  func stopStatementTimer() { deadline = nil }
+
+  private var interruption: SQLError? {
+    switch host.interruption {
+    case .cancelled: SQLError(.queryCanceled, "canceling statement due to user request")
+    case .terminated: .terminated
+    case nil:
+      deadline.flatMap {
+        host.now >= $0 ? SQLError(.queryCanceled, "canceling statement due to statement timeout") : nil
+      }
+    }
+  }
+
+  /// Throws 57014 or 57P01 if the statement has to stop.
+  func checkInterrupt() throws { if let interruption { throw interruption } }
+
+  /// For loops whose steps are short.
+  func checkInterruptOccasionally() throws {
+    stepsUntilCheck -= 1
+    guard stepsUntilCheck < 0 else { return }
+    stepsUntilCheck = 32
+    try checkInterrupt()
+  }
+
+  func sleep(_ duration: Nanoseconds) throws {
+    let end = host.now + duration
+    while host.now < end {
+      try checkInterrupt()
+      host.sleep(min(end, deadline ?? end) - host.now)
+    }
+    try checkInterrupt()
+  }
+
+  func nextRowID() -> (time: Int64, node: Int64) { engine.nextRowID(at: statementTime) }
+
+  // MARK: - Names
+
+  /// Resolves names with the cached catalog, which may be out of date.
+  var cachedNames: NameResolver {
+    NameResolver(
+      transaction.catalog, database: database.name,
+      searchPath: settings.current.searchPath.map { $0 == "$user" ? user : $0 })
+  }
+
+  /// Resolves names with the catalog at the statement's snapshot.
+  func names() throws -> NameResolver {
+    try transaction.confirmCatalog()
+    return cachedNames
+  }
+
+  func databases() throws -> [DatabaseDescriptor] {
+    guard let table = CatalogTable(.standard, in: engine.directory) else { return [.standard] }
+    return try autonomously { try StoredCatalog.load(table, through: $0, reusing: engine.catalog(of: .standard)) }
+      .databases
+  }
+
+  var timeZone: SQLTimeZone { settings.current.timeZone }
+  var extraFloatDigits: Int { settings.current.extraFloatDigits }
+
+  func oid(named name: String, as type: SQLType) throws -> OID {
+    if type == .regproc {
+      let functions = SQLType.all.map(\.type.inputFunction)
+      guard let function = functions.first(where: { name == $0.name || name == "pg_catalog." + $0.name }) else {
+        throw SQLError.unsupported("regproc for a function other than a type's input function")
+      }
+      return function.oid
+    }
+    guard type == .regtype else { return try names().oid(named: name, as: type) }
+    guard case .cast(let operand, let typeName) = try Parser.expression(text: "NULL::" + name).kind,
+      case .null = operand.kind
+    else {
+      throw SQLError(.syntaxError, "invalid type name \"\(name)\"")
+    }
+    return try SQLType.resolve(typeName).type.oid
+  }
+
+  func name(of oid: OID, as type: SQLType) throws -> String? {
+    if type == .regproc { return SQLType.all.map(\.type.inputFunction).first { $0.oid == oid }?.name }
+    return type == .regtype ? SQLType(oid: oid)?.displayName : try names().name(of: oid, as: type)
+  }
+
+  // MARK: - Settings and notices
+
+  func show(_ name: String) throws -> (name: String, value: String) {
+    let key = name.asciiLowercased
+    switch key {
+    case "in_hot_standby": return (key, isStandby ? "on" : "off")
+    case "server_version": return (key, engine.serverVersion)
+    case "session_authorization": return (key, user)
+    case "transaction_isolation": return (key, transaction.storage.isolation.sql)
+    case "transaction_read_only": return (key, transaction.isReadOnly || isStandby ? "on" : "off")
+    case "transaction_deferrable": return (key, "off")
+    default: return try settings.current.get(name)
+    }
+  }
+
+  /// Nil restores the initial value.
+  func set(_ name: String, to value: String?, isLocal: Bool) throws {
+    let key = name.asciiLowercased
+    if ["transaction_isolation", "transaction_read_only", "transaction_deferrable"].contains(key) {
+      return try transaction.configure(key, value ?? settings.current.get("default_" + key).value)
+    }
+    if value == nil, key == "session_authorization" || key == "role" { return }
+    let value = value ?? (try? initialSettings.get(name).value) ?? ""
+    _ = transaction
+    try settings.current.set(name, to: value)
+    if !isLocal { try settings.committed.set(name, to: value) }
+    settingsVersion += 1
+  }
+
+  func notify(_ message: String, _ state: SQLState = .successfulCompletion, severity: SQLError.Severity = .notice) {
+    if settings.current.shows(severity), notices.count < Self.noticesMax {
+      notices.append(SQLError(state, message).with(severity: severity))
+    }
+  }
+
+  func regularExpression(_ pattern: [UInt8], flags: String) throws -> RegularExpression {
+    if let cached = regularExpressions.first(where: { $0.pattern == pattern && $0.flags == flags }) {
+      return cached.compiled
+    }
+    let compiled = try RegularExpression(pattern, flags: flags)
+    if pattern.count <= 4_096 {
+      regularExpressions = [(pattern, flags, compiled)] + regularExpressions.prefix(Self.regularExpressionsMax - 1)
+    }
+    return compiled
+  }
+}
+
+extension SQLError {
+  package static let terminated = SQLError(.adminShutdown, "terminating connection due to administrator command").with(
+    severity: .fatal)
+
+  /// Whether the transaction was rolled back and may succeed if it is run again.
+  var isTransient: Bool { state == .serializationFailure || state == .deadlockDetected }
+}

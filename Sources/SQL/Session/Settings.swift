@@ -1,0 +1,192 @@
+import FSAPI
+import FSPrimitives
+
+/// The run-time parameters of a session, which SET and SHOW work on.
+struct Settings {
+  private struct Definition: Sendable {
+    let name: String
+    let initial: String
+    /// Returns the canonical form of a value, or nil if it is invalid. Nil if the parameter cannot be changed.
+    let normalize: (@Sendable (String) throws -> String?)?
+
+    init(_ name: String, _ initial: String, _ normalize: (@Sendable (String) throws -> String?)? = nil) {
+      (self.name, self.initial, self.normalize) = (name, initial, normalize)
+    }
+
+    /// A parameter that PostgreSQL can change, but of which only one value is supported.
+    init(_ name: String, only initial: String, accepts: @escaping @Sendable (String) -> Bool = { _ in false }) {
+      self.init(name, initial) { value in
+        guard value.asciiLowercased == initial.asciiLowercased || accepts(value) else {
+          throw SQLError.unsupported("\(name) = \"\(value)\"")
+        }
+        return initial
+      }
+    }
+  }
+
+  /// The values that differ from the initial ones, by lower-case name. Never iterated.
+  private var values: [String: String] = [:]
+  private(set) var timeZone = SQLTimeZone.utc
+  private(set) var extraFloatDigits = 1
+  private(set) var searchPath = ["$user", "public"]
+  private(set) var statementTimeout: Nanoseconds?
+  private(set) var lockTimeout: Nanoseconds?
+  private(set) var isolation = Isolation.readCommitted
+  private(set) var isReadOnly = false
+
+  /// The parameters whose changes are sent to the client.
+  static let reported = [
+    "application_name", "client_encoding", "DateStyle", "default_transaction_read_only", "in_hot_standby",
+    "integer_datetimes", "IntervalStyle",
+    "is_superuser", "server_encoding", "server_version", "session_authorization", "standard_conforming_strings",
+    "TimeZone",
+  ]
+  /// The parameters that `SessionState` computes.
+  private static let computed = [
+    "in_hot_standby", "server_version", "session_authorization", "transaction_deferrable", "transaction_isolation",
+    "transaction_read_only",
+  ]
+  static let names = (definitions.map(\.name) + computed).sorted { $0.asciiLowercased < $1.asciiLowercased }
+
+  private static let messageLevels = [
+    "debug5", "debug4", "debug3", "debug2", "debug1", "log", "notice", "warning", "error",
+  ]
+  private static let customMax = 1_000
+
+  private static let definitions: [Definition] = [
+    Definition("application_name", "") { String(utf8: $0.utf8.prefix(63).map { (32...126).contains($0) ? $0 : 0x3F }) },
+    Definition("client_min_messages", "notice") { value in messageLevels.first { $0 == value.asciiLowercased } },
+    Definition("default_transaction_isolation", "read committed") { Isolation(sql: $0)?.sql },
+    Definition("default_transaction_read_only", "off", boolean),
+    Definition("default_transaction_deferrable", "off", boolean),
+    Definition("extra_float_digits", "1") { Int($0).flatMap { (-15...3).contains($0) ? String($0) : nil } },
+    Definition("lock_timeout", "0", duration),
+    Definition("statement_timeout", "0", duration),
+    Definition("search_path", "\"$user\", public") { Quoting.identifiers(in: $0, separator: ",") == nil ? nil : $0 },
+    Definition("TimeZone", "UTC") { timeZone($0)?.name },
+
+    Definition("bytea_output", only: "hex"),
+    Definition("client_encoding", only: "UTF8", accepts: isUTF8),
+    Definition("DateStyle", only: "ISO, MDY") {
+      Quoting.identifiers(in: $0, separator: ",")?.allSatisfy(["iso", "mdy", "us"].contains) ?? false
+    },
+    Definition("default_table_access_method", only: "heap"),
+    Definition("default_tablespace", only: ""),
+    Definition("idle_in_transaction_session_timeout", only: "0"),
+    Definition("IntervalStyle", only: "postgres"),
+    Definition("standard_conforming_strings", only: "on") { TextFormat.boolean($0) == true },
+    Definition("xmloption", only: "content"),
+    // These control features that FileStore does not have, so both values behave alike.
+    Definition("check_function_bodies", "on", boolean),
+    Definition("escape_string_warning", "on", boolean),
+    Definition("jit", "off", boolean),
+    Definition("row_security", "on", boolean),
+    Definition("synchronous_commit", "on", boolean),
+
+    Definition("integer_datetimes", "on"), Definition("is_superuser", "on"), Definition("lc_collate", "C.UTF-8"),
+    Definition("lc_ctype", "C.UTF-8"),
+    Definition("max_identifier_length", "63"), Definition("max_index_keys", "32"),
+    Definition("server_encoding", "UTF8"),
+    Definition("server_version_num", String(SQLEngine.postgresVersion.number)),
+  ]
+  private static let byName = Dictionary(uniqueKeysWithValues: definitions.map { ($0.name.asciiLowercased, $0) })
+
+  @Sendable static func isUTF8(_ name: String) -> Bool {
+    ["utf8", "unicode"].contains(String(utf8: name.utf8.filter { $0.isLetter || $0.isDigit }).asciiLowercased)
+  }
+
+  @Sendable private static func boolean(_ value: String) -> String? {
+    TextFormat.boolean(value).map { $0 ? "on" : "off" }
+  }
+
+  private static let units: [(name: String, milliseconds: Double)] = [
+    ("d", 86_400_000), ("h", 3_600_000), ("min", 60_000), ("s", 1_000), ("ms", 1),
+  ]
+
+  private static func milliseconds(_ value: String) -> Double? {
+    let (number, unit) = (value.prefix { !$0.isLetter && $0 != " " }, value.drop { !$0.isLetter })
+    guard let count = Double(number),
+      let size = unit.isEmpty ? 1 : units.first(where: { $0.name == unit })?.milliseconds
+    else { return nil }
+    return (0...Double(Int32.max)).contains(count * size) ? (count * size).rounded() : nil
+  }
+
+  @Sendable private static func duration(_ value: String) -> String? {
+    guard let total = milliseconds(value),
+      let unit = units.first(where: { total.truncatingRemainder(dividingBy: $0.milliseconds) == 0 })
+    else { return nil }
+    return total == 0 ? "0" : "\(Int(total / unit.milliseconds))\(unit.name)"
+  }
+
+  /// A plain number counts hours east of Greenwich.
+  private static func timeZone(_ value: String) -> SQLTimeZone? {
+    guard let hours = Double(value), abs(hours) < 24 else { return SQLTimeZone(name: value) }
+    var (east, west) = ([UInt8](), [UInt8]())
+    DateTimeValue.appendOffset(seconds: Int(hours * 60) * 60, to: &east)
+    DateTimeValue.appendOffset(seconds: -Int(hours * 60) * 60, to: &west)
+    return SQLTimeZone(name: "<\(String(utf8: east))>\(String(utf8: west))")
+  }
+
+  private static func unknown(_ name: String) -> SQLError {
+    guard !Unsupported.isSetting(name.asciiLowercased) else { return .unsupported("the parameter \"\(name)\"") }
+    return SQLError(.undefinedObject, "unrecognized configuration parameter \"\(name)\"")
+  }
+
+  /// Returns the canonical name and the value.
+  func get(_ name: String) throws -> (name: String, value: String) {
+    let (key, definition) = (name.asciiLowercased, Self.byName[name.asciiLowercased])
+    guard let value = values[key] ?? definition?.initial else { throw Self.unknown(name) }
+    return (definition?.name ?? key, value)
+  }
+
+  /// A name with a dot belongs to the application, and can have any value.
+  mutating func set(_ name: String, to value: String) throws {
+    let key = name.asciiLowercased
+    guard let definition = Self.byName[key] else {
+      guard !Self.computed.contains(key) else {
+        throw SQLError(.cannotChangeParameter, "parameter \"\(name)\" cannot be changed")
+      }
+      guard key.contains(".") else { throw Self.unknown(name) }
+      guard values[key] != nil || values.count < Self.customMax, key.utf8.count + value.utf8.count <= 8_192 else {
+        throw SQLError(
+          .programLimitExceeded, "a session can have \(Self.customMax) custom parameters of up to 8192 bytes")
+      }
+      return values[key] = value
+    }
+    guard let normalize = definition.normalize else {
+      throw SQLError(.cannotChangeParameter, "parameter \"\(name)\" cannot be changed")
+    }
+    guard value.utf8.count <= 8_192, let canonical = try normalize(value) else {
+      throw SQLError.invalidParameter("invalid value for parameter \"\(definition.name)\": \"\(value)\"")
+    }
+    values[key] = canonical
+    let timeout = Self.milliseconds(canonical).flatMap { $0 > 0 ? Nanoseconds.milliseconds(UInt64($0)) : nil }
+    switch key {
+    case "timezone": timeZone = SQLTimeZone(name: canonical) ?? .utc
+    case "extra_float_digits": extraFloatDigits = Int(canonical) ?? 1
+    case "search_path": searchPath = Quoting.identifiers(in: canonical, separator: ",") ?? []
+    case "statement_timeout": statementTimeout = timeout
+    case "lock_timeout": lockTimeout = timeout
+    case "default_transaction_isolation": isolation = Isolation(sql: canonical) ?? .readCommitted
+    case "default_transaction_read_only": isReadOnly = canonical == "on"
+    default: break
+    }
+  }
+
+  func shows(_ severity: SQLError.Severity) -> Bool {
+    Self.messageLevels.firstIndex(of: severity.rawValue.asciiLowercased) ?? .max >= Self.messageLevels.firstIndex(
+      of: values["client_min_messages"] ?? "notice") ?? 0
+  }
+}
+
+extension Isolation {
+  /// Read uncommitted behaves as read committed, as in PostgreSQL.
+  init?(sql: String) {
+    let name = sql.asciiLowercased
+    guard let level = name == "read uncommitted" ? .readCommitted : Self.allCases.first(where: { $0.sql == name })
+    else { return nil }
+    self = level
+  }
+
+  var sql: String { String(rawValue.map { $0 == "-" ? " " : $0 }) }
+}

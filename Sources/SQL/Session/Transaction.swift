@@ -1,0 +1,282 @@
+import FSAPI
+import FSPrimitives
+import FSSchema
+
+/// A transaction as SQL sees it: the node's transaction, its version of the catalog, and its savepoints.
+final class Transaction {
+  private struct Savepoint {
+    let name: String
+    let settings: (current: Settings, committed: Settings)
+    let isReadOnly: Bool
+    let droppedNative: [String]
+  }
+
+  private unowned let session: SessionState
+  let database: DatabaseDescriptor
+  private(set) var storage: StorageTransaction
+  /// In microseconds since 2000.
+  let startTime: Int64
+  private(set) var isReadOnly: Bool
+  /// The number of statements that have run with a snapshot.
+  private var statementCount = 0
+  private let initialSettings: Settings
+  private let initialSettingsVersion: Int
+  private var savepoints: [Savepoint] = []
+
+  private var stored: StoredCatalog
+  /// Whether `stored` has been checked against the snapshot, or will be by the next request.
+  private var isCatalogChecked = false
+  /// Whether the statement reads its one row without a snapshot.
+  private var readsLatest = false
+  /// The tables whose descriptors are locked, and those that the next request locks.
+  private var lockedTables: Set<OID> = []
+  private var pendingLocks: [OID] = []
+
+  /// Whether the transaction has written to the catalog, and whether `stored` lacks such writes.
+  private(set) var changesCatalog = false
+  private var needsReload = false
+  /// The native tables that are dropped after the commit.
+  var droppedNative: [String] = []
+  /// The OIDs that have been reserved for new objects, and the database's token.
+  var reserved: (oids: Range<OID>, token: String) = (0..<0, "")
+
+  init(_ session: SessionState, database: DatabaseDescriptor) {
+    (self.session, self.database) = (session, database)
+    (initialSettings, initialSettingsVersion) = (session.settings.committed, session.settingsVersion)
+    storage = StorageTransaction(.main, isolation: session.settings.current.isolation, session)
+    (startTime, isReadOnly, stored) = (
+      session.statementTime, session.settings.current.isReadOnly, session.engine.catalog(of: database)
+    )
+  }
+
+  /// Sets `transaction_isolation`, `transaction_read_only` or `transaction_deferrable`.
+  func configure(_ name: String, _ value: String) throws {
+    let invalid = SQLError.invalidParameter("invalid value for parameter \"\(name)\": \"\(value)\"")
+    let isEarly = statementCount == 0 && savepoints.isEmpty
+    guard name != "transaction_isolation" else {
+      guard let level = Isolation(sql: value) else { throw invalid }
+      guard isEarly || level == storage.isolation else {
+        throw SQLError(.activeTransaction, "SET TRANSACTION ISOLATION LEVEL must be called before any query")
+      }
+      guard level != storage.isolation else { return }
+      // Preparing a statement may have begun a transaction, which has only read the catalog.
+      storage.rollBack()
+      (storage, isCatalogChecked) = (StorageTransaction(.main, isolation: level, session), false)
+      return
+    }
+    guard let isOn = TextFormat.boolean(value) else { throw invalid }
+    // A read-only transaction never fails with a conflict, so it need not be deferred.
+    guard name == "transaction_read_only" else { return }
+    guard isEarly || isOn || !isReadOnly else {
+      throw SQLError(.activeTransaction, "transaction read-write mode must be set before any query")
+    }
+    isReadOnly = isOn
+  }
+
+  /// Whether rolling back and starting again would lose nothing.
+  var isUnused: Bool { statementCount == 0 && session.settingsVersion == initialSettingsVersion }
+
+  // MARK: - The catalog
+
+  var catalog: Catalog {
+    Catalog(
+      stored: stored, directory: database == .standard ? session.engine.directory : nil, hidden: droppedNative,
+      context: session)
+  }
+
+  /// Returns nil if no object has ever been created in the default database.
+  private func existingCatalogTable() throws -> CatalogTable? {
+    let table = CatalogTable(database, in: session.engine.directory)
+    guard table != nil || database == .standard else {
+      throw SQLError(.invalidCatalogName, "database \"\(database.name)\" was dropped").with(severity: .fatal)
+    }
+    return table
+  }
+
+  func catalogTable() throws -> CatalogTable {
+    guard let table = try existingCatalogTable() else {
+      throw SQLError(.serializationFailure, "the SQL catalog was dropped concurrently")
+    }
+    return table
+  }
+
+  /// Starts a statement. At read committed, it gets a new snapshot.
+  func beginStatement(isCounted: Bool) throws {
+    if isCounted { statementCount += 1 }
+    try renewSnapshot()
+    // At the other levels, even a statement that reads nothing fixes the snapshot.
+    if storage.isolation != .readCommitted, storage.beginTimestamp == nil { try storage.execute([]) }
+  }
+
+  /// Like `beginStatement`, for a further step of the same statement.
+  func renewSnapshot() throws {
+    if !storage.hasPreconditions { lockedTables.formUnion(pendingLocks) }
+    if storage.isolation == .readCommitted || storage.hasPreconditions { isCatalogChecked = false }
+    (pendingLocks, readsLatest) = ([], false)
+    storage.beginStatement()
+    if needsReload {
+      try loadCatalog()
+    } else if !isCatalogChecked, !changesCatalog {
+      stored = session.engine.catalog(of: database)
+    }
+  }
+
+  /// Arranges for the next request to check the catalog with which a plan was made, and to lock the tables that it changes.
+  func prepare(for plan: StatementPlan) throws {
+    for (_, command) in plan.lockedTables { try session.checkWritable(command) }
+    guard plan.usesCatalog else { return }
+    readsLatest =
+      plan.isSingleRead && storage.isolation == .readCommitted && storage.beginTimestamp == nil && !isCatalogChecked
+    guard !readsLatest, let table = try existingCatalogTable() else { return }
+    expectCatalog(in: table)
+    for (locked, _) in plan.lockedTables
+    where locked.native == nil && !lockedTables.contains(locked.oid) && !pendingLocks.contains(locked.oid) {
+      #if PLANTED_BUGS
+        if PlantedBug.descriptorNotLocked.isPlanted { continue }
+      #endif
+      storage.expect(table.key(.object(locked.oid)), row: stored.row(of: locked.oid), locks: true)
+      pendingLocks.append(locked.oid)
+    }
+  }
+
+  private func expectCatalog(in table: CatalogTable) {
+    if !isCatalogChecked { storage.expect(table.key(.version), row: stored.version, locks: false) }
+    isCatalogChecked = true
+  }
+
+  /// Makes the checks that `prepare` has arranged, unless a request already has. Throws `StaleCatalog`.
+  func checkPreconditions() throws { if storage.hasPreconditions { try storage.execute([]) } }
+
+  /// Throws `StaleCatalog` unless the plan's catalog is current, also if the statement will not read its row.
+  func confirmPlan() throws {
+    if readsLatest { _ = try get([]) } else { try checkPreconditions() }
+  }
+
+  /// Makes `catalog` the one at the snapshot. Throws `StaleCatalog` if a plan depends on an older one.
+  func confirmCatalog() throws {
+    guard !isCatalogChecked, !readsLatest, let table = try existingCatalogTable() else {
+      return try checkPreconditions()
+    }
+    expectCatalog(in: table)
+    do { try checkPreconditions() } catch is StaleCatalog { try reloadCatalog() }
+  }
+
+  /// Loads the catalog after `StaleCatalog`. At read committed, the statement starts again with a new snapshot.
+  func reloadCatalog() throws {
+    needsReload = true
+    try renewSnapshot()
+  }
+
+  private func loadCatalog() throws {
+    let loaded =
+      try existingCatalogTable().map { try StoredCatalog.load($0, through: storage, reusing: stored) } ?? .empty
+    (stored, isCatalogChecked, needsReload) = (
+      changesCatalog ? loaded : session.engine.publish(loaded, of: database), true, false
+    )
+  }
+
+  /// Writes rows of the catalog that are locked. They become visible in `catalog` with the next snapshot.
+  func writeCatalog(_ key: CatalogKey, _ value: [UInt8]?) throws {
+    guard value?.count ?? 0 <= KeyValueTable.valueBytesMax else {
+      throw SQLError(.programLimitExceeded, "the definition is too large")
+    }
+    (changesCatalog, needsReload) = (true, true)
+    try storage.write([(try catalogTable().key(key), value.map(KeyValueTable.row))])
+  }
+
+  // MARK: - Tables
+
+  /// Returns the layout of a table's rows, or of one of its secondary indexes.
+  func layout(of table: TableDescriptor, index: IndexDescriptor? = nil) throws -> TableLayout {
+    if let native = table.native { return TableLayout(table, index: table.primaryKey, in: native) }
+    let name = index?.storage ?? table.storage
+    if session.engine.directory.table(named: name) == nil {
+      // Either this node has not learned of the table yet, or the cached catalog is old and the table is gone.
+      if readsLatest { throw StaleCatalog() }
+      try checkPreconditions()
+      try session.perform(.refreshDirectory)
+    }
+    guard let stored = session.engine.directory.table(named: name), KeyValueTable.matches(stored.description) else {
+      throw SQLError(
+        .dataCorrupted, "the storage of table \"\(table.name)\" is missing",
+        detail: "There is no key-value table \(name).")
+    }
+    return TableLayout(table, index: index ?? table.primaryKey, in: stored)
+  }
+
+  /// Reads rows at the statement's snapshot. A statement that reads only one row needs no snapshot, and checks the catalog in
+  /// the same request.
+  func get(_ keys: [[UInt8]]) throws -> [[UInt8]?] {
+    guard readsLatest else { return try storage.get(keys) }
+    guard let table = try existingCatalogTable() else { return try session.perform(.getLatest(keys)).rows }
+    let rows = try session.perform(.getLatest([table.key(.version)] + keys)).rows
+    guard rows[0] == stored.version else { throw StaleCatalog() }
+    return Array(rows.dropFirst())
+  }
+
+  // MARK: - Savepoints
+
+  func addSavepoint(_ name: String) throws {
+    savepoints.append(
+      Savepoint(name: name, settings: session.settings, isReadOnly: isReadOnly, droppedNative: droppedNative))
+    try storage.addDeferred(.savepoint(name))
+  }
+
+  var savepointCount: Int { savepoints.count }
+
+  private func position(ofSavepoint name: String) throws -> Int {
+    guard let position = savepoints.lastIndex(where: { Name($0.name) == Name(name) }) else {
+      throw SQLError(.invalidSavepoint, "savepoint \"\(name)\" does not exist")
+    }
+    return position
+  }
+
+  func release(savepoint name: String) throws {
+    savepoints.removeSubrange(try position(ofSavepoint: name)...)
+    try storage.addDeferred(.release(savepoint: name))
+  }
+
+  func rollBack(toSavepoint name: String) throws {
+    let position = try position(ofSavepoint: name)
+    if storage.hasPreconditions { isCatalogChecked = false }
+    try storage.rollBack(toSavepoint: name)
+    savepoints.removeSubrange((position + 1)...)
+    (session.settings, isReadOnly, droppedNative) = (
+      savepoints[position].settings, savepoints[position].isReadOnly, savepoints[position].droppedNative
+    )
+    session.settingsVersion += 1
+    (lockedTables, pendingLocks, needsReload) = ([], [], changesCatalog)
+  }
+
+  // MARK: - Ending
+
+  /// After an error, the caller must roll back.
+  func commit() throws {
+    if changesCatalog {
+      storage.beginStatement()
+      _ = try storage.lock([catalogTable().key(.version)], SessionLock(.update))
+      // The timestamp alone could recur in a cluster that was restored from a backup.
+      try writeCatalog(.version, Array("\(storage.beginTimestamp ?? .zero)/\(session.host.random())".utf8))
+    }
+    try storage.commit()
+    finish(with: session.settings.committed)
+    for name in droppedNative {
+      do { try session.perform(.dropTable(name)) } catch {
+        throw SQLError(
+          .statementCompletionUnknown, "the transaction has committed, but table \"\(name)\" may not have been dropped",
+          detail: SQLError(error).detail)
+      }
+    }
+  }
+
+  func rollBack() {
+    storage.rollBack()
+    finish(with: initialSettings)
+  }
+
+  private func finish(with settings: Settings) {
+    if changesCatalog { session.host.requestSweep() }
+    session.settings = (settings, settings)
+    if session.settingsVersion != initialSettingsVersion { session.settingsVersion += 1 }
+  }
+}

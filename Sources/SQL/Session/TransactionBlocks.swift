@@ -1,0 +1,121 @@
+/// Tracks whether a session is in a transaction block, and runs BEGIN, COMMIT, ROLLBACK and the statements about savepoints.
+///
+/// Outside a block, statements run in an implicit transaction that ends with the query or with Sync.
+final class TransactionBlocks {
+  private let session: SessionState
+  private(set) var status = Session.Status.idle
+  /// Whether the current statement is one of several in a simple query.
+  var isInMultipleStatements = false
+  /// The number of transactions that have ended.
+  private(set) var endings = 0
+
+  private static let savepointsMax = 10_000
+
+  init(_ session: SessionState) { self.session = session }
+
+  /// Whether the current statement is the whole transaction so far.
+  var isAlone: Bool { status == .idle && !isInMultipleStatements }
+
+  func checkUsable(for statement: Syntax.Statement?) throws {
+    guard status == .failed, let statement, !statement.endsTransaction else { return }
+    if case .transaction(.rollbackTo) = statement { return }
+    throw SQLError(
+      .inFailedTransaction, "current transaction is aborted, commands ignored until end of transaction block")
+  }
+
+  func requireNoBlock(_ command: String) throws {
+    guard isAlone else { throw SQLError(.activeTransaction, "\(command) cannot run inside a transaction block") }
+  }
+
+  func warnIfNoBlock(_ command: String) {
+    if isAlone {
+      session.notify("\(command) can only be used in transaction blocks", .noActiveTransaction, severity: .warning)
+    }
+  }
+
+  /// After an error, the transaction has been rolled back, unless its outcome is unknown.
+  func commit() throws {
+    do { try session.currentTransaction?.commit() } catch {
+      rollBack()
+      throw error
+    }
+    (session.currentTransaction, status, endings) = (nil, .idle, endings + 1)
+  }
+
+  func rollBack() {
+    session.currentTransaction.take()?.rollBack()
+    (status, endings) = (.idle, endings + 1)
+  }
+
+  /// Without a savepoint to return to, the locks are released at once.
+  func fail() {
+    guard status != .idle else { return rollBack() }
+    status = .failed
+    if session.transaction.savepointCount == 0 { session.transaction.storage.rollBack() }
+  }
+
+  /// Returns the command tag.
+  func run(_ control: Syntax.TransactionControl) throws -> String {
+    switch control {
+    case .begin(let settings, let tag):
+      if status != .idle {
+        session.notify("there is already a transaction in progress", .activeTransaction, severity: .warning)
+      }
+      (status, _) = (.inBlock, session.transaction)
+      for (name, value) in settings { try session.set(name, to: value, isLocal: true) }
+      return tag
+    case .configure(let settings, let isForSession):
+      if !isForSession { warnIfNoBlock("SET TRANSACTION") }
+      for (name, value) in settings {
+        try session.set((isForSession ? "default_" : "") + name, to: value, isLocal: false)
+      }
+      return "SET"
+    case .commit(let chains): return try end(commits: status != .failed, chains: chains)
+    case .rollback(let chains): return try end(commits: false, chains: chains)
+    case .savepoint(let name):
+      try requireBlock("SAVEPOINT")
+      guard session.transaction.savepointCount < Self.savepointsMax else {
+        throw SQLError(.programLimitExceeded, "a transaction can have at most \(Self.savepointsMax) savepoints")
+      }
+      try session.transaction.addSavepoint(name)
+      return "SAVEPOINT"
+    case .release(let name):
+      try requireBlock("RELEASE SAVEPOINT")
+      try session.transaction.release(savepoint: name)
+      return "RELEASE"
+    case .rollbackTo(let name):
+      try requireBlock("ROLLBACK TO SAVEPOINT")
+      try session.transaction.rollBack(toSavepoint: name)
+      status = .inBlock
+      return "ROLLBACK"
+    }
+  }
+
+  private func requireBlock(_ command: String) throws {
+    guard status != .idle else {
+      throw SQLError(.noActiveTransaction, "\(command) can only be used in transaction blocks")
+    }
+  }
+
+  private func end(commits: Bool, chains: Bool) throws -> String {
+    let tag = commits ? "COMMIT" : "ROLLBACK"
+    if chains { try requireBlock(tag + " AND CHAIN") }
+    if status == .idle {
+      session.notify("there is no transaction in progress", .noActiveTransaction, severity: .warning)
+    }
+    let kept =
+      chains ? try ["transaction_isolation", "transaction_read_only"].map { ($0, try session.show($0).value) } : []
+    if commits { try commit() } else { rollBack() }
+    if chains { _ = try run(.begin(settings: kept, tag: "")) }
+    return tag
+  }
+}
+
+extension Syntax.Statement {
+  var endsTransaction: Bool {
+    switch self {
+    case .transaction(.commit), .transaction(.rollback): true
+    default: false
+    }
+  }
+}

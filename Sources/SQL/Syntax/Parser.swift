@@ -1,0 +1,172 @@
+import FSCPgQuery
+
+/// Parses SQL with libpg_query, which is PostgreSQL's own grammar, and converts its tree to `Syntax`.
+///
+/// The tree is read through its protobuf form. The library's JSON form loses negative integers.
+enum Parser {
+  typealias Node = UnsafeMutablePointer<PgQuery__Node>
+  typealias NodeList = UnsafeMutablePointer<Node?>?
+
+  /// The version of the grammar. Other versions number their fields differently.
+  private static let grammarVersion: Int32 = 15
+
+  /// Returns the statements in valid UTF-8 text. Throws 42601, or 54000 or 54001 if the text is too large or too deeply nested.
+  static func parse(_ text: [UInt8]) throws -> [Syntax.Statement] {
+    guard text.count <= SQLLimits.queryBytesMax else {
+      throw SQLError(
+        .programLimitExceeded, "the query is longer than \(SQLLimits.queryBytesMax) bytes",
+        hint: "Use COPY or parameters for large amounts of data.")
+    }
+    guard text.count < SQLLimits.depthMax || NestingEstimate.of(text) <= SQLLimits.depthMax else {
+      throw SQLError.tooComplex
+    }
+    let result = pg_query_parse_protobuf(String(utf8: text))
+    defer { pg_query_free_protobuf_parse_result(result) }
+    if let failure = result.error?.pointee {
+      let message = String(cString: failure.message)
+      let isUnsupported = ["not supported", "not implemented", "not yet implemented"].contains { message.contains($0) }
+      var error = SQLError(
+        isUnsupported ? .featureNotSupported : message.hasPrefix("frame ") ? .windowingError : .syntaxError, message)
+      if failure.cursorpos > 0 { error.location = text.offset(ofCharacter: Int(failure.cursorpos) - 1) }
+      throw error
+    }
+    let bytes = UnsafeRawPointer(result.parse_tree.data)?.assumingMemoryBound(to: UInt8.self)
+    guard let tree = pg_query__parse_result__unpack(nil, result.parse_tree.len, bytes) else {
+      throw SQLError(.internalError, "could not read the parse tree")
+    }
+    defer { pg_query__parse_result__free_unpacked(tree, nil) }
+    guard tree.pointee.version / 10_000 == grammarVersion else {
+      throw SQLError(
+        .internalError,
+        "FileStore was built with libpg_query \(tree.pointee.version), but needs version \(grammarVersion)")
+    }
+    return try (0..<tree.pointee.n_stmts).compactMap { tree.pointee.stmts[$0]?.pointee.stmt }.map { node in
+      do { return try statement(node) } catch let error as SQLError where error.state == .featureNotSupported {
+        return .unsupported(error)
+      }
+    }
+  }
+
+  /// Parses one expression, such as a default that is stored in the catalog.
+  static func expression(text: String) throws -> Syntax.Expression {
+    guard case .query(let query)? = try parse(Array("SELECT \(text)".utf8)).first,
+      case .select(let select) = query.body,
+      select.targets.count == 1
+    else { throw SQLError(.syntaxError, "invalid expression \"\(text)\"") }
+    return select.targets[0].expression
+  }
+
+  // MARK: - Parts of nodes
+
+  static func nodes(_ count: Int, _ items: NodeList) -> [Node] { (0..<count).compactMap { items?[$0] } }
+
+  /// Returns the items of a list node, or the node itself.
+  static func items(_ node: Node?) -> [Node] {
+    guard let node, node.pointee.node_case != PG_QUERY__NODE__NODE__NOT_SET else { return [] }
+    return node.pointee.node_case == PG_QUERY__NODE__NODE_LIST
+      ? nodes(node.pointee.list.pointee.n_items, node.pointee.list.pointee.items) : [node]
+  }
+
+  /// Returns nil for an absent or empty string.
+  static func string(_ text: UnsafeMutablePointer<CChar>?) -> String? {
+    text.flatMap { $0.pointee == 0 ? nil : String(cString: $0) }
+  }
+
+  /// Returns the text of a node that holds a word, a number or a type's name.
+  static func word(_ node: Node) throws -> String {
+    switch node.pointee.node_case {
+    case PG_QUERY__NODE__NODE_STRING: return string(node.pointee.string.pointee.sval) ?? ""
+    case PG_QUERY__NODE__NODE_INTEGER: return String(node.pointee.integer.pointee.ival)
+    case PG_QUERY__NODE__NODE_FLOAT: return string(node.pointee.float_.pointee.fval) ?? ""
+    case PG_QUERY__NODE__NODE_BOOLEAN: return node.pointee.boolean.pointee.boolval != 0 ? "true" : "false"
+    case PG_QUERY__NODE__NODE_A_STAR: return "*"
+    case PG_QUERY__NODE__NODE_TYPE_NAME: return try typeName(node.pointee.type_name).name.name
+    case PG_QUERY__NODE__NODE_TYPE_CAST: return try word(node.pointee.type_cast.pointee.arg)
+    default:
+      switch try expression(node).kind {
+      case .string(let text), .number(let text): return text
+      default: throw SQLError(.syntaxError, "a constant or an identifier is required here")
+      }
+    }
+  }
+
+  static func words(_ count: Int, _ items: NodeList) throws -> [String] { try nodes(count, items).map(word) }
+
+  static func name(_ parts: [String], at location: Int32 = -1) throws -> Syntax.Name {
+    guard let last = parts.last, parts.count <= 3 else {
+      throw SQLError(
+        .syntaxError, "improper qualified name (too many dotted names): \(parts.joined(separator: "."))",
+        at: Int(location))
+    }
+    return Syntax.Name(
+      catalog: parts.count == 3 ? parts[0] : nil, schema: parts.dropLast().last, name: last, location: Int(location))
+  }
+
+  static func name(_ relation: UnsafeMutablePointer<PgQuery__RangeVar>) throws -> Syntax.Name {
+    let relation = relation.pointee
+    guard string(relation.relpersistence) ?? "p" == "p" else {
+      throw unsupported("a temporary or unlogged table", relation.location)
+    }
+    return Syntax.Name(
+      catalog: string(relation.catalogname), schema: string(relation.schemaname), name: string(relation.relname) ?? "",
+      location: Int(relation.location))
+  }
+
+  static func alias(_ alias: UnsafeMutablePointer<PgQuery__Alias>?) throws -> Syntax.Alias? {
+    try alias.map {
+      Syntax.Alias(
+        name: string($0.pointee.aliasname) ?? "", columns: try words($0.pointee.n_colnames, $0.pointee.colnames))
+    }
+  }
+
+  static func typeName(_ type: UnsafeMutablePointer<PgQuery__TypeName>) throws -> Syntax.TypeName {
+    let type = type.pointee
+    guard type.setof == 0, type.pct_type == 0 else { throw unsupported("SETOF or %TYPE", type.location) }
+    let modifiers = try words(type.n_typmods, type.typmods).map { text in
+      guard let number = Int32(text) else {
+        throw SQLError.invalidText(.int4, text.utf8).located(at: Int(type.location))
+      }
+      return Int(number)
+    }
+    return Syntax.TypeName(
+      name: try name(words(type.n_names, type.names), at: type.location), modifiers: modifiers,
+      isArray: type.n_array_bounds > 0)
+  }
+
+  static func options(_ count: Int, _ list: NodeList) throws -> [Syntax.Option] {
+    try nodes(count, list).map(\.pointee.def_elem.pointee).map {
+      Syntax.Option(name: string($0.defname) ?? "", values: try items($0.arg).map(word), location: Int($0.location))
+    }
+  }
+
+  static func unsupported(_ feature: String, _ location: Int32 = -1) -> SQLError {
+    .unsupported(feature, at: Int(location))
+  }
+
+  /// Returns the error for a kind of node that is not converted, named by its keywords.
+  static func unsupported(_ node: Node) -> SQLError {
+    let field = String(cString: fs_pg_node_name(node))
+    let names = [
+      "view_stmt": "CREATE VIEW", "create_trig_stmt": "CREATE TRIGGER", "rule_stmt": "CREATE RULE",
+      "create_enum_stmt": "CREATE TYPE",
+      "composite_type_stmt": "CREATE TYPE", "create_range_stmt": "CREATE TYPE",
+      "define_stmt": "CREATE TYPE, AGGREGATE, OPERATOR or COLLATION",
+      "rename_stmt": "ALTER … RENAME", "close_portal_stmt": "CLOSE", "lock_stmt": "LOCK TABLE",
+      "constraints_set_stmt": "SET CONSTRAINTS",
+      "create_stats_stmt": "CREATE STATISTICS", "grouping_set": "GROUPING SETS, ROLLUP or CUBE",
+      "grouping_func": "GROUPING",
+      "range_table_sample": "TABLESAMPLE", "range_table_func": "XMLTABLE", "xml_expr": "XML",
+      "named_arg_expr": "a named argument",
+      "current_of_expr": "WHERE CURRENT OF", "table_like_clause": "LIKE in CREATE TABLE",
+    ]
+    return unsupported(
+      names[field] ?? field.split(separator: "_").filter { $0 != "stmt" }.joined(separator: " ").uppercased())
+  }
+
+  /// Converts the name of an enumeration constant, such as `OBJECT_FOREIGN_TABLE` or `AT_AddColumn`, to keywords.
+  static func keywords(_ constant: UnsafePointer<CChar>) -> String {
+    let words = String(cString: constant).drop { $0 != "_" }.dropFirst()
+    return zip(" " + words, words).map { $1 == "_" ? " " : $0.isLowercase && $1.isUppercase ? " \($1)" : String($1) }
+      .joined().uppercased()
+  }
+}

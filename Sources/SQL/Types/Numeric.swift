@@ -1,0 +1,203 @@
+/// A decimal number of arbitrary precision: ±magnitude × 10^-scale, an infinity, or NaN.
+///
+/// The scale is the number of digits that are printed after the point. Operations choose it as PostgreSQL 15 does.
+package struct Numeric: Sendable {
+  enum Kind: Int, Sendable { case negativeInfinity, finite, infinity, nan }
+
+  private(set) var kind = Kind.finite
+  /// False for zero and for values that are not finite.
+  private(set) var isNegative: Bool
+  let magnitude: Magnitude
+  let scale: Int
+
+  static let integerDigitsMax = 131_072
+  static let scaleMax = 16_383
+  static let zero = Numeric(0)
+  static let one = Numeric(1)
+  static let nan = Numeric(kind: .nan)
+  static let overflow = SQLError(.numericValueOutOfRange, "value overflows numeric format")
+
+  /// A negative scale is converted to trailing zeros.
+  init(_ magnitude: Magnitude, isNegative: Bool, scale: Int) {
+    self.magnitude = scale < 0 ? magnitude.shifted(by: -scale) : magnitude
+    (self.isNegative, self.scale) = (isNegative && !magnitude.isZero, max(scale, 0))
+  }
+
+  init(_ value: some BinaryInteger, scale: Int = 0) {
+    self.init(Magnitude(UInt128(value.magnitude)), isNegative: value < 0, scale: scale)
+  }
+
+  init(kind: Kind) {
+    self.init(0)
+    self.kind = kind
+  }
+
+  static func infinity(sign: Int) -> Numeric { Numeric(kind: sign < 0 ? .negativeInfinity : .infinity) }
+
+  /// Parses the text form. Throws 22P02, or 22003 if the number is too large.
+  init(text: [UInt8]) throws {
+    var scanner = TextScanner(Array(text.trimmed))
+    let isNegative = scanner.takeSign()
+    if scanner.next.isLetter {
+      switch String(utf8: scanner.text[scanner.offset...]).asciiLowercased {
+      case "nan" where scanner.offset == 0: self = .nan
+      case "inf", "infinity": self = .infinity(sign: isNegative ? -1 : 1)
+      default: throw SQLError.invalidText(.numeric, text)
+      }
+      return
+    }
+    let whole = scanner.take(while: \.isDigit)
+    let fraction = scanner.take(".") ? scanner.take(while: \.isDigit) : []
+    var scale = fraction.count
+    if scanner.take("e") || scanner.take("E") {
+      let isNegative = scanner.takeSign()
+      guard let exponent = scanner.takeNumber() else { throw SQLError.invalidText(.numeric, text) }
+      scale += isNegative ? exponent : -exponent
+    }
+    guard scanner.isAtEnd, whole.count + fraction.count > 0 else { throw SQLError.invalidText(.numeric, text) }
+    let magnitude = Magnitude(digits: Array(whole + fraction))
+    guard scale <= Self.scaleMax, magnitude.isZero || magnitude.digitCount - scale <= Self.integerDigitsMax else {
+      throw Self.overflow
+    }
+    self.init(magnitude, isNegative: isNegative, scale: scale)
+  }
+
+  var text: [UInt8] {
+    switch kind {
+    case .nan: return Array("NaN".utf8)
+    case .infinity: return Array("Infinity".utf8)
+    case .negativeInfinity: return Array("-Infinity".utf8)
+    case .finite:
+      var digits = magnitude.digits
+      digits.insert(contentsOf: repeatElement(0x30, count: max(0, scale + 1 - digits.count)), at: 0)
+      if scale > 0 { digits.insert(UInt8(ascii: "."), at: digits.count - scale) }
+      return isNegative ? [UInt8(ascii: "-")] + digits : digits
+    }
+  }
+
+  var isFinite: Bool { kind == .finite }
+  var isNaN: Bool { kind == .nan }
+  var isZero: Bool { isFinite && magnitude.isZero }
+  var isInteger: Bool { magnitude.isZero || magnitude.trailingZeros >= scale }
+  /// -1, 0 or 1. It is 1 for NaN, which is the largest value.
+  var sign: Int { isNegative || kind == .negativeInfinity ? -1 : isZero ? 0 : 1 }
+  /// The number of digits before the point. It is negative if zeros follow the point.
+  var integerDigits: Int { magnitude.digitCount - scale }
+  /// The nearest double, which is infinite or zero if the value is out of range.
+  var double: Double { Double(String(utf8: text)) ?? .nan }
+  var absolute: Numeric { sign < 0 ? -self : self }
+
+  /// The same value without trailing zeros after the point.
+  var normalized: Numeric { isFinite ? truncated(to: isZero ? 0 : max(0, scale - magnitude.trailingZeros)) : self }
+
+  /// Rounds to an integer. Returns nil if it does not fit.
+  var int64: Int64? {
+    guard isFinite, let small = rounded(to: 0).magnitude.small else { return nil }
+    return Int64(exactly: isNegative ? -Int128(small) : Int128(small))
+  }
+
+  /// The position and the value of the first nonzero digit in base 10 000, on which PostgreSQL bases result scales.
+  var leadingDigit: (weight: Int, value: Int) {
+    guard !magnitude.isZero else { return (0, 0) }
+    let weight = (integerDigits - 1).floorDivided(by: 4).quotient
+    return (weight, Int(magnitude.shifted(by: -scale - 4 * weight).small ?? 0))
+  }
+
+  func compare(_ other: Numeric) -> Int {
+    guard isFinite, other.isFinite else { return kind.rawValue - other.kind.rawValue }
+    guard sign == other.sign else { return sign - other.sign }
+    let (a, b, _) = aligned(with: other)
+    return sign * a.compare(b)
+  }
+
+  private func aligned(with other: Numeric) -> (Magnitude, Magnitude, scale: Int) {
+    let common = max(scale, other.scale)
+    return (magnitude.shifted(by: common - scale), other.magnitude.shifted(by: common - other.scale), common)
+  }
+
+  /// Throws 22003 if the value is too large to be stored. The operators do not check this themselves.
+  func checked() throws -> Numeric {
+    guard integerDigits <= Self.integerDigitsMax else { throw Self.overflow }
+    return scale > Self.scaleMax ? rounded(to: Self.scaleMax) : self
+  }
+
+  // MARK: Rounding
+
+  /// Rounds half away from zero.
+  func rounded(to places: Int) -> Numeric {
+    guard isFinite, places < scale else { return truncated(to: places) }
+    return Numeric(magnitude.rounded(dropping: scale - places), isNegative: isNegative, scale: places)
+  }
+
+  func truncated(to places: Int) -> Numeric {
+    isFinite ? Numeric(magnitude.shifted(by: places - scale), isNegative: isNegative, scale: places) : self
+  }
+
+  var floor: Numeric { isNegative && !isInteger ? truncated(to: 0) - .one : truncated(to: 0) }
+  var ceiling: Numeric { -((-self).floor) }
+
+  /// Rounds to the scale of `numeric(precision, scale)`. Throws 22003 if the result has too many digits.
+  func fitted(precision: Int, scale: Int) throws -> Numeric {
+    let (result, digits) = (rounded(to: scale), precision - scale)
+    guard !isNaN, !result.isZero, !isFinite || result.integerDigits > digits else { return result }
+    let limit =
+      isFinite
+      ? "must round to an absolute value less than \(digits == 0 ? "1" : "10^\(digits)")"
+      : "cannot hold an infinite value"
+    throw SQLError(
+      .numericValueOutOfRange, "numeric field overflow",
+      detail: "A field with precision \(precision), scale \(scale) \(limit).")
+  }
+
+  // MARK: Arithmetic
+
+  static prefix func - (a: Numeric) -> Numeric {
+    a.isNaN
+      ? a : a.isFinite ? Numeric(a.magnitude, isNegative: !a.isNegative, scale: a.scale) : .infinity(sign: -a.sign)
+  }
+
+  static func + (a: Numeric, b: Numeric) -> Numeric {
+    guard a.isFinite, b.isFinite else { return a.isFinite ? b : b.isFinite || a.kind == b.kind ? a : .nan }
+    let (x, y, scale) = a.aligned(with: b)
+    guard a.isNegative != b.isNegative else { return Numeric(x + y, isNegative: a.isNegative, scale: scale) }
+    return x.compare(y) >= 0
+      ? Numeric(x - y, isNegative: a.isNegative, scale: scale) : Numeric(y - x, isNegative: b.isNegative, scale: scale)
+  }
+
+  static func - (a: Numeric, b: Numeric) -> Numeric { a + -b }
+
+  static func * (a: Numeric, b: Numeric) -> Numeric {
+    guard a.isFinite, b.isFinite else {
+      return a.isNaN || b.isNaN || a.isZero || b.isZero ? .nan : .infinity(sign: a.sign * b.sign)
+    }
+    return Numeric(a.magnitude * b.magnitude, isNegative: a.isNegative != b.isNegative, scale: a.scale + b.scale)
+  }
+
+  /// The scale that gives a quotient at least 16 significant digits.
+  func divisionScale(_ divisor: Numeric) -> Int {
+    let (a, b) = (leadingDigit, divisor.leadingDigit)
+    let weight = a.weight - b.weight - (a.value <= b.value ? 1 : 0)
+    return min(max(16 - 4 * weight, scale, divisor.scale, 0), 1000)
+  }
+
+  /// Divides, and rounds or truncates to `places`. Throws 22012.
+  func divided(by divisor: Numeric, places: Int? = nil, truncating: Bool = false) throws -> Numeric {
+    if isNaN || divisor.isNaN { return .nan }
+    guard !divisor.isZero else { throw SQLError.divisionByZero }
+    guard isFinite else { return divisor.isFinite ? .infinity(sign: sign * divisor.sign) : .nan }
+    guard divisor.isFinite else { return .zero }
+    let places = places ?? divisionScale(divisor)
+    let quotient = magnitude.shifted(by: places + 1 + divisor.scale - scale).divided(by: divisor.magnitude).quotient
+    let result = Numeric(quotient, isNegative: isNegative != divisor.isNegative, scale: places + 1)
+    return truncating ? result.truncated(to: places) : result.rounded(to: places)
+  }
+
+  func remainder(dividingBy divisor: Numeric) throws -> Numeric {
+    if isNaN || divisor.isNaN { return .nan }
+    guard !divisor.isZero else { throw SQLError.divisionByZero }
+    guard isFinite else { return .nan }
+    guard divisor.isFinite else { return self }
+    let (a, b, scale) = aligned(with: divisor)
+    return Numeric(a.divided(by: b).remainder, isNegative: isNegative, scale: scale)
+  }
+}

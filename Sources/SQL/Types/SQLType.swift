@@ -1,0 +1,226 @@
+/// The identifier of a type, a table or another object in the catalog.
+package typealias OID = UInt32
+
+/// A data type, identified by the OID that it has in PostgreSQL.
+package struct SQLType: Hashable, Sendable, Codable {
+  package let oid: OID
+
+  private init(_ oid: OID) { self.oid = oid }
+
+  /// Returns nil if the type is not supported.
+  package init?(oid: OID) {
+    guard Self.byOID[oid] != nil else { return nil }
+    self.oid = oid
+  }
+
+  /// Returns the type with this name in `pg_type`.
+  init?(name: String) {
+    guard let info = Self.all.first(where: { $0.name == name }) else { return nil }
+    self = info.type
+  }
+
+  package init(from decoder: any Decoder) throws {
+    let name = try String(from: decoder)
+    guard let type = SQLType(name: name) else {
+      throw SQLError(.dataCorrupted, "unknown type \"\(name)\" in the catalog")
+    }
+    self = type
+  }
+
+  package func encode(to encoder: any Encoder) throws { try name.encode(to: encoder) }
+
+  package static let bool = SQLType(16)
+  package static let bytea = SQLType(17)
+  /// The one-byte type `"char"` of the system catalogs.
+  static let byte = SQLType(18)
+  static let name = SQLType(19)
+  package static let int8 = SQLType(20)
+  package static let int2 = SQLType(21)
+  static let int2vector = SQLType(22)
+  package static let int4 = SQLType(23)
+  /// Names only the input functions of types, which drivers use to recognize arrays.
+  static let regproc = SQLType(24)
+  package static let text = SQLType(25)
+  static let oid = SQLType(26)
+  static let oidvector = SQLType(30)
+  package static let json = SQLType(114)
+  package static let float4 = SQLType(700)
+  package static let float8 = SQLType(701)
+  /// The type of a string literal or a parameter until its context decides.
+  package static let unknown = SQLType(705)
+  static let bpchar = SQLType(1042)
+  static let varchar = SQLType(1043)
+  static let date = SQLType(1082)
+  static let time = SQLType(1083)
+  static let timestamp = SQLType(1114)
+  package static let timestamptz = SQLType(1184)
+  static let interval = SQLType(1186)
+  package static let numeric = SQLType(1700)
+  static let regclass = SQLType(2205)
+  static let regtype = SQLType(2206)
+  static let record = SQLType(2249)
+  static let void = SQLType(2278)
+  package static let uuid = SQLType(2950)
+  package static let jsonb = SQLType(3802)
+  static let regnamespace = SQLType(4089)
+  static let textArray = SQLType(1009)
+
+  // Pseudo-types, which occur only in the signatures of functions.
+  static let any = SQLType(2276)
+  static let anyArray = SQLType(2277)
+  static let anyElement = SQLType(2283)
+  static let anyNonArray = SQLType(2776)
+  static let anyCompatible = SQLType(5077)
+  static let anyCompatibleArray = SQLType(5078)
+
+  /// The groups within which types are converted implicitly (`pg_type.typcategory`).
+  enum Category: String, Sendable {
+    case array = "A"
+    case boolean = "B"
+    case dateTime = "D"
+    case number = "N"
+    case pseudo = "P"
+    case string = "S"
+    case timespan = "T"
+    case user = "U"
+    case unknown = "X"
+    case `internal` = "Z"
+  }
+
+  final class Info: Sendable {
+    let type: SQLType
+    let name: String
+    let displayName: String
+    /// The size in PostgreSQL's storage, or a negative number if it varies.
+    let length: Int16
+    let category: Category
+    let isPreferred: Bool
+    let element: SQLType?
+    let array: SQLType?
+
+    fileprivate init(
+      _ type: SQLType, _ name: String, _ displayName: String? = nil, _ length: Int16, _ category: Category,
+      isPreferred: Bool = false, element: SQLType? = nil, array: OID? = nil
+    ) {
+      (self.type, self.name, self.displayName, self.length) = (type, name, displayName ?? name, length)
+      (self.category, self.isPreferred, self.element, self.array) = (
+        category, isPreferred, element, array.map { SQLType($0) }
+      )
+    }
+  }
+
+  private static let base: [Info] = [
+    Info(.bool, "bool", "boolean", 1, .boolean, isPreferred: true, array: 1000),
+    Info(.bytea, "bytea", nil, -1, .user, array: 1001),
+    Info(.byte, "char", "\"char\"", 1, .internal, array: 1002),
+    Info(.name, "name", nil, 64, .string, array: 1003),
+    Info(.int8, "int8", "bigint", 8, .number, array: 1016),
+    Info(.int2, "int2", "smallint", 2, .number, array: 1005),
+    Info(.int2vector, "int2vector", nil, -1, .array, element: .int2),
+    Info(.int4, "int4", "integer", 4, .number, array: 1007),
+    Info(.regproc, "regproc", nil, 4, .number, array: 1008),
+    Info(.text, "text", nil, -1, .string, isPreferred: true, array: 1009),
+    Info(.oid, "oid", nil, 4, .number, isPreferred: true, array: 1028),
+    Info(.oidvector, "oidvector", nil, -1, .array, element: .oid),
+    Info(.json, "json", nil, -1, .user, array: 199),
+    Info(.float4, "float4", "real", 4, .number, array: 1021),
+    Info(.float8, "float8", "double precision", 8, .number, isPreferred: true, array: 1022),
+    Info(.unknown, "unknown", nil, -2, .unknown),
+    Info(.bpchar, "bpchar", "character", -1, .string, array: 1014),
+    Info(.varchar, "varchar", "character varying", -1, .string, array: 1015),
+    Info(.date, "date", nil, 4, .dateTime, array: 1182),
+    Info(.time, "time", "time without time zone", 8, .dateTime, array: 1183),
+    Info(.timestamp, "timestamp", "timestamp without time zone", 8, .dateTime, array: 1115),
+    Info(.timestamptz, "timestamptz", "timestamp with time zone", 8, .dateTime, isPreferred: true, array: 1185),
+    Info(.interval, "interval", nil, 16, .timespan, isPreferred: true, array: 1187),
+    Info(.numeric, "numeric", nil, -1, .number, array: 1231),
+    Info(.regclass, "regclass", nil, 4, .number, array: 2210),
+    Info(.regtype, "regtype", nil, 4, .number, array: 2211),
+    Info(.record, "record", nil, -1, .pseudo, array: 2287),
+    Info(.void, "void", nil, 4, .pseudo),
+    Info(.uuid, "uuid", nil, 16, .user, array: 2951),
+    Info(.jsonb, "jsonb", nil, -1, .user, array: 3807),
+    Info(.regnamespace, "regnamespace", nil, 4, .number, array: 4090),
+    Info(.any, "any", "\"any\"", 4, .pseudo),
+    Info(.anyArray, "anyarray", nil, -1, .pseudo),
+    Info(.anyElement, "anyelement", nil, 4, .pseudo),
+    Info(.anyNonArray, "anynonarray", nil, 4, .pseudo),
+    Info(.anyCompatible, "anycompatible", nil, 4, .pseudo),
+    Info(.anyCompatibleArray, "anycompatiblearray", nil, -1, .pseudo),
+  ]
+
+  static let all: [Info] =
+    base
+    + base.compactMap { info in
+      info.array.map { Info($0, "_" + info.name, info.displayName + "[]", -1, .array, element: info.type) }
+    }
+  private static let byOID = Dictionary(uniqueKeysWithValues: all.map { ($0.type.oid, $0) })
+
+  var info: Info {
+    guard let info = Self.byOID[oid] else { preconditionFailure("every type is in the table") }
+    return info
+  }
+
+  /// The name in `pg_type`, such as `int4`.
+  package var name: String { info.name }
+  /// The name in SQL, such as `integer`.
+  package var displayName: String { info.displayName }
+  package var length: Int16 { info.length }
+  var category: Category { info.category }
+  /// Nil unless this is an array type.
+  package var element: SQLType? { info.element }
+  var array: SQLType? { info.array }
+
+  var rangeName: String {
+    self == .timestamp || self == .timestamptz ? "timestamp" : self == .oid ? "OID" : displayName
+  }
+  var isInteger: Bool { self == .int4 || self == .int8 || self == .int2 }
+  var isFloat: Bool { self == .float8 || self == .float4 }
+  var isNumber: Bool { isInteger || isFloat || self == .numeric }
+  /// Whether this is `oid` or one of its aliases, which are written as names.
+  /// The function that `pg_type.typinput` names. Only `array_in` has PostgreSQL's OID.
+  var inputFunction: (oid: OID, name: String) {
+    name.hasPrefix("_") ? (750, "array_in") : (6_000 + oid, name + "in")
+  }
+
+  var isOID: Bool { self == .oid || self == .regproc || self == .regclass || self == .regtype || self == .regnamespace }
+  var isPolymorphic: Bool { category == .pseudo && self != .record && self != .void }
+  /// Whether values can be sorted and compared for equality.
+  var isComparable: Bool { self != .json && self != .void && element != .json }
+
+  func arrayType(at location: Int? = nil) throws -> SQLType {
+    if let array { return array }
+    if element != nil { throw SQLError.multidimensionalArray.located(at: location ?? -1) }
+    throw SQLError(.undefinedObject, "could not find array type for data type \(displayName)", at: location)
+  }
+
+  /// Returns the name with a type modifier, as `format_type` does. The modifier -1 means none.
+  func displayName(modifier: Int32) -> String {
+    if let element, element.array == self { return element.displayName(modifier: modifier) + "[]" }
+    guard modifier >= 0 else { return self == .bpchar ? "bpchar" : displayName }
+    switch self {
+    case .bpchar, .varchar: return "\(displayName)(\(modifier - 4))"
+    case .numeric:
+      let (precision, scale) = TypeModifier.numeric(modifier)
+      return "numeric(\(precision),\(scale))"
+    case .time: return "time(\(modifier)) without time zone"
+    case .timestamp: return "timestamp(\(modifier)) without time zone"
+    case .timestamptz: return "timestamp(\(modifier)) with time zone"
+    case .interval:
+      let (fields, precision) = TypeModifier.interval(modifier)
+      return "interval" + fields.suffix + (precision.map { "(\($0))" } ?? "")
+    default: return displayName
+    }
+  }
+}
+
+/// The session's state on which the text form of a value can depend.
+protocol TypeContext: AnyObject {
+  var timeZone: SQLTimeZone { get }
+  var extraFloatDigits: Int { get }
+  /// The start of the transaction, in microseconds since 2000.
+  var transactionTime: Int64 { get }
+  /// Converts between the name and the OID of an object. The type is `regclass`, `regtype`, `regproc` or `regnamespace`.
+  func oid(named name: String, as type: SQLType) throws -> OID
+  func name(of oid: OID, as type: SQLType) throws -> String?
+}

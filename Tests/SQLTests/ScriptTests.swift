@@ -1,0 +1,26 @@
+// Each file in Scripts has one statement per line, followed by the result that PostgreSQL 15 gave, in lines that start with `>`.
+// `Tests/sql/scripts.py --record` records the results.
+
+import Foundation
+import Testing
+
+@Suite struct ScriptTests {
+  private static let folder = URL(filePath: #filePath).deletingLastPathComponent().appending(path: "Scripts")
+
+  @Test(arguments: ["expressions", "queries", "schema", "writes"]) func resultsMatchPostgreSQL(name: String) throws {
+    var records: [(statement: String, expected: [String])] = []
+    for line in try String(contentsOf: Self.folder.appending(path: name + ".sql"), encoding: .utf8).split(
+      separator: "\n")
+    {
+      if line.hasPrefix(">") {
+        records[records.count - 1].expected.append(String(line.unicodeScalars.dropFirst(2)))
+      } else if !line.hasPrefix("--") {
+        records.append((String(line), []))
+      }
+    }
+    let results = MemoryNode().run(["create schema script; set search_path = script"] + records.map(\.statement))
+      .dropFirst()
+    #expect(results.count == records.count)
+    for (record, result) in zip(records, results) { #expect(result == record.expected, "\(record.statement)") }
+  }
+}

@@ -1,0 +1,273 @@
+-- Tables and constraints
+create table t (id integer primary key, name text not null, price numeric(6,2) default 1.5 check (price > 0), code char(3) unique)
+> CREATE TABLE
+create table t (x integer)
+> ERROR 42P07
+create table if not exists t (x integer)
+> CREATE TABLE
+create table bad (a integer, a text)
+> ERROR 42701
+create table bad (a integer primary key, b integer primary key)
+> ERROR 42P16
+create table bad (a nothing)
+> ERROR 42704
+create table bad (a integer default 'x')
+> ERROR 22P02
+create table bad (a integer default b)
+> ERROR 0A000
+create table bad (a integer check (a))
+> ERROR 42804
+create table bad (a integer check (a > (select 1)))
+> ERROR 0A000
+create table bad (a json primary key)
+> ERROR 42704
+create table bad (a integer, unique (b))
+> ERROR 42703
+insert into t values (1, 'a'), (2, 'b') returning *
+> 1|a|1.50|NULL
+> 2|b|1.50|NULL
+> INSERT 0 2
+insert into t values (1, 'again')
+> ERROR 23505
+insert into t values (3, null)
+> ERROR 23502
+insert into t values (3, 'c', -1)
+> ERROR 23514
+insert into t values (3, 'c', 10000)
+> ERROR 22003
+insert into t values (3, 'c', 1, 'long')
+> ERROR 22001
+insert into t values (3, 'c', 1.005, 'x    '), (4, 'd', default, 'y') returning price, code
+> 1.01|x  
+> 1.50|y  
+> INSERT 0 2
+insert into t values (5, 'e', 1, 'x')
+> ERROR 23505
+insert into t values (5, 'e', 1, 'z'), (6, 'f', 1, 'z')
+> ERROR 23505
+insert into t (id, nothing) values (1, 1)
+> ERROR 42703
+insert into t (id, id) values (1, 1)
+> ERROR 42701
+insert into t (id) values (1, 2)
+> ERROR 42601
+insert into t (id, name) values (7, true) returning name
+> true
+> INSERT 0 1
+insert into t (id, name) values (now(), 'x')
+> ERROR 42804
+select * from t order by id
+> 1|a|1.50|NULL
+> 2|b|1.50|NULL
+> 3|c|1.01|x  
+> 4|d|1.50|y  
+> 7|true|1.50|NULL
+-- Indexes
+create index on t (name desc, price)
+> CREATE INDEX
+create unique index t_price on t (price)
+> ERROR 23505
+create unique index t_name on t (name)
+> CREATE INDEX
+create index t_name on t (id)
+> ERROR 42P07
+create index if not exists t_name on t (id)
+> CREATE INDEX
+create index on t (nothing)
+> ERROR 42703
+update t set name = 'a' where id = 2
+> ERROR 23505
+update t set name = name || '!' where id < 3 returning name
+> a!
+> b!
+> UPDATE 2
+select id from t where name = 'a!'
+> 1
+select id from t where name = 'a'
+drop index t_name
+> DROP INDEX
+drop index t_name
+> ERROR 42704
+drop index if exists t_name
+> DROP INDEX
+drop index t_pkey
+> ERROR 2BP01
+drop index t
+> ERROR 42809
+drop table t_pkey
+> ERROR 42809
+select indexname, indexdef from pg_indexes where schemaname = 'script' order by 1
+> t_code_key|CREATE UNIQUE INDEX t_code_key ON script.t USING btree (code)
+> t_name_price_idx|CREATE INDEX t_name_price_idx ON script.t USING btree (name DESC, price)
+> t_pkey|CREATE UNIQUE INDEX t_pkey ON script.t USING btree (id)
+select conname, contype, pg_get_constraintdef(oid) from pg_constraint where conrelid = 't'::regclass order by 1
+> t_code_key|u|UNIQUE (code)
+> t_pkey|p|PRIMARY KEY (id)
+> t_price_check|c|CHECK ((price > (0)::numeric))
+select attname, format_type(atttypid, atttypmod), attnotnull from pg_attribute where attrelid = 't'::regclass and attnum > 0 order by attnum
+> id|integer|t
+> name|text|t
+> price|numeric(6,2)|f
+> code|character(3)|f
+select column_name, data_type, is_nullable, column_default from information_schema.columns where table_schema = 'script' order by ordinal_position
+> id|integer|NO|NULL
+> name|text|NO|NULL
+> price|numeric|YES|1.5
+> code|character|YES|NULL
+select table_name, table_type from information_schema.tables where table_schema = 'script'
+> t|BASE TABLE
+-- A table without a primary key gets one later
+create table heap (a integer, b text)
+> CREATE TABLE
+insert into heap values (1, 'x'), (1, 'x'), (null, 'y'), (2, 'z')
+> INSERT 0 4
+select * from heap
+> 1|x
+> 1|x
+> NULL|y
+> 2|z
+create index on heap (b)
+> CREATE INDEX
+delete from heap where a is null
+> DELETE 1
+alter table heap add primary key (a)
+> ERROR 23505
+delete from heap where a = 1
+> DELETE 2
+alter table heap add primary key (a)
+> ALTER TABLE
+insert into heap values (2, 'w')
+> ERROR 23505
+insert into heap values (null, 'w')
+> ERROR 23502
+select a from heap where b = 'z'
+> 2
+alter table heap add primary key (b)
+> ERROR 42P16
+-- Sequences
+create sequence s start 10 increment 5 maxvalue 20
+> CREATE SEQUENCE
+select currval('s')
+> ERROR 55000
+select nextval('s'), nextval('s'), currval('s'), lastval()
+> 10|15|15|15
+select nextval('s')
+> 20
+select nextval('s')
+> ERROR 2200H
+select setval('s', 1), nextval('s')
+> 1|6
+select setval('s', 3, false), nextval('s')
+> 3|3
+select setval('s', 100)
+> ERROR 22003
+create sequence down increment -1 minvalue 1 maxvalue 2 cycle
+> CREATE SEQUENCE
+select nextval('down'), nextval('down'), nextval('down')
+> 2|1|2
+create sequence bad increment 0
+> ERROR 22023
+select nextval('t')
+> ERROR 42809
+select nextval('nothing')
+> ERROR 42P01
+create table auto (a serial primary key, b bigint generated always as identity, c smallint generated by default as identity (start with 7), d text)
+> CREATE TABLE
+insert into auto (d) values ('x'), ('y') returning *
+> 1|1|7|x
+> 2|2|8|y
+> INSERT 0 2
+insert into auto (b) values (5)
+> ERROR 428C9
+insert into auto (b, c) overriding system value values (5, 1) returning a, b, c
+> 3|5|1
+> INSERT 0 1
+update auto set b = 1
+> ERROR 428C9
+insert into auto default values returning b, c
+> 3|9
+> INSERT 0 1
+select pg_get_serial_sequence('auto', 'a')
+> script.auto_a_seq
+drop sequence auto_a_seq
+> ERROR 2BP01
+truncate auto restart identity
+> TRUNCATE TABLE
+insert into auto default values returning *
+> 1|1|7|NULL
+> INSERT 0 1
+drop table auto
+> DROP TABLE
+select nextval('auto_a_seq')
+> ERROR 42P01
+drop sequence s, down
+> DROP SEQUENCE
+-- Schema changes are transactional
+begin
+> BEGIN
+create table temporary_work (a integer primary key)
+> CREATE TABLE
+insert into temporary_work values (1)
+> INSERT 0 1
+create index on t (price)
+> CREATE INDEX
+truncate heap
+> TRUNCATE TABLE
+drop table t
+> DROP TABLE
+select count(*) from heap
+> 0
+rollback
+> ROLLBACK
+select * from temporary_work
+> ERROR 42P01
+select count(*) from heap
+> 1
+select count(*) from t
+> 5
+begin
+> BEGIN
+savepoint a
+> SAVEPOINT
+create table kept (a integer)
+> CREATE TABLE
+rollback to a
+> ROLLBACK
+create table kept (b text)
+> CREATE TABLE
+insert into kept values ('b')
+> INSERT 0 1
+commit
+> COMMIT
+select * from kept
+> b
+-- Schemas
+create schema script_other
+> CREATE SCHEMA
+create schema script_other
+> ERROR 42P06
+create table script_other.t (other integer)
+> CREATE TABLE
+create table nowhere.t (a integer)
+> ERROR 3F000
+set search_path = script_other, script
+> SET
+select * from t
+select count(*) from kept
+> 1
+select current_schema()
+> script_other
+set search_path = script
+> SET
+drop schema script_other
+> ERROR 2BP01
+drop schema script_other cascade
+> DROP SCHEMA
+create table copied as select id, name from t where id < 3
+select * from copied order by id
+> 1|a!
+> 2|b!
+drop table if exists copied, nothing
+> DROP TABLE
+drop table nothing
+> ERROR 42P01
