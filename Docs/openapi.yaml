@@ -146,6 +146,7 @@ components:
         key: *text
         operation: *count
         current_etag: *digits
+        sqlstate: {type: string, description: The code of an SQL statement's error.}
     Table:
       type: object
       additionalProperties: false
@@ -635,6 +636,40 @@ paths:
           description: One row change, schema change or checkpoint per line. The stream is endless unless `follow` is false.
           content: {application/x-ndjson: {}}
         "404": *problem
+        "410": *problem
+
+  /v1/sql:
+    parameters: *common
+    post:
+      operationId: executeSQL
+      summary: Run one SQL statement as a transaction of its own
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              required: [statement]
+              properties:
+                statement: *text
+                parameters: {type: array, items: {}, description: "$1, $2 and so on."}
+                database: {type: string, default: filestore}
+            example: {statement: "select name from packages where name = $1", parameters: [bash]}
+      responses:
+        <<: *adminErrors
+        "200":
+          description: "The result. With `accept: application/x-ndjson`, the columns, each row and the count are separate lines."
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [columns, rows, affected]
+                properties:
+                  columns: {type: array, items: {type: object, required: [name, type], properties: {name: *text, type: *text}}}
+                  rows: {type: array, items: {type: array, items: {}}}
+                  affected: *count
+            application/x-ndjson: {schema: *text}
         "410": *problem
 
   /v1/subscriptions:

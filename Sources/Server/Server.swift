@@ -23,6 +23,7 @@
 // - Admission/: admission control, which shares memory and turns fairly between connections.
 // - HTTP/: routing of requests to operations, and rendering of replies and problems as responses.
 // - GRPC/: translation of gRPC calls to and from the JSON API.
+// - SQL/: PostgreSQL connections, and the threads of their sessions.
 // - Links/: connections between nodes, and the addresses of nodes.
 // - Datacenters/: the requests to and from a linked cluster, and the trust in its credentials.
 // - Observability/: logging and metrics.
@@ -38,7 +39,7 @@
 //
 // # Limitations
 //
-// There is one thread and one lane. Peer names are resolved on other threads, and only while a link is down. A host name
+// There is one event loop and one lane. Peer names are resolved on other threads, and only while a link is down. A host name
 // in `listen` is resolved once, at startup, and only its first address is used. A removed node logs an error and keeps
 // running, and the other nodes ignore it.
 
@@ -46,6 +47,7 @@ import FSJournal
 import FSNode
 import FSPrimitives
 import FSRing
+import FSSQL
 import FSSchema
 import FSSealing
 import FSStore
@@ -227,6 +229,9 @@ package final class Server {
     if let free = try? FileSystem.freeBytes(directory.path) { step(.fileSystemMeasured(freeBytes: free)) }
     step(.wallClockRead(DateTime(microseconds: Int64(wallTime() / 1000))))
     certificates.check()
+    if phase == .serving, node.leader == configuration.node, node.catalog.table(named: StorageName.catalog) != nil {
+      clients.sql.sweepIfDue(at: now)
+    }
     observeHealth()
     step(.problemsObserved(certificates.problems + links.problems + limitMonitor.problems + memoryMonitor.problems))
     memory.expect(node.bytesToCopy)
@@ -303,6 +308,7 @@ package final class Server {
     case .peersWrite: handlePeersWrite(peersFile.writeCompleted(result))
     case .certificates: handleCertificateTask(certificates.taskFinished(result))
     case .datacenter: for event in linkTransport?.complete(result) ?? [] { step(event) }
+    case .sessions: clients.sql.complete(result)
     case .signal: handleSignal(result)
     case nil: preconditionFailure("a completion carries a known token")
     }
@@ -367,6 +373,7 @@ package final class Server {
     for send in effects.linkSends { perform(send) }
     if publisher.awaitsReply { publisher.takeReply(from: &effects.replies, now) }
     for (id, reply) in effects.replies { clients.reply(id, reply) }
+    for (id, reply) in effects.sessionReplies { clients.sql.deliver(reply, to: id) }
     for notice in effects.notices { notices.report(notice, at: now) }
     if let failure = effects.failed {
       log.error("the node has failed and stopped serving", metadata: ["reason": "\(failure.text)"])
@@ -492,6 +499,7 @@ extension NodeEffects {
   mutating func clear() {
     sends.removeAll(keepingCapacity: true)
     replies.removeAll(keepingCapacity: true)
+    if !sessionReplies.isEmpty { sessionReplies.removeAll(keepingCapacity: true) }
     if !linkSends.isEmpty { linkSends = [] }
     journal.removeAll(keepingCapacity: true)
     checkpoint.removeAll(keepingCapacity: true)

@@ -171,6 +171,7 @@ package final class Channel {
     case "h2": return .http2
     case "http/1.1", "http/1.0": return .http1
     case "filestore-peer/1": return .peer
+    case "postgresql": return .postgreSQL
     default: return nil
     }
   }

@@ -2,11 +2,12 @@ import FSPrimitives
 
 /// The protocol of a connection, determined by ALPN or by its first bytes.
 package enum ApplicationProtocol: Sendable, Equatable {
-  case http2, http1, peer
+  case http2, http1, peer, postgreSQL
 
   /// The ALPN names that a server accepts, in order of preference.
   static let accepted: [(name: StaticString, Self)] = [
     (peer.name, .peer), (http2.name, .http2), (http1.name, .http1), ("http/1.0", .http1),
+    (postgreSQL.name, .postgreSQL),
   ]
 
   var name: StaticString {
@@ -14,12 +15,13 @@ package enum ApplicationProtocol: Sendable, Equatable {
     case .http2: "h2"
     case .http1: "http/1.1"
     case .peer: "filestore-peer/1"
+    case .postgreSQL: "postgresql"
     }
   }
 }
 
 /// The identity in the peer's certificate. The handshake rejects the wrong kind of certificate, so a server sees
-/// `.client` only on HTTP, and `.node` only on `filestore-peer/1` unless it belongs to a linked cluster. A client sees its
+/// `.client` only on HTTP and PostgreSQL's protocol, and `.node` only on `filestore-peer/1` unless it belongs to a linked cluster. A client sees its
 /// server as `.node`.
 package enum PeerIdentity: Equatable, Sendable {
   case none

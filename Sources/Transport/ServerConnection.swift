@@ -7,7 +7,7 @@ package final class TransportScratch {
   package init() {}
 }
 
-/// An accepted connection: TLS or plaintext, carrying HTTP/2, HTTP/1.1 or the peer protocol.
+/// An accepted connection: TLS or plaintext, carrying HTTP/2, HTTP/1.1, PostgreSQL's protocol or the peer protocol.
 ///
 ///     connection.receive(bytes, at: now)
 ///     while let event = connection.nextEvent() { … }
@@ -15,7 +15,7 @@ package final class TransportScratch {
 ///     if connection.isFinished { close the socket, or first linger: see `HTTP1ServerSession.needsLingeringClose` }
 ///
 /// The protocol is chosen by ALPN or, without ALPN, by the first bytes. Plain HTTP sent to a TLS port gets a plaintext
-/// 400 response.
+/// 400 response. A PostgreSQL client usually asks for TLS before it starts the handshake (`PostgreSQLPreface`).
 package final class ServerConnection {
   package enum Event: Equatable, Sendable {
     /// The protocol is known and `identity` is valid.
@@ -24,6 +24,8 @@ package final class ServerConnection {
     case http(ServerSession.Event)
     /// Frames from another node may have arrived. Call `nextFrame` until it returns nil before doing anything else.
     case frames
+    /// Bytes of PostgreSQL's protocol have arrived. Call `takeBytes`.
+    case bytes
     /// The connection is unusable. Send the remaining output (an alert, a GOAWAY or an error message), then close.
     case failed(Failure)
     /// The peer has closed the connection cleanly.
@@ -42,7 +44,7 @@ package final class ServerConnection {
       case .tls(let failure): failure.text
       case .http2(let text): text
       case .frame(let error): error.description
-      case .unknownProtocol: "the connection speaks neither HTTP nor filestore-peer/1"
+      case .unknownProtocol: "the connection speaks none of HTTP, PostgreSQL's protocol and filestore-peer/1"
       }
     }
   }
@@ -50,6 +52,7 @@ package final class ServerConnection {
   enum Kind {
     case undecided
     case http
+    case postgreSQL
     case peer(PeerFrameReader, PeerFrameWriter)
     case over
   }
@@ -66,6 +69,8 @@ package final class ServerConnection {
   @exclusivity(unchecked) private var eventsTaken = 0
   @exclusivity(unchecked) private var closesAfterOutput = false
   private var isChannelClosed = false
+  @exclusivity(unchecked) private var preface = PostgreSQLPreface()
+  private var receivedBytes: [UInt8] = []
 
   /// Creates a connection, in plaintext if `context` is nil.
   package init(
@@ -96,6 +101,7 @@ package final class ServerConnection {
   /// Consumes all the bytes. Take the resulting events and frames while `bytes` is still valid.
   package func receive(_ bytes: UnsafeRawBufferPointer, at now: Instant) {
     if closesAfterOutput { return }
+    if preface.state != .over, channel.isSecure, !bytes.isEmpty, receivePreface(bytes, at: now) { return }
     let plaintext = channel.receive(bytes, scratch: scratch.plaintext, output: output.filling)
     if case .undecided = kind, channel.state == .open { decideByProtocol() }
     if plaintext.count > 0 { route(plaintext, at: now) }
@@ -107,6 +113,22 @@ package final class ServerConnection {
     case .handshaking, .open: break
     }
   }
+
+  /// Returns false if the bytes belong to the TLS handshake.
+  @inline(never) private func receivePreface(_ bytes: UnsafeRawBufferPointer, at now: Instant) -> Bool {
+    guard let plaintext = preface.receive(bytes, output: output.filling) else { return false }
+    if preface.state == .invalid { fail(.unknownProtocol) }
+    guard preface.state == .plaintext else { return true }
+    if case .undecided = kind { become(.postgreSQL, .postgreSQL) }
+    plaintext.withUnsafeBytes { route($0, at: now) }
+    return true
+  }
+
+  /// Returns the bytes of PostgreSQL's protocol that have arrived since the last call.
+  package func takeBytes() -> [UInt8] { exchange(&receivedBytes, with: []) }
+
+  /// Whether the data is protected by TLS. A PostgreSQL client can speak to a TLS port without it.
+  package var isEncrypted: Bool { channel.isSecure && preface.state != .plaintext }
 
   /// Reports that the socket reached end of file or failed. Announced streams are reported as closed.
   package func inputEnded() {
@@ -143,6 +165,7 @@ package final class ServerConnection {
     case .http2: becomeHTTP2()
     case .http1: becomeHTTP1()
     case .peer: become(.peer(PeerFrameReader(), PeerFrameWriter()), .peer)
+    case .postgreSQL: become(.postgreSQL, .postgreSQL)
     case nil: break
     }
   }
@@ -168,6 +191,9 @@ package final class ServerConnection {
     switch kind {
     case .undecided: decideByBytes(plaintext, at: now)
     case .http: session?.receive(plaintext, at: now)
+    case .postgreSQL:
+      receivedBytes += plaintext
+      events.append(.bytes)
     case .peer(let reader, _):
       reader.receive(plaintext)
       events.append(.frames)
@@ -177,6 +203,10 @@ package final class ServerConnection {
 
   /// Detects the protocol from its preface. Keeps buffering while the bytes are an incomplete preface.
   private func decideByBytes(_ plaintext: UnsafeRawBufferPointer, at now: Instant) {
+    if opening.isEmpty, PostgreSQLPreface.matches(plaintext) {
+      become(.postgreSQL, .postgreSQL)
+      return route(plaintext, at: now)
+    }
     opening.append(contentsOf: plaintext.prefix(64))
     let rest = plaintext.dropFirst(min(64, plaintext.count))
     if let extra = match(http2Preface) {
@@ -219,6 +249,16 @@ package final class ServerConnection {
     writer.append(payload)
   }
 
+  /// Queues bytes of PostgreSQL's protocol for the next `takeOutput`.
+  package func send(_ bytes: [UInt8]) {
+    guard case .postgreSQL = kind, !closesAfterOutput else { return }
+    if isEncrypted {
+      bytes.withUnsafeBytes { channel.send($0, output: output.filling) }
+    } else {
+      output.filling.append(bytes)
+    }
+  }
+
   /// Returns the bytes to send, valid until `didSend`. Returns nil if there are none or a send is in progress.
   package func takeOutput() -> UnsafeRawBufferPointer? {
     if output.isSending { return nil }
@@ -232,7 +272,7 @@ package final class ServerConnection {
       if let session { produce(session) }
       if http1?.isFinished == true { closeChannel() }
     case .peer(_, let writer): writer.flush(channel, output: output.filling)
-    case .undecided, .over: break
+    case .undecided, .postgreSQL, .over: break
     }
   }
 

@@ -235,7 +235,7 @@ private final class Caller {
     #expect(try node.call(.cancelJob, field(1, is: 1)).error == nil)
     #expect(try node.call(.getJob, field(1, is: 2)).error == "job-not-found")
     #expect(try node.call(.dropTable, table).error == nil)
-    #expect(try node.call(path: "/filestore.v1.SQL/Execute", framed([])).error == "not-supported")
+    #expect(try node.call(path: "/filestore.v1.SQL/Unknown", framed([])).error == "not-supported")
     node.token = "wrong"
     #expect(try node.call(.status).error == "unauthenticated")
     #expect(try node.call(path: "/grpc.health.v1.Health/Check", framed([])).body == framed([8, 1]))

@@ -209,7 +209,7 @@ import Testing
     #expect(errorCode(.get, "/v1/shards?watch=1") == .invalidArgument)
     #expect(errorCode(.get, "/v1/tables", unknown: "fs-nonsense") == .invalidArgument)
     #expect(errorCode(.patch, "/v1/tables/t", body: "{}") == .notSupported)
-    #expect(errorCode(.get, "/v1/sql") == .notSupported)
+    #expect(errorCode(.get, "/v1/sql") == .methodNotAllowed)
   }
 
   @Test func onlyRowCallsJoinATransactionAndOnlyReadsTakeALock() throws {

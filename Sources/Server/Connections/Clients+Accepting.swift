@@ -117,15 +117,25 @@ extension Clients {
   func admit(_ view: RequestView, _ handle: StreamHandle, _ connection: Connection, _ session: ServerSession) -> Bool {
     connection.isAuthenticated = true
     if isDraining { session.drain() }
-    if connection.isInReserve, let limit = reachedConnectionLimit {
-      if ConnectionReserve.serves(view), reserve.admitsOperatorRequest { return true }
-      guard limit != .connectionMemory, evictUnauthenticated() else {
-        counters.rejected += 1
-        limitsReached.insert(limit)
-        session.drain()
-        respond(.overloaded("it has no capacity for another connection"), to: handle, session)
-        return false
-      }
+    if connection.isInReserve, reachedConnectionLimit != nil, ConnectionReserve.serves(view),
+      reserve.admitsOperatorRequest
+    {
+      return true
+    }
+    guard !admit(connection) else { return true }
+    session.drain()
+    respond(.overloaded("it has no capacity for another connection"), to: handle, session)
+    return false
+  }
+
+  /// Counts an authenticated connection as a client's. Returns false if there is no capacity for it.
+  func admit(_ connection: Connection) -> Bool {
+    connection.isAuthenticated = true
+    if connection.isInReserve, let limit = reachedConnectionLimit, limit == .connectionMemory || !evictUnauthenticated()
+    {
+      counters.rejected += 1
+      limitsReached.insert(limit)
+      return false
     }
     if connection.isInReserve { reserve.remove(connection) }
     connection.isAdmitted = true

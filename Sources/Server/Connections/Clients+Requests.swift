@@ -15,6 +15,7 @@ extension Clients {
       case .http(let event):
         if let session = connection.transport.session { take(event, connection, session) }
       case .frames: arrivals.takeFrames(connection, self)
+      case .bytes: receivePostgreSQL(connection)
       case .failed(let failure): failed(connection, failure)
       case .ended: markDirty(connection)
       }
@@ -27,6 +28,7 @@ extension Clients {
       connection.isOpened = true
       connection.transport.session?.duplexPrefix = Reflection.pathPrefix
     case .peer: arrivals.opened(connection, self)
+    case .postgreSQL: connection.postgreSQL = PostgreSQLConnection()
     }
   }
 
@@ -48,11 +50,15 @@ extension Clients {
       connection.streams[handle.rawValue] = nil
       connection.feeds[handle.rawValue] = nil
       connection.healthWatches.remove(handle)
+      if !connection.statements.isEmpty {
+        connection.statements.removeValue(forKey: handle.rawValue)?.thread?.terminate(isDisconnected: true)
+      }
     case .part(let handle): handleCall(handle, connection, session)
     case .drained(let handle):
       fetchMore(handle, connection, session)
       fetchFeed(handle, connection)
       watchDrained(handle, connection)
+      connection.statements[handle.rawValue]?.drained()
     }
   }
 
@@ -144,7 +150,7 @@ extension Clients {
     case .operation(let operation):
       submit(operation, head, view.startedAt, handle, connection, session)
     case .stream where !view.allowsStreaming, .watchShards where !view.allowsStreaming,
-      .feed where !view.allowsStreaming:
+      .feed where !view.allowsStreaming, .sql where !view.allowsStreaming:
       respond(.streamOverHTTP10, to: handle, session)
     case .stream(let query, let rowsMax, let snapshot, var transaction):
       if let problem = overload(.scan, connection) { return respond(problem, to: handle, session) }
@@ -160,6 +166,7 @@ extension Clients {
       options.user = authenticator.user(
         view.header(.authorization), connection.transport.identity, connection.cachedToken)
       openFeed(options, head, handle, connection, session)
+    case .sql(let request): run(request, head, view, handle, connection, session)
     case .probe(let probe): respond(probe, to: handle, session)
     case .openAPI: describeAPI(to: handle, connection, session)
     case .linkIdentity: describeIdentity(to: handle, session)
@@ -273,12 +280,13 @@ extension Clients {
   }
 
   func respond(
-    _ problem: Problem, _ provenance: Provenance = Provenance(), allow: String? = nil, to handle: StreamHandle,
+    _ problem: Problem, _ provenance: Provenance = Provenance(), allow: String? = nil, sqlState: String? = nil,
+    to handle: StreamHandle,
     _ session: ServerSession
   ) {
     counters.responses[Int(problem.code.status) / 100] += 1
     if problem.code == .overloaded { counters.overloaded += 1 }
-    let id = responder.send(problem, provenance, allow: allow, to: handle, of: session)
+    let id = responder.send(problem, provenance, allow: allow, sqlState: sqlState, to: handle, of: session)
     if problem.code == .internalError {
       logThrottled(
         .error, "request failed with an internal error", ["request_id": "\(id)", "detail": "\(problem.detail)"])

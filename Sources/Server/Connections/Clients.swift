@@ -10,6 +10,7 @@ import Logging
 /// Manages all accepted connections of a thread, from accept to close.
 ///
 ///     accept ─► handshake ─► HTTP: requests ─► authenticate ─► route ─► node … reply ─► response
+///                        ├─► PostgreSQL: authenticate, then bytes to and from the session's thread
 ///                        └─► peer: hello, then payloads to the inbox
 ///
 /// **Invariants.** A connection has at most one receive and one send in flight, and its slot is reused only after both
@@ -39,6 +40,7 @@ package final class Clients {
   var inflater = MessageInflater()
   var watches = ShardWatches()
   let admission: AdmissionController
+  let sql: SQLSessions
   /// The memory used by all connections, as of the last sweep.
   private(set) var heldBytes = 0
   /// The part of `heldBytes` that belongs neither to peers nor to the reserve.
@@ -87,6 +89,7 @@ package final class Clients {
     self.arrivals = arrivals
     bodies = BodyBudget(limitBytes: limits.bodyBytesMax, reserveBytes: limits.smallBodyReserveBytes)
     reserve = ConnectionReserve(capacity: limits.reserveConnections)
+    sql = SQLSessions(ring: ring, inbox: inbox, memoryBytes: limits.sqlBytesMax)
     admission = AdmissionController(limits: limits.admission, connectionsMax: limits.connectionsMax)
   }
 
@@ -105,6 +108,7 @@ package final class Clients {
   /// notified with their first response.
   func drain() {
     isDraining = true
+    sql.terminateAll()
     serveWatches()
     for case let connection? in connections {
       serveHealthWatches(connection)
@@ -160,7 +164,7 @@ package final class Clients {
     // If no send is in flight, the client has closed its flow control window, and its window update must be read.
     connection.isPaused =
       connection.socket.isSending && connection.waitingBytes > limits.admission.connectionBufferedBytesMax
-      || connection.transport.http1?.isBacklogFull == true
+      || connection.transport.http1?.isBacklogFull == true || connection.postgreSQL?.isInputFull == true
     if let until = connection.transport.session?.throttle.pausedUntil(at: now) {
       if connection.wakesAt == .never { counters.throttled += 1 }
       connection.isPaused = true
@@ -215,6 +219,7 @@ package final class Clients {
     if !connection.socket.isSending, let bytes = connection.transport.takeOutput() { send(bytes, connection) }
     takeEvents(connection)
     countWaiting(connection)
+    if let state = connection.postgreSQL { acknowledgeOutput(state, connection) }
     if connection.transport.isFinished || isDrained(connection) { return close(connection) }
     // One pipelined request per turn, and none while the client leaves responses unread.
     if connection.transport.http1?.canResumeInput == true, !connection.socket.isSending {
@@ -260,7 +265,9 @@ package final class Clients {
     if !connection.isEnding {
       connection.isEnding = true
       connection.transport.inputEnded()
-      (connection.streams, connection.feeds) = ([:], [:])
+      connection.postgreSQL?.thread?.terminate(isDisconnected: true)
+      for response in connection.statements.values { response.thread?.terminate(isDisconnected: true) }
+      (connection.streams, connection.feeds, connection.statements) = ([:], [:], [:])
       for id in admission.close(slot: connection.slot) { _ = pending.remove(id) }
       connection.waitingBytes = 0
       if let peer = connection.peer { arrivals.ended(peer, connection.number) }
@@ -364,6 +371,7 @@ package final class Clients {
       if now - connection.lastReceived > Link.silenceMax { end(connection) }
       return
     }
+    if let state = connection.postgreSQL { return checkCredentials(state, connection) }
     if let session = connection.transport.session, session.openStreams > 0 {
       serveHealthWatches(connection)
       checkFeeds(connection, session)

@@ -49,6 +49,11 @@ final class Connection {
   var hasCalled = false
   var healthWatches = HealthWatches()
 
+  /// The running SQL statements, by stream.
+  var statements: [UInt64: SQLResponse] = [:]
+  /// Set if the client speaks PostgreSQL's protocol.
+  var postgreSQL: PostgreSQLConnection?
+
   // State of peer connections.
   var peer: NodeID?
   /// Whether the peer was rejected. Its further frames are ignored.
@@ -65,7 +70,8 @@ final class Connection {
     lastReceived = now
   }
 
-  var openStreams: Int { transport.session?.openStreams ?? 0 }
+  /// An SQL session counts as one.
+  var openStreams: Int { transport.session?.openStreams ?? (postgreSQL?.thread == nil ? 0 : 1) }
 }
 
 /// A scan whose pages are fetched as its client reads them.

@@ -33,6 +33,10 @@ package struct EdgeLimits: Sendable {
   package var failedTokenChecksPerSecond = 500
   /// The bytes buffered for one peer. Above it, payloads are dropped.
   package var linkBytesMax = 32 << 20
+  /// The memory that all SQL statements may hold together.
+  package var sqlBytesMax = 256 << 20
+  /// The SQL statements from HTTP and gRPC that may run at once. Each has a thread.
+  package var sqlRequestsMax = 256
   package var http = HTTPLimits()
 
   package init() { http.streamsMax = 128 }

@@ -16,6 +16,8 @@ package enum TokenKind: UInt8 {
   case peersWrite
   /// Background tasks have finished.
   case lookup, certificates, datacenter
+  /// The threads of SQL sessions have sent messages.
+  case sessions
 }
 
 package struct Token {

@@ -37,6 +37,7 @@ enum CallMethod: String, CaseIterable {
   case savepoint = "/filestore.v1.Transactions/Savepoint"
   case rollbackToSavepoint = "/filestore.v1.Transactions/RollbackToSavepoint"
   case releaseSavepoint = "/filestore.v1.Transactions/ReleaseSavepoint"
+  case execute = "/filestore.v1.SQL/Execute"
 
   init(path: UnsafeRawBufferPointer) throws(Problem) {
     guard let method = CallMethod(rawValue: path.text) else {
@@ -55,7 +56,7 @@ enum CallMethod: String, CaseIterable {
     case .batch, .transferLeadership, .begin, .savepoint, .rollbackToSavepoint, .releaseSavepoint, .subscribe,
       .acknowledge:
       2
-    case .get, .lookup: 3
+    case .get, .lookup, .execute: 3
     case .delete: 4
     case .put, .update, .watch: 5
     case .createTable, .scan: 8

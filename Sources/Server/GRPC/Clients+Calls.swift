@@ -83,6 +83,8 @@ extension Clients {
         (plain, typed) = (.stream(query, rowsMax: request.rowsMax), read)
       }
       route = Router.applyHeaders(RequestHead(view), to: plain)
+    } else if call.method == .execute {
+      route = try SQLRequest(message).route(RequestHead(view))
     } else {
       route = try JSONRequest(call.method, message).route(metadata: RequestHead(view))
     }
@@ -91,7 +93,7 @@ extension Clients {
       head.timeout = timeout
       dispatch(route, typed: typed, head, view, handle, connection, session)
     }
-    guard !view.hasResponse else { return }
+    guard !view.hasResponse, call.method != .execute else { return }
     call.awaitsTable = false
     session.dropBody(handle)
     if call.method == .scan {

@@ -19,6 +19,7 @@ struct JSONRequest {
     switch call {
     case .get, .put, .update, .delete, .lookup, .multiLookup, .batch, .scan:
       preconditionFailure("`RowRequest` translates the calls about rows")
+    case .execute: preconditionFailure("`SQLRequest` translates statements")
     case .watch: target = "/v1/changes" + Self.query(try Self.feedParameters(message))
     case .subscribe:
       var json = JSONObjectWriter()

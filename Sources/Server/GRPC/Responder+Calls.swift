@@ -32,18 +32,18 @@ extension Responder {
   /// Ends a call with an error and returns the request ID. If possible, the status goes into the headers (a
   /// trailers-only response), because clients' retry policies apply only then.
   func failCall(
-    _ problem: Problem, _ provenance: Provenance, _ view: RequestView, _ handle: StreamHandle,
+    _ problem: Problem, _ provenance: Provenance, sqlState: String?, _ view: RequestView, _ handle: StreamHandle,
     of session: ServerSession
   ) -> String {
     let id = nextRequestID()
     beginCallHead()
     add(provenance)
     if view.isComplete, !view.hasResponse {
-      add(problem, id: id, to: head)
+      add(problem, id: id, sqlState: sqlState, to: head)
       session.respond(handle, head)
     } else {
       trailers.clear()
-      add(problem, id: id, to: trailers)
+      add(problem, id: id, sqlState: sqlState, to: trailers)
       session.respondStreaming(handle, head)
       session.finish(handle, trailers: trailers)
       session.dropBody(handle)
@@ -57,7 +57,7 @@ extension Responder {
     head.add("grpc-accept-encoding", "identity,gzip")
   }
 
-  private func add(_ whole: Problem, id: String, to block: HeaderBlock) {
+  private func add(_ whole: Problem, id: String, sqlState: String?, to block: HeaderBlock) {
     // Standard clients accept at most 8 KiB of trailers.
     func cut(_ text: String) -> String { String(decoding: text.utf8.prefix(512), as: UTF8.self) }
     var problem = whole
@@ -70,6 +70,7 @@ extension Responder {
     block.add("fs-error", problem.code.name)
     block.add("fs-error-retry", problem.retry.name)
     block.add("fs-request-id", id)
+    if let sqlState { block.add("fs-sqlstate", sqlState) }
     if let leader = problem.leader { block.add("fs-leader", leader) }
     if let address = address(of: problem.leader) { block.add("fs-leader-address", address) }
   }

@@ -6,7 +6,9 @@ import FSNode
 ///
 ///     {"type":"urn:filestore:row-not-found","title":"There is no such row","status":404,"detail":"…","code":"row-not-found",
 ///      "retry":"never","table":"packages","key":"bash","request_id":"n1-5-17"}
-package func problemBody(_ problem: Problem, requestID: String, leaderAddress: String? = nil, cursor: [UInt8]? = nil)
+package func problemBody(
+  _ problem: Problem, requestID: String, leaderAddress: String? = nil, cursor: [UInt8]? = nil, sqlState: String? = nil
+)
   -> [UInt8]
 {
   var json = JSONObjectWriter()
@@ -26,6 +28,7 @@ package func problemBody(_ problem: Problem, requestID: String, leaderAddress: S
   if let operation = problem.operation { json.add("operation", UInt64(operation)) }
   if let etag = problem.currentETag { json.add("current_etag", etag.description) }
   if let cursor { json.add("cursor", String(decoding: cursor, as: UTF8.self)) }
+  if let sqlState { json.add("sqlstate", sqlState) }
   json.add("request_id", requestID)
   return json.finish()
 }

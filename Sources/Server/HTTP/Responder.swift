@@ -71,11 +71,12 @@ package final class Responder {
   /// Sends a problem and returns its request ID.
   @discardableResult
   func send(
-    _ problem: Problem, _ provenance: Provenance = Provenance(), allow: String? = nil, to handle: StreamHandle,
+    _ problem: Problem, _ provenance: Provenance = Provenance(), allow: String? = nil, sqlState: String? = nil,
+    to handle: StreamHandle,
     of session: ServerSession
   ) -> String {
     if let view = session.request(handle), CallFraming.isCall(view) {
-      return failCall(problem, provenance, view, handle, of: session)
+      return failCall(problem, provenance, sqlState: sqlState, view, handle, of: session)
     }
     let id = nextRequestID()
     begin(Int(problem.code.status))
@@ -85,7 +86,7 @@ package final class Responder {
     if let etag = problem.currentETag { addETag(etag) }
     if let seconds = problem.retryAfterSeconds { head.add("retry-after", UInt64(seconds)) }
     if problem.code == .unauthenticated { head.add("www-authenticate", "Bearer realm=\"filestore\"") }
-    let body = problemBody(problem, requestID: id, leaderAddress: address(of: problem.leader))
+    let body = problemBody(problem, requestID: id, leaderAddress: address(of: problem.leader), sqlState: sqlState)
     body.withUnsafeBytes { _ = session.respond(handle, head, body: $0) }
     return id
   }
@@ -97,10 +98,12 @@ package final class Responder {
   }
 
   /// Begins a stream of lines.
-  func beginLines(_ handle: StreamHandle, snapshot: Timestamp?, of session: ServerSession) {
+  func beginLines(
+    _ handle: StreamHandle, snapshot: Timestamp?, type: StaticString = "application/x-ndjson", of session: ServerSession
+  ) {
     begin(200)
     if let snapshot { head.add("fs-snapshot", snapshot.rawValue) }
-    head.add("content-type", "application/x-ndjson")
+    head.add("content-type", type)
     // Without this, nginx holds back the lines of a watch until its buffer is full.
     if session.request(handle)?.isHTTP1 == true { head.add("x-accel-buffering", "no") }
     session.respondStreaming(handle, head)
@@ -117,9 +120,12 @@ package final class Responder {
   ///
   /// The cause follows the last line as `error: {problem}`. That text is not JSON and has no newline, so that neither a JSON decoder
   /// nor a line reader can take it for a row.
-  func abortLines(_ problem: Problem, cursor: [UInt8]?, of handle: StreamHandle, in session: ServerSession) -> String {
+  func abortLines(
+    _ problem: Problem, cursor: [UInt8]?, sqlState: String? = nil, of handle: StreamHandle, in session: ServerSession
+  ) -> String {
     let id = nextRequestID()
-    let json = problemBody(problem, requestID: id, leaderAddress: address(of: problem.leader), cursor: cursor)
+    let json = problemBody(
+      problem, requestID: id, leaderAddress: address(of: problem.leader), cursor: cursor, sqlState: sqlState)
     let text = Array("error: ".utf8) + json.filter { $0 != UInt8(ascii: "\n") }
     text.withUnsafeBytes { _ = session.write(handle, $0) }
     session.abort(handle)

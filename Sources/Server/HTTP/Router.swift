@@ -14,6 +14,7 @@ package enum Route: Equatable {
   case watchShards(table: String?)
   /// A stream of changes.
   case feed(FeedOptions)
+  indirect case sql(SQLRequest)
   case probe(Probe)
   /// The OpenAPI description.
   case openAPI
@@ -76,6 +77,7 @@ package enum Router {
     guard target.count == 2 else { return deepPath(head, target) }
     if collection.equals("lookup") { return LookupRoutes.divided(posted(head, target) { .lookup(body: $0) }) }
     if collection.equals("batch") { return posted(head, target) { .batch(body: $0) } }
+    if collection.equals("sql") { return SQLRequest.route(head, target) }
     if collection.equals("changes") { return ChangeRoutes.feed(head, target) }
     if collection.equals("revocations") { return revocation(head, target) }
     if collection.equals("cluster") { return bodiless(head, target, .clusterStatus) }
@@ -88,7 +90,7 @@ package enum Router {
     if collection.equals("faults") { return FaultRoutes.route(head, target) }
     if collection.equals("certificates") { return certificates(head, target) }
     if collection.equals("openapi.json") { return openAPI(head, target) }
-    return isPlanned(collection) ? notImplemented("This path") : unknownPath(head)
+    return unknownPath(head)
   }
 
   // MARK: - /v1/tables
@@ -197,12 +199,7 @@ package enum Router {
     if target[1].equals("members"), target.count == 3, target[2].equals("change") {
       return MemberRoutes.cancelled(head, target)
     }
-    return isPlanned(target[1]) ? notImplemented("This path") : unknownPath(head)
-  }
-
-  /// Returns whether a part of the API is planned but not implemented.
-  private static func isPlanned(_ collection: UnsafeRawBufferPointer) -> Bool {
-    collection.equals("sql")
+    return unknownPath(head)
   }
 
   static func bodiless(_ head: RequestHead, _ target: Target, _ operation: Operation) -> Route {

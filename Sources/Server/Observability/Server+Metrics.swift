@@ -64,6 +64,8 @@ extension Server {
 
   private func addTransactions(_ page: inout Exposition) {
     let (statistics, gauges) = (node.statistics, node.transactionGauges)
+    page.gauge("sql_sessions", "SQL sessions, including statements over HTTP and gRPC.", UInt64(clients.sql.count))
+    page.gauge("sql_memory_bytes", "Memory that SQL statements hold.", UInt64(clients.sql.engine.reservedBytes))
     page.gauge("transactions_active", "Open transactions that this node coordinates.", UInt64(gauges.active))
     page.gauge(
       "transaction_oldest_age_seconds", "Age of the oldest of them, whose snapshot holds back garbage collection.",

@@ -1,0 +1,90 @@
+import FSAPI
+import FSPrimitives
+import FSSQL
+import FSTransport
+
+// Statements over HTTP and gRPC. Each runs in a session of its own, and a slow client holds back that session.
+
+/// The state of one statement's response.
+final class SQLResponse {
+  fileprivate let format: SQLRequest.Format
+  fileprivate(set) var thread: SessionThread?
+  fileprivate var hasBegun = false
+  /// The session's output that the client has not read.
+  fileprivate var unacknowledgedBytes = 0
+
+  fileprivate init(_ format: SQLRequest.Format) { self.format = format }
+
+  /// Lets the session produce more output.
+  func drained() { thread?.acknowledge(bytes: exchange(&unacknowledgedBytes, with: 0)) }
+}
+
+extension Clients {
+  @inline(never)
+  func run(
+    _ request: SQLRequest, _ head: RequestHead, _ view: RequestView, _ handle: StreamHandle, _ connection: Connection,
+    _ session: ServerSession
+  ) {
+    if let problem = endOfService ?? overload(.scan, connection) { return respond(problem, to: handle, session) }
+    let tooMany = Problem.overloaded("too many SQL statements are running")
+    guard connections.reduce(0, { $0 + ($1?.statements.count ?? 0) }) < limits.sqlRequestsMax else {
+      return respond(tooMany, to: handle, session)
+    }
+    let user = authenticator.user(view.header(.authorization), connection.transport.identity, connection.cachedToken)
+    let (timeout, response) = (Router.timeoutMilliseconds(head) ?? Router.timeoutDefault, SQLResponse(request.format))
+    do {
+      response.thread = try sql.start(deliver: { [unowned self] in deliver($0, response, handle, connection) }) {
+        thread, engine, key in
+        SQLResultWriter.run(
+          request, user: user, timeoutMilliseconds: timeout, engine: engine, thread: thread, processID: key.processID)
+      }
+    } catch { return respond(tooMany, to: handle, session) }
+    connection.statements[handle.rawValue] = response
+    session.dropBody(handle)
+  }
+
+  private func deliver(
+    _ message: SessionThread.Message, _ response: SQLResponse, _ handle: StreamHandle, _ connection: Connection
+  ) {
+    guard connection.statements[handle.rawValue] === response, let session = connection.transport.session else {
+      return
+    }
+    switch message {
+    case .output(let bytes):
+      response.unacknowledgedBytes += bytes.count
+      if write(bytes, response, handle, session) < limits.http.streamLowBytes { response.drained() }
+    case .completed(.success(let bytes)) where response.format == .json && !response.hasBegun:
+      respond(Reply(outcome: .result, body: bytes), to: handle, session)
+    case .completed(.success(let bytes)):
+      _ = write(bytes, response, handle, session)
+      if response.format == .messages {
+        responder.endCall(handle, of: session)
+      } else {
+        responder.endLines(cursor: nil, of: handle, in: session)
+      }
+    case .completed(.failure(let error)):
+      if response.hasBegun, response.format != .messages {
+        _ = responder.abortLines(Problem(error), cursor: nil, sqlState: error.state.code, of: handle, in: session)
+      } else {
+        respond(Problem(error), sqlState: error.state.code, to: handle, session)
+      }
+    case .finished: connection.statements[handle.rawValue] = nil
+    case .event, .sweepRequested, .resumedInput: preconditionFailure("these messages are not for the client")
+    }
+    markDirty(connection)
+  }
+
+  /// Returns the number of bytes that wait in the stream.
+  private func write(_ bytes: [UInt8], _ response: SQLResponse, _ handle: StreamHandle, _ session: ServerSession) -> Int
+  {
+    if !exchange(&response.hasBegun, with: true) {
+      counters.responses[2] += 1
+      switch response.format {
+      case .json: responder.beginLines(handle, snapshot: nil, type: "application/json", of: session)
+      case .lines: responder.beginLines(handle, snapshot: nil, of: session)
+      case .messages: responder.beginCall(Reply(outcome: .result), handle, of: session)
+      }
+    }
+    return bytes.withUnsafeBytes { session.write(handle, $0) } ?? 0
+  }
+}

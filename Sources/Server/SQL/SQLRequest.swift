@@ -1,0 +1,103 @@
+import FSAPI
+import FSEncoding
+import FSSQL
+import FSSchema
+
+/// One statement from `POST /v1/sql` or the gRPC method `SQL/Execute`.
+package struct SQLRequest: Equatable, Sendable {
+  enum Format: Sendable { case json, lines, messages }
+
+  var statement: [UInt8] = []
+  var parameters: [UntypedParameter] = []
+  var database: String?
+  var format: Format
+
+  /// Routes `/v1/sql`.
+  static func route(_ head: RequestHead, _ target: Target) -> Route {
+    guard head.method == .post else { return Router.notAllowed("POST") }
+    if let problem = Router.checkJSONCall(head, target) { return .rejected(problem) }
+    let wantsLines = head.accept?.containsIgnoringCase("application/x-ndjson") ?? false
+    do throws(Problem) { return try SQLRequest(json: head.body, format: wantsLines ? .lines : .json).route(head) } catch
+    {
+      return .rejected(error)
+    }
+  }
+
+  /// Returns the route of this request, unless a header asks for something that a statement cannot do.
+  func route(_ head: RequestHead) -> Route {
+    guard head.transaction == nil, head.lock == nil, head.idempotencyKey == nil,
+      head.read?.equals("linearizable") ?? true
+    else {
+      return .rejected(
+        Problem(
+          .invalidArgument,
+          "`fs-transaction`, `fs-lock`, `fs-read` and `idempotency-key` cannot be used with SQL. Remove them."))
+    }
+    return .sql(self)
+  }
+
+  private init(json: UnsafeRawBufferPointer, format: Format) throws(Problem) {
+    self.format = format
+    var scanner = JSONScanner(json)
+    let object: JSONPart
+    do throws(JSONError) {
+      object = JSONPart(UnsafeRawBufferPointer(rebasing: json[try scanner.skipValue()]))
+      try scanner.expectEnd()
+    } catch { throw Problem(.invalidJSON, error.rejection.detail) }
+    var seen: Set<String> = []
+    for (name, value) in object.members {
+      guard seen.insert(name).inserted else { throw Self.wrongShape }
+      if name == "statement", let text = value.string {
+        statement = Array(text.utf8)
+      } else if name == "database", let text = value.string {
+        database = text
+      } else if name == "parameters", value.text.first == UInt8(ascii: "[") {
+        parameters = value.elements.map { $0.isNull ? .null : .json(Array($0.text)) }
+      } else {
+        throw Self.wrongShape
+      }
+    }
+    guard seen.contains("statement") else { throw Self.wrongShape }
+  }
+
+  /// Converts the message `ExecuteRequest`.
+  init(_ message: ProtoMessage) throws(Problem) {
+    (format, statement) = (.messages, Array(try message.bytes(1)))
+    parameters = try RowRequest.list(message, 2, known: 9) { (one) throws(Problem) in
+      guard let type = one.which(1...9).flatMap({ ColumnType(rawValue: UInt8($0)) }) else { return .null }
+      switch try ProtoValue.value(one, type, column: "parameter") {
+      case .text(let text): return .text(text)
+      case .bytes(let bytes): return .text(Array("\\x\(Hex.encode(bytes))".utf8))
+      case let value:
+        var json: [UInt8] = []
+        value.appendJSON(to: &json)
+        return .json(json)
+      }
+    }
+    if case let name = try message.string(3), !name.isEmpty { database = name }
+  }
+
+  private static let wrongShape = Problem(
+    .invalidArgument,
+    "The body must be an object with the string `statement`, and optionally the array `parameters` and the string `database`."
+  )
+}
+
+extension Problem {
+  /// The problem that is closest to an SQL error. The response also carries the SQLSTATE.
+  init(_ error: SQLError) {
+    let state = error.state.code
+    let codes: [(prefix: String, code: ErrorCode)] = [
+      ("0A", .notSupported), ("23", .conflict), ("25006", .readOnlyTransaction), ("40001", .serializationFailure),
+      ("40003", .outcomeUnknown), ("40P01", .deadlock), ("42703", .unknownColumn), ("42804", .typeMismatch),
+      ("42P01", .tableNotFound),
+      ("42P07", .tableExists), ("53100", .diskFull), ("53200", .tooLarge), ("53", .overloaded), ("54", .tooLarge),
+      ("55P03", .conflict),
+      ("57014", .deadlineExceeded), ("57P01", .draining), ("72", .snapshotTooOld), ("XX", .internalError),
+    ]
+    let detail = [error.message + ".", error.detail, error.hint].compactMap { $0 }.joined(separator: " ")
+    self.init(
+      codes.first { state.hasPrefix($0.prefix) }?.code ?? .invalidArgument, String(detail.unicodeScalars.prefix(4_096)),
+      retry: state.hasPrefix("23") ? .never : nil)
+  }
+}

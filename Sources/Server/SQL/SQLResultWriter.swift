@@ -1,0 +1,138 @@
+import FSEncoding
+import FSSQL
+import FSSchema
+
+/// Runs an `SQLRequest` on a session's thread, and encodes its result.
+///
+///     json      {"columns":[{"name":"n","type":"integer"}],"rows":[[1],[2]],"affected":2}
+///     lines     {"columns":[…]}, then one array per row, then {"affected":2}
+///     messages  `ExecuteResponse` messages; the first has the columns, and the last has `affected`
+final class SQLResultWriter {
+  private let format: SQLRequest.Format
+  private let thread: SessionThread
+  private var output: [UInt8] = []
+  private var message = ProtoWriter()
+  private var hasColumns = false
+  private var hasRows = false
+
+  /// A smaller result is sent in one piece, so an error can still replace it.
+  private static let chunkBytes = 256 << 10
+  private static let copyError = SQLError(
+    .featureNotSupported, "COPY is not supported in this interface",
+    hint: "Use psql, a PostgreSQL driver or `fscluster import`.")
+
+  private init(_ format: SQLRequest.Format, _ thread: SessionThread) { (self.format, self.thread) = (format, thread) }
+
+  /// Sends `output` messages, and finally `completed`.
+  static func run(
+    _ request: SQLRequest, user: String, timeoutMilliseconds: UInt64, engine: SQLEngine, thread: SessionThread,
+    processID: Int32
+  ) {
+    let writer = SQLResultWriter(request.format, thread)
+    var session: Session?
+    do {
+      session = try Session(
+        engine: engine, host: thread, client: writer, user: user, database: request.database,
+        parameters: [("statement_timeout", "\(timeoutMilliseconds)")], processID: processID)
+      try session?.runAlone(request.statement, parameters: request.parameters, begin: writer.begin)
+      thread.complete(.success(writer.output))
+    } catch { thread.complete(.failure(session?.abort(because: error) ?? SQLError(error))) }
+    withExtendedLifetime(writer) { session?.close() }
+  }
+
+  private func endMessage() { output += CallFraming.framed(exchange(&message, with: ProtoWriter())) }
+
+  private func flushIfFull() throws {
+    guard output.count + message.bytes.count >= Self.chunkBytes else { return }
+    if format == .messages { endMessage() }
+    guard thread.write(exchange(&output, with: [])) else {
+      throw SQLError(.connectionFailure, "connection to client lost")
+    }
+  }
+
+  private func appendRow(_ row: Int, of rows: ResultRows) throws {
+    var (values, start) = (ProtoWriter(), output.count)
+    if format != .messages { output += (hasRows && format == .json ? ",[" : "[").utf8 }
+    for column in rows.columns.indices {
+      if format == .messages {
+        values.add(1, try Self.value(row: row, column: column, of: rows))
+      } else {
+        if column > 0 { output += ",".utf8 }
+        // White space in a `json` value must not end a line.
+        output += try rows.json(row: row, column: column).map { $0 == 10 || $0 == 13 ? 32 : $0 }
+      }
+      guard output.count - start + values.bytes.count <= 2 * SQLLimits.valueBytesMax else {
+        throw SQLError(.programLimitExceeded, "a row of the result is larger than \(2 * SQLLimits.valueBytesMax) bytes")
+      }
+    }
+    if format == .messages { message.add(2, values) } else { output += (format == .lines ? "]\n" : "]").utf8 }
+    hasRows = true
+  }
+
+  /// Returns the message `Value`. A type or a value that it has no field for is sent as text.
+  private static func value(row: Int, column: Int, of rows: ResultRows) throws -> ProtoWriter {
+    let type = rows.columns[column].type
+    switch rows[row, column] {
+    case .null: return ProtoWriter()
+    case .bool(let value): return ProtoValue.message(.bool(value))
+    case .int(let value) where [.int2, .int4, .int8].contains(type): return ProtoValue.message(.int64(value))
+    case .int(let value) where type == .timestamptz && (0..<1 << 62).contains(value.magnitude):
+      return ProtoValue.message(.timestamp(DateTime(microseconds: value + 946_684_800_000_000)))
+    case .float(let value): return ProtoValue.message(.float64(value))
+    case .bytes(let bytes) where type == .bytea: return ProtoValue.message(.bytes(bytes))
+    default:
+      var (text, message) = ([UInt8](), ProtoWriter())
+      try rows.append(row: row, column: column, to: &text)
+      let fields: [SQLType: ColumnType] = [.numeric: .decimal, .uuid: .uuid, .json: .json, .jsonb: .json]
+      message.add(Int((fields[type] ?? .text).rawValue), bytes: text)
+      return message
+    }
+  }
+}
+
+extension SQLResultWriter: SessionClient {
+  func begin(_ columns: [ResultColumn]) {
+    hasColumns = true
+    var objects: [[UInt8]] = []
+    for column in columns {
+      var (json, description) = (JSONObjectWriter(), ProtoWriter())
+      json.add("name", column.name)
+      json.add("type", column.type.displayName)
+      objects.append(json.finish())
+      description.add(1, column.name)
+      description.add(2, column.type.displayName)
+      if format == .messages { message.add(1, description) }
+    }
+    guard format != .messages else { return }
+    output += "{\"columns\":[".utf8
+    output += objects.joined(separator: ",".utf8)
+    output += (format == .lines ? "]}\n" : "],\"rows\":[").utf8
+  }
+
+  func send(_ rows: ResultRows) throws {
+    for row in 0..<rows.count {
+      try appendRow(row, of: rows)
+      try flushIfFull()
+    }
+  }
+
+  func complete(tag: String?) {
+    if !hasColumns { begin([]) }
+    let affected = tag?.split(separator: " ").last.flatMap { UInt64($0) } ?? 0
+    switch format {
+    case .json: output += "],\"affected\":\(affected)}".utf8
+    case .lines: output += "{\"affected\":\(affected)}\n".utf8
+    case .messages:
+      message.add(3, unsigned: affected)
+      endMessage()
+    }
+  }
+
+  /// Notices are not part of the response.
+  func notify(_ notice: SQLError) {}
+
+  func beginCopy(isInput: Bool, isBinary: Bool, columnCount: Int) throws { throw Self.copyError }
+  func receiveCopyData() throws -> [UInt8]? { throw Self.copyError }
+  func sendCopyData(_ data: [UInt8]) throws { throw Self.copyError }
+  func endCopyOutput() throws { throw Self.copyError }
+}

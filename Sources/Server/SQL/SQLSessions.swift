@@ -1,0 +1,102 @@
+import FSAPI
+import FSNode
+import FSPGWire
+import FSPrimitives
+import FSRing
+import FSSQL
+
+/// The threads of this node's SQL sessions. It passes their requests to the node and the replies back, and runs the sweeper.
+///
+/// Invariant: a thread is listed until it has finished, so its requests are answered even after its connection has closed.
+final class SQLSessions {
+  private struct Entry {
+    let thread: SessionThread
+    let key: CancelKey
+    /// Receives the messages that concern the client.
+    let deliver: (SessionThread.Message) -> Void
+  }
+
+  let engine: SQLEngine
+  private let ring: Ring
+  private let inbox: Inbox
+  /// Created with the first session, so that a node without any needs no descriptor for it.
+  private var queue: MessageQueue<(SessionID, SessionThread.Message)>?
+  /// Iterated only where the order does not matter.
+  private var entries: [SessionID: Entry] = [:]
+  private var lastID: UInt64 = 0
+  private var sweeper: SessionThread?
+  private var nextSweep = Instant.zero
+
+  /// Storage whose session died before it could ask for a sweep is found within this time.
+  private static let sweepInterval = Nanoseconds.seconds(300)
+
+  init(ring: Ring, inbox: Inbox, memoryBytes: Int) {
+    (self.ring, self.inbox) = (ring, inbox)
+    engine = SQLEngine(version: Boot.version, memoryBytes: memoryBytes, nonce: .random(in: .min ... .max))
+  }
+
+  /// The number of clients' sessions.
+  var count: Int { entries.count - (sweeper == nil ? 0 : 1) }
+
+  /// Starts a session that runs `body`. Throws if the process cannot have another thread.
+  func start(
+    deliver: @escaping (SessionThread.Message) -> Void,
+    _ body: @escaping @Sendable (SessionThread, SQLEngine, CancelKey) -> Void
+  ) throws(SystemError) -> SessionThread {
+    if queue == nil {
+      queue = try MessageQueue(ring: ring, token: Token(.sessions).rawValue)
+      queue?.poll()
+    }
+    guard let sender = queue?.sender else { preconditionFailure("the queue exists") }
+    lastID += 1
+    let thread = SessionThread(SessionID(lastID), queue: sender)
+    let key = CancelKey(processID: Int32(lastID % 0x7FFF_FFFF), secret: .random(in: .min ... .max))
+    try thread.start { [engine] in body($0, engine, key) }
+    entries[thread.id] = Entry(thread: thread, key: key, deliver: deliver)
+    return thread
+  }
+
+  /// Handles a completion with the token `sessions`.
+  func complete(_ result: Int32) {
+    defer { queue?.poll() }
+    for (id, message) in queue?.take(result) ?? [] {
+      switch message {
+      case .event(let event): inbox.put(.session(id, event))
+      case .sweepRequested: sweep()
+      case .output, .resumedInput, .completed: entries[id]?.deliver(message)
+      case .finished:
+        inbox.put(.session(id, .closed))
+        if sweeper?.id == id { sweeper = nil }
+        entries.removeValue(forKey: id)?.deliver(message)
+      }
+    }
+  }
+
+  func deliver(_ reply: SessionReply, to id: SessionID) { entries[id]?.thread.deliver(reply) }
+
+  func cancel(_ key: CancelKey) { entries.values.first { $0.key == key }?.thread.cancel() }
+
+  func terminateAll() { for entry in entries.values { entry.thread.terminate(isDisconnected: false) } }
+
+  // MARK: - Sweeping
+
+  /// Called periodically on the leader of the system shard, while the cluster has SQL tables.
+  func sweepIfDue(at now: Instant) {
+    guard now >= nextSweep else { return }
+    nextSweep = now + Self.sweepInterval
+    sweep()
+  }
+
+  /// Any input makes the sweeper's thread run until nothing is left to remove.
+  private func sweep() {
+    if sweeper == nil {
+      sweeper = try? start(deliver: { _ in }) { thread, engine, _ in
+        let sweeper = StorageSweeper(engine: engine, host: thread)
+        while thread.read() != nil {
+          repeat { thread.sleep(.seconds(1)) } while thread.interruption == nil && sweeper.sweep()
+        }
+      }
+    }
+    if sweeper?.hasInput == false { _ = sweeper?.deliver(input: [0]) }
+  }
+}
