@@ -110,6 +110,8 @@ public struct ClientProblem: Equatable, Sendable {
   public var operation: Int?
   /// The request's id in the node's log.
   public var requestID: String?
+  /// The five-character code of an SQL statement's error, such as `23505`.
+  public var sqlState: String?
   /// The row's current version, if a condition failed and the row exists.
   public var currentVersion: FileStore.Version?
 
@@ -126,6 +128,7 @@ public struct ClientProblem: Equatable, Sendable {
     leader = text("leader_address")
     currentVersion = text("current_etag").map(FileStore.Version.init)
     requestID = text("request_id")
+    sqlState = text("sqlstate")
     if case .number(let digits) = members.first(where: { $0.name == "operation" })?.value {
       operation = Int(String(decoding: digits, as: UTF8.self))
     }

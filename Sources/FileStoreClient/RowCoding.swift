@@ -1,10 +1,11 @@
+import FSEncoding
 import FSSchema
 import Foundation
 
 /// Converts Swift values to and from the JSON forms in Docs/API.md, section 2. Only timestamps differ from Foundation's
-/// defaults.
+/// defaults. With `isSQL`, bytes are in SQL's hexadecimal form instead of base64.
 enum RowCoding {
-  static func encode(_ value: some Encodable) throws(FileStoreError) -> [UInt8] {
+  static func encode(_ value: some Encodable, isSQL: Bool = false) throws(FileStoreError) -> [UInt8] {
     let encoder = JSONEncoder()
     encoder.outputFormatting = [.withoutEscapingSlashes, .sortedKeys]
     encoder.dateEncodingStrategy = .custom { date, encoder in
@@ -14,18 +15,39 @@ enum RowCoding {
       }
       try text.encode(to: encoder)
     }
+    if isSQL { encoder.dataEncodingStrategy = .custom { try "\\x\(Hex.encode(Array($0)))".encode(to: $1) } }
     do { return Array(try encoder.encode(value)) } catch { throw .coding("\(error)") }
   }
 
-  static func decode<Decoded: Decodable>(_ type: Decoded.Type, _ bytes: [UInt8]) throws(FileStoreError) -> Decoded {
+  static func decode<Decoded: Decodable>(_ type: Decoded.Type, _ bytes: [UInt8], isSQL: Bool = false)
+    throws(FileStoreError) -> Decoded
+  {
     let decoder = JSONDecoder()
     decoder.dateDecodingStrategy = .custom { decoder in
-      guard let date = Date(timestampText: try String(from: decoder)) else {
+      let text = try String(from: decoder)
+      guard let date = Date(timestampText: isSQL ? nodeForm(ofSQLTimestamp: text) : text) else {
         throw DecodingError.dataCorrupted(.init(codingPath: decoder.codingPath, debugDescription: "invalid timestamp"))
       }
       return date
     }
+    if isSQL {
+      decoder.dataDecodingStrategy = .custom { decoder in
+        let text = try String(from: decoder)
+        guard text.hasPrefix("\\x"), let bytes = Hex.decode(text.utf8.dropFirst(2)) else {
+          throw DecodingError.dataCorrupted(
+            .init(codingPath: decoder.codingPath, debugDescription: "not a bytea value"))
+        }
+        return Data(bytes)
+      }
+    }
     do { return try decoder.decode(type, from: Data(bytes)) } catch { throw .coding("\(error)") }
+  }
+
+  /// Converts `2025-01-31T12:00:00.5+00:00` to `2025-01-31T12:00:00.500000Z`. Other text is returned unchanged.
+  private static func nodeForm(ofSQLTimestamp text: String) -> String {
+    guard text.hasSuffix("+00:00") else { return text }
+    let time = text.dropLast(6)
+    return time + ".000000".dropFirst(max(0, time.count - 19)) + "Z"
   }
 }
 

@@ -27,7 +27,8 @@ struct Fscluster: ParsableCommand {
     version: NodeSettings.release,
     subcommands: [
       Init.self, Start.self, Stop.self, Restart.self, Status.self, Ready.self, Token.self, Certs.self,
-      TablesCommand.self, GetCommand.self, PutCommand.self, DeleteCommand.self, ScanCommand.self, Import.self,
+      TablesCommand.self, GetCommand.self, PutCommand.self, DeleteCommand.self, ScanCommand.self, SQLCommand.self,
+      Import.self,
       Export.self, BackupCommand.self, RestoreCommand.self, WatchCommand.self,
       Subscriptions.self, DatacenterCommand.self, Snapshots.self, TransactionsCommand.self, Leader.self,
       Shards.self, Split.self, Detach.self,
