@@ -24,6 +24,7 @@
 // - In a third, further clients run transactions (Transactions/).
 // - In a third, a client rebuilds the tables from a change feed (Changes/).
 //
+// `simulate --sql` adds clients that run SQL (SQL/).
 // `simulate --standby` runs two linked clusters with a workload of their own (Datacenters/).
 //
 // A `Scenario` replaces the random plan with one named failure mode. In a build with `PLANTED_BUGS`, `simulate --bug
@@ -67,6 +68,8 @@ package struct SimulationOptions: Sendable {
   package var colocation: Bool?
   /// Whether a client follows a change feed. If nil, one does in a third of the seeds.
   package var changes: Bool?
+  /// Whether further clients run SQL.
+  package var sql = false
   /// Whether to run two linked clusters.
   package var standby = false
   /// The indexes of the planned faults to inject, or nil for all. See Shrinking.swift.
@@ -97,6 +100,7 @@ final class Simulation {
   var history = History()
   var transactions: TransactionClients?
   var consumer: FeedConsumer?
+  var sql: SQLClients?
   var clusterID = "00"
   /// In a run with a standby: the other cluster, and the clients of this one.
   weak var partner: Simulation?
@@ -200,12 +204,16 @@ final class Simulation {
     if traits.hasFeed { consumer = FeedConsumer(self) }
     consumer?.start()
     defer { consumer?.stop() }
+    if options.sql { sql = SQLClients(self) }
+    sql?.start()
+    defer { sql?.stop() }
     let end = max(.zero + options.duration, plan.faults.last?.time ?? .zero)
     runWhile { self.now < end || self.counters.operations < self.options.operationsMin }
     checkOutage()
     heal()
     settle()
     if violation == nil { transactions?.finish() }
+    if violation == nil { sql?.finish() }
     if violation == nil { consumer?.finish() }
     if violation == nil { checkAtTheEnd() }
   }
@@ -234,6 +242,7 @@ final class Simulation {
   func resumeScripts(_ number: UInt64, _ reply: NodeReply?) {
     transactions?.resume(number, reply)
     consumer?.resume(number, reply)
+    sql?.resume(number, reply)
     site?.resume(number, reply)
   }
 

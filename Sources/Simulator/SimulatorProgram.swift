@@ -56,7 +56,7 @@ package enum SimulatorProgram {
     let (missing, label) = (
       total.missing(
         in: options.scenario, hasPlacement: options.placement != false, hasTransactions: options.transactions != false,
-        hasFeed: options.changes != false, hasStandby: options.standby),
+        hasFeed: options.changes != false, hasStandby: options.standby, hasSQL: options.sql),
       name.map { "\($0): " } ?? ""
     )
     if needsCoverage, count >= options.scenario?.seeds ?? seedsForCoverage, !missing.isEmpty {
@@ -76,6 +76,7 @@ extension SimulationOptions {
     if let placement { words.append(placement ? "--placement" : "--no-placement") }
     if let transactions { words.append(transactions ? "--transactions" : "--no-transactions") }
     if let changes { words.append(changes ? "--changes" : "--no-changes") }
+    if sql { words.append("--sql") }
     if standby { words.append("--standby") }
     if let colocation { words.append(colocation ? "--colocation" : "--no-colocation") }
     if let scenario { words.append("--scenario \(scenario.name)") }

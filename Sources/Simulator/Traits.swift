@@ -90,7 +90,7 @@ struct Traits {
     hasTransactions = (options.transactions ?? (seed % 47 % 3 == 1)) && !options.killsLeaders && options.scenario == nil
     isolation = [.serializable, .repeatableRead, .serializable, .readCommitted][Int(seed % 53 % 4)]
     hasFeed = (options.changes ?? (seed % 59 % 3 == 0)) && !options.killsLeaders && options.scenario == nil
-    (hasSubscription, feedsOneTable) = (seed % 61 % 3 > 0, seed % 67 % 4 == 0)
+    (hasSubscription, feedsOneTable) = (seed % 61 % 3 > 0, seed % 67 % 4 == 0 || options.sql)
     hasLulls = seed % 4 == 2
     appliesSlowly = seed % 7 == 3
     hasNarrowWindow = seed % 37 % 4 == 1
@@ -102,7 +102,7 @@ struct Traits {
     checkpointLogBytes = seed % 5 == 2 || appliesSlowly ? 16 << 10 : 192 << 10
     historyRetention = .seconds([2, 0, 10, 60][Int(seed % 4)])
     if hasPlacement, seed % 23 % 2 == 0 { (readsHistory, historyRetention) = (false, .zero) }
-    if hasTransactions, historyRetention == .zero { historyRetention = .seconds(1) }
+    if hasTransactions || options.sql, historyRetention == .zero { historyRetention = .seconds(1) }
     if hasPlacement, seed % 29 < 8 { keys = 150 }
     // The standby is compared with the primary's past.
     if options.standby { historyRetention = .seconds(30) }

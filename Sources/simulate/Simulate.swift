@@ -29,6 +29,7 @@ struct Simulate: ParsableCommand {
   var colocation: Bool?
   @Flag(inversion: .prefixedNo, help: "Follow a change feed in every seed or in none (default: in a third).")
   var changes: Bool?
+  @Flag(help: "Also run SQL transactions and schema changes.") var sql = false
   @Flag(help: "Run two linked clusters, with switchovers and promotions.") var standby = false
   @Flag(help: "List the scenarios: failure mode, name and number of seeds.") var listScenarios =
     false
@@ -75,7 +76,8 @@ struct Simulate: ParsableCommand {
     (options.duration, options.operationsMin, options.recordsTrace) = (.seconds(seconds), operations, trace)
     options.faults = try faults.map(numbers)
     (options.placement, options.transactions, options.colocation) = (placement, transactions, colocation)
-    (options.changes, options.standby) = (changes, standby)
+    (options.changes, options.standby, options.sql) = (changes, standby, sql)
+    guard !sql || !standby else { throw usageError("--sql cannot be combined with --standby") }
     options.scenario = Scenario.all.first { $0.name == scenario }
     if let scenario, options.scenario == nil {
       throw usageError("unknown scenario \(scenario); see --list-scenarios")

@@ -37,6 +37,7 @@ enum InterestingState: Int, CaseIterable {
   case oldCopyRejected, leadersDiffer, staleLeaderResumed, slowLeaderTransferred
   case stateSalvaged, stateReplayed, superblockRotted, snapshotDamaged, divergenceFound, majorityDiedInJoint, overloaded
   case feedResumed, cursorTooOld, dropInFeed
+  case sqlCommitted, indexChecked
   case linkedBatch, standbyRead, standbyCopiedAgain, switchedOver, promotionChecked, failedBack
   case transactionCommitted, twoPhaseCommit, crossShardBatch, serializationFailure, deadlock, transactionAbandoned
   case statusFound, statusForgotten, readSkew, writeSkew
@@ -46,6 +47,9 @@ enum InterestingState: Int, CaseIterable {
 
   /// States that only seeds with a change feed reach.
   static let ofChanges: [InterestingState] = [.feedResumed, .cursorTooOld, .dropInFeed]
+
+  /// States that only runs with SQL reach.
+  static let ofSQL: [InterestingState] = [.sqlCommitted, .indexChecked]
 
   /// States that runs with a standby must reach, and that no others do.
   static let ofStandby: [InterestingState] = [
@@ -66,6 +70,8 @@ enum InterestingState: Int, CaseIterable {
   var name: String {
     switch self {
     case .transactionCommitted: "transaction committed"
+    case .sqlCommitted: "SQL transfer committed"
+    case .indexChecked: "new index compared with its table"
     case .twoPhaseCommit: "two-phase commit"
     case .crossShardBatch: "batch across tables"
     case .serializationFailure: "serialization failure"
@@ -195,14 +201,14 @@ extension SimulationCounters {
   /// plans reach.
   package func missing(
     in scenario: Scenario?, hasPlacement: Bool = true, hasTransactions: Bool = true, hasFeed: Bool = true,
-    hasStandby: Bool = false
+    hasStandby: Bool = false, hasSQL: Bool = false
   ) -> [String] {
     if let required = hasStandby ? InterestingState.ofStandby : scenario?.shows {
       return required.filter { states[$0.rawValue] == 0 }.map(\.name)
     }
     let excluded =
       (hasPlacement ? [] : InterestingState.ofPlacement) + (hasTransactions ? [] : InterestingState.ofTransactions)
-      + (hasFeed ? [] : InterestingState.ofChanges)
+      + (hasFeed ? [] : InterestingState.ofChanges) + (hasSQL ? [] : InterestingState.ofSQL)
     let excused = (InterestingState.ofScenarios + InterestingState.ofStandby + excluded).map { "state: \($0.name)" }
     return named.filter { $0.count == 0 && !excused.contains($0.name) }.map(\.name)
   }

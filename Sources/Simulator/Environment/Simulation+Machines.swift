@@ -131,6 +131,7 @@ extension Simulation {
     if !effects.sends.isEmpty { sent(machine) }
     for send in effects.linkSends { site?.carry(send, from: machine) }
     for (id, reply) in effects.replies { sendReply(reply, number: id.rawValue, from: machine) }
+    for (id, reply) in effects.sessionReplies { sql?.deliver(reply, to: id) }
     if let failed = effects.failed {
       trace.log(now, "\(machine.id) failed: \(failed.text)")
       counters.count(.nodeFailed)

@@ -44,7 +44,11 @@ extension Simulation {
   }
 
   /// The additional tables, according to a running member.
-  var tableNames: [String] { (members.lazy.compactMap(\.node).first?.tableNames ?? []).filter { $0 != Workload.table } }
+  var tableNames: [String] {
+    (members.lazy.compactMap(\.node).first?.tableNames ?? []).filter {
+      $0 != Workload.table && !SQLWorkload.isStorage($0)
+    }
+  }
 
   /// Writes to each table that has not accepted a write since healing.
   func probeTables() {

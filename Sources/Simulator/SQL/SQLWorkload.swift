@@ -1,0 +1,148 @@
+import FSNode
+import FSPrimitives
+import FSSQL
+
+/// The statements of the SQL clients, and their checks.
+///
+/// - Transfers move money between `accounts`, and record themselves in `ledger`, which has no primary key and a serial column.
+///   The balances equal the ledger. It has every acknowledged transfer once, and no transfer that failed for certain.
+/// - Rows of `items` are inserted, changed and deleted while one of its indexes is repeatedly created and dropped. At any
+///   snapshot, each index has exactly the rows of the table.
+final class SQLWorkload {
+  private unowned let clients: SQLClients
+  /// Whether each transfer has committed; nil if that is unknown.
+  private var transfers: [Bool?] = []
+
+  private static let accounts: UInt64 = 5
+  private static let items: UInt64 = 24
+  private static let tags: UInt64 = 3
+
+  init(_ clients: SQLClients) { self.clients = clients }
+
+  private var world: Simulation { clients.world }
+  private func below(_ limit: UInt64) -> UInt64 { clients.random.below(limit) }
+
+  func createSchema(_ connection: SQLConnection) throws(SQLError) {
+    try connection.query(
+      """
+      create table if not exists accounts (id integer primary key, balance integer not null);
+      create table if not exists ledger (number serial, transfer integer, source integer, target integer);
+      create table if not exists items (id integer primary key, tag integer not null, code integer unique);
+      insert into accounts select id, 0 from generate_series(0, \(Self.accounts - 1)) id on conflict do nothing
+      """)
+  }
+
+  func act(_ connection: SQLConnection) throws(SQLError) {
+    switch below(20) {
+    case 0..<5: try transfer(connection)
+    case 5..<9: try connection.query(change())
+    case 9..<14: try changeInBlock(connection)
+    case 14, 15: try changeSchema(connection)
+    default: try check(connection)
+    }
+  }
+
+  private func begin(_ connection: SQLConnection) throws(SQLError) {
+    try connection.query(
+      "begin isolation level \(clients.pick(["read committed", "read committed", "repeatable read", "serializable"]))")
+  }
+
+  private func transfer(_ connection: SQLConnection) throws(SQLError) {
+    let (number, source, target) = (transfers.count, below(Self.accounts), below(Self.accounts))
+    transfers.append(false)
+    try begin(connection)
+    try connection.query("update accounts set balance = balance - 1 where id = \(source)")
+    try connection.query("update accounts set balance = balance + 1 where id = \(target)")
+    try connection.query("insert into ledger (transfer, source, target) values (\(number), \(source), \(target))")
+    transfers[number] = nil
+    if below(40) == 0 { world.crashSoonIfEnabled(world.machines[clients.anyNode()], within: 2) }
+    do { try connection.query("commit") } catch {
+      if error.state != .statementCompletionUnknown { transfers[number] = false }
+      throw error
+    }
+    transfers[number] = true
+    world.counters.count(.sqlCommitted)
+  }
+
+  private func change() -> String {
+    let (id, tag, code) = (below(Self.items), below(Self.tags), below(8) == 0 ? "null" : "\(below(4 * Self.items))")
+    return switch below(8) {
+    case 0, 1: "insert into items values (\(id), \(tag), \(code)) on conflict (id) do update set tag = excluded.tag"
+    case 2: "insert into items values (\(id), \(tag), \(code)) on conflict do nothing"
+    case 3: "update items set tag = \(tag), code = \(code) where id = \(id)"
+    case 4: "update items set id = \(below(Self.items)) where id = \(id)"
+    case 5: "update items set tag = \(below(Self.tags)) where tag = \(tag) and id % 3 = \(id % 3)"
+    case 6: "delete from items where code = \(code)"
+    default: "delete from items where id = \(id)"
+    }
+  }
+
+  private func changeInBlock(_ connection: SQLConnection) throws(SQLError) {
+    try begin(connection)
+    try connection.query(change())
+    if below(3) == 0 { try connection.query("savepoint s; \(change()); rollback to s") }
+    // The pause lets a schema change overlap the transaction.
+    connection.sleep(.milliseconds(below(300)))
+    try connection.query("\(change()); \(below(10) == 0 ? "rollback" : "commit")")
+  }
+
+  private func changeSchema(_ connection: SQLConnection) throws(SQLError) {
+    switch below(12) {
+    case 0: try connection.query("truncate items")
+    case 1: try connection.query("begin; create index on items (code, tag); rollback")
+    case 2..<5: try connection.query("drop index if exists by_tag")
+    default: try connection.query("create index if not exists by_tag on items (tag \(clients.pick(["asc", "desc"])))")
+    }
+  }
+
+  // MARK: - Checks
+
+  private func require(_ holds: Bool, _ rule: String, _ detail: @autoclosure () -> String) {
+    if !holds { world.fail(rule, detail()) }
+  }
+
+  private func check(_ connection: SQLConnection) throws(SQLError) {
+    try connection.query("begin isolation level repeatable read read only")
+    let rows = try connection.query("select id, tag, code from items order by id + 0")
+    func compare(_ condition: String, with expected: [[String]]) throws(SQLError) {
+      let query = "select id, tag, code from items where \(condition) order by id + 0"
+      let found = try connection.query(query)
+      require(
+        found == expected, "an index matches its table", "where \(condition): \(found), but the table has \(expected)")
+      if try connection.query("explain " + query).joined().contains(where: { $0.contains("by_tag") }) {
+        world.counters.count(.indexChecked)
+      }
+    }
+    for tag in 0..<Self.tags { try compare("tag = \(tag)", with: rows.filter { $0[1] == "\(tag)" }) }
+    let coded = rows.filter { $0[2] != "null" }
+    try compare("code in (\((0..<4 * Self.items).map(String.init).joined(separator: ", ")))", with: coded)
+    require(Set(coded.map { $0[2] }).count == coded.count, "a unique column has no duplicates", "\(coded)")
+    let sum = try connection.query("select sum(balance) from accounts")
+    require(sum == [["0"]], "transfers preserve the total", "\(sum)")
+    try connection.query("commit")
+  }
+
+  /// Requires that the clients have ended and the sweeper has finished.
+  func checkAtTheEnd(_ connection: SQLConnection) throws(SQLError) {
+    try check(connection)
+    let ledger = try connection.query("select transfer, number from ledger")
+    let found = Set(ledger.compactMap { Int($0[0]) })
+    require(found.count == ledger.count, "a transaction takes effect once", "\(ledger)")
+    require(Set(ledger.map { $0[1] }).count == ledger.count, "a sequence never repeats a value", "\(ledger)")
+    for case (let number, let isCommitted?) in transfers.enumerated() {
+      require(
+        found.contains(number) == isCommitted, "a transaction's outcome is final",
+        "transfer \(number): committed is \(isCommitted)")
+    }
+    let wrong = try connection.query(
+      "select * from accounts where balance <> (select count(*) filter (where target = id) - count(*) filter (where source = id) from ledger)"
+    )
+    require(wrong.isEmpty, "the balances equal the ledger", "\(wrong)")
+    // There are the catalog, three tables, the unique index and perhaps `by_tag`.
+    let expected = try 5 + connection.query("select from pg_indexes where indexname = 'by_tag'").count
+    let stored = world.leader(of: Node.systemShard)?.node?.tableNames.filter(Self.isStorage)
+    require(stored?.count ?? expected == expected, "unused storage is removed", "\(stored ?? [])")
+  }
+
+  static func isStorage(_ table: String) -> Bool { table.hasPrefix("sql.") }
+}
