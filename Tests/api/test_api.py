@@ -149,7 +149,6 @@ class A1_Tables(Case):
         base = {"name": "y", "columns": [{"name": "k", "type": "text"}], "primary_key": ["k"]}
         self.expect(501, "not-supported", "POST", "/v1/tables", {**base, "shards": 2})
         self.expect(501, "not-supported", "PATCH", "/v1/tables/t", {})
-        self.expect(501, "not-supported", "GET", "/v1/sql")
 
     def test_a_direct_request_is_redirected_to_the_leader(self):
         direct, path = {"fs-route": "direct"}, "/v1/tables/t/rows/direct"

@@ -484,8 +484,23 @@ class G2_Services(Case):
             self.fails("INVALID_ARGUMENT", "invalid-argument", stub.Drain, fs.NodeName(name=name))
 
     def test_unimplemented_methods_are_reported(self):
-        channel = nodes[1].channel
-        self.fails("UNIMPLEMENTED", "not-supported", services.SQLStub(channel).Execute, fs.Planned())
+        method = nodes[1].channel.unary_unary("/filestore.v1.Rows/Unknown", request_serializer=fs.Empty.SerializeToString)
+        self.fails("UNIMPLEMENTED", "not-supported", method, fs.Empty())
+
+    def test_sql_returns_its_parameters_and_streams_its_rows(self):
+        execute = services.SQLStub(nodes[2].channel).Execute
+        types = {"bool": "boolean", "int64": "bigint", "float64": "float8", "decimal": "numeric", "text": "text", "bytes": "bytea",
+                 "timestamp": "timestamptz", "uuid": "uuid", "json": "json"}
+        parameters = [value(kind, VALUES[kind][-1]) for kind in types]
+        statement = "select " + ", ".join(f"${number}::{name}" for number, name in enumerate(types.values(), 1))
+        (response,) = execute(fs.ExecuteRequest(statement=statement, parameters=parameters))
+        self.assertEqual((list(response.rows[0].values), response.columns[0].type, response.affected), (parameters, "boolean", 1))
+        responses = list(execute(fs.ExecuteRequest(statement="select g, repeat('x', 100) from generate_series(1, 10000) g")))
+        self.assertGreater(len(responses), 1)
+        self.assertEqual([row.values[0].int64_value for one in responses for row in one.rows], list(range(1, 10001)))
+        with self.assertRaises(grpc.RpcError) as caught:
+            list(execute(fs.ExecuteRequest(statement="select 1 / 0")))
+        self.assertEqual(dict(caught.exception.trailing_metadata())["fs-sqlstate"], "22012")
 
     def test_only_health_needs_no_authentication(self):
         for token in (None, cluster.make_token("late", seconds=-3600)):

@@ -12,6 +12,9 @@ import subprocess
 import threading
 import unittest
 
+import psycopg
+
+import postgres
 from client import A, B, C, CUTS, NODES, Database, Problem, TransactionCase, retrying
 from cluster import FSCLUSTER
 
@@ -106,6 +109,22 @@ class Guide(Case):
 
 @unittest.skipUnless(FULL, "only with --full")
 class Standby(Case):
+    def test_sql_continues_after_a_promotion(self):
+        self.passes(self.west, *self.link_options(self.east))
+        with postgres.connect(self.east.cluster, target_session_attrs="read-write") as primary:
+            primary.execute("create table t (id serial primary key, name text unique); insert into t (name) values ('a'), ('b')")
+        with self.assertRaisesRegex(psycopg.OperationalError, "read-only"):
+            postgres.connect(self.west.cluster, target_session_attrs="read-write")
+        with postgres.connect(self.west.cluster) as standby:
+            self.west.cluster.wait(lambda: standby.execute("select to_regclass('t')").fetchone()[0], "the standby has the table")
+            self.assertEqual(standby.execute("select id from t where name = 'b'").fetchall(), [(2,)])
+            self.assertRaises(psycopg.errors.ReadOnlySqlTransaction, standby.execute, "delete from t")
+        self.east.cluster.kill_all()
+        self.passes(self.west, "promote", "--yes")
+        with postgres.connect(self.west.cluster, 2, target_session_attrs="read-write") as promoted:
+            self.assertGreater(promoted.execute("insert into t (name) values ('c') returning id").fetchone()[0], 2)
+            self.assertRaises(psycopg.errors.UniqueViolation, promoted.execute, "insert into t (name) values ('a')")
+
     def test_a_standby_reports_its_role_and_rejects_what_belongs_to_the_primary(self):
         self.assertEqual(self.west.client.call("GET", "/v1/cluster").json["role"], "primary")
         self.passes(self.west, *self.link_options(self.east))

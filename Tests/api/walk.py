@@ -10,7 +10,7 @@ import requests
 import schemathesis
 from schemathesis.specs.openapi import checks
 
-ORDER = """createTable listTables getTable changeTable putRow updateRow getRow scan lookup batch deleteRow
+ORDER = """createTable listTables getTable changeTable putRow updateRow getRow scan lookup batch executeSQL deleteRow
 putRowByPath updateRowByPath getRowByPath deleteRowByPath beginTransaction listTransactions setSavepoint rollbackToSavepoint
 releaseSavepoint getTransaction commitTransaction beginTransaction rollbackTransaction pinSnapshot listSnapshots renewSnapshot
 releaseSnapshot createSubscription listSubscriptions getSubscription readChanges acknowledgeChanges dropSubscription

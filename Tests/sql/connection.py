@@ -1,0 +1,54 @@
+"""A thin libpq connection that returns results as the server sent them, for comparing two servers."""
+
+from dataclasses import dataclass
+
+from psycopg import pq
+
+
+@dataclass
+class Result:
+    """The outcome of one statement. `state` is a SQLSTATE, or None if the statement succeeded."""
+
+    state: str | None
+    message: str = ""
+    tag: str = ""
+    names: tuple = ()
+    types: tuple = ()
+    rows: tuple = ()
+
+
+class Connection:
+    def __init__(self, settings):
+        self.connection = pq.PGconn.connect(settings.encode())
+        if self.connection.status != pq.ConnStatus.OK:
+            raise ConnectionError(self.connection.error_message.decode())
+        self.connection.notice_handler = lambda notice: None
+
+    def run(self, statement, binary=False):
+        """Runs a statement. Values are text, or hexadecimal digits with `binary`; NULL is None."""
+        text = statement.encode()
+        result = self.connection.exec_params(text, [], result_format=1) if binary else self.connection.exec_(text)
+        if self.connection.status != pq.ConnStatus.OK:
+            raise ConnectionError(f"the connection was lost in: {statement}")
+        if result.status == pq.ExecStatus.FATAL_ERROR:
+            fields = (pq.DiagnosticField.SQLSTATE, pq.DiagnosticField.MESSAGE_PRIMARY)
+            return Result(*(result.error_field(field).decode() for field in fields))
+        columns = range(result.nfields)
+        decode = bytes.hex if binary else bytes.decode
+        values = ((result.get_value(row, column) for column in columns) for row in range(result.ntuples))
+        return Result(
+            None, tag=(result.command_status or b"").decode(), names=tuple(result.fname(column).decode() for column in columns),
+            types=tuple(result.ftype(column) for column in columns),
+            rows=tuple(tuple(None if value is None else decode(value) for value in row) for row in values))
+
+    def require(self, statement):
+        """Runs a statement that must succeed."""
+        result = self.run(statement)
+        if result.state:
+            raise RuntimeError(f"{result.state} {result.message}, in: {statement[:500]}")
+        return result
+
+    def use_empty_schema(self, name):
+        self.require(f"drop schema if exists {name} cascade")
+        self.require(f"create schema {name}")
+        self.require(f"set search_path = {name}")

@@ -1,0 +1,118 @@
+"""Runs random statements on FileStore and PostgreSQL, and compares values, column names, result types and SQLSTATEs.
+
+FileStore runs each query on plain tables and on indexed tables. Exits with 1 if a result differs, if fewer than 70 % of the
+statements succeed, or if a form of statement or a type never occurs in a successful result.
+"""
+
+import argparse
+import collections
+import functools
+import re
+import sys
+
+from connection import Connection
+from generator import TABLES, Generator
+from grammar import TYPES
+
+MODIFICATIONS = ("insert", "update", "delete")
+
+
+def prepare(settings, schema, statements):
+    connection = Connection(settings)
+    connection.use_empty_schema(schema)
+    for statement in statements:
+        connection.require(statement)
+    return connection
+
+
+def outcome(connection, form, statement, binary):
+    """Returns a statement's result and, for a modification, the rows that it left."""
+    if form not in MODIFICATIONS:
+        return connection.run(statement, binary), None
+    connection.require("begin")
+    result = connection.run(statement)
+    left = None if result.state else connection.require(" union all ".join(f"select {table}::text from {table}" for table in TABLES))
+    connection.require("rollback")
+    return result, left and sorted(left.rows)
+
+
+def difference(statement, form, ours, theirs):
+    """Returns how two outcomes differ, or None."""
+    (ours, our_rows), (theirs, their_rows) = ours, theirs
+    if ours.state or theirs.state:
+        # SQL does not define the order of evaluation. So a statement with several data errors may raise any of them, and a plan
+        # may or may not evaluate a failing expression in an unused branch or for a row that it discards.
+        states = [state for state in (ours.state, theirs.state) if state]
+        if ours.state == theirs.state:
+            return None
+        is_conditional = re.search(r"\b(case|coalesce|and|or|in|between)\b", statement)
+        if all(state[:2] == "22" for state in states) and form != "expression" and (len(states) == 2 or is_conditional or form != "nested"):
+            return "order of evaluation"
+        return "SQLSTATE"
+    if (ours.types, ours.names, ours.tag) != (theirs.types, theirs.names, theirs.tag):
+        return "description"
+    arrange = list if statement.endswith(Generator.IN_ORDER) else collections.Counter
+    return "rows" if arrange(ours.rows) != arrange(theirs.rows) or our_rows != their_rows else None
+
+
+def show(result, other):
+    if result.state:
+        return f"{result.state} {result.message}"
+    rows = [row for row in result.rows if row not in other.rows] or result.rows
+    return f"{result.names} {result.types} {len(result.rows)} rows {rows[:3]}"[:400]
+
+
+def compare(server, reference, seed, count, extra_variants=()):
+    """Runs `count` statements. Prints the problems, and returns them.
+
+    `extra_variants` holds pairs of a name and a function. It receives a function that creates the tables and returns the
+    connection, and must return that connection.
+    """
+    generator = Generator(seed)
+    tables, indexes = generator.schema()
+    postgres = prepare(reference, "differential", tables)
+    variants = {"plain": prepare(server, "plain", tables), "indexed": prepare(server, "indexed", tables + indexes)}
+    for name, create in extra_variants:
+        variants[name] = create(functools.partial(prepare, server, name, tables))
+    counts, forms, types, problems = collections.Counter(), set(), set(), []
+    for number in range(count):
+        form, statement = generator.statement()
+        # A NaN's binary form depends on the instruction that produced it.
+        binary = number % 4 == 0 and "NaN" not in statement and "float" not in statement and "Infinity" not in statement
+        theirs = outcome(postgres, form, statement, binary)
+        counts["failed in PostgreSQL" if theirs[0].state else "succeeded"] += 1
+        if not theirs[0].state:
+            forms.add(form)
+            types.update(theirs[0].types)
+        for name in variants if form not in ("expression", "nested") else ["plain"]:
+            ours = outcome(variants[name], form, statement, binary)
+            if kind := difference(statement, form, ours, theirs):
+                counts[kind] += 1
+                if kind != "order of evaluation":
+                    problems.append(f"{kind} differs ({name}): {statement}\n  FileStore:  {show(ours[0], theirs[0])}"
+                                    f"\n  PostgreSQL: {show(theirs[0], ours[0])}")
+                break
+    print(f"seed {seed}: {dict(counts)}", flush=True)
+    missing = set(generator.forms) - forms | set(postgres.require(f"select {', '.join(f'c_{name}' for name in TYPES)} from t1").types) - types
+    if missing:
+        problems.append(f"no statement succeeded for {missing}")
+    if counts["succeeded"] < 0.7 * count or counts["order of evaluation"] > 0.002 * count:
+        problems.append("too few results were compared")
+    for problem in sorted(problems, key=len):
+        print("FAIL", problem, flush=True)
+    return problems
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--server", required=True, help="libpq connection string of the server under test")
+    parser.add_argument("--reference", required=True, help="libpq connection string of PostgreSQL (locale C.UTF-8, time zone UTC)")
+    parser.add_argument("--seed", type=int, default=1)
+    parser.add_argument("--count", type=int, default=5000, help="the number of statements")
+    options = parser.parse_args()
+    problems = compare(options.server, options.reference, options.seed, options.count)
+    return bool(problems)
+
+
+if __name__ == "__main__":
+    sys.exit(main())

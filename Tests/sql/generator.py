@@ -1,0 +1,210 @@
+"""Generates random statements whose results do not depend on the plan."""
+
+import random
+import re
+
+import grammar
+from grammar import NUMBERS, ORDERED, TYPES
+
+TABLES = ("t1", "t2", "t3")
+ROWS = 12
+# Types whose equal values are also spelled alike. Otherwise it depends on the plan which of 1.0 and 1.00 represents a group.
+EXACT = ["bool", "int2", "int4", "int8", "text", "bytea", "date", "time", "timestamp", "timestamptz", "uuid", "ints", "texts"]
+
+
+class Generator:
+    def __init__(self, seed):
+        self.random = random.Random(seed)
+        self.pick = self.random.choice
+        self.aliases = []
+        self.forms = {name[5:]: getattr(self, name) for name in dir(self) if name.startswith("form_")}
+
+    def schema(self):
+        """Returns the statements that create and fill the tables, and those that index them."""
+        columns = ", ".join(f"c_{name} {sql}" for name, (sql, _) in TYPES.items())
+        tables, indexes = [], []
+        for table in TABLES:
+            rows = (f"({row}, {', '.join(self.literal(name) for name in TYPES)})" for row in range(1, ROWS + 1))
+            tables += [f"create table {table} (id integer {'' if table == 't3' else 'primary key'}, {columns})",
+                       f"insert into {table} values {', '.join(rows)}"]
+            for name in ORDERED:
+                second = self.pick(["", f", c_{self.pick(ORDERED)}", f", c_{self.pick(ORDERED)} desc"])
+                indexes.append(f"create index on {table} (c_{name} {self.pick(['', 'desc', 'nulls first'])}{second})")
+        return tables, indexes
+
+    def statement(self):
+        """Returns the name of a form and a statement of that form. Half of the statements are plain expressions."""
+        self.aliases = []
+        name = self.pick(["expression", "nested", "nested"]) if self.random.random() < 0.5 else self.pick(sorted(self.forms))
+        return name, self.forms[name]()
+
+    # -- expressions
+
+    def literal(self, kind):
+        sql, values = TYPES[kind]
+        return f"null::{sql}" if self.random.random() < 0.08 else f"'{self.pick(values)}'::{sql}"
+
+    def column(self, kind):
+        return f"{self.pick(self.aliases)}.c_{kind}"
+
+    def expression(self, kind, depth):
+        if depth <= 0 or self.random.random() < 0.15:
+            if self.aliases and self.random.random() < 0.75:
+                return self.column(kind)
+            return self.literal(kind)
+        if kind == "bool" and self.random.random() < 0.4:
+            return f"({self.fill(self.pick(grammar.PREDICATES), depth - 1, self.pick(ORDERED))})"
+        generic = grammar.GENERIC + (grammar.GENERIC_ORDERED if kind in ORDERED else [])
+        return f"({self.fill(self.pick(generic if self.random.random() < 0.1 else grammar.TEMPLATES[kind]), depth - 1, kind)})"
+
+    def fill(self, template, depth=0, same=None):
+        groups = {"any": list(TYPES), "ordered": ORDERED, "exact": EXACT, "number": NUMBERS, "same": [same]}
+
+        def replace(match):
+            name = match[1]
+            if name in grammar.CHOICES:
+                choice = self.pick(grammar.CHOICES[name])
+                return f"({choice})" if name == "small" else choice
+            return self.expression(self.pick(groups.get(name, [name])), depth)
+
+        return re.sub(r"<([a-z][a-z0-9]*)>", replace, template)
+
+    def condition(self):
+        """Returns a condition that an index can often answer."""
+        kind = self.pick(ORDERED)
+        other = self.pick(NUMBERS) if kind in NUMBERS and self.random.random() < 0.3 else kind
+        column, first, second = self.column(kind), self.literal(other), self.literal(other)
+        simple = self.pick([
+            f"{column} {self.fill('<comparison>')} {first}", f"{first} {self.fill('<comparison>')} {column}", f"{column} is null",
+            f"{column} between {first} and {second}", f"{column} in ({first}, {second})", f"{column} is not null",
+            f"{self.pick(self.aliases)}.id {self.fill('<comparison>')} {self.random.randint(0, ROWS)}", self.expression("bool", 1)])
+        return f"({simple} {self.pick(['and', 'and', 'or'])} {self.condition()})" if self.random.random() < 0.3 else simple
+
+    def source(self, alias):
+        self.aliases.append(alias)
+        return f"{self.pick(TABLES)} {alias}"
+
+    def equality(self, left, right):
+        kind = self.pick(ORDERED)
+        other = self.pick(NUMBERS) if kind in NUMBERS else kind
+        return self.pick([f"{left}.c_{kind} = {right}.c_{other}", f"{left}.id = {right}.id", f"{left}.c_int2 = {right}.id"])
+
+    def sort_key(self):
+        return f"{self.column(self.pick(ORDERED))} {self.pick(['', 'desc', 'nulls first', 'desc nulls last'])}"
+
+    # -- statements. A result is compared in order only if its statement ends with this comment.
+
+    IN_ORDER = " -- in order"
+
+    def form_expression(self):
+        return f"select {self.expression(self.pick(list(TYPES)), 1)}"
+
+    def form_nested(self):
+        return f"select {self.expression(self.pick(list(TYPES)), self.random.randint(2, 3))}"
+
+    def form_filter(self):
+        source = self.source("a")
+        return f"select id, {self.fill('<any>', 1)} from {source} where {self.condition()}"
+
+    def form_order(self):
+        source = self.source("a")
+        limit = self.pick(["", "limit 3", "limit 4 offset 2", "offset 5", "fetch first 2 rows only"])
+        return f"select id, {self.fill('<any>')} from {source} where {self.condition()} order by {self.sort_key()}, id {limit}{self.IN_ORDER}"
+
+    def form_join(self):
+        text = self.source("a")
+        for alias in "bc"[:self.random.randint(1, 2)]:
+            other, kind = self.pick(self.aliases), self.pick(["join", "left join", "right join", "full join", "cross join"])
+            text += f" {kind} {self.source(alias)}"
+            if kind != "cross join":
+                text += f" on {self.equality(other, alias)}" + self.pick(["", f" and {self.condition()}"])
+        where = self.pick(["", f"where {self.condition()}"])
+        return f"select {', '.join(alias + '.id' for alias in self.aliases)}, {self.fill('<any>')} from {text} {where}"
+
+    def form_join_using(self):
+        kind, column = self.pick(["", "left", "right", "full"]), f"c_{self.pick(EXACT)}"
+        return f"select {column}, a.id, b.id from {self.source('a')} {kind} join {self.source('b')} using ({column})"
+
+    def form_subquery(self):
+        outer, inner, kind = self.source("a"), self.source("b"), self.pick(ORDERED[:-2])
+        rest = f"from {inner} where {self.pick([self.equality('a', 'b'), self.condition()])}"
+        test = self.pick([
+            f"exists (select 1 {rest})", f"not exists (select 1 {rest})", f"a.c_{kind} in (select b.c_{kind} {rest})",
+            f"a.c_{kind} not in (select b.c_{kind} {rest})", f"a.c_{kind} {self.fill('<comparison>')} all (select b.c_{kind} {rest})",
+            f"(select count(*) {rest}) > 1", f"(select b.c_{kind} {rest} order by b.id limit 1) = a.c_{kind}"])
+        return self.pick([f"select id, {test} from {outer}", f"select id from {outer} where {test}"])
+
+    def form_lateral(self):
+        outer, inner = self.source("a"), self.source("b")
+        query = f"select b.id, {self.fill('<any>')} as v from {inner} where {self.condition()} order by b.id limit 2"
+        return f"select a.id, l.* from {outer} {self.pick(['left', ''])} join lateral ({query}) l on true"
+
+    def form_set_operation(self):
+        kind, parts = self.pick(EXACT), []
+        for _ in range(2):
+            self.aliases = []
+            source = self.source("a")
+            parts.append(f"select {self.column(kind)} from {source} where {self.condition()}")
+        return f" {self.pick(['union', 'intersect', 'except'])} {self.pick(['', 'all'])} ".join(parts)
+
+    def aggregate(self):
+        call = self.fill(self.pick(grammar.AGGREGATES + grammar.ORDERED_AGGREGATES)).replace("{order}", f"order by {self.sort_key()}, a.id")
+        return call + self.pick(["", "", f" filter (where {self.condition()})"])
+
+    def form_aggregate(self):
+        source = self.source("a")
+        return f"select {self.aggregate()}, {self.aggregate()} from {source} where {self.condition()}"
+
+    def form_group(self):
+        source = self.source("a")
+        having = self.pick(["", "having count(*) > 1", "having min(id) < 5"])
+        return f"select {self.column(self.pick(EXACT))}, {self.aggregate()} from {source} group by 1 {having}"
+
+    def form_distinct(self):
+        source = self.source("a")
+        return f"select distinct {self.fill('<exact>, <exact>')} from {source}"
+
+    def form_distinct_on(self):
+        source = self.source("a")
+        key = self.column(self.pick(ORDERED))
+        return f"select distinct on ({key}) id from {source} order by {key}, {self.sort_key()}, id{self.IN_ORDER}"
+
+    def form_window(self):
+        source = self.source("a")
+        call = self.fill(self.pick(grammar.WINDOW_FUNCTIONS + [call for call in grammar.AGGREGATES if "distinct" not in call]))
+        partition = self.pick(["", f"partition by {self.column(self.pick(ORDERED))}"])
+        return (f"select id, {call} over ({partition} order by {self.sort_key()}, id {self.pick(grammar.FRAMES)}), "
+                f"rank() over w, sum(id) over w from {source} window w as (order by {self.sort_key()})")
+
+    def form_common_table(self):
+        source = self.source("a")
+        return f"with w as (select * from {source} where {self.condition()}) select a.id, b.id from w a join w b on {self.equality('a', 'b')}"
+
+    def form_recursive(self):
+        step = self.pick(["n + 1", "n * 2 + 1", "(n + 3) % 7"])
+        return (f"with recursive r(n, depth) as (select id, 0 from {self.source('a')} where {self.condition()} "
+                f"union {self.pick(['', 'all'])} select {step}, depth + 1 from r where depth < 4) select * from r")
+
+    def form_values(self):
+        return self.fill("select * from (values (<same>, <number>), (<same>, <number>), (null, 1)) v", 1, self.pick(list(TYPES)))
+
+    def form_set_function(self):
+        source = self.source("a")
+        call = self.fill(self.pick(grammar.SET_FUNCTIONS))
+        return self.pick([f"select id, {call} from {source}", f"select id, f.* from {source}, {call} with ordinality f"])
+
+    # Modifications are rolled back by the caller.
+
+    def form_insert(self):
+        kind, key = self.pick(list(TYPES)), self.random.randint(1, 2 * ROWS)
+        conflict = self.pick(["", "on conflict do nothing", f"on conflict (id) do update set c_{kind} = excluded.c_{kind} where a.id > 3"])
+        return f"insert into t1 as a (id, c_{kind}) values ({key}, {self.expression(kind, 1)}) {conflict} returning *"
+
+    def form_update(self):
+        target, kind = self.source("a"), self.pick(list(TYPES))
+        joined = self.pick(["where", f"from {self.pick(TABLES)} b where a.id = b.id + 1 and"])
+        return f"update {target} set c_{kind} = {self.expression(kind, 1)} {joined} {self.condition()} returning a.*"
+
+    def form_delete(self):
+        target, other = self.source("a"), self.source("b")
+        return f"delete from {target} using {other} where {self.equality('a', 'b')} and {self.condition()} returning a.id"

@@ -1,0 +1,26 @@
+"""A private PostgreSQL server to compare with."""
+
+import glob
+import os
+import shutil
+import subprocess
+import tempfile
+
+
+def start(add_cleanup):
+    """Starts a server that listens only on a Unix socket, and returns its connection string."""
+    programs = os.path.dirname(max(glob.glob("/usr/lib/postgresql/*/bin/initdb")))
+    directory = tempfile.mkdtemp(prefix="filestore-postgres-")
+    add_cleanup(shutil.rmtree, directory)
+    # PostgreSQL refuses to run as root.
+    user = "postgres" if os.getuid() == 0 else None
+    if user:
+        shutil.chown(directory, user)
+
+    def run(program, *arguments):
+        subprocess.run([f"{programs}/{program}", "-D", "data", *arguments], user=user, cwd=directory, check=True, stdout=subprocess.DEVNULL)
+
+    run("initdb", "--locale=C.UTF-8", "--auth=trust", "--username=postgres", "--no-sync")
+    run("pg_ctl", "start", "-l", "log", "-o", f"-c listen_addresses= -k {directory} -c timezone=UTC -c fsync=off -c jit=off")
+    add_cleanup(run, "pg_ctl", "stop", "-m", "immediate")
+    return f"host={directory} user=postgres"

@@ -1,0 +1,60 @@
+"""Compares the results of FileStore with those of PostgreSQL."""
+
+import collections
+import os
+import unittest
+from pathlib import Path
+
+import differential
+import mutations
+import postgres
+import reference
+import scripts
+import sqllogictest
+from client import Database
+from connection import Connection
+
+SCRIPTS = sorted((Path(__file__).parents[1] / "SQLTests/Scripts").glob("*.sql"))
+
+
+class Compatibility(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.database = Database(cls.addClassCleanup)
+        cls.server = postgres.connection_string(cls.database.cluster)
+        cls.reference = reference.start(cls.addClassCleanup)
+
+    def test_scripts(self):
+        for settings in (self.reference, self.server):
+            self.assertEqual(sum(scripts.run(settings, path, records=False) for path in SCRIPTS), 0)
+
+    @unittest.skipUnless(os.environ.get("SQLLOGICTEST"), "SQLLOGICTEST is not set")
+    def test_sqllogictest(self):
+        counts = collections.Counter()
+        for path in sorted(Path(os.environ["SQLLOGICTEST"]).glob("*.test*")):
+            sqllogictest.run_file(path, Connection(self.server), Connection(self.reference), counts)
+        self.assertTrue(sqllogictest.is_acceptable(counts), counts)
+
+    def test_random_statements(self):
+        problems = []
+        for seed in range(1, 11 if os.environ.get("FS_LONG") else 2):
+            problems += differential.compare(self.server, self.reference, seed, 10_000, [("split", self.split)])
+        self.assertEqual(len(problems), 0)
+
+    def test_damaged_statements_get_ordinary_errors(self):
+        self.assertEqual(mutations.run(self.server, seed=1, count=100_000 if os.environ.get("FS_LONG") else 10_000), [])
+
+    def tables(self):
+        return {table["name"] for table in self.database.client.call("GET", "/v1/tables").json["tables"]}
+
+    def split(self, fill):
+        """Creates the tables, and spreads each of them over two shards with different leaders."""
+        before = self.tables()
+        connection = fill()
+        for table in self.tables() - before:
+            (key,) = self.database.client.call("GET", f"/v1/tables/{table}").json["primary_key"]
+            rows = self.database.client.call("GET", f"/v1/tables/{table}/rows?columns={key}").json["rows"]
+            self.database.detach(table)
+            self.database.split(table, 0, rows[len(rows) // 2][key].replace("+", "-").replace("/", "_").rstrip("="))
+            self.database.spread_leaders(table)
+        return connection
