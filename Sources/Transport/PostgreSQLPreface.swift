@@ -2,7 +2,7 @@
 struct PostgreSQLPreface {
   enum State {
     case reading
-    /// The client has not asked for TLS. It can only cancel a statement, or be told that it needs TLS.
+    /// The client has not asked for TLS. It can only cancel a statement; a startup message gets an error.
     case plaintext
     /// The client has sent data after its request, which TLS would not have protected.
     case invalid

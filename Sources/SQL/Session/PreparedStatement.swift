@@ -5,7 +5,7 @@ final class PreparedStatement {
   let syntax: Syntax.Statement?
   /// Nil if the statement cannot have parameters.
   var parameterTypes: [SQLType]?
-  /// The result's columns as the client has been told them. They must not change.
+  /// The result's columns as they were described to the client. They must not change.
   var description: [ResultColumn]??
   private var cached: (plan: StatementPlan, catalog: Catalog, searchPath: [String])?
   private let memory: MemoryReservation
