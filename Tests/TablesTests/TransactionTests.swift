@@ -176,6 +176,27 @@ import Testing
     #expect(reply == .splitPending)
   }
 
+  @Test func anAbortSaysNothingAboutAMergedShardThatHasForgottenTheCommit() throws {
+    let spans = ShardSpan().split(at: bytes("m"))
+    let (left, right) = (try TransactionShard(span: spans.left), try TransactionShard(span: spans.right, version: 1))
+    let id = right.begin()
+    try right.send(id, .commit([right.write("x")], []))
+    right.advance(1000)
+    let active = right.begin()
+    right.apply { $0.expireRecords(retention: 1000, oldestActive: active.begin) }
+    right.apply { $0.splitOrMerge(SplitMergeCommand(.freeze, epoch: 2)) }
+    left.now = right.now
+    #expect(try left.status(id, .abort(a)) == .aborted)
+
+    var next: [UInt8]? = [UInt8]()
+    while let start = next {
+      let chunk = right.mergeChunk(from: start)
+      left.apply { $0.splitOrMerge(SplitMergeCommand(.absorb(chunk.bytes), epoch: 2)) }
+      next = chunk.next
+    }
+    #expect(try left.status(id, .abort(right.key("x"))) == .forgotten)
+  }
+
   @Test func aMergeCarriesHistoryAndRecords() throws {
     let spans = ShardSpan().split(at: bytes("m"))
     let (left, right) = (try TransactionShard(span: spans.left), try TransactionShard(span: spans.right, version: 1))

@@ -69,8 +69,8 @@ extension ShardMachine {
     guard totals.transactions.bytes > 0 else { return nil }
     let record = try store.get(shard, TransactionKey.record(id)).flatMap { TransactionRecord($0) }
     if let timestamp = record?.committedAt { return .committed(timestamp, isResolving: false) }
-    // The system shard's horizon also covers dropped tables, in which the transaction may have committed.
-    if record != nil, !catalog.isSystemCatalog { return .aborted }
+    // The horizon overrides an abort. It also covers merged shards, and in the system shard dropped tables, in which the
+    // transaction may have committed.
     let horizon: UInt64? = try store.get(shard, TransactionKey.horizon)?.littleEndian(0)
     return id.begin.rawValue <= horizon ?? 0 ? .forgotten : record == nil ? nil : .aborted
   }
